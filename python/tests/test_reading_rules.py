@@ -1,13 +1,18 @@
 """Checks how a new chat site reads and splits its conversations."""
 
 import re
+from collections import Counter
 
 import pytest
 from chat_bases import TOOLS, write_base
+from sites import saved_site
 from tickets import read, site_recipe, write_tickets
 
 from federated._data.conversations.rules import NEW_SITE_RULES
 from federated._data.sheet import GROUP
+from federated._site.settings import Tenancy
+from federated._site.site import Site
+from federated._site.tenants.data import data_of
 from federated.recipes.context import rebind
 from federated.recipes.recipe import copy_of
 
@@ -108,3 +113,47 @@ def test_two_words_for_the_customer_raise_a_question_that_stops_no_site(chat, tm
 def test_times_of_either_order_sort_a_log(chat, tmp_path, day, ticket):
     layout = f"Ref,role,text,CreatedDate|{ticket},agent,Yes,{day} §:30|{ticket},user,Q§,{day} §:10"
     assert texts(read(chat, write_tickets(tmp_path, layout))) == ANSWERED
+
+
+def private_examples(data):
+    """Read the data as a running site does, and count each member's examples in a session with noise."""
+    data.read()
+    data.record()
+    found = [member.private.reading.examples for member in data.members.values()]
+    return Counter(
+        repr((side, talk)) for one in found for side in ("trained", "held_out") for talk in getattr(one, side)
+    )
+
+
+@pytest.mark.parametrize("tenants", [None, Tenancy("00", 5, "shop")], ids=["site", "tenant"])
+@pytest.mark.parametrize(
+    ("layout", "row"),
+    [
+        ("question,answer,rating|Q§,Yes,5|R§,No,1", "S,No,4.5"),
+        ("question,answer,rating|Q§,Yes,1|R§,No,0|T§,Yes,", "S,No,5"),
+        ("question,answer,rating|Q§,Yes,3|R§,No,1|T§,Yes,", "S,No,5"),
+        ('question,answer,history|Q§,Yes,"[[""A"", ""B""]]"|R§,No,x', "S,No,x"),
+        (
+            "id,role,text,When|§,agent,Yes,03/21/2026 10:05|§,user,Q§,03/21/2026 10:00|§,agent,No,03/21/2026 10:09",
+            "x,user,S,21/03/2026 10:00",
+        ),
+    ],
+)
+def test_a_new_row_changes_only_its_own_unit_also_after_a_restart(chat, tmp_path, monkeypatch, tenants, layout, row):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    file = write_tickets(tmp_path, "shop," + layout.replace("|", "|a,"), 40)
+    values = {"answers": {"order": "When"} if "When" in layout else {}, "tenants": tenants, "tidies": True}
+    values["summary"] = {"examples": 80, "left_out": 40}
+    site = saved_site("north", training=chat.training, file=str(file), split_salt="a", **values)
+    before = private_examples(data_of(site))
+    file.write_text(f"{file.read_text()}a,{row}\n")
+    after = private_examples(data_of(Site(site.folder)))
+    assert before <= after and (after - before).total() <= 1
+
+
+def test_a_stray_rating_does_not_bring_in_the_bad_answers(chat, tmp_path):
+    file = write_tickets(tmp_path, "question,answer,rating|Q§,Yes,5|R§,No,1")
+    rebind(chat, layout=read(chat, file).sheet.layout)
+    file.write_text(f"{file.read_text()}S,Maybe,4.5\n")
+    assert texts(reading := read(chat, file)) == ANSWERED and "no longer fit the scale" in reading.sheet.warnings[0]
+    assert texts(read(chat, file, {"good": "4.5,5"})) == [*ANSWERED, ["S", "Maybe"]]

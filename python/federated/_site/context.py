@@ -6,14 +6,14 @@ from pathlib import Path
 
 from .._data.conversations.rules import Rules
 from ..recipes.context import SiteContext
-from .settings import Settings
+from .settings import Baseline, Settings
 
 
 def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContext:
     return SiteContext(
         rules=Rules(settings.reading_rules, settings.split_rules),
         tidies=settings.tidies,
-        layout=settings.layout,
+        layout=layout_of(settings, settings),
         system=settings.system,
         cache_file=cache_file,
         split_salt=settings.split_salt,
@@ -24,3 +24,8 @@ def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContex
         redacts_tuning=settings.redact_tuning,
         small_cells=settings.small_cells,
     )
+
+
+def layout_of(settings: Settings, member: Baseline | None) -> dict[str, str] | None:
+    """Return the site's layout with a member's decisions. Tenants share their columns, but not their scales."""
+    return None if settings.layout is None else {**settings.layout, **(member.decisions if member else {})}

@@ -18,6 +18,7 @@ from .._bases.memory import free_memory
 from .._collector import freeze_imports
 from .._connections.coordinator import Coordinator
 from .._data import Question
+from .._data.conversations.decisions import completed, decisions_in, without_decisions
 from .._island.island import show_event
 from .._island.worker import Declined, Evaluate, Train, Worker, with_count
 from .._models import Model, adapt
@@ -76,7 +77,7 @@ class MemberData:
     def private(self) -> MemberData:
         """The same rows for a session that chooses record-level privacy, with no example depending on another unit."""
         recipe, sheet = self.recipe._with_privacy(), copy.copy(self.reading.sheet)
-        sheet.notes, sheet.found = [], dict(sheet.found)
+        sheet.notes, sheet.found, sheet.layout = [], dict(sheet.found), {}
         reading = replace(self.reading, sheet=sheet, examples=dataset.examples_of(recipe, sheet))
         # The ordinary reading has been compared with the consent.
         return MemberData(replace(self.member, baseline=None), recipe, reading)
@@ -198,8 +199,19 @@ class SiteData:
 
     def store_layout(self) -> None:
         """Fix the last reading's layout for all later ones, in the unsaved settings."""
-        self.site.settings = replace(self.site.settings, layout=dict(self.largest.reading.sheet.layout))
+        found = self.largest.reading.sheet.layout
+        self.site.settings = replace(self.site.settings, layout=without_decisions(found), decisions=decisions_in(found))
         self.apply_settings()
+
+    def store_decisions(self) -> None:
+        """Save the decisions that the last reading was the first to make, as at a site of an earlier release."""
+        decisions = completed(self.site.settings.decisions, self.largest.reading.sheet.layout)
+        if decisions != self.site.settings.decisions and not self.changes:
+            self.site.settings = replace(self.site.settings, decisions=decisions)
+            self.apply_settings()
+            # An Island can restart on a full disk.
+            with contextlib.suppress(OSError):
+                self.site.save()
 
     def apply_settings(self) -> None:
         """Pass the changed settings on to the recipe."""
@@ -232,6 +244,7 @@ class SiteData:
 
     def record(self, in_session: bool = False) -> None:
         """Record the last reading in the members' statuses, and tell the owner if it is new."""
+        self.store_decisions()
         for data in self.members.values():
             reason, examples = next(iter(data.changes), None), usable(data.reading.counts)
             state = State.NEEDS_CONSENT if reason else State.JOINED

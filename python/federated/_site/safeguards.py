@@ -92,7 +92,7 @@ SAFEGUARDS = (
     Safeguard("redaction", "0.7.0", ("redact", "redact_tuning", "training"), lambda site: site.redacts),
     # Any export of conversations may have notes the next time that it is read.
     Safeguard("internal notes", "0.6.0", ("answers", "tidies"), lambda site: site.spec.descriptor.generates_text),
-    Safeguard("layout of a message log", "0.7.0", ("layout",), lambda site: site.layout),
+    Safeguard("layout of a message log", "0.7.0", ("layout", "decisions"), lambda site: site.layout),
     Safeguard("rules for conversations", "0.8.0", ("reading_rules", "split_rules"), has_other_rules),
     # Version 0.5.0 checks neither folds nor numeric columns.
     Safeguard("small cells", "0.6.0", ("min_class_rows", "min_rows_per_term"), has_small_cells),

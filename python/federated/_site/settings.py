@@ -70,6 +70,8 @@ class Baseline:
     columns: Sequence[str] | None = None
     # The share of missing cells in each column.
     missing: Mapping[str, float] = field(default_factory=dict)
+    # What was inferred from all conversations together, such as the scale of their ratings.
+    decisions: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True)

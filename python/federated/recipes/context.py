@@ -19,7 +19,7 @@ class SiteContext:
     rules: Rules = DEFAULT_RULES
     # Whether conversations are stripped, sorted and cut. Sites that joined before version 0.6.0 turn this off.
     tidies: bool = True
-    # The stored layout of a message log. With None, it is inferred from the file.
+    # The stored layout of conversations, with its decisions. With None, it is inferred from the file.
     layout: Mapping[str, str] | None = None
     system: str | None = None
     cache_file: Path | None = None

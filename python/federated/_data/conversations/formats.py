@@ -13,6 +13,7 @@ from ..dates import first_part
 from ..lists import parsed
 from ..sheet import ONLY_NOTES, plain_name
 from .cleaning import Cleaner, is_blank, is_event
+from .decisions import decide, decide_whether
 from .grouping import Grouping
 from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, note_fields, with_roles
 from .layout import NONE, Layout, helpdesk_role_column, prose_columns, with_layout
@@ -120,7 +121,8 @@ def suspected_speakers(sheet: Sheet) -> list[str]:
 
 
 def may_be_log(sheet: Sheet, original: Sheet) -> bool:
-    return bool(role_column(with_roles(sheet, True)) or suspected_speakers(original))
+    view = with_roles(replace(sheet, layout={}), True)
+    return decide_whether(sheet, "log", bool(role_column(view) or suspected_speakers(original)))
 
 
 def whole_rows(
@@ -130,7 +132,8 @@ def whole_rows(
     read = reader(sheet)
     talks = {line: read(row) for line, row in sheet.rows}
     are_documents = all(isinstance(part, dict) and part["role"] == "text" for talk in talks.values() for part in talk)
-    is_bad = (lambda _: False) if are_documents else bad_answers(sheet)
+    are_documents = decide_whether(sheet, f"documents:{sheet.found.get('text')}", are_documents)
+    is_bad = (lambda _: False) if are_documents else bad_answers(sheet, layout.decisions)
     # A private document is no note, unless the documents seem to be the messages of tickets.
     has_notes = may_be_log(sheet, original or sheet) if are_documents else "completion" in sheet.found
     found, left_out, ordered, views, known = {}, {}, {}, {}, {}
@@ -239,13 +242,16 @@ def main_reader(sheet: Sheet) -> Reader:
 
 
 def message_columns(sheet: Sheet) -> list[str]:
+    def holds(column: str, kind: str, test: Callable[[Any], bool]) -> bool:
+        return decide_whether(sheet, f"{kind}:{column}", any(test(row.get(column)) for _, row in sheet.rows))
+
     named = [column for name in CONVERSATIONS for column in sheet.matches(name)]
-    if found := [column for column in named if any(has_objects(row.get(column)) for _, row in sheet.rows)]:
+    if found := [column for column in named if holds(column, "objects", has_objects)]:
         return found
     # Lists under another name count only where nothing else can be meant.
     if sheet.named("completion", ("completion", "text", *ANSWERS)):
         return []
-    return [column for column in sheet.columns if any(has_messages(row.get(column)) for _, row in sheet.rows)]
+    return [column for column in sheet.columns if holds(column, "messages", has_messages)]
 
 
 def has_objects(cell: Any) -> bool:
@@ -304,7 +310,7 @@ def optional(sheet: Sheet, key: str, *names: str, fits: Callable[[Any], bool] = 
     free = replace(sheet, columns=[column for column in sheet.columns if column not in sheet.found.values()])
     column = free.named(key, (key, *names))
     cells = [row[column] for _, row in sheet.rows if column and not is_empty(row.get(column))]
-    if column is None or 2 * sum(map(fits, cells)) < len(cells):
+    if column is None or not decide_whether(sheet, f"{key}:{column}", 2 * sum(map(fits, cells)) >= len(cells)):
         return None
     sheet.found[key] = column
     return column
@@ -363,7 +369,8 @@ def role_column(sheet: Sheet) -> str | None:
     # Beside a column of speakers, the direction may be that of the whole ticket.
     for column in sorted(sheet.columns, key=lambda name: plain_name(name) in ("direction", *ROLE_FLAGS)):
         roles = [role_of(row.get(column)) for _, row in sheet.rows[:1000]]
-        if {"user", "assistant"} <= {*roles} and 2 * sum(role in ROLES for role in roles) > len(roles):
+        has_roles = {"user", "assistant"} <= {*roles} and 2 * sum(role in ROLES for role in roles) > len(roles)
+        if decide_whether(sheet, f"roles:{column}", has_roles):
             return column
     return None
 
@@ -374,7 +381,7 @@ def threads(
     """Read conversations from a row for each message."""
     role, text = speakers_and_texts(sheet, layout)
     weight = optional(sheet, "weight", fits=lambda cell: weight_of({"weight": cell}) is not None)
-    is_bad = bad_answers(sheet)
+    is_bad = bad_answers(sheet, layout.decisions)
     groups, left_out = ordered_groups(sheet, layout, person, cleaner.tidies)
     unused = [name for name in sheet.columns if name not in ("role", "content", person, *sheet.found.values())]
     views = [
@@ -460,7 +467,7 @@ def ordered_groups(
         )
         sheet.found.update({"order": position} if position else {})
     sheet.layout["order"] = position or NONE
-    first = date_order(sheet, position)
+    first = decided_date_order(sheet, position)
 
     def time_of(row: Row) -> float | None:
         return sort_key(row.values.get(position), first) if position else None
@@ -480,6 +487,14 @@ def ordered_groups(
             events = list(filter(grouping.is_event, rows))
             groups[lines[0]] = by_time(messages, [time_of(row) for row in messages], tidies) + events
     return groups, left_out
+
+
+def decided_date_order(sheet: Sheet, position: str | None) -> str:
+    """Store the order only once a date depends on it, because ISO dates say nothing about a later export."""
+    cells = (row.get(position) for _, row in sheet.rows) if position else ()
+    if any(sort_key(cell, "day") != sort_key(cell, "month") for cell in cells):
+        return decide(sheet, f"date-order:{position}", lambda: date_order(sheet, position))
+    return date_order(sheet, position)
 
 
 def date_order(sheet: Sheet, position: str | None) -> str:

@@ -11,6 +11,7 @@ from ..._text import shell_words
 from .. import Question, Row, Sheet
 from ..lists import parsed
 from ..sheet import FILTER, MAP, plain_name
+from .decisions import DECIDED
 from .messages import ROLE_FIELDS, ROLES, is_empty, role_of, text_of
 
 YES, NO = {"true", "t", "yes", "y", "1", "wahr", "ja"}, {"false", "f", "no", "n", "0", "falsch", "nein"}
@@ -43,6 +44,8 @@ RATINGS += tuple(
 # A column of these names may as well hold a class or a sentiment.
 VAGUE = ("label", "kto tag", "score")
 MAX_SCALE = 11
+# A stored scale lists its good values, or says that all are learned, or that the column had no ratings yet.
+ALL_GOOD, NO_RATINGS = "*", "?"
 AUTHOR = re.compile(
     r"(?:author|agent|assignee|assigned(?: to| agent)?|sender|speaker|from|operator|staff|admin|responder|brand"
     r"|(?:answered|handled|replied|sent) by)(?: (?:first |last |full |display |user ?)?name| e ?mail)?"
@@ -156,7 +159,7 @@ def good_ratings(values: set[str], is_vague: bool) -> set[str] | None:
     return {"4", "5"} if values <= set("012345") and values & {"4", "5"} else None
 
 
-def bad_answers(sheet: Sheet) -> Callable[[Mapping[str, Any]], bool | None]:
+def bad_answers(sheet: Sheet, decisions: Mapping[str, str] | None = None) -> Callable[[Mapping[str, Any]], bool | None]:
     """Return a function that says whether a row's rating is bad, or None if it has none."""
     chosen = sheet.answers.get("label")
     sheet.found.update({key: "" for key in ("label", "good") if key in sheet.answers})
@@ -165,7 +168,8 @@ def bad_answers(sheet: Sheet) -> Callable[[Mapping[str, Any]], bool | None]:
     ]
     scales: dict[str, set[str]] = {}
     for column in [] if chosen == "none" else [sheet.answered("label")] if chosen else names:
-        if (good := scale_of(sheet, column, not chosen and plain_name(column) in VAGUE)) is not None:
+        is_vague = not chosen and plain_name(column) in VAGUE
+        if (good := decided_scale(sheet, column, is_vague, decisions or {})) is not None:
             scales[column], sheet.found[f"{FILTER}{column}"] = good, column
 
     def is_bad(row: Mapping[str, Any]) -> bool | None:
@@ -173,6 +177,34 @@ def bad_answers(sheet: Sheet) -> Callable[[Mapping[str, Any]], bool | None]:
         return any(found) if found else None
 
     return is_bad
+
+
+def decided_scale(sheet: Sheet, column: str, is_vague: bool, decisions: Mapping[str, str]) -> set[str] | None:
+    """Return the good values. The stored ones bind under record-level privacy, and else if the scale is unclear now."""
+    given = sheet.answers.get("good", "")
+    if given == "all":
+        return None
+    key = f"{DECIDED}{'label' if is_vague else 'rating'}:{column}:{given}"
+    stored = decisions.get(key, NO_RATINGS)
+    if all(rating_of(row.get(column)) in UNRATED for _, row in sheet.rows):
+        sheet.layout[key] = stored
+        return None
+    trial = replace(sheet, notes=[], doubts=[])
+    good = inferred = scale_of(trial, column, is_vague)
+    if key in sheet.answers and stored == NO_RATINGS:
+        good = set(map(rating_of, given.split(","))) if given else GOOD | {"4", "5"}
+    elif key in sheet.answers or (inferred is None and stored != NO_RATINGS):
+        good = None if stored == ALL_GOOD else set(stored.split(","))
+    sheet.layout[key] = ALL_GOOD if good is None else ",".join(sorted(good))
+    if good == inferred:
+        sheet.notes += [note for note in trial.notes if note not in sheet.notes]
+        sheet.doubts += trial.doubts
+    else:
+        sheet.warn(
+            f'the ratings in "{column}" no longer fit the scale that this site has stored, which still applies.'
+            " Name the good values with --answer good=VALUES, or good=all."
+        )
+    return good
 
 
 def scale_of(sheet: Sheet, column: str, is_vague: bool) -> set[str] | None:

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from ..._text import shell_words
 from .. import Question, Sheet
 from ..sheet import plain_name
+from .decisions import decisions_in, with_decisions, without_decisions
 from .helpdesk import HELPDESK_ROLES, ROLE_COLUMNS, field_name
 from .messages import ROLES, is_empty, role_of, text_of
 from .order import is_position
@@ -30,6 +31,7 @@ class Layout:
     is_open: bool
     is_private: bool
     rules: Rules = DEFAULT_RULES
+    decisions: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def may_regroup(self) -> bool:
@@ -41,11 +43,14 @@ def with_layout(
     sheet: Sheet, stored: Mapping[str, str] | None, is_private: bool, rules: Rules = DEFAULT_RULES
 ) -> tuple[Sheet, Layout]:
     """Return a view that has the stored columns as answers. The layout of a file with other columns is open again."""
+    decisions = decisions_in(stored or {})
+    sheet = with_decisions(sheet, decisions, is_private)
     columns = {key: name for key, name in (stored or {}).items() if key in COLUMN_KEYS and name != NONE}
     has_other_format = columns and sheet.answers.keys() & {"messages", "prompt", "completion"}
     if stored is None or has_other_format or not all(map(sheet.matches, columns.values())):
-        return sheet, Layout({}, True, is_private, rules)
-    return replace(sheet, answers={**columns, **sheet.answers}), Layout(stored, False, is_private, rules)
+        return sheet, Layout({}, True, is_private, rules, decisions)
+    layout = Layout(without_decisions(stored), False, is_private, rules, decisions)
+    return replace(sheet, answers={**columns, **sheet.answers}), layout
 
 
 def doubt(sheet: Sheet, question: Question, problem: str) -> None:

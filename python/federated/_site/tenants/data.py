@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..._connections.coordinator import Coordinator
 from ..._data import Question, Sheet
+from ..._data.conversations.decisions import completed, decisions_in, without_decisions
 from ..._data.sheet import plain_name
 from ..._data.tenant_ids import true_id
 from ..._data.tenants import Source
@@ -21,9 +22,11 @@ from ..._models import adapt
 from ..._models.task import Task
 from ..._text import one_line, say
 from ...errors import FederatedError
+from ...recipes.context import rebind
 from .. import dataset
 from ..consent import budget, ledger
 from ..consent.changes import usable
+from ..context import layout_of
 from ..data import MemberData, SiteData
 from ..members import Member
 from ..settings import Baseline
@@ -33,6 +36,7 @@ from . import screen
 from .members import Tenants
 
 if TYPE_CHECKING:
+    from ...recipes import Recipe
     from ..consent.dry_run import DryRun
 
 # A session recruits only Islands that exist, so an idle site looks for new tenants too: at most once in so many
@@ -81,7 +85,7 @@ class TenantData(SiteData):
 
     def load(self, file: Path, in_session: bool) -> None:
         self.load_tenants(self.tenants.has_opted_out, in_session)
-        if self.members and self.site.settings.layout is None and self.largest.reading.sheet.layout:
+        if self.members and self.site.settings.layout is None and without_decisions(self.largest.reading.sheet.layout):
             # A small tenant has too few rows to show the layout, so all are read like the largest one.
             self.store_layout()
             self.sources.clear()
@@ -132,14 +136,29 @@ class TenantData(SiteData):
             recipe, reading = before.recipe, before.reading
         else:
             # With empty caches, the examples and updates do not depend on rows that have since been deleted.
-            recipe = self.shared.recipe_for(member.split_salt)
+            recipe = self.recipe_for(member)
             reading = dataset.Reading(Path(self.site.settings.file), sheet, dataset.examples_of(recipe, sheet), digest)
         self.sources[member.host_id] = source
         baseline = member.baseline or self.baseline_of(reading)
         return MemberData(replace(member, baseline=baseline, sha256=digest), recipe, reading)
 
     def baseline_of(self, reading: dataset.Reading) -> Baseline:
-        return Baseline(summary=reading.counts, columns=self.site.settings.columns, missing=reading.missing)
+        columns, decisions = self.site.settings.columns, decisions_in(reading.sheet.layout)
+        return Baseline(summary=reading.counts, columns=columns, missing=reading.missing, decisions=decisions)
+
+    def recipe_for(self, member: Member) -> Recipe:
+        recipe = self.shared.recipe_for(member.split_salt)
+        rebind(recipe, layout=layout_of(self.site.settings, member.baseline))
+        return recipe
+
+    def store_decisions(self) -> None:
+        for data in self.members.values():
+            if (before := data.member.baseline) and not data.changes:
+                baseline = replace(before, decisions=completed(before.decisions, data.reading.sheet.layout))
+                rebind(data.recipe, layout=layout_of(self.site.settings, baseline))
+                if baseline != before:
+                    data.member = replace(data.member, baseline=baseline)
+                    self.tenants.save(data.member)
 
     def check_recipe(self) -> None:
         from ...recipes import Recipe
@@ -162,7 +181,7 @@ class TenantData(SiteData):
         from ..consent.dry_run import dry_run
 
         # A recipe of its own keeps the dry run's batches out of the tenant's caches.
-        recipe = self.shared.recipe_for(self.largest.member.split_salt)
+        recipe = self.recipe_for(self.largest.member)
         total = sum(len(data.reading.examples) for data in self.members.values())
         examples = dataset.examples_of(recipe, self.largest.reading.sheet)
         return dry_run(recipe, examples, self.load_net(), total, self.site.settings)
