@@ -2,6 +2,7 @@
 
 import re
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 from chat_bases import TOOLS, write_base
@@ -10,9 +11,12 @@ from tickets import read, site_recipe, write_tickets
 
 from federated._data.conversations.rules import NEW_SITE_RULES
 from federated._data.sheet import GROUP
+from federated._site.enrollment import invited_site
+from federated._site.safeguards import required_release
 from federated._site.settings import Tenancy
 from federated._site.site import Site
 from federated._site.tenants.data import data_of
+from federated.recipes.chat import ChatRevision2
 from federated.recipes.context import rebind
 from federated.recipes.recipe import copy_of
 
@@ -157,3 +161,24 @@ def test_a_stray_rating_does_not_bring_in_the_bad_answers(chat, tmp_path):
     file.write_text(f"{file.read_text()}S,Maybe,4.5\n")
     assert texts(reading := read(chat, file)) == ANSWERED and "no longer fit the scale" in reading.sheet.warnings[0]
     assert texts(read(chat, file, {"good": "4.5,5"})) == [*ANSWERED, ["S", "Maybe"]]
+
+
+class Unchanged(ChatRevision2):
+    pass
+
+
+def test_a_subclass_reads_as_the_recipe_does_only_at_a_new_site(chat, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    file = write_tickets(tmp_path, "question,answer|Q§ jo@mail.com,<p>Yes</p>")
+    custom, found = {**chat.training, "recipe": f"{__name__}:Unchanged"}, []
+    for training in (chat.training, custom):
+        site = invited_site("", {"host_id": "north", "workload": "help", "training": training}, "")
+        site.settings = replace(site.settings, file=str(file))
+        (data := data_of(site)).read()
+        data.store_layout()
+        examples = data.largest.reading.examples
+        assert required_release(site.settings) == "0.8.0" and "e-mail addresses: 1" in examples.note
+        found.append((examples.trained, examples.held_out))
+    assert found[0] == found[1] and "<p>" not in str(found)
+    (data := data_of(saved_site("south", training=custom, file=str(file), split_salt="a", tidies=True))).read()
+    assert {answer for _, answer in texts(data.largest.reading)} == {"<p>Yes</p>"}

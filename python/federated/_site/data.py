@@ -250,7 +250,7 @@ class SiteData:
             state = State.NEEDS_CONSENT if reason else State.JOINED
             with contextlib.suppress(OSError):
                 update_status(data.member.folder, state=state, reason=reason, skipped=None, examples=examples)
-        if self.site.settings.spec.descriptor.generates_text:
+        if self.site.settings.reads_conversations:
             warnings = dict.fromkeys(line for data in self.members.values() for line in data.reading.sheet.warnings)
             with contextlib.suppress(OSError):
                 self.site.update_status(warnings=list(warnings)[:MAX_WARNINGS] or None, withheld=self.withheld or None)

@@ -62,7 +62,7 @@ def counts_persons(settings: Settings) -> bool:
 
 def has_other_rules(settings: Settings) -> bool:
     """Return whether version 0.7.0 would read or split the site's conversations differently."""
-    return settings.spec.descriptor.generates_text and {settings.reading_rules, settings.split_rules} != {"0.7.0"}
+    return settings.reads_conversations and {settings.reading_rules, settings.split_rules} != {"0.7.0"}
 
 
 SAFEGUARDS = (

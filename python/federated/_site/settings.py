@@ -14,6 +14,7 @@ from pathlib import Path
 from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
+from .._data.conversations.rules import NEWEST
 from .._results.unmerged import can_stay_unmerged
 from .._training import TrainingSpec
 from ..errors import FederatedError
@@ -139,6 +140,11 @@ class Settings(Baseline):
     @property
     def has_record_privacy(self) -> bool:
         return bool(self.spec.privacy)
+
+    @property
+    def reads_conversations(self) -> bool:
+        """Return whether the recipe is chat, or a subclass that reads as it does. Only their reader makes decisions."""
+        return self.spec.descriptor.generates_text or (bool(self.decisions) and self.reading_rules == NEWEST)
 
     @property
     def redacts(self) -> bool:

@@ -26,11 +26,16 @@ CUT = "Conversations that are too long, and keep only the answers that fit"
 FIRST_ANSWERS = 16
 
 
+def reads_as_built_in(recipe: ChatEncoding) -> bool:
+    """Return False for a subclass at a site that joined before version 0.8.0, which keeps its plainer reading."""
+    return recipe.is_built_in or recipe._site_context.rules.reads_newest
+
+
 class ExampleMaker:
     def __init__(self, recipe: ChatEncoding, redactor: Redactor) -> None:
         self.recipe, self.redactor, self.context = recipe, redactor, recipe._site_context
         # Without a salt, this is a site of version 0.3.0 or a program of the user's own.
-        self.tidies = self.context.tidies and recipe.is_built_in and recipe.split_salt is not None
+        self.tidies = self.context.tidies and reads_as_built_in(recipe) and recipe.split_salt is not None
 
     def from_documents(self, sheet: FileSheet) -> Examples:
         """Split whole documents into the two sides, and then each document into passages."""
@@ -58,7 +63,7 @@ class ExampleMaker:
         )
         talks = [one for own in parts.values() for one in own]
         notes = [f"The documents are learned as {len(talks):,} passages."]
-        notes += self.redactor.identifier_notes(talks)
+        notes += self.redactor.identifier_notes(talks, self.recipe.is_built_in)
         whole.note = "\n".join([*notes, *self.redactor.count_phrases(self.recipe, sheet, whole, lines)])
         return whole
 
@@ -86,7 +91,7 @@ class ExampleMaker:
         reads_authors = redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
         notes = list(notes_on(sheet, list(found.values()), recipe.encoder, remarks, reads_authors))
         notes += system_notes(read.values()) if self.context.system else ()
-        notes += redactor.identifier_notes(found.values()) if recipe.is_built_in else ()
+        notes += redactor.identifier_notes(found.values(), recipe.is_built_in)
         examples.note = "\n".join([*notes, *redactor.count_phrases(recipe, sheet, examples, lines)])
         return examples
 
@@ -105,7 +110,7 @@ class ExampleMaker:
         """Return the messages by which a conversation is split. Neither masking nor a correction changes them."""
         if talk.origin:
             return talk
-        key = talk.split_key if self.tidies else talk.uncorrected
+        key = talk.split_key if self.tidies and self.recipe.is_built_in else talk.uncorrected
         return (skips_greeting and without_greeting(key)) or key
 
     def fitted(self, talk: Sequence[Any]) -> tuple[list[Any], list[str]]:

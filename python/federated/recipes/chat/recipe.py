@@ -39,7 +39,7 @@ from ..loop import batches, micro_batches, within_memory
 from ..lora import resolve_targets
 from ..recipe import Examples
 from .encoding import ChatEncoding
-from .examples import CUT, FIRST_ANSWERS, GREETING, ExampleMaker, without_greeting
+from .examples import CUT, FIRST_ANSWERS, GREETING, ExampleMaker, reads_as_built_in, without_greeting
 from .fused import fuse_layers
 from .mask import IGNORED, Tokens, stretches
 from .packing import ScoredRow, UnpackableError, logits_at, packed_lengths, packed_logits
@@ -100,7 +100,7 @@ class Chat(ChatEncoding, LoraRecipe):
         yield from size_notes(self._skeleton, trained, int(tokens), self.given.get("load_in_4bit", False))
 
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
-        if not self.is_built_in:
+        if not reads_as_built_in(self):
             return super()._read_rows(path, answers)
         return without_copies(read_texts(path, self.columns, answers, self.cache_file))
 

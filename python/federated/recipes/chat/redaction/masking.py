@@ -129,12 +129,15 @@ def masked(messages: list[Message], detector: Detector, random: Random, hidden: 
     return talk
 
 
-def masking_notes(talks: Iterable[list[Message]], detector: Detector, masks: bool, redacts: bool) -> Iterator[str]:
+def masking_notes(
+    talks: Iterable[list[Message]], detector: Detector, masks: bool, redacts: bool = False, can_redact: bool = True
+) -> Iterator[str]:
     """Count the distinct identifiers for the consent screen. It may be a log, so it shows none of them."""
     kinds = Counter({plain(text): kind for one in talks for text, kind in identifiers(one, detector).items()}.values())
     counts = ", ".join(f"{name}: {kinds[kind]:,}" for kind, name in KINDS.items() if kinds[kind])
     if not masks:
-        risk = "The model can recite them at other sites. To redact them, add --redact yes."
+        risk = "The model can recite them at other sites."
+        risk += " To redact them, add --redact yes." if can_redact else " A custom recipe cannot redact them."
         yield f"{WARNING}your file has identifiers ({counts}). {risk}" if kinds else "Identifiers found: none."
         return
     verb = "Redacted" if redacts else "Masked"

@@ -40,8 +40,8 @@ class Redactor:
         """Under record-level privacy the rule is off for updates, because it depends on other rows."""
         return self.context.redacts and (self.context.redacts_tuning if self.context.is_tuning else not self.is_private)
 
-    def identifier_notes(self, talks: Iterable[list[Any]]) -> Iterator[str]:
-        return masking_notes(talks, self.detector, self.context.masks, self.context.redacts)
+    def identifier_notes(self, talks: Iterable[list[Any]], can_redact: bool) -> Iterator[str]:
+        return masking_notes(talks, self.detector, self.context.masks, self.context.redacts, can_redact)
 
     def stored(self, messages: list[Any]) -> list[Any]:
         """Mask with fixed surrogates, so that the evaluations of different rounds can be compared."""
