@@ -132,6 +132,20 @@ def test_the_chatwoot_query_of_the_manual(chat, tmp_path):
     assert learned(chat, read(chat, write_tickets(tmp_path, layout))) == {"Yes"}
 
 
+def test_the_guides_query_gives_its_three_columns(chat, tmp_path):
+    blocks = dict(re.findall(r"```(csv|sql)\n(.*?)```", (TREE / "docs/support.md").read_text(), re.DOTALL)[:2])
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.executescript("""
+            CREATE TABLE comments (ticket_id, from_customer, is_public, body, created_at);
+            INSERT INTO comments VALUES (17, false, true, 'It left today.', 4), (17, false, false, 'Note', 3),
+                (17, false, true, '', 2), (17, true, true, 'Where is my parcel?', 1)""")
+        cursor = database.execute(blocks["sql"])
+        lines = [",".join(map(str, row)) for row in ([column[0] for column in cursor.description], *cursor)]
+    assert lines == blocks["csv"].splitlines()
+    layout = "|".join(lines).replace("17", "§").replace("?", " §?")
+    assert learned(chat, read(chat, write_tickets(tmp_path, layout))) == {"It left today."}
+
+
 # Version 0.5.0 read 40 tickets of each layout with these columns, and held out these questions.
 RELEASED = [
     ("public", "ticket_id role body", 40, [39]),
