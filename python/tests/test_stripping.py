@@ -139,7 +139,22 @@ def test_a_request_protects_neither_earlier_answers_nor_a_mail_programs_quote():
     assert [part["content"] for part in talk[1::2]] == ["Hello", "<p>Hello</p>"]
 
 
-@pytest.mark.parametrize("closing", ["Best regards,\nAnn Lee", "-- \nAnn Lee", "Thanks,\n\nAnn | +44 7700 900123"])
+@pytest.mark.parametrize("request_to_call", ["Otherwise,\nplease call", "Otherwise,\nHotline 0800 555 0100"])
+def test_a_comma_without_a_name_is_no_closing(request_to_call):
+    answer = f"Restart it.\n{request_to_call}\nhelp@acme.example"
+    assert last_answer("How?", answer) == answer.splitlines()
+
+
+@pytest.mark.parametrize(
+    "closing",
+    [
+        "Best regards,\nAnn Lee",
+        "-- \nAnn Lee",
+        "Thanks,\n\nAnn | +44 7700 900123",
+        "Atenciosamente,\nAna Silva",
+        "Ystävällisin terveisin,\nAino Virtanen",
+    ],
+)
 @pytest.mark.parametrize(
     "between", ["", "Acme. We deliver!", "12 High Street, London N1 9GU", "Please rate us.\n" * 30]
 )

@@ -96,7 +96,11 @@ def is_contact(line: str) -> bool:
 def is_signed_closing(closing: str, following: str) -> bool:
     """Return whether a line is a closing with a name, either after its comma or at the start of the next line."""
     names = closing.partition(",")[2].strip(), re.split(r"[|,]", following)[0].strip()
-    return any(name[:1].isalpha() and is_name(name) and not is_prose(name) for name in names) and is_closing(closing)
+    if not any(name[:1].isalpha() and is_name(name) and not is_prose(name) for name in names):
+        return False
+    # The library knows only some languages. In others, a closing is a few words and a comma above a name.
+    has_form = closing.endswith(",") and len(closing.split()) <= 4 and not is_contact(names[1])
+    return (has_form and not closing[0].islower() and not following.strip()[0].islower()) or is_closing(closing)
 
 
 def without_signature_and_contacts(lines: list[str]) -> list[str]:
