@@ -13,7 +13,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('version %s is not published', version.version),
-			DETAIL = 'It is an intermediate version of a session. Only an imported version or a session''s result can be made the current version.',
+			DETAIL = 'It is an intermediate version of a session.'
+				' Only an imported version or a session''s result can be made the current version.',
 			HINT = federated.versions_hint(version.workload_id);
 	END IF;
 END

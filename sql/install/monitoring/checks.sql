@@ -76,7 +76,8 @@ BEGIN
 	FROM federated.connections() c;
 	RETURN QUERY
 	SELECT 'uploads', refused = 0, format('%s rejected in the last hour for lack of storage', refused),
-		   CASE WHEN refused > 0 THEN 'Raise federated.max_storage with ALTER SYSTEM, then: SELECT pg_reload_conf();' END;
+		   CASE WHEN refused > 0
+				THEN 'Raise federated.max_storage with ALTER SYSTEM, then: SELECT pg_reload_conf();' END;
 END
 $$;
 COMMENT ON FUNCTION federated.check_room() IS 'Checks of federated.health(): disks, connections, and updates that found no room';

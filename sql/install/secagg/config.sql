@@ -182,9 +182,10 @@ DECLARE
 BEGIN
 	IF mode = 'semi_honest' THEN
 		PERFORM federated.warn(
-			'this session does not protect against a coordinator that deviates from the protocol (secagg_mode semi_honest)',
-			detail => coalesce('Islands without an identity key: ' || array_to_string(without, ', ') || '.', 'Every Island'
-							  ' has an identity key.'),
+			'this session does not protect against a coordinator that deviates from the protocol'
+				' (secagg_mode semi_honest)',
+			detail => coalesce('Islands without an identity key: ' || array_to_string(without, ', ') || '.',
+							   'Every Island has an identity key.'),
 			hint => 'Islands that have an identity key refuse such sessions. Enroll a key for every Island with'
 				' federated_enroll_identity(host_id, identity_pk).');
 	ELSIF without IS NOT NULL THEN
@@ -201,14 +202,16 @@ BEGIN
 	IF log(2::numeric, levels::numeric) - log(2::numeric, (config -> 'secagg_sample_cap')::numeric / least((config -> 'secagg_sample_cap')::numeric, samples)) < 16 THEN
 		PERFORM federated.warn(
 			'updates will lose precision',
-			detail => format('secagg_max_cohort is %s, secagg_sample_cap is %s, and Islands declare %s samples on average. This leaves fewer than 16 bits per value.',
+			detail => format('secagg_max_cohort is %s, secagg_sample_cap is %s, and Islands declare %s samples'
+							' on average. This leaves fewer than 16 bits per value.',
 							cohort, config -> 'secagg_sample_cap', round(samples)),
 			hint => 'Set secagg_sample_cap close to the largest sample count.');
 	END IF;
 	IF federated.setting('update_durability') = 'unlogged' THEN
 		PERFORM federated.warn(
 			'federated.update_durability = unlogged does not apply to this session',
-			detail => 'Masked updates cannot be sent again once the participants are fixed, so they are always written to the WAL.');
+			detail => 'Masked updates cannot be sent again once the participants are fixed,'
+				' so they are always written to the WAL.');
 	END IF;
 END
 $$;

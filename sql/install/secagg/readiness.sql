@@ -92,7 +92,8 @@ BEGIN
 	LOOP
 		PERFORM federated.warn(
 			notice,
-			detail => 'These Islands decline their tasks until they have verified the keys of the other Islands. They need no restart.');
+			detail => 'These Islands decline their tasks until they have verified the keys of the other Islands.'
+				' They need no restart.');
 	END LOOP;
 END
 $$;

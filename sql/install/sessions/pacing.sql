@@ -43,7 +43,8 @@ BEGIN
 	-- Places are not counted during recruiting, which ends when they are taken.
 	RETURN (is_recruiting OR (session.config -> 'allow_join')::boolean)
 		AND EXISTS (SELECT FROM federated.consents c
-					WHERE c.island_id = could_call.island_id AND c.workload_id = session.workload_id AND c.unmet IS NULL)
+					WHERE c.island_id = could_call.island_id AND c.workload_id = session.workload_id
+					  AND c.unmet IS NULL)
 		AND federated.accepts_island(session, island_id) AND (is_recruiting OR federated.places_left(session) > 0);
 END
 $$;
@@ -76,7 +77,8 @@ AS $$
 BEGIN
 	RETURN EXISTS (
 		SELECT FROM federated.sessions s
-		WHERE s.status IN ('recruiting', 'training') AND s.workload_id = is_needed.workload_id AND s.queued_after IS NULL
+		WHERE s.status IN ('recruiting', 'training') AND s.workload_id = is_needed.workload_id
+		  AND s.queued_after IS NULL
 		  AND CASE WHEN federated.is_intermittent(s.config) THEN federated.could_fill(s, island_id)
 				   ELSE federated.could_call(s, island_id) END);
 END

@@ -115,7 +115,8 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = 'session is waiting for more Islands',
 			DETAIL = format('min_participants is %s, but the number of Islands that can join now is %s.', needed, ready),
-			HINT = format('To see why an Island cannot join, run SELECT * FROM federated_eligible_islands(%s);', session.workload_id);
+			HINT = format('To see why an Island cannot join, run SELECT * FROM federated_eligible_islands(%s);',
+						  session.workload_id);
 	END IF;
 END
 $$;
