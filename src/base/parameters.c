@@ -126,7 +126,7 @@ fed_parameters_init(void)
 		post_parse_analyze_hook = after_parse_analysis;
 	}
 	else
-		ereport(WARNING,
+		ereport(LOG,
 				(errmsg("federated cannot infer the types of ids on this version of PostgreSQL"),
 				 errhint("Cast the parameters that are ids, as in $1::bigint and $1::uuid.")));
 	pfree(inferred);
