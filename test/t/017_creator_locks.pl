@@ -149,7 +149,8 @@ my @calls = (
 		federated_model(:version), federated_model_header(:version), federated_model_slice(:version, 0), federated_export_model(:workload),
 		federated_model_card(:version), federated_statement(:version), federated_lineage(:version), federated_diff(:version, :base),
 		federated_validation(:version), federated_report(:version), federated_validations(:workload),
-		federated_island_readiness(:workload),
+		federated_island_readiness(:workload), federated_find_session((:session)::text),
+		federated_model_from_array('{1}'),
 		federated_version_pages(:version), federated_epsilon(1, 1, 1, 1e-5), federated_noise_multiplier(1, 1, 1, 1e-5),
 		federated_plan_privacy(10, 10, 1), federated_norm(:vector), federated_dot(:vector, :vector), federated_cosine(:vector, :vector),
 		(SELECT federated_mean(v) || federated_sum(v, 1) FROM (VALUES (:vector)) one (v))});
@@ -163,6 +164,8 @@ is( $fed->sql(
 		"SELECT string_agg(p.oid::regprocedure::text, ', ') FROM pg_proc p
 		WHERE has_function_privilege('federated_creator', p.oid, 'EXECUTE') AND p.proname <> ALL ('{$called}')
 		  AND CASE p.pronamespace WHEN 'public'::regnamespace THEN starts_with(p.proname, 'federated_')
+				-- An overload for a name or a short id only calls its original, with the caller's privileges.
+				AND pg_get_function_arguments(p.oid) !~ 'federated.(workload|session)_ref'
 			-- Internal functions that are not volatile: see sql/locks.sql. Endpoints can only call what their caller can.
 			WHEN 'federated'::regnamespace THEN p.provolatile = 'v' AND p.prosecdef
 			WHEN 'federated_api'::regnamespace THEN p.prosecdef END"),
