@@ -149,12 +149,27 @@ sub read_new_catalogues
 	return;
 }
 
+# A call with a literal resolves to the overload, so the update extends the analyst's grant to it.
+sub check_and_revoke_overload
+{
+	my @functions = ('federated_session(federated.session_ref)', 'federated.session_ref_in(cstring)',
+		'federated.session_ref_out(federated.session_ref)', 'federated.session_ref_id(federated.session_ref)');
+	for my $function (@functions)
+	{
+		is($fed->sql("SELECT has_function_privilege('analyst', '$function', 'EXECUTE')"),
+			't', "$from: a grant extends to $function");
+		$fed->sql("REVOKE ALL ON FUNCTION $function FROM analyst");
+	}
+	return;
+}
+
 # Of a database that was used, and of one with the extension in another schema, where nothing was ever stored.
 sub compare_catalogues
 {
 	my $roles = roles();
 	read_new_catalogues() unless %wanted;
 	is($roles, $wanted{roles}, "$from: the update has made all roles");
+	check_and_revoke_overload();
 	my @differences = differences(catalogue($fed->{admin}), $wanted{public});
 	is(scalar @differences, 0, "$from: its catalogue is that of a new installation") or diag(join "\n", @differences);
 
