@@ -16,6 +16,7 @@ from .._text import shell_words, short_list
 from ..errors import FederatedError
 from .cells import Array, Cells
 from .cells import Row as Row
+from .losses import RowLosses
 from .memory import BYTES_PER_CELL, require_memory
 
 if TYPE_CHECKING:
@@ -129,6 +130,8 @@ class Sheet:
     refusals: dict[str, str] = field(default_factory=dict)
     # The lines of the conversations of which a site would learn more if it accepted the newest rules for reading.
     withheld: set[int] = field(default_factory=set, kw_only=True)
+    # The cells that do not reach the model as they are. Only recipes for tables set this.
+    losses: RowLosses | None = field(default=None, kw_only=True, compare=False, repr=False)
 
     def _store(self, table: ArrowTable) -> None:
         """Replace the rows by columns."""

@@ -19,6 +19,7 @@ from .._collector import freeze_imports
 from .._connections.coordinator import Coordinator
 from .._data import Question
 from .._data.conversations.decisions import completed, decisions_in, without_decisions
+from .._data.tenant_ids import true_id
 from .._island.island import show_event
 from .._island.worker import Declined, Evaluate, Train, Worker, with_count
 from .._models import Model, adapt
@@ -27,7 +28,7 @@ from .._text import one_line, say
 from ..errors import FederatedError
 from ..recipes import recipe_in
 from ..recipes.context import rebind
-from . import dataset
+from . import dataset, new_rows
 from .consent import budget
 from .consent.changes import data_changes, usable
 from .context import context_of
@@ -233,6 +234,7 @@ class SiteData:
         """Accept the changes of the last reading, once the site has agreed to them."""
         for data in self.members.values():
             data.changes = []
+            new_rows.accept(data.member.folder, data.reading)
 
     def journal(self, session_id: str | None, members: Iterable[MemberData]) -> None:
         """Journal the members' data once for a start or a session. Readings in between get no line."""
@@ -259,6 +261,20 @@ class SiteData:
             say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")
             say(*self.largest.reading.sheet.warnings if len(self.members) == 1 else ())
         self.last_announced = identity
+        self.record_new_rows()
+
+    def record_new_rows(self) -> None:
+        """Judge each member's new rows, and tell the owner what has been found since the last reading."""
+        has_alerts = False
+        for data in self.members.values():
+            folder, tenant = data.member.folder, data.member.tenant
+            with contextlib.suppress(OSError):
+                if lines := new_rows.record(folder, data.reading):
+                    prefix = "" if tenant is None else one_line(f'Tenant "{true_id(tenant)}":') + " "
+                    say(*(prefix + line for line in lines))
+                    has_alerts |= bool(new_rows.last_findings(folder).alerts)
+        if has_alerts:
+            say(new_rows.advice(self.site.name))
 
     def announcement(self) -> tuple[object, str]:
         """Return what identifies the last reading for the owner, and a description of it."""

@@ -72,7 +72,7 @@ class Folder:
         self.identity, self.public_key, self.trust = path / "identity", path / "identity.pub", path / "trust"
         self.fed_state, self.cache = path / "state", path / "cache.sqlite"
         self.models, self.comparison = path / "models", path / "comparison"
-        self.memorised = path / "memorised.json"
+        self.memorised, self.new_rows = path / "memorised.json", path / "new-rows"
         self.tuned_weights = self.comparison / "tuned.safetensors"
         self.evaluations, self.folds = path / "evaluations", self.comparison / "folds"
 

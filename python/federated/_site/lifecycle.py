@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import secrets
+import shutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NoReturn
@@ -14,7 +15,7 @@ from .._data.conversations.rules import NEWEST
 from .._data.sheet import GROUP, MAP
 from .._text import one_line, say, warn
 from ..errors import NO_CONNECTION, FederatedError
-from . import enrollment, runner, service
+from . import enrollment, new_rows, runner, service
 from .consent import budget, gaps, ledger, policy, screen
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
@@ -193,7 +194,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     if not changes:
         site.obtain_base(request.ca)
         read(data, request)
-        changes = newer_reading(data, request) + data.changes
+        changes = newer_reading(data, request) + data.changes + new_losses(data, request)
     changes += corrected_screen(site, request, is_asked=bool(changes))
     changes += wider_consent(site, is_asked=bool(changes), is_wanted=request.accept_changes or request.dry_run)
     if not changes and not request.dry_run:
@@ -208,7 +209,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     if not data.members:
         site.obtain_base(request.ca)
         read(data, request)
-        of_data = newer_reading(data, request) + data.changes
+        of_data = newer_reading(data, request) + data.changes + new_losses(data, request)
         say(*(f"{site.name} needs new consent: {change}." for change in of_data))
         changes += of_data
     return changes if ask_consent(data, request) else None
@@ -226,6 +227,17 @@ def newer_reading(data: SiteData, request: Request) -> list[str]:
     data.apply_settings()
     read(data, request)
     return [f"it would learn text that it has left out so far, in {count:,} of its conversations"]
+
+
+def new_losses(data: SiteData, request: Request) -> list[str]:
+    """Propose to accept what the new rows lose. They do not stop a site, so a plain restart asks nothing."""
+    if not request.accept_changes and not request.dry_run:
+        return []
+    alerts = [
+        line for one in data.members.values() for line in new_rows.judge(one.member.folder, one.reading)[0].alerts
+    ]
+    say(*new_rows.shortened(alerts))
+    return ["its new rows lose more than the rows that you agreed to"] if alerts else []
 
 
 def reading_offer(site: Site, count: int) -> str:
@@ -363,6 +375,8 @@ def leave(site: Site) -> str | None:
     if site.folder.is_running():
         raise FederatedError(f"{site.name} is running; stop it with Ctrl-C before you run fed leave")
     site.folder.cache.unlink(missing_ok=True)
+    for member in site.members.known():
+        shutil.rmtree(member.folder.new_rows, ignore_errors=True)
     is_new = site.status.state is not State.LEFT
     site.update_status(state=State.LEFT, leave_pending=True, problem=None, outdated=None)
     if is_new:

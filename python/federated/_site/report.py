@@ -11,7 +11,7 @@ from .._client.display import basis_words, lost, metric_words
 from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
-from . import keys, lifecycle, memorised
+from . import keys, lifecycle, memorised, new_rows
 from .consent import budget, gaps, session_budget
 from .consent.changes import workload_change
 from .gate import hides_labels, labels_notice
@@ -59,6 +59,7 @@ class SiteReport:
             # Any other alert already names the cause.
             if self.model and self.outdated and not self.news and not self.alerts:
                 self.alert(self.staleness)
+            self.alerts += new_rows.last_findings(site.folder).alerts
 
     @property
     def staleness(self) -> str:
@@ -212,6 +213,7 @@ class SiteReport:
         yield from budget.describe(site.settings, member.dataset)
         yield from session_budget.describe(site.settings, site.folder, member.host_id)
         yield from memorised.describe(member.folder)
+        yield from new_rows.describe(member.folder, site.name)
         if self.model:
             yield from own_evaluation(self.model, site.settings) if "held_out" in self.model else ()
             yield from Comparison(site, member, self.model).describe()

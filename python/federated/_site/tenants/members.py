@@ -118,7 +118,7 @@ class Tenants(Members):
 
     def forget_data(self, member: Member) -> None:
         """Remove what was computed from a tenant's rows. Its journal and its opt-out stay."""
-        for folder in (member.folder.comparison, member.folder.evaluations):
+        for folder in (member.folder.comparison, member.folder.evaluations, member.folder.new_rows):
             shutil.rmtree(folder, ignore_errors=True)
         member.folder.memorised.unlink(missing_ok=True)
         self.save(replace(member, baseline=None, sha256=None))

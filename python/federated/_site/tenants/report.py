@@ -11,7 +11,7 @@ from ..._data.tenant_ids import true_id
 from ..._tables import Table
 from ..._text import one_line
 from ...errors import FederatedError
-from .. import memorised
+from .. import memorised, new_rows
 from ..consent import budget, session_budget
 from ..members import Member
 from ..model.compare import Comparison, pending_comparisons
@@ -71,6 +71,14 @@ def alerts(site: Site) -> Iterator[str]:
         states = Counter(state_of(site, tenants, member)[0] for member in tenants.known())
         for state in sorted(states.keys() & {"needs consent", "failed"}):
             yield f'Tenants in the state "{state}": {states[state]:,}. For the reasons, run fed status {site.name}.'
+        if count := len(new_row_alerts(site)):
+            yield f"Tenants whose new rows lose data: {count:,}. For the reasons, run fed status {site.name}."
+
+
+def new_row_alerts(site: Site) -> dict[str, str]:
+    """Return the first alert of each tenant that has one."""
+    found = {true_id(str(one.tenant)): new_rows.last_findings(one.folder).alerts for one in site.members.known()}
+    return {tenant: lines[0] for tenant, lines in found.items() if lines}
 
 
 def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
@@ -78,6 +86,7 @@ def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     others = "".join(f", {count:,} {state}" for state, count in sorted(states.items()) if state != TAKES_PART)
     yield f"Tenants: {states[TAKES_PART]:,} taking part{others}. For details, add --tenants or --tenant ID."
     yield from listed({one["tenant"]: one["reason"] for one in facts if one["reason"]})
+    yield from listed(new_row_alerts(site))
     if verdicts := Counter(one["comparison"]["verdict"] for one in facts if one["comparison"]):
         yield f"Did joining pay? {', '.join(f'{word}: {count:,}' for word, count in verdicts.most_common())}."
     if alarms := sum(one["comparison"]["memorisation"]["alarm"] for one in facts if one["comparison"]):
@@ -109,5 +118,6 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     yield from budget.describe(tenants.settings, member.dataset)
     yield from session_budget.describe(tenants.settings, tenants.folder, member.host_id)
     yield from memorised.describe(member.folder)
+    yield from new_rows.describe(member.folder, tenants.folder.name)
     if model and tenants.serves(member):
         yield from Comparison(Site(tenants.folder, tenants.settings), member, model).describe()

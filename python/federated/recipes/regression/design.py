@@ -174,7 +174,8 @@ class Design(Schema):
 
     def read(self, sheet: Sheet, with_target: bool) -> EncodedTable:
         name_columns(sheet, self.column_orders(with_target))
-        return read_cells(sheet, [*self.input_columns, *self.outcomes * with_target], clamps=False)
+        columns = [*self.input_columns, *self.outcomes] if with_target else self.input_columns
+        return read_cells(sheet, columns, clamps=False, is_training=with_target)
 
     def problem(self, inputs: Sequence[Cell]) -> str | None:
         return next((cell.remark for cell in inputs if math.isnan(cell.number)), None)

@@ -24,7 +24,7 @@ from ..._data.units import known_unit, unit_in_name
 from ..._text import one_line, shell_words
 from ...errors import FederatedError
 from .columns import Column
-from .encoded import Cell, EncodedColumn
+from .encoded import Cell, EncodedColumn, losses_of
 
 # With fewer values, one odd patient could pass for a wrong unit.
 ENOUGH_VALUES = 5
@@ -102,7 +102,7 @@ def with_progress(columns: Sequence[Column]) -> Iterable[Column]:
     yield from tqdm(columns, "encoding", leave=False, unit=" columns", disable=None, delay=2)
 
 
-def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool) -> EncodedTable:
+def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool, is_training: bool = False) -> EncodedTable:
     places = locate(sheet, columns)
     numbers = [column for column in columns if not column.classes and not column.is_date]
     decimal = decimal_sign(sheet, {places[column.name]: (column.low, column.high) for column in numbers})
@@ -111,6 +111,8 @@ def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool) -> Encoded
         column.name: ColumnReader(sheet, column, decimal, date_order, clamps).read(sheet.cells(places[column.name]))
         for column in (with_progress(columns) if sheet._stored else columns)
     }
+    if is_training:
+        sheet.losses = losses_of(encoded, sheet.row_count)
     return EncodedTable(encoded, decimal)
 
 

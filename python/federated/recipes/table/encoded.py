@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import math
+import zlib
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import numpy as np
 
 from ..._data.cells import Array
+from ..._data.losses import Kind, Loss, RowLosses
 from ..._data.summary import by_cause
+
+# Multiplying by this odd number, 2**64 over the golden ratio, carries every bit into the upper half.
+SPREAD = np.uint64(0x9E3779B97F4A7C15)
 
 
 class Cell(NamedTuple):
@@ -25,6 +30,12 @@ class Cell(NamedTuple):
     @property
     def is_missing(self) -> bool:
         return bool(self.values) and math.isnan(self.values[0])
+
+    @property
+    def loss(self) -> Kind | None:
+        if self.is_missing:
+            return Kind.UNKNOWN if self.is_outside else Kind.MISSING
+        return Kind.OUTSIDE if self.is_outside and not self.is_limit else None
 
     @property
     def number(self) -> float:
@@ -64,11 +75,34 @@ class EncodedColumn:
         numbers: Array = np.array([cell.number for cell in self.distinct], float).take(self.codes)
         return numbers if self.plain is None else np.where(self.codes, numbers, self.plain)
 
+    def fingerprints(self) -> Array:
+        """Return 32 bits for each row: those of its number, or a checksum of its remark."""
+        bits = np.array([cell.number for cell in self.distinct], np.float32).view(np.uint32)
+        checksums = np.array([zlib.crc32(cell.remark.encode(errors="replace")) for cell in self.distinct], np.uint32)
+        found: Array = np.where(checksums, checksums, bits).take(self.codes)
+        if self.plain is None:
+            return found
+        return np.where(self.codes, found, self.plain.astype(np.float32).view(np.uint32))
+
     def remarks(self, lines: Array, is_used: Array) -> Iterator[tuple[int, int, Cell]]:
         """Yield each distinct cell with a remark in the used rows, after its first line and its number of rows."""
         rows = np.flatnonzero(self.where(lambda cell: bool(cell.remark)) & is_used)
         for code, first, count in zip(*np.unique(self.codes[rows], True, return_counts=True), strict=True):
             yield int(lines[rows[first]]), int(count), self.distinct[code]
+
+
+def losses_of(columns: Mapping[str, EncodedColumn], rows: int) -> RowLosses:
+    """Return what a site needs to judge its new rows, which takes much less memory than the columns."""
+    hashes, losses = np.zeros(rows, np.uint64), []
+    for name, column in columns.items():
+        hashes += column.fingerprints()
+        hashes *= SPREAD
+        reasons: dict[Kind, dict[int, str]] = {}
+        for code, cell in enumerate(column.distinct):
+            if kind := cell.loss:
+                reasons.setdefault(kind, {})[code] = cell.remark
+        losses += [Loss(kind, name, column.codes, found) for kind, found in reasons.items()]
+    return RowLosses((hashes >> np.uint64(32)).astype(np.uint32), losses)
 
 
 def notes_on(columns: Sequence[EncodedColumn], lines: Array, is_used: Array) -> Iterator[str]:

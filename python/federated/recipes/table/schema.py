@@ -69,7 +69,7 @@ class Schema:
     def read(self, sheet: Sheet, with_target: bool) -> EncodedTable:
         name_columns(sheet, self.column_orders(with_target))
         columns = [*self.input_columns, self.target_column] if with_target else self.input_columns
-        return read_cells(sheet, columns, clamps=self.clamps)
+        return read_cells(sheet, columns, clamps=self.clamps, is_training=with_target)
 
     def problem(self, inputs: Sequence[Cell]) -> str | None:
         """Return why the model cannot take a row."""

@@ -1,0 +1,211 @@
+"""Judges the rows that a member's data have gained since its consent. Nothing of this leaves the site.
+
+Old rows would dilute a fault in the new ones, and a query returns its rows in any order. A member therefore keeps a
+fingerprint of each row that it has agreed to, or that has passed the check since.
+"""
+
+from __future__ import annotations
+
+import base64
+import math
+import shutil
+import zlib
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from typing import Any
+
+import numpy as np
+
+from .._data.cells import Array
+from .._data.losses import Kind, Loss
+from .._data.sheet import BAD_ANSWER, ONLY_NOTES
+from .._data.summary import by_cause
+from .._text import one_line
+from .dataset import Reading
+from .folder import Folder, read_json, write_json
+
+# A loss is clearly larger than at consent if it passes all three. The G statistic is that of a one-sided p of 0.0001,
+# because every column is tested at every reading.
+MIN_ROWS, MIN_RISE, MIN_G = 3, 0.05, 13.8
+# Fewer rows stay new even if they pass, so that a fault shows in a file that grows slowly.
+ENOUGH_TO_PASS = 200
+MAX_LOSSES, MAX_CAUSES = 10, 3
+
+REMEDIES = {
+    Kind.LEFT_OUT: "Correct these rows, or translate a spelling with --map. A new label needs a new workload.",
+    Kind.UNKNOWN: "Correct these values, or translate them with --map COLUMN:VALUE=KNOWN.",
+    Kind.OUTSIDE: "Check the column's unit. If the values are right, ask the workload's creator for a wider range.",
+    Kind.MISSING: "Check that your export still fills this column.",
+}
+
+
+@dataclass(frozen=True)
+class Findings:
+    """Holds a line for each loss of the new rows. The alerts are those that are clearly larger than at consent."""
+
+    alerts: Sequence[str] = ()
+    notes: Sequence[str] = ()
+
+    @property
+    def lines(self) -> list[str]:
+        return [*self.alerts, *self.notes]
+
+
+@dataclass(frozen=True)
+class KnownRows:
+    """Holds the counts at consent, and the fingerprints of the rows that are no longer new."""
+
+    rows: int
+    lost: Mapping[str, int]
+    fingerprints: str
+    # The notes on the rows that passed last. They stand until the data change.
+    notes: Sequence[str] = ()
+
+
+class CheckedRows:
+    """Lists the rows of a reading, followed by those that the reader rejected, with what each has lost."""
+
+    def __init__(self, reading: Reading) -> None:
+        sheet, self.left_out = reading.sheet, reading.examples.left_out
+        if sheet.losses:
+            own = sheet.losses.fingerprints
+        else:
+            columns = [sheet.cells(name).values for name in reading.columns or sheet.columns]
+            own = fingerprints_of(zip(*columns, strict=True))
+        rejected = [row for row, _ in sheet.rejected]
+        self.fingerprints = np.concatenate([own, fingerprints_of(row.values.values() for row in rejected)])
+        self.lines = np.concatenate([sheet.lines, np.array([row.line for row in rejected], np.int64)])
+        self.is_used = ~np.isin(self.lines, list(self.left_out))
+        # Notes and bad answers are left out on purpose.
+        faults = {line: why for line, why in self.left_out.items() if why not in (BAD_ANSWER, ONLY_NOTES)}
+        self.losses = [Loss(Kind.LEFT_OUT, "", self.lines, faults), *(sheet.losses.losses if sheet.losses else ())]
+        # A conversation that is left out counts once, however many rows it has.
+        self.min_rise = MIN_RISE * min(1, reading.counts["examples"] / max(1, len(self.lines)))
+
+    def affected(self, loss: Loss) -> Array:
+        """Return the indexes of the rows with this loss. A row that is left out has no other."""
+        indexes = np.flatnonzero(np.isin(loss.codes, list(loss.reasons)))
+        return indexes if loss.kind is Kind.LEFT_OUT else indexes[self.is_used[indexes]]
+
+    def causes(self, loss: Loss, indexes: Array) -> list[str]:
+        lines = self.lines[indexes].tolist()
+        if loss.kind is Kind.LEFT_OUT:
+            # These keys also know the names of files.
+            chosen = set(lines)
+            return by_cause((line, why) for line, why in self.left_out.items() if line in chosen)
+        return by_cause(zip(lines, map(loss.reasons.__getitem__, loss.codes[indexes].tolist()), strict=True))
+
+    def packed(self) -> str:
+        return base64.b64encode(np.sort(self.fingerprints).astype("<u4").tobytes()).decode()
+
+
+def fingerprints_of(rows: Iterable[Iterable[Any]]) -> Array:
+    return np.array([zlib.crc32("\0".join(map(str, row)).encode(errors="replace")) for row in rows], np.uint32)
+
+
+def find_new(fingerprints: Array, known: Array) -> Array:
+    """Return a mask of the rows that are not among the sorted `known` ones. Of equal rows, the last ones are new."""
+    order = np.argsort(fingerprints, kind="stable")
+    ordered = fingerprints[order]
+
+    def occurrences(values: Array, among: Array) -> Array:
+        return np.searchsorted(among, values, "right") - np.searchsorted(among, values)
+
+    is_new, repeats = np.ones(len(order), bool), occurrences(known, known)
+    # If most rows have equals and some were deleted, a new row cannot be told from the one that it replaces.
+    if 2 * (repeats > 1).sum() <= len(known) or (repeats - occurrences(known, ordered) < 2).all():
+        is_new[order] = np.arange(len(order)) - np.searchsorted(ordered, ordered) >= occurrences(ordered, known)
+    return is_new
+
+
+def g_statistic(lost: int, rows: int, lost_before: int, rows_before: int) -> float:
+    """Return the likelihood-ratio statistic for the difference of two shares."""
+
+    def log_likelihood(part: int, whole: int) -> float:
+        return sum(count * math.log(count / whole) for count in (part, whole - part) if count)
+
+    apart = log_likelihood(lost, rows) + log_likelihood(lost_before, rows_before)
+    return 2 * (apart - log_likelihood(lost + lost_before, rows + rows_before))
+
+
+def compare(rows: CheckedRows, is_new: Array, known: KnownRows) -> Findings:
+    alerts, notes, total = [], [], int(is_new.sum())
+    for loss in rows.losses:
+        affected = rows.affected(loss)
+        affected = affected[is_new[affected]]
+        if not (lost := len(affected)):
+            continue
+        before = known.lost.get(loss.key, 0)
+        share, share_before = lost / total, before / max(1, known.rows)
+        line = one_line(
+            f"New rows, {loss.kind.value}: {lost:,} of {total:,} ({share:.0%}, compared with {share_before:.0%} when"
+            f" you agreed). {'; '.join(rows.causes(loss, affected)[:MAX_CAUSES])}. {REMEDIES[loss.kind]}"
+        )
+        is_large = lost >= MIN_ROWS and share - share_before >= rows.min_rise
+        if is_large and g_statistic(lost, total, before, known.rows) >= MIN_G:
+            alerts.append(f"Warning: {line}")
+        elif loss.kind is not Kind.MISSING:
+            notes.append(line)
+    return Findings(shortened(alerts), shortened(notes))
+
+
+def shortened(lines: list[str]) -> list[str]:
+    more = len(lines) - MAX_LOSSES
+    return [*lines[:MAX_LOSSES], f"The new rows have {more:,} more such losses."] if more > 0 else lines
+
+
+def judge(folder: Folder, reading: Reading) -> tuple[Findings, KnownRows]:
+    """Return the findings and what is known afterwards. The first reading at an older site stands for its consent."""
+    rows = CheckedRows(reading)
+    packed = rows.packed()
+    if not (stored := load(folder, "known")):
+        lost = {loss.key: len(rows.affected(loss)) for loss in rows.losses}
+        return Findings(), KnownRows(len(rows.lines), lost, packed)
+    known = KnownRows(**stored)
+    if packed == known.fingerprints:
+        return Findings(notes=known.notes), known
+    is_new = find_new(rows.fingerprints, np.frombuffer(base64.b64decode(known.fingerprints), "<u4"))
+    findings = compare(rows, is_new, known)
+    if is_new.sum() >= ENOUGH_TO_PASS and not findings.alerts:
+        known = replace(known, fingerprints=packed, notes=findings.notes)
+    return findings, known
+
+
+def record(folder: Folder, reading: Reading) -> list[str]:
+    """Judge a reading, and keep the findings for fed status. Return the lines that the last reading did not have."""
+    before = last_findings(folder).lines
+    findings, known = judge(folder, reading)
+    folder.new_rows.mkdir(exist_ok=True)
+    write_json(folder.new_rows / "known.json", asdict(known))
+    write_json(folder.new_rows / "findings.json", asdict(findings))
+    return [line for line in findings.lines if line not in before]
+
+
+def accept(folder: Folder, reading: Reading) -> None:
+    """Make a reading the one that new rows are compared with."""
+    shutil.rmtree(folder.new_rows, ignore_errors=True)
+    record(folder, reading)
+
+
+def last_findings(folder: Folder) -> Findings:
+    return Findings(**load(folder, "findings"))
+
+
+def load(folder: Folder, name: str) -> dict[str, Any]:
+    try:
+        return read_json(folder.new_rows / f"{name}.json")
+    except ValueError:
+        # A power failure can leave an empty file, which is no reason to stop training.
+        return {}
+
+
+def describe(folder: Folder, site: str) -> list[str]:
+    findings = last_findings(folder)
+    return [*findings.lines, advice(site)] if findings.alerts else findings.lines
+
+
+def advice(site: str) -> str:
+    return (
+        f"To add --map, or to agree to these losses with --accept-changes, stop {site} and run fed join --resume {site}"
+        " with that option. Corrected data are read before the next session."
+    )
