@@ -41,18 +41,24 @@ print_start() {
 	print_post "$1" sessions "{\"name\": \"$2\", \"base_workload_id\": $3, \"total_rounds\": 10, \"config\": $4}"
 }
 
-# print_digits_requests VERSION: the documented request, its variants, and a rollback to this version.
+# print_rollback VERSION
+print_rollback() {
+	print_post "When that session has ended, roll back to version $1, so that the next one starts from the same model:" \
+		rpc/rollback "{\"workload_id\": 1, \"version\": $1}"
+}
+
+# print_digits_requests VERSION: the documented request and its variants, which all start from this version.
 print_digits_requests() {
 	local usual="\"local_epochs\": 3, \"learning_rate\": 0.001, \"batch_size\": 32, \"min_participants\": $islands"
 	local average="\"algorithm\": \"fed_avg\", $usual"
 	local bounds='"secagg_metric_bounds": {"evaluation": {"accuracy": 1, "loss": 10, "num_examples": 200}}'
 	print_start "Improve this model. The Islands earn credits for their rounds and samples, and you pay:" \
 		Fine-tune 1 "{$average}"
-	print_post "When that session has ended, roll back to version $1, so that the next one starts from the same model:" \
-		rpc/rollback "{\"workload_id\": 1, \"version\": $1}"
+	print_rollback "$1"
 	print_start "The same with FedProx, which limits how far Islands with different data drift apart:" \
 		FedProx 1 "{\"algorithm\": \"fed_prox\", $usual}"
 	if [ "$islands" -ge 3 ]; then
+		print_rollback "$1"
 		print_start "The same with secure aggregation. The coordinator sees only sums, also of the metrics:" \
 			"Secure aggregation" 1 "{$average, \"secure_aggregation\": true, $bounds}"
 	fi

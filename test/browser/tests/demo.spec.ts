@@ -77,6 +77,10 @@ test('the demo keeps the promises of the service, and Ctrl-C leaves nothing', as
     if (!shell('command -v postgrest || true')) printed(/stand-in for it is used instead, on loopback only/);
     const [base, before] = [await current(), await balance()];
 
+    const requests = [...output.matchAll(/curl --noproxy .*?(Fine-tune|rollback|fed_prox|secure_aggregation)/g)];
+    const order = ['Fine-tune', 'rollback', 'fed_prox', 'rollback', 'secure_aggregation'];
+    expect(requests.map(([, word]) => word)).toEqual(order);
+
     const plain = await test.step('the README’s POST finds the Islands and improves the model', async () => {
       const body = (text: string): unknown => JSON.parse(/'(\{\s*"name": "Fine-tune"[^']*)'/.exec(text)![1]!);
       expect(body(curl('Fine-tune'))).toEqual(body(readFileSync('../../README.md', 'utf8')));
