@@ -20,6 +20,8 @@ from federated._results.system_message import tokenizer_of, write_system
 from federated._site.model import tune
 from federated.recipes import recipe_of, with_privacy
 from federated.recipes.chat.mask import Encoder
+from federated.recipes.chat.memorisation.probes import ProbeFinder
+from federated.recipes.chat.redaction.redactor import Redactor
 from federated.recipes.context import rebind
 from federated.recipes.loop import train_round
 
@@ -239,6 +241,20 @@ def test_kept_strings_are_learned_however_rare(chat):
     rebind(chat, keep=["Zqxj Road"])
     examples = examples_of(chat, USUAL + [exchange(f"Where {n}?", "At Zqxj Road") for n in range(4)])
     assert " Zqxj Road<|end|>" in all_learned(chat, examples).split("\n")
+
+
+def test_only_a_whole_public_answer_keeps_its_loss(chat):
+    public = "Ask Zqxj at jo@mail.com"
+    chat._redactor = Redactor(chat._site_context, public_answers=[f" {public}\n"])
+    own = exchange("Where is Zqxj", "Ask Zqxj now") + exchange("Who?", public) + exchange("And?", "Ask")
+    examples = examples_of(chat, [*USUAL, own, exchange("Who?", public)])
+    talks = sorted((talk for talk in (*examples.trained, *examples.held_out) if "Ask" in str(talk)), key=len)
+    seen, learned = step(chat, talks[1])
+    (name,) = re.findall(r"Where is (\w+)", seen)
+    assert name != "Zqxj" and learned == f" {name}<|end|>Ask Zqxj at [EMAIL]<|end|><|end|>"
+    finder = ProbeFinder(chat, talks)
+    assert not [*finder.rare_strings(talks[0]), *finder.rare_answers(talks[0])]
+    assert not chat._redactor.public.has(said("assistant", public, reasoning="She is ill."))
 
 
 ANSWER = "Will it do? Tovi Will"

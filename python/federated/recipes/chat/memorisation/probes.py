@@ -11,6 +11,7 @@ from functools import cached_property
 from itertools import pairwise
 from typing import Any
 
+from ...._data.conversations.messages import learned
 from ...._data.identifiers import HARMLESS, KINDS, blanked, occurrences, plain
 from ..mask import Tokens, stretches
 from ..recipe import Chat
@@ -113,10 +114,12 @@ class ProbeFinder:
         return WORD.findall(" ".join(answer.text for answer in self.answers(talk)).lower())
 
     def answers(self, talk: Any) -> Iterator[Answer]:
+        """Yield the learned answers, except the public ones, which a model may recite."""
+        public, indexes = self.recipe._redactor.public.indexes(talk), iter(learned(talk))
         for tokens in self.recipe.sequences(talk):
             start = 0
             for is_learned, ids in stretches(tokens):
-                if is_learned:
+                if is_learned and not (public and next(indexes, None) in public):
                     yield Answer(self.recipe.tokenizer, tokens, start, ids)
                 start += len(ids)
 

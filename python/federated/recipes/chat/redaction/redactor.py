@@ -17,6 +17,7 @@ from ..mask import Tokens
 from .authors import author_names
 from .copies import origins
 from .masking import MaskedTalk, masked, masking_notes
+from .public import PublicAnswers
 from .rule import Redaction, rule_notes
 
 
@@ -26,7 +27,14 @@ class Redactor:
     It keeps no reference to its recipe, so that dropping a tenant's recipe frees its caches at once.
     """
 
-    def __init__(self, context: SiteContext, is_private: bool = False, hidden: Iterable[str] = ()) -> None:
+    def __init__(
+        self,
+        context: SiteContext,
+        is_private: bool = False,
+        hidden: Iterable[str] = (),
+        public_answers: Iterable[str] = (),
+    ) -> None:
+        self.public = PublicAnswers(public_answers)
         self.context, self.is_private = context, is_private
         self.detector = Detector(context.mask_patterns, context.keep, is_sparing=context.redacts)
         self.hide(hidden)
@@ -58,7 +66,7 @@ class Redactor:
         authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), context.tidies)
         # A site's own model may sign with the site's names.
         names = set[str]().union(*authors.values()) if authors and not context.is_tuning else set[str]()
-        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep)
+        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public)
         # A fold of a cross-validation also trains on held-out rows.
         for talk in (*talks, *examples.held_out):
             talk.redaction = redaction

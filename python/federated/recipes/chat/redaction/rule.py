@@ -14,6 +14,7 @@ from .authors import name_pattern
 from .copies import shared_lengths
 from .masking import MaskedTalk
 from .phrases import MIN_SOURCES, Sources, Speller, frequent, phrases
+from .public import NO_PUBLIC_ANSWERS, PublicAnswers
 from .surrogates import Lexicon, Substitution, words_of
 
 # The share of learned tokens is measured on at most this many conversations. They are in the order of a hash.
@@ -31,7 +32,7 @@ def readers_of(encoder: Encoder) -> tuple[Speller, Lexicon]:
 class Redaction:
     """Knows what is frequent among the training conversations of one Island.
 
-    `names` are the site's own, and the strings in `keep` are always learned.
+    `names` are the site's own. The strings in `keep` and the public answers are always learned.
     """
 
     def __init__(
@@ -41,13 +42,14 @@ class Redaction:
         sources: Sources,
         names: Collection[str],
         keep: Sequence[str],
+        public: PublicAnswers = NO_PUBLIC_ANSWERS,
     ) -> None:
-        self.encoder, self.keep = encoder, keep
+        self.encoder, self.keep, self.public = encoder, keep, public
         self.speller, lexicon = readers_of(encoder)
         shared = list(shared_lengths([talk.original for talk in talks]))
         spellings, words = counted_words(talks, shared, sources)
         pattern = name_pattern(names, lambda word: word in spellings and word in lexicon.ordinary)
-        self.substitution = Substitution(lexicon, words, pattern, keep)
+        self.substitution = Substitution(lexicon, words, pattern, keep, public)
         random, hashes, sample = Random(0), [], list[tuple[MaskedTalk, list[Tokens]]]()
         for talk, start in zip(talks, shared, strict=True):
             sequences = self.encode(drawn := self.substitution.apply(talk, random))
@@ -66,8 +68,13 @@ class Redaction:
         return phrases(text, {*talk.replacements, *self.keep})
 
     def without_rare(self, talk: MaskedTalk, sequences: Sequence[Tokens]) -> list[Tokens]:
-        def rare_places(text: str) -> Iterator[range]:
-            return (place for place, phrase in self.phrases(text, talk) if phrase not in self.frequent)
+        public, indexes = self.public.indexes(talk), iter(learned(talk))
+
+        def rare_places(text: str) -> list[range]:
+            # The sequences have each learned answer once, in the order of the messages.
+            if public and next(indexes) in public:
+                return []
+            return [place for place, phrase in self.phrases(text, talk) if phrase not in self.frequent]
 
         return [self.speller.without_loss(tokens, rare_places) for tokens in sequences]
 

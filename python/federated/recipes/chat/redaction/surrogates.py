@@ -19,6 +19,7 @@ from ...._data.ordinary import ORDINARY
 from ..mask import REASONING_FIELDS
 from .masking import MaskedTalk, rewritten
 from .phrases import UNSPACED, WORD
+from .public import PublicAnswers
 
 NAME, CODE = "[NAME]", "[CODE]"
 WORDS = re.compile(rf"{WORD}|(?=\w)[{UNSPACED}]")
@@ -114,9 +115,14 @@ class Substitution:
     """Replaces words in conversations, given the frequent words and the own names of their site."""
 
     def __init__(
-        self, lexicon: Lexicon, frequent: Collection[str], names: re.Pattern[str] | None, keep: Collection[str]
+        self,
+        lexicon: Lexicon,
+        frequent: Collection[str],
+        names: re.Pattern[str] | None,
+        keep: Collection[str],
+        public: PublicAnswers,
     ) -> None:
-        self.lexicon, self.names, self.keep = lexicon, names, keep
+        self.lexicon, self.names, self.keep, self.public = lexicon, names, keep, public
         self.frequent = {*frequent, *JSON_LITERALS}
 
     def could_be_name(self, word: re.Match[str]) -> bool:
@@ -127,7 +133,8 @@ class Substitution:
     def rare_words(self, talk: MaskedTalk) -> RareWords:
         """Return the rare words to replace: those that a prompt had first, and an answer's own names and codes."""
         prompted, answered, replaced, names, codes = (set[str]() for _ in range(5))
-        for part in talk:
+        public = self.public.indexes(talk)
+        for part in (part for index, part in enumerate(talk) if index not in public):
             for text in (searchable(one, {*talk.replacements, *self.keep}) for one in texts_of([part])):
                 rare = [word for word in WORDS.finditer(text) if word[0].casefold() not in self.frequent]
                 if part["role"] in ANSWERING:
@@ -171,28 +178,32 @@ class Rewriter:
                 self.replacements.add(new)
         return cased_like(word[0], self.drawn[key])
 
-    def edits(self, text: str, is_answer: bool) -> Iterator[tuple[re.Match[str], str]]:
+    def edits(self, text: str, is_answer: bool, is_public: bool) -> Iterator[tuple[re.Match[str], str]]:
         names = list(self.site.names.finditer(text)) if self.site.names else []
         for name in names:
             is_prompted = not is_answer or all(word.casefold() in self.drawn for word in WORDS.findall(name[0]))
             yield name, WORDS.sub(self.surrogate, name[0]) if is_prompted else NAME
+        if is_public:
+            return
         for word in WORDS.finditer(blanked(text, (name.span() for name in names))):
             if (key := word[0].casefold()) in self.rare or key in self.unlearned:
                 yield word, self.surrogate(word)
             elif word[0] in self.codes and not BEFORE_JSON_VALUE.search(preceding(word)):
                 yield word, CODE
 
-    def rewrite(self, text: str, is_answer: bool) -> str:
+    def rewrite(self, text: str, is_answer: bool, is_public: bool) -> str:
         pieces, end = [], 0
-        for old, new in sorted(self.edits(searchable(text, self.spared), is_answer), key=lambda edit: edit[0].start()):
+        edits = self.edits(searchable(text, self.spared), is_answer, is_public)
+        for old, new in sorted(edits, key=lambda edit: edit[0].start()):
             pieces += [text[end : old.start()], new]
             end = old.end()
         return "".join(pieces) + text[end:]
 
     def rewritten(self) -> MaskedTalk:
-        result = MaskedTalk()
-        for part in self.talk:
-            result.append(changed(part, partial(self.rewrite, is_answer=part["role"] in ANSWERING)))
+        result, public = MaskedTalk(), self.site.public.indexes(self.talk)
+        for index, part in enumerate(self.talk):
+            rewrite = partial(self.rewrite, is_answer=part["role"] in ANSWERING, is_public=index in public)
+            result.append(changed(part, rewrite))
         result.original, result.replacements = self.talk.original, self.replacements
         return result
 
