@@ -12,9 +12,11 @@ from dataclasses import dataclass
 from random import Random
 from typing import NamedTuple
 
+from .birth_dates import BORN, NAMED_BIRTH_DATES
+from .keys import random_tokens
 from .markup import MARKUP, visible, without_markup
 from .ordinary import ORDINARY, is_model_name
-from .passwords import named_secrets
+from .passwords import is_label, named_secrets
 
 # The placeholder of each kind of string, and its name on the consent screen.
 KINDS = {
@@ -23,6 +25,7 @@ KINDS = {
     "CARD": "card numbers",
     "NUMBER": "long numbers",
     "CODE": "short codes",
+    "KEY": "keys and other random tokens",
     "PRIVATE": "matches of your patterns",
 }
 # Scripts without spaces put letters right beside a number, so only these characters continue a word.
@@ -40,6 +43,8 @@ IBAN = re.compile(
     r"(?: ?(?:\d{1,3}|(?-i:\d[A-Z\d]{1,2})))?\b"
 )
 UUID = re.compile(r"(?i)\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b")
+# These look random too, but are found as numbers.
+SERIAL = re.compile(r"(?=(?:[A-Z]*\d){5})[\dA-Z]+|[\dA-Fa-f]{8}(?:-[\dA-Fa-f]{4}){3}-[\dA-Fa-f]{12}")
 # A group of three or more digits may touch a word, as in tel415-555-2671x12.
 GROUPED = re.compile(
     rf"(?:(?<!{LETTER})|(?<!\d)(?=\d{{3}}))(?:\+|\((?=\d+\)))?\d+"
@@ -157,6 +162,8 @@ class Detector:
     keep: Sequence[str] = ()
     # Redaction spares amounts, dates, versions and product names in places where masking replaces them.
     is_sparing: bool = False
+    # Masking and the rules of version 0.7.0 take a label such as change_pin for the PIN that was asked for.
+    spares_labels: bool = False
 
     def candidates(self, text: str, lead: str) -> Iterator[Span]:
         for pattern in self.patterns:
@@ -165,12 +172,15 @@ class Detector:
         whole, offset = lead + text, len(lead)
         if re.search(AT, text):
             yield from (Span(*match.span(), "EMAIL") for match in EMAIL.finditer(text))
+        yield from (Span(*place, "KEY") for place in random_tokens(text) if not SERIAL.fullmatch(text, *place))
         # Most messages have no digit, and each step of the training searches its messages again.
         if re.search(r"\d", text):
             yield from (Span(*match.span(), "NUMBER") for shape in (IBAN, UUID) for match in shape.finditer(text))
             yield from self.unless_ordinary([*self.numbers(text), *codes(CODES, whole, offset)], whole, offset)
-            yield from codes([BIRTH], whole, offset)
+            yield from birth_dates(whole, offset)
         yield from codes([LETTER_CODE], whole, offset)
+        if self.spares_labels and lead.endswith("\n") and is_label(text, lead):
+            return
         yield from (
             Span(start - offset, end - offset, "CODE") for start, end in named_secrets(whole) if start >= offset
         )
@@ -227,6 +237,12 @@ def codes(patterns: Iterable[re.Pattern[str]], text: str, offset: int) -> Iterat
     """Yield the codes that begin at `offset` or later, and count their places from there."""
     places = (match.span(1) for pattern in patterns for match in pattern.finditer(text))
     return (Span(start - offset, end - offset, "CODE") for start, end in places if start >= offset)
+
+
+def birth_dates(text: str, offset: int) -> Iterator[Span]:
+    yield from codes([BIRTH], text, offset)
+    if re.search(BORN, text, re.IGNORECASE):
+        yield from codes(NAMED_BIRTH_DATES, text, offset)
 
 
 def is_blank(text: str, span: Span) -> bool:

@@ -171,6 +171,15 @@ def end_of_search(text: str, start: int) -> int:
     return rest.end() if rest else start + REACH
 
 
+def is_label(reply: str, question: str) -> bool:
+    """Return whether a reply such as change_pin or passcode_forgotten classifies a question, and reveals no secret."""
+    if not re.fullmatch(r"[A-Za-z]+(?:_[A-Za-z]+)+", reply):
+        return False
+    if NAME.search(reply) and any(map(is_description, reply.split("_"))):
+        return True
+    return all(name["pin"] for name in NAME.finditer(question))
+
+
 def named_secrets(text: str) -> Iterator[Place]:
     """Yield the places of the passwords and PINs. They may overlap."""
     searched = 0

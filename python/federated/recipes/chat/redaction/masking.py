@@ -1,7 +1,8 @@
 """Replaces the identifiers of one conversation. No other conversation has any influence on the result.
 
-What the prompt contains gets a surrogate, so that the model still learns to copy it. What only the agent knew gets a
-placeholder, so that the model does not learn to invent it.
+An identifier of the prompt gets a surrogate, so that the model still learns to copy it. One that only the agent knew
+gets a placeholder, so that the model does not learn to invent it. So does a value on which the answer may depend,
+because another value could make the answer false.
 """
 
 from __future__ import annotations
@@ -9,15 +10,18 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
+from functools import cache
 from random import Random
 from typing import Any
 
 from ...._data.conversations.messages import Message
-from ...._data.identifiers import KINDS, Detector, Known, plain, shaped_like, surrogate
+from ...._data.identifiers import CODES, KINDS, Detector, Known, Span, birth_dates, codes, plain, shaped_like, surrogate
 from ...._data.lists import parsed
 from ...._data.markup import without_markup
 from ...._data.sheet import WARNING
 from ..mask import REASONING_FIELDS, Tokens
+from .public import NO_PUBLIC_ANSWERS, PublicAnswers
+from .values import DIGIT, is_value
 
 # The fields of a message whose text a chat template can show.
 FIELDS = ("content", "name", "tools", "tool_calls", *REASONING_FIELDS)
@@ -26,6 +30,10 @@ STRING_OR_PLACEHOLDER = re.compile(r""""(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|-?(\[
 NATIONAL_DIGITS = 9
 # So many characters at the end of a message can name a code in the next one.
 LEAD = 200
+ANSWERING = ("assistant", "text")
+# These kinds include lab values and diagnosis codes. No answer depends on the digits of a phone number or a key.
+AMBIGUOUS_KINDS = ("NUMBER", "CODE", "PRIVATE")
+ROUND_OR_DECIMAL = re.compile(r"[1-9]\d{2,5}00|\d{1,6}\.\d+|\d{1,3}(?:[ .]\d{3})*[ .]000")
 
 
 class MaskedTalk(list[Message]):
@@ -56,7 +64,9 @@ def rewritten(value: Any, change: Callable[[str, str], str], key: str = "") -> A
     return change(key, value) if isinstance(value, str) else value
 
 
-def rewritten_messages(messages: list[Message], change: Callable[[str, str, str], str]) -> list[Message]:
+def rewritten_messages(
+    messages: list[Message], change: Callable[[str, str, str], str], public: PublicAnswers = NO_PUBLIC_ANSWERS
+) -> list[Message]:
     """Apply `change(role, lead, text)` to all texts. The lead is a value's JSON key, or the end of the last message."""
 
     def with_lead(key: str, text: str) -> str:
@@ -64,12 +74,17 @@ def rewritten_messages(messages: list[Message], change: Callable[[str, str, str]
 
     found, before = [], ""
     for part in messages:
+        # A public label is no password, even if the question mentions one.
+        if public.has(part) and not DIGIT.search(part["content"]):
+            before = ""
         found.append({**part, **{name: rewritten(part[name], with_lead, name) for name in FIELDS if name in part}})
         before = str(part.get("content") or "")[-LEAD:]
     return found
 
 
-def identifiers(messages: list[Message], detector: Detector) -> dict[str, str]:
+def identifiers(
+    messages: list[Message], detector: Detector, public: PublicAnswers = NO_PUBLIC_ANSWERS
+) -> dict[str, str]:
     """Return the kind of each identifier, which is spelled without its markup."""
     found = {}
 
@@ -78,7 +93,7 @@ def identifiers(messages: list[Message], detector: Detector) -> dict[str, str]:
             found[without_markup(text[start:end])] = kind
         return text
 
-    rewritten_messages(messages, search)
+    rewritten_messages(messages, search, public)
     return found
 
 
@@ -90,9 +105,9 @@ class Replacements:
         self.drawn: dict[str, str] = {}
         self.by_ending: dict[str, str] = {}
 
-    def of(self, old: str, kind: str, role: str) -> str:
+    def of(self, old: str, kind: str, is_placeholder: bool) -> str:
         if (key := old.casefold() if kind == "EMAIL" else plain(old)) not in self.drawn:
-            new = f"[{kind}]" if role in ("assistant", "text") else surrogate(old, kind, self.random)
+            new = f"[{kind}]" if is_placeholder else surrogate(old, kind, self.random)
             self.drawn[key] = (kind == "PHONE" and self.respelled_phone(key)) or new
             self.by_ending.setdefault(key[-NATIONAL_DIGITS:], key)
         return self.drawn[key] if "[" in self.drawn[key] else shaped_like(old, self.drawn[key])
@@ -107,24 +122,66 @@ class Replacements:
         return digits[:-shared] + new[-shared:] if new.isdigit() else new
 
 
-def masked(messages: list[Message], detector: Detector, random: Random, hidden: Collection[str] = ()) -> MaskedTalk:
+def has_meaning(text: str, lead: str, span: Span) -> bool:
+    """Return whether an identifier may be a value, such as an amount or a date of birth, even if it is copied."""
+    before = (lead + text[max(0, span.start - LEAD) : span.start])[-LEAD:]
+    near, length = before + text[span.start : span.end + 40], span.end - span.start
+    if any(date.start < length for date in birth_dates(near, len(before))):
+        return True
+    if is_value(near, len(before), len(before) + length):
+        return True
+    if span.kind != "NUMBER" or not ROUND_OR_DECIMAL.fullmatch(text, span.start, span.end):
+        return False
+    return not any(code.start == 0 for code in codes(CODES, near, len(before)))
+
+
+def possible_values(messages: list[Message], spans: Callable[[str, str], list[Span]]) -> set[str]:
+    """Return the identifiers on which an answer may depend, in their plain spelling."""
+    values, ambiguous, answered = set[str](), set[str](), set[str]()
+
+    def search(role: str, lead: str, text: str) -> str:
+        for span in spans(text, lead):
+            key = plain(without_markup(text[span.start : span.end]))
+            if role in ANSWERING:
+                answered.add(key)
+            if span.kind in AMBIGUOUS_KINDS:
+                (values if has_meaning(text, lead, span) else ambiguous).add(key)
+        return text
+
+    rewritten_messages(messages, search)
+    return values | (ambiguous - answered)
+
+
+def with_valid_json(old: str, new: str) -> str:
+    """Put quotes around the placeholders that have replaced JSON numbers."""
+    if new == old or not isinstance(parsed(old), (dict, list)):
+        return new
+    return STRING_OR_PLACEHOLDER.sub(lambda one: f'"{one[1]}"' if one[1] else one[0], new)
+
+
+def masked(
+    messages: list[Message],
+    detector: Detector,
+    random: Random,
+    hidden: Collection[str] = (),
+    public: PublicAnswers = NO_PUBLIC_ANSWERS,
+) -> MaskedTalk:
     """Replace the identifiers of a conversation, and the strings in `hidden`."""
-    known = Known(dict.fromkeys(hidden, "PRIVATE") | identifiers(messages, detector))
+    known = Known(dict.fromkeys(hidden, "PRIVATE") | identifiers(messages, detector, public))
     replacements, spelled = Replacements(random), set[str]()
+    spans = cache(lambda text, lead: detector.spans(text, lead, known))
+    values = possible_values(messages, spans)
 
     def mask(role: str, lead: str, text: str) -> str:
         parts, done = [], 0
-        for start, end, kind in detector.spans(text, lead, known):
-            spelled.add(new := replacements.of(without_markup(text[start:end]), kind, role))
+        for start, end, kind in spans(text, lead):
+            old = without_markup(text[start:end])
+            spelled.add(new := replacements.of(old, kind, role in ANSWERING or plain(old) in values))
             parts += [text[done:start], new]
             done = end
-        result = "".join(parts) + text[done:]
-        if parts and isinstance(parsed(text), (dict, list)):
-            # In place of a JSON number, a placeholder needs quotes.
-            return STRING_OR_PLACEHOLDER.sub(lambda one: f'"{one[1]}"' if one[1] else one[0], result)
-        return result
+        return with_valid_json(text, "".join(parts) + text[done:])
 
-    talk = MaskedTalk(rewritten_messages(messages, mask))
+    talk = MaskedTalk(rewritten_messages(messages, mask, public))
     talk.original, talk.replacements = messages, spelled
     return talk
 

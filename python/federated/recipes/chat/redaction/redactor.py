@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from random import Random
 from typing import Any
 
@@ -16,7 +17,7 @@ from ..encoding import ChatEncoding
 from ..mask import Tokens
 from .authors import author_names
 from .copies import origins
-from .masking import MaskedTalk, masked, masking_notes
+from .masking import MaskedTalk, identifiers, masked, masking_notes
 from .public import PublicAnswers
 from .rule import Redaction, rule_notes
 
@@ -36,7 +37,10 @@ class Redactor:
     ) -> None:
         self.public = PublicAnswers(public_answers)
         self.context, self.is_private = context, is_private
-        self.detector = Detector(context.mask_patterns, context.keep, is_sparing=context.redacts)
+        spares_labels = context.redacts and context.rules.reads_newest
+        self.detector = Detector(
+            context.mask_patterns, context.keep, is_sparing=context.redacts, spares_labels=spares_labels
+        )
         self.hide(hidden)
 
     def hide(self, strings: Iterable[str]) -> None:
@@ -53,7 +57,7 @@ class Redactor:
 
     def stored(self, messages: list[Any]) -> list[Any]:
         """Mask with fixed surrogates, so that the evaluations of different rounds can be compared."""
-        return masked(messages, self.detector, Random(0)) if self.context.masks else messages
+        return masked(messages, self.detector, Random(0), public=self.public) if self.context.masks else messages
 
     def count_phrases(self, recipe: ChatEncoding, sheet: Sheet, examples: Examples, lines: Sequence[int]) -> list[str]:
         """Give the examples the counts of their training rows, and return the consent screen's lines on them."""
@@ -66,7 +70,11 @@ class Redactor:
         authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), context.tidies)
         # A site's own model may sign with the site's names.
         names = set[str]().union(*authors.values()) if authors and not context.is_tuning else set[str]()
-        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public)
+        spares_values = context.rules.reads_newest
+        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public, spares_values)
+        if not spares_values:
+            pairs = zip(lines, talks, strict=True)
+            sheet.withheld.update(line for line, talk in pairs if self.withholds(talk, redaction))
         # A fold of a cross-validation also trains on held-out rows.
         for talk in (*talks, *examples.held_out):
             talk.redaction = redaction
@@ -74,13 +82,22 @@ class Redactor:
             if names and not recipe.length_problem(unsigned := redaction.substitution.without_own_names(talk)):
                 talk[:] = unsigned
         unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
-        return [*rule_notes(redaction.learned_share, unit, authors, column)]
+        return [*redaction.notes(), *rule_notes(redaction.learned_share, unit, authors, column)]
+
+    def withholds(self, talk: MaskedTalk, redaction: Redaction) -> bool:
+        """Return whether the newest rules would spare something that the site's own rules replace."""
+        if redaction.substitution.has_rare_values(talk):
+            return True
+        newest = replace(self.detector, spares_labels=True)
+        return bool(talk.replacements) and identifiers(talk.original, newest) != identifiers(
+            talk.original, self.detector
+        )
 
     def redrawn(self, recipe: ChatEncoding, talk: list[Any], random: Random) -> list[Any]:
         """Return a stored conversation as one step trains on it."""
         if not isinstance(talk, MaskedTalk):
             return talk
-        drawn = masked(talk.original, self.detector, random, self.hidden)
+        drawn = masked(talk.original, self.detector, random, self.hidden, self.public)
         if self.drops_rare_phrases:
             assert talk.redaction, "examples() counts the phrases"
             drawn = talk.redaction.apply(drawn, random)

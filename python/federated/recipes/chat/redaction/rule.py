@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from random import Random
 
-from ...._data.conversations.messages import learned
+from ...._data.conversations.messages import Message, learned
 from ...._data.sheet import WARNING
 from ..mask import IGNORED, Encoder, Tokens
 from .authors import name_pattern
 from .copies import shared_lengths
 from .masking import MaskedTalk
+from .names import WORDS, NameFinder, caseless_scripts
 from .phrases import MIN_SOURCES, Sources, Speller, frequent, phrases
 from .public import NO_PUBLIC_ANSWERS, PublicAnswers
-from .surrogates import Lexicon, Substitution, words_of
+from .surrogates import Lexicon, Substitution, Texts, compound_key, searchable, texts_of, words_of
 
 # The share of learned tokens is measured on at most this many conversations. They are in the order of a hash.
 SAMPLE = 500
@@ -43,13 +45,24 @@ class Redaction:
         names: Collection[str],
         keep: Sequence[str],
         public: PublicAnswers = NO_PUBLIC_ANSWERS,
+        spares_values: bool = True,
     ) -> None:
         self.encoder, self.keep, self.public = encoder, keep, public
         self.speller, lexicon = readers_of(encoder)
         shared = list(shared_lengths([talk.original for talk in talks]))
         spellings, words = counted_words(talks, shared, sources)
-        pattern = name_pattern(names, lambda word: word in spellings and word in lexicon.ordinary)
-        self.substitution = Substitution(lexicon, words, pattern, keep, public)
+        self.caseless_scripts = caseless_scripts(spellings)
+        finder, compounds = counted_compounds(talks, shared, sources, lexicon, keep)
+        self.substitution = Substitution(
+            lexicon=lexicon,
+            finder=finder,
+            frequent=words,
+            frequent_compounds=compounds,
+            names=name_pattern(names, lambda word: word in spellings and word in lexicon.ordinary),
+            keep=keep,
+            public=public,
+            spares_values=spares_values,
+        )
         random, hashes, sample = Random(0), [], list[tuple[MaskedTalk, list[Tokens]]]()
         for talk, start in zip(talks, shared, strict=True):
             sequences = self.encode(drawn := self.substitution.apply(talk, random))
@@ -60,6 +73,26 @@ class Redaction:
         self.frequent = frequent(hashes, sources)
         kept = sum(label_count(self.without_rare(*one)) for one in sample)
         self.learned_share = kept / sum(label_count(sequences) for _, sequences in sample)
+        self.replaced_share = replaced_share([drawn for drawn, _ in sample])
+
+    def notes(self) -> Iterator[str]:
+        """Say what the surrogates replace, and what they leave."""
+        share = (
+            "" if self.replaced_share is None else f" That changes {self.replaced_share:.1%} of your questions' words."
+        )
+        yield f"Rare names and unusual words are replaced by made-up ones, and rare numbers by placeholders.{share}"
+        if self.substitution.spares_values:
+            yield "The model reads quantities, dates, versions and product codes unchanged, except for dates of birth."
+        if self.public.answers:
+            yield "An answer that equals one of the workload's public answers is learned, however rare it is."
+        yield from script_warnings(self.caseless_scripts)
+
+    @staticmethod
+    def tenant_notes(tenants: Sequence[Redaction]) -> Iterator[str]:
+        """Cover all tenants, because the screen has the notes of only the largest."""
+        if shares := [one.replaced_share for one in tenants if one.replaced_share is not None]:
+            yield f"Redaction changes {min(shares):.1%} to {max(shares):.1%} of the words of a tenant's questions."
+        yield from script_warnings({script for one in tenants for script in one.caseless_scripts})
 
     def encode(self, talk: MaskedTalk) -> list[Tokens]:
         return self.encoder.sequences(talk, self.encoder.prompt)
@@ -95,6 +128,37 @@ def counted_words(talks: Sequence[MaskedTalk], shared: Sequence[int], sources: S
     return spellings, {word for word in map(str.casefold, spellings) if hash(word) in found}
 
 
+def counted_compounds(
+    talks: Sequence[MaskedTalk], shared: Sequence[int], sources: Sources, lexicon: Lexicon, keep: Sequence[str]
+) -> tuple[NameFinder, set[int]]:
+    """Return the site's finder of names, and the keys of its frequent full names and old dates."""
+    texts = (searchable(text, talk.replacements) for talk in talks for text in texts_of(talk))
+    finder = NameFinder(texts, lexicon.ordinary, lexicon.proper)
+    compounds = []
+    for talk, start in zip(talks, shared, strict=True):
+        runs = Texts(talk[start:], {*talk.replacements, *keep}, lexicon.ordinary).compounds(finder)
+        compounds.append(array("q", map(compound_key, runs)))
+    return finder, frequent(compounds, sources)
+
+
+def replaced_share(talks: Sequence[MaskedTalk]) -> float | None:
+    """Return the share of the questions' words that are gone, or None if there are no questions."""
+
+    def words(messages: Iterable[Message]) -> Counter[str]:
+        return Counter(WORDS.findall(" ".join(texts_of(part for part in messages if part["role"] == "user"))))
+
+    total = sum(words(talk.original).total() for talk in talks)
+    return sum((words(talk.original) - words(talk)).total() for talk in talks) / total if total else None
+
+
+def script_warnings(scripts: Collection[str]) -> Iterator[str]:
+    if scripts:
+        yield (
+            f"{WARNING}redaction misses names in scripts without capital letters ({', '.join(sorted(scripts))})."
+            " Remove such names from your data, or match them with --redact-pattern."
+        )
+
+
 def label_count(sequences: Sequence[Tokens]) -> int:
     return sum(len(labels) - labels.count(IGNORED) for _, labels in sequences)
 
@@ -105,7 +169,6 @@ def rule_notes(share: float, unit: str, names: Mapping[str, Collection[str]] | N
         f"Rare phrases are not learned: a word of an answer is learned only if at least {MIN_SOURCES} {unit} have it"
         f" after the same word. That leaves {share:.0%} of your answers' tokens."
     )
-    yield "Rare names and unusual words are replaced by made-up ones, which you may see in the example."
     if column:
         yield f"Rows with the same {column} count as one conversation (--answer conversation=none turns this off)."
     if share < LOW_SHARE:

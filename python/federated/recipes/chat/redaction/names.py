@@ -1,0 +1,92 @@
+"""Finds the runs of words that may be a full name, which can be rare although each of its words is frequent."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator
+
+from .phrases import UNSPACED, WORD
+
+WORDS = re.compile(rf"{WORD}|(?=\w)[{UNSPACED}]")
+# A capital letter marks a name in the middle of a sentence, or after a colon, an initial or a title such as "Mr.".
+MID_SENTENCE = re.compile(r"(?:[\w,:\0]|\b[A-Z][a-z]{0,2}\.) $")
+NEXT_WORD = re.compile(r",? ([^\W\d][\w.])")
+PARTICLE = r"(?:v[ao]n|de[lnr]?|d[aiu]|dos|l[ae]|bin|ibn|[ae]l|te[nr])"
+# This joins the words of "Lee, Ann", "Ann B. O'Lee" and "Ann van der Lee".
+NAME_GAP = re.compile(rf"-|,?[ \t\u00a0]{{1,2}}(?:[A-Z](?:\. ?| |['\u2019])|{PARTICLE}[ -]){{0,3}}")
+# A word is common if a site uses it more than this many times as often as a word than as a name.
+COMMON_RATIO = 3
+SCRIPT_NAMES = {"CJK": "Chinese characters", "HIRAGANA": "Japanese kana", "KATAKANA": "Japanese kana"}
+Run = list[re.Match[str]]
+
+
+def preceding(word: re.Match[str]) -> str:
+    return word.string[max(0, word.start() - 8) : word.start()]
+
+
+def is_mid_sentence(word: re.Match[str]) -> bool:
+    return bool(MID_SENTENCE.search(preceding(word)))
+
+
+def script_of(letter: str) -> str:
+    return unicodedata.name(letter, "").partition(" ")[0]
+
+
+def caseless_scripts(words: Iterable[str]) -> set[str]:
+    """Return the names of the scripts in which no capital letter can mark a name."""
+    letters = {word[0] for word in words if unicodedata.category(word[0]) == "Lo" or script_of(word[0]) == "GEORGIAN"}
+    scripts = {script_of(unicodedata.normalize("NFKC", letter)[0]) for letter in letters} - {"LATIN", ""}
+    return {SCRIPT_NAMES.get(script, script.title()) for script in scripts}
+
+
+class NameFinder:
+    """Learns from the capitals in a site's texts which of its words are names.
+
+    The tokenizer has the words of `ordinary` in lower case, and those of `proper` only with a capital.
+    """
+
+    def __init__(self, texts: Iterable[str], ordinary: Collection[str], proper: Collection[str]) -> None:
+        as_word, as_name = Counter[str](), Counter[str]()
+        for word in (word for text in texts for word in WORDS.finditer(text) if not word[0].isupper()):
+            key, after = word[0].casefold(), word.string[word.end() : word.end() + 4]
+            if not word[0][0].isupper():
+                as_word[key] += 1
+            elif is_mid_sentence(word) or ((following := NEXT_WORD.match(after)) and following[1].istitle()):
+                as_name[key] += 1
+            elif key in ordinary:
+                as_word[key] += 1
+        self.proper = {key for key, count in as_name.items() if count > as_word[key]}
+        self.known = proper
+        self.common = {key for key, count in as_word.items() if count > COMMON_RATIO * as_name[key]}
+        self.common.difference_update(proper)
+
+    def is_name_like(self, word: re.Match[str]) -> bool:
+        text, key = word[0], word[0].casefold()
+        if len(text) < 2 or re.search(r"[\d_]", text):
+            return False
+        if not text[0].isupper():
+            return key in self.proper or key in self.known
+        return key not in self.common or (not text.isupper() and is_mid_sentence(word))
+
+    def are_joined(self, left: re.Match[str], right: re.Match[str]) -> bool:
+        # The tokenizer's names are words in other languages, so only the site's own may join a capitalised word.
+        lower = [word[0].casefold() for word in (left, right) if not word[0][0].isupper()]
+        if len(lower) == 1 and lower[0] not in self.proper:
+            return False
+        return bool(NAME_GAP.fullmatch(left.string, left.end(), right.start()))
+
+    def runs(self, text: str) -> Iterator[Run]:
+        found: list[Run] = []
+        for word in filter(self.is_name_like, WORDS.finditer(text)):
+            if found and self.are_joined(found[-1][-1], word):
+                found[-1].append(word)
+            else:
+                found.append([word])
+        return (run for run in found if len(run) > 1 and not self.is_heading(run))
+
+    def is_heading(self, run: Run) -> bool:
+        """Tell the end of "Card Not Working" from that of "this is Mark Brown"."""
+        follows_capital = re.search(r"[A-Z]\w* $", preceding(run[0]))
+        return all(word[0].casefold() in self.common for word in run) and bool(follows_capital or len(run) > 2)
