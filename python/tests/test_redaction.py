@@ -180,6 +180,7 @@ def test_each_tenant_counts_its_own_conversations(chat):
     site = provider(write(rows, "question answer"), chat.training)
     learned = ["Zqxj" in all_learned(data.recipe, data.reading.examples) for data in site.members.values()]
     assert learned == [False, False, True] and "counted within each tenant" in " ".join(site.screen_footer())
+    assert "of the words of a tenant's questions" in " ".join(site.screen_footer())
 
 
 def test_rare_words_of_a_question_are_copied_as_surrogates(chat):

@@ -196,8 +196,9 @@ class TenantData(SiteData):
         errors = {true_id(tenant): error for tenant, error in self.errors.items()}
         yield from (*screen.listed(errors), *self.notes, *screen.terms(self.tenants))
         if self.site.settings.redacts and not self.recipe.privacy:
-            talks = (data.reading.examples.trained[0] for data in self.members.values())
+            talks = [data.reading.examples.trained[0] for data in self.members.values()]
             yield screen.redaction([talk.redaction.learned_share for talk in talks])
+            yield from talks[0].redaction.tenant_notes([talk.redaction for talk in talks])
 
     def accept(self) -> None:
         for data in self.members.values():
