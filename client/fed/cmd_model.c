@@ -11,6 +11,7 @@
 #include "common/json.h"
 #include "common/log.h"
 #include "login.h"
+#include "model/adapter.h"
 #include "model/checkpoint.h"
 #include "model/download.h"
 #include "model/upload.h"
@@ -62,8 +63,8 @@ static const FedStep progress = {show_progress, NULL};
 
 /* A failed import leaves no new workload, but one that was interrupted does: it can go on. */
 static bool
-import(FedTransport *t, const char *name, bool create, const char *trainable, const FedModelFile *file, int64_t *version,
-	   FedError *err)
+import(FedTransport *t, const char *name, bool create, const char *trainable, const char *path, FedModelFile *file,
+	   int64_t *version, FedError *err)
 {
 	int64_t		workload = -1;
 	bool		created = false;
@@ -73,7 +74,7 @@ import(FedTransport *t, const char *name, bool create, const char *trainable, co
 		return workload == 0 ? fed_error_hint(err, "use --create to create the workload") : false;
 	if ((create || trainable != NULL) && !fed_ensure_workload(t, name, trainable, &workload, &created, err))
 		return false;
-	ok = fed_upload_model(t, workload, file, &progress, version, err);
+	ok = fed_adapter_fit(t, workload, path, file, err) && fed_upload_model(t, workload, file, &progress, version, err);
 	if (!ok && created && !fed_error_is_transient(err) && err->kind != FED_ERR_STOPPED)
 		fed_discard_workload(t, workload);
 	return ok;
@@ -105,7 +106,7 @@ fed_cmd_model_import(int argc, char **argv)
 		code = fed_fail("could not read the model", &err);
 	else
 	{
-		if (!import(t, names[0], create, trainable, &file, &version, &err))
+		if (!import(t, names[0], create, trainable, names[1], &file, &version, &err))
 		{
 			if (err.kind == FED_ERR_STOPPED)
 				fed_error_hint(&err, "run the same command again to resume");

@@ -335,11 +335,18 @@ warn_of_part(const char *path)
 						path, n);
 }
 
+char *
+fed_checkpoint_path(const char *path, FedError *err)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && S_ISDIR(st.st_mode) ? choose_in(path, err) : strdup(path);
+}
+
 bool
 fed_checkpoint_open(const char *path, FedModelFile *out, FedError *err)
 {
-	struct stat st;
-	char	   *chosen = stat(path, &st) == 0 && S_ISDIR(st.st_mode) ? choose_in(path, err) : strdup(path);
+	char	   *chosen = fed_checkpoint_path(path, err);
 	bool		ok = chosen != NULL;
 
 	if (ok && ends_with(chosen, INDEX_END))

@@ -15,4 +15,7 @@
  */
 extern bool fed_checkpoint_open(const char *path, FedModelFile *out, FedError *err);
 
+/* Returns the file or index that fed_checkpoint_open() reads, or NULL. The caller frees it. */
+extern char *fed_checkpoint_path(const char *path, FedError *err);
+
 #endif							/* FED_MODEL_CHECKPOINT_H */

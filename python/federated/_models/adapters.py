@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 import tempfile
 import warnings
@@ -36,6 +37,14 @@ def is_wider(name: str, shape: tuple[int, ...], local: tuple[int, ...] | None) -
         return False
     axis = "AB".index(match[1])
     return shape[axis] > local[axis] and shape[:axis] + shape[axis + 1 :] == local[:axis] + local[axis + 1 :]
+
+
+def scale_of(config: Mapping[str, Any]) -> float | None:
+    """Return the factor of LoRA's product, or None for another kind of adapter."""
+    rank, alpha = config.get("r"), config.get("lora_alpha")
+    if not isinstance(rank, int) or rank < 1 or not isinstance(alpha, (int, float)):
+        return None
+    return alpha / (math.sqrt(rank) if config.get("use_rslora") else rank)
 
 
 def folder_here(base: str, revision: str | None) -> Path | None:
@@ -196,7 +205,9 @@ class AdapterModel(ModuleModel):
     def restore(self, path: Path, received: Collection[str] = ()) -> None:
         super().restore(path, received)
         with safe_open(path, "np") as file:
-            expected = json.loads((file.metadata() or {}).get("base_weights", "[]"))
+            metadata = file.metadata() or {}
+        self.check_scale(metadata)
+        expected = json.loads(metadata.get("base_weights", "[]"))
         if not self.knows_base and expected and (actual := self.base_weights()) and not set(actual) <= set(expected):
             warnings.warn(
                 f"the base model in {self.base} has different weights from the one that the workload was created with."
@@ -204,6 +215,18 @@ class AdapterModel(ModuleModel):
                 stacklevel=2,
             )
         self.knows_base = True
+
+    def check_scale(self, metadata: Mapping[str, str]) -> None:
+        """Warn if the same tensors have another strength in this model than in the workload's exports."""
+        stored = json.loads(metadata.get("adapter_config") or metadata.get("imported_adapter_config") or "{}")
+        own, wanted = scale_of(vars(self.module.peft_config[self.adapter])), scale_of(stored)
+        if own and wanted and not math.isclose(own, wanted):
+            warnings.warn(
+                f"this model applies the adapter at {own / wanted:.3g} times its strength. Build it with the"
+                f" workload's settings: r={stored['r']}, lora_alpha={stored['lora_alpha']},"
+                f" use_rslora={bool(stored.get('use_rslora'))}",
+                stacklevel=3,
+            )
 
     def for_site(self, data: Any) -> Model:
         model = super().for_site(data)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -17,6 +17,7 @@ from .._bases.chat_template import stop_ids
 from .._bases.loading import from_files, load_image_processor
 from .._bases.workload_template import workload_template
 from ..errors import FederatedError
+from .adapter_files import recipe_adapter_config
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
 from .layout import add_multimodal_names, add_unloaded_tensors, merged_config
 from .ollama import write_modelfile
@@ -41,7 +42,7 @@ CLASSES = {
 }
 
 
-def unpack(folder: Path) -> None:
+def unpack(folder: Path, training: Mapping[str, Any] | None = None) -> None:
     """Convert a folder with a workload's model.safetensors, in place, to one that PEFT or transformers can load."""
     model = folder / "model.safetensors"
     with safe_open(model, "np") as file:
@@ -51,6 +52,10 @@ def unpack(folder: Path) -> None:
         (folder / ADAPTER).write_text(metadata["adapter_config"])
     elif "transformers_config" in metadata:
         (folder / CONFIG).write_text(metadata["transformers_config"])
+    elif config := recipe_adapter_config(model, training) or json.loads(metadata.get("imported_adapter_config", "{}")):
+        # Programs written for 0.7.0 expect model.safetensors in the folder of an imported adapter.
+        shutil.copy(model, folder / "adapter_model.safetensors")
+        (folder / ADAPTER).write_text(json.dumps(config, indent=2))
 
 
 def write_adapter(source: Path, folder: Path, base: Base) -> None:

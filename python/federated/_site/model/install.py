@@ -244,9 +244,11 @@ def write_model(
     with tempfile.TemporaryDirectory(dir=folder.parent if is_of_tenant else None) as temporary:
         source = Path(temporary)
         shutil.copy(model, source / "model.safetensors")
-        unpack(source)
+        unpack(source, training)
         base_model = base_of(base, training, source / "adapter_config.json")
-        if base_model is None:
+        # An imported adapter names its base as its author's machine had it, so it is merged only into a given one.
+        is_only_named = base is None and not (training or {}).get("base") and (source / "model.safetensors").exists()
+        if base_model is None or is_only_named:
             shutil.copytree(source, folder)
             write_training(folder, training)
             return False
