@@ -167,7 +167,7 @@ def test_the_hub_comes_last(creator, trial, tmp_path, move_to_site, monkeypatch,
     assert files.fetch(of_hub) == tmp_path / name, "the coordinator cannot vouch for a name"
     site.settings = replace(site.settings, policy=None)
     site.obtain_base(ca, code)
-    assert files.fetch(of_hub) == files.download_folder(base["files"])
+    assert files.is_downloaded(files.fetch(of_hub))
     (tmp_path / name / "model.safetensors").write_text("the model that really has this name")
     site.settings = replace(site.settings, policy=str(policy))
     with pytest.raises(FederatedError, match="does not match"):

@@ -11,7 +11,17 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from .._bases.files import difference, download_folder, is_other_file, on_disk
+from .._bases.contents import SETTINGS, matches, names_in
+from .._bases.files import (
+    difference,
+    download_folder,
+    downloads_of,
+    is_downloaded,
+    is_other_file,
+    mismatches,
+    on_disk,
+    settings_of,
+)
 from .._connections.coordinator import Coordinator
 from .._text import one_line, size_text, warn
 from .._version import is_older
@@ -23,7 +33,8 @@ def needs_coordinator(base: Mapping[str, Any]) -> bool:
     """Return whether this machine has the base only from a coordinator, or not at all."""
     if not base.get("files") or os.environ.get("FEDERATED_BASE"):
         return False
-    return on_disk(base) in (None, download_folder(base["files"]))
+    folder = on_disk(base)
+    return folder is None or is_downloaded(folder)
 
 
 def is_missing(base: Mapping[str, Any]) -> bool:
@@ -31,7 +42,7 @@ def is_missing(base: Mapping[str, Any]) -> bool:
     if not needs_coordinator(base):
         return False
     folder = on_disk(base)
-    return folder is None or not all((folder / name).exists() for name in base.get("other_files", ()))
+    return folder is None or bool(mismatches(base.get("other_files", {}), folder))
 
 
 def download_base(
@@ -46,13 +57,19 @@ def download_base(
             if (manifest := stored_manifest(coordinator, workload, version)) is None:
                 return
             check_manifest(manifest, base)
+            # The owner may have uploaded the base, or replaced its card, since this record was read.
+            others = {file["name"]: file["sha256"] for file in manifest["files"] if file["name"] not in base["files"]}
+            offered = {**base, "other_files": others}
             with locked(download_folder(base["files"])):
                 # Another Island may have downloaded it meanwhile.
-                if is_missing(base):
+                if is_missing(offered):
                     size = size_text(manifest["bytes"])
                     note(f'Downloading the base model "{base["name"]}" ({size}) from the coordinator.')
-                    transfer(coordinator, workload, version, base)
+                    transfer(coordinator, workload, version, offered)
     except FederatedError as error:
+        if error.exit_code == NO_CONNECTION and on_disk(base):
+            # Only the card or the license differs, which must not stop a site during an outage.
+            return
         if error.exit_code != NO_CONNECTION or "revision" not in base:
             raise
         warn(f"trying the Hugging Face Hub for the base model, because the coordinator is unreachable: {error}")
@@ -75,10 +92,11 @@ def stored_manifest(coordinator: Coordinator, workload: str, version: int | None
 def check_manifest(manifest: Mapping[str, Any], base: Mapping[str, Any]) -> None:
     """Refuse other files than the workload's, before any is downloaded."""
     offered = {file["name"]: file["sha256"] for file in manifest["files"]}
-    problems = [f"{name} differs or is missing" for name in base["files"] if offered.get(name) != base["files"][name]]
-    problems += [
-        f"it has the unexpected file {name}" for name in offered.keys() - base["files"] if not is_other_file(name)
-    ]
+    expected = {**settings_of(base), **base["files"]}
+    problems = [f"{name} differs or is missing" for name in expected if offered.get(name) != expected[name]]
+    for name in offered.keys() - expected:
+        if not is_other_file(name) or ("other_files" in base and matches(name, SETTINGS)):
+            problems.append(f"it has the unexpected file {name}")
     if problems:
         raise mismatch(base, problems[0])
 
@@ -107,18 +125,33 @@ def locked(folder: Path) -> Iterator[None]:
 
 
 def transfer(coordinator: Coordinator, workload: str, version: int | None, base: Mapping[str, Any]) -> None:
-    folder = download_folder(base["files"])
+    folder = download_folder(base["files"], base["other_files"])
     partial = folder.with_suffix(".partial")
     if folder.exists():
         # It is damaged or incomplete, or the base would not be missing. fed keeps the files that are intact.
         shutil.rmtree(partial, ignore_errors=True)
         folder.rename(partial)
+    prepare(partial, base)
     options = [f"--version={version}"] if version else []
     coordinator.fed("base", "download", workload, str(partial), *options, on_line=Progress())
-    if problem := difference(base, partial):
+    if problem := difference(base, partial) or ", ".join(mismatches(base["other_files"], partial)):
         shutil.rmtree(partial)
         raise mismatch(base, problem)
     partial.rename(folder)
+
+
+def prepare(partial: Path, base: Mapping[str, Any]) -> None:
+    """Remove files that the base lacks, and link those that another download has, so that weights are stored once."""
+    partial.mkdir(mode=0o700, exist_ok=True)
+    for name in names_in(partial) - {*base["files"], *base["other_files"]}:
+        # fed resumes from its hidden files.
+        if not name.startswith("."):
+            (partial / name).unlink()
+    for other in downloads_of(base):
+        for name in names_in(other) & base["files"].keys():
+            # fed verifies the linked files, and downloads those that are damaged or could not be linked.
+            with suppress(OSError):
+                os.link(other / name, partial / name)
 
 
 def note(text: str) -> None:

@@ -2,25 +2,22 @@
 
 from __future__ import annotations
 
+import os
 import re
-from collections.abc import Iterator, Mapping
+import tempfile
+from collections.abc import Iterator
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from .._bases.checksums import digest
-from .._bases.files import HEADER, POOLING, fetch, is_of_hub, is_other_file, matches, terms
+from .._bases.contents import model_files, names_in
+from .._bases.files import HEADER, difference, fetch, is_of_hub, link_to, on_disk, remember, terms
 from .._connections.coordinator import Coordinator
-from .._text import short_list, size_text
+from .._text import shell_words, short_list, size_text
 from ..errors import FederatedError
 from .progress import Progress
+from .selection import CARD, for_upload, replacement_card
 
-# The files of a user's own folder that are uploaded. Other JSON and text files there could be training data.
-OWN_FILES = (
-    POOLING, "model.safetensors.index.json", "generation_config.json", "special_tokens_map.json",
-    "added_tokens.json", "chat_template.json", "tekken.json", "*processor_config.json", "README.md", "LICENSE*",
-    "NOTICE*",
-)  # fmt: skip
 HUB_TIMEOUT = 10
 
 
@@ -28,14 +25,6 @@ def require_upload(coordinator: Coordinator, has_base: bool = True) -> None:
     if not has_base:
         raise FederatedError("the workload has no base model to upload")
     coordinator.require("0.7.0", "uploading a base model")
-
-
-def with_uploaded_files(base: dict[str, Any], workload: Mapping[str, Any]) -> dict[str, Any]:
-    """Keep the record of an upload when a workload is created again, or the coordinator would delete those files."""
-    earlier = (workload.get("training") or {}).get("base") or {}
-    if earlier.get("files") == base["files"] and "other_files" in earlier:
-        return {**base, "other_files": earlier["other_files"]}
-    return base
 
 
 class Upload:
@@ -49,20 +38,38 @@ class Upload:
                 "the workload records no digests of its base model; create it with fed workload create"
             )
         status = coordinator.ask("base", workload=self.workload["name"])["status"]
+        self.has_files = status == "stored"
+
+    @cached_property
+    def is_stored(self) -> bool:
+        """Return whether the coordinator has what this upload would send. Version 0.7.0 may have sent more."""
         # A program that has replaced the training may have dropped the other files.
-        self.is_stored = status == "stored" and "other_files" in self.base
+        if not self.has_files or "other_files" not in self.base:
+            return False
+        return self.local_folder is None or self.record == self.base
+
+    @cached_property
+    def local_folder(self) -> Path | None:
+        # The owner may have corrected one of the other files in the workload's own folder.
+        link = link_to(self.base)
+        is_known = "other_files" in self.base and link.is_dir() and not os.environ.get("FEDERATED_BASE")
+        if is_known and difference({"files": self.base["files"]}, link) is None:
+            return link.resolve()
+        return on_disk(self.base)
 
     @cached_property
     def folder(self) -> Path:
-        return fetch(self.base)
+        return self.local_folder or fetch({key: value for key, value in self.base.items() if key != "other_files"})
 
     @cached_property
-    def other_files(self) -> dict[str, str]:
-        """Return the digests of the files that sites need but do not compare, such as the index of the weights."""
-        paths = [path for path in (*self.folder.iterdir(), self.folder / POOLING) if path.is_file()]
-        names = {str(path.relative_to(self.folder)) for path in paths} - self.base["files"].keys()
-        wanted = [name for name in filter(is_other_file, names) if is_of_hub(self.folder) or matches(name, OWN_FILES)]
-        return {name: digest(self.folder / name) for name in sorted(wanted)}
+    def record(self) -> dict[str, Any]:
+        """Return the description of the base that lists exactly the files to upload."""
+        versions = self.coordinator.rows("versions", workload_id=self.workload["id"])
+        return for_upload(self.base, self.folder, is_trained=any(row["parent_id"] for row in versions))
+
+    @property
+    def names(self) -> set[str]:
+        return {*self.record["files"], *self.record["other_files"]}
 
     @cached_property
     def is_gated(self) -> bool:
@@ -74,11 +81,12 @@ class Upload:
         return "revision" in self.base and is_gated_on_hub(self.base["name"])
 
     def screen(self) -> Iterator[str]:
-        names = sorted({*self.base["files"], *self.other_files})
+        names = sorted(self.names)
         size = sum((self.folder / name).stat().st_size for name in names)
         stated = terms(self.folder)
         link = f" ({stated['license_link']})" if "license_link" in stated else ""
         yield f'Base model "{self.base["name"]}", from {self.folder}: {short_list(names, limit=20)}'
+        yield from self.notes_on_files()
         yield f"  Size: {size_text(size)}. The coordinator's database and its backups grow by that much."
         yield f"  License: {stated.get('license_name') or stated.get('license') or 'not stated'}{link}"
         yield (
@@ -88,17 +96,49 @@ class Upload:
         if self.is_gated:
             yield "  The model is gated or private. Sites would get it without accepting its publisher's conditions."
 
-    def run(self) -> None:
-        if self.other_files != self.base.get("other_files"):
-            self.record_other_files()
-        self.coordinator.fed("base", "upload", self.workload["name"], str(self.folder.absolute()), on_line=Progress())
+    def notes_on_files(self) -> Iterator[str]:
+        if left_out := sorted(names_in(self.folder) - self.names):
+            yield f"  Not uploaded: {short_list(left_out, limit=20)}"
+        if self.record["files"] != self.base["files"]:
+            yield "  The workload stops listing files that the model does not load. Joined sites must consent again."
+        if replacement_card(self.folder):
+            yield f"  {CARD} can name the sites that trained this model. Only its license and languages are uploaded."
 
-    def record_other_files(self) -> None:
+    def refuse_foreign_files(self) -> None:
+        # A snapshot has only what its publisher has chosen to pass on.
+        if not is_of_hub(self.folder) and (foreign := sorted(self.names - model_files(self.folder))):
+            raise FederatedError(
+                f"the workload's trained versions list {short_list(foreign)} as part of the base, but the model does"
+                " not load such files, and they could hold private data. Create a new workload, or, if the sites may"
+                f" have them, first run: fed base upload {shell_words(self.workload['name'], str(self.folder))}"
+            )
+
+    def run(self) -> None:
+        if not self.has_files:
+            self.refuse_foreign_files()
+        if self.record != self.base:
+            self.save_record()
+        with tempfile.TemporaryDirectory() as staged:
+            self.stage(Path(staged))
+            self.coordinator.fed("base", "upload", self.workload["name"], staged, on_line=Progress())
+
+    def stage(self, staged: Path) -> None:
+        """Fill a folder with links to the files, so that the card can be replaced without changing the owner's."""
+        card = replacement_card(self.folder)
+        for name in self.names & names_in(self.folder):
+            (staged / name).parent.mkdir(exist_ok=True)
+            if name == CARD and card:
+                (staged / name).write_bytes(card)
+            else:
+                (staged / name).symlink_to(self.folder.absolute() / name)
+
+    def save_record(self) -> None:
         # The training may have changed while the files were hashed or the user was asked.
         (workload,) = self.coordinator.rows("workloads", id=self.workload["id"])
         if (workload["training"] or {}).get("base") != self.base:
             raise FederatedError("the workload's base model has changed meanwhile; run the command again")
-        training = {**workload["training"], "base": {**self.base, "other_files": self.other_files}}
+        training = {**workload["training"], "base": self.record}
+        remember(self.record, self.folder)
         self.coordinator.call("set_training", workload_id=workload["id"], training=training)
 
 

@@ -33,6 +33,7 @@ class Base:
     template: str | None = None
     # The workload's training settings, if a recipe trained it.
     training: Mapping[str, Any] = field(default_factory=dict)
+    other_files: Mapping[str, str] | None = None
 
     @cached_property
     def spec(self) -> TrainingSpec:
@@ -44,8 +45,8 @@ class Base:
 
     @cached_property
     def folder(self) -> Path:
-        fields = {"name": self.name, "revision": self.revision, "files": self.files}
-        return fetch({name: value for name, value in fields.items() if value})
+        fields = {"name": self.name, "revision": self.revision, "files": self.files, "other_files": self.other_files}
+        return fetch({name: value for name, value in fields.items() if value is not None})
 
     @property
     def place(self) -> str:
@@ -64,9 +65,10 @@ def base_of(base_name: str | None, training: Mapping[str, Any] | None, adapter: 
         name, _, revision = (base_name, "", "") if Path(base_name).is_dir() else base_name.partition("@")
         return Base(name, revision or None, spec.get("files", {}), labels, template, training or {})
     if spec:
-        return Base(spec["name"], spec.get("revision"), spec.get("files", {}), labels, template, training or {})
+        files, others = spec.get("files", {}), spec.get("other_files")
+        return Base(spec["name"], spec.get("revision"), files, labels, template, training or {}, others)
     if adapter.exists():
         config = json.loads(adapter.read_text())
         if config.get("base_model_name_or_path"):
-            return Base(config["base_model_name_or_path"], config.get("revision"))
+            return Base(config["base_model_name_or_path"], config.get("revision") or None)
     return None

@@ -6,23 +6,18 @@ import hashlib
 import json
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
 from .._text import one_line
 from ..errors import FederatedError
 from .checksums import digest
+from .contents import POOLING, PREPROCESSING, SETTINGS, WEIGHTS, defect_of, matches, model_files
+from .contents import weights_of as weights_of
 from .state import state_folder
 
-# The weights that transformers loads. Repositories often hold copies in other formats.
-WEIGHTS = ("model.safetensors", "model*-of-*.safetensors", "pytorch_model*-of-*.safetensors")
-# The file in which sentence-transformers specifies how tokens are pooled into an embedding.
-POOLING = "1_Pooling/config.json"
-# These files specify how images are resized and normalised. The second overrides the first.
-PREPROCESSING = ("preprocessor_config.json", "processor_config.json")
 TOKENIZER = ("tokenizer*.json", "vocab*.json", "vocab*.txt", "merges.txt", "*.model", "*.jinja")
 # The files that determine a model's output. Others, such as the model card, may differ between sites.
 COMPARED = (*WEIGHTS, "config.json", *TOKENIZER, *PREPROCESSING)
@@ -32,12 +27,9 @@ FILES: dict[str, Any] = {
     "ignore_patterns": ["[!1]*/*"],
 }
 
+COMMIT = re.compile(r"[0-9a-f]{40}")
 # The YAML front matter of a model card.
 HEADER = re.compile(r"\s*---\n(.*?)\n---(\n|$)", re.DOTALL)
-
-
-def matches(name: str, patterns: Iterable[str]) -> bool:
-    return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
 def is_other_file(name: str) -> bool:
@@ -47,13 +39,34 @@ def is_other_file(name: str) -> bool:
     return name == POOLING or ("/" not in name and not name.startswith(".") and matches(name, FILES["allow_patterns"]))
 
 
-def weights_of(folder: Path) -> list[Path]:
-    return sorted({path for pattern in WEIGHTS for path in folder.glob(pattern)})
+def settings_of(base: Mapping[str, Any]) -> dict[str, str]:
+    """Return the digests of those `other_files` that are loaded with the model, unlike its card and license."""
+    return {name: value for name, value in base.get("other_files", {}).items() if matches(name, SETTINGS)}
+
+
+def with_other_files(training: dict[str, Any], current: Mapping[str, Any]) -> dict[str, Any]:
+    """Update a training if the owner has since corrected its base's settings. The coordinator offers only those."""
+    own, now = training.get("base") or {}, current.get("base") or {}
+    is_comparable = "other_files" in own and "other_files" in now and own.get("files") == now.get("files")
+    if not is_comparable or settings_of(own) == settings_of(now):
+        return training
+    return {**training, "base": {**own, "other_files": now["other_files"]}}
+
+
+def mismatches(expected: Mapping[str, str], folder: Path) -> list[str]:
+    """Describe each of these `other_files` that the folder lacks, or has with another digest."""
+    problems = []
+    for name in filter(is_other_file, expected):
+        if not (folder / name).is_file():
+            problems.append(f"{name} is missing")
+        elif digest(folder / name) != expected[name]:
+            problems.append(f"{name} differs")
+    return problems
 
 
 def digests(folder: Path) -> dict[str, str]:
     """Return the SHA-256 of each file that matches COMPARED."""
-    paths = {path.name: path for pattern in COMPARED for path in folder.glob(pattern)}
+    paths = {path.name: path for pattern in COMPARED for path in folder.glob(pattern) if path.is_file()}
     return {name: digest(paths[name]) for name in sorted(paths)}
 
 
@@ -91,13 +104,15 @@ def download(name: str, revision: str | None) -> Path:
 
 
 def is_of_hub(folder: Path) -> bool:
-    """Return whether the folder is in the Hub's cache, where folders are named after a commit."""
-    return re.fullmatch(r"[0-9a-f]{40}", folder.name) is not None
+    """Return whether the folder is a snapshot in the Hub's cache. A user's own may be named after a commit too."""
+    return folder.match("models--*/snapshots/*") and COMMIT.fullmatch(folder.name) is not None
 
 
 def describe(name: str, revision: str | None = None) -> dict[str, Any]:
     """Return the description of a base model that a workload stores."""
     folder = place(name, revision)
+    if defect := defect_of(folder):
+        raise FederatedError(one_line(f'the base model "{name}" cannot be used: {defect}'))
     if not weights_of(folder):
         raise FederatedError(
             f'the base model "{name}" has no file model.safetensors. If it has pytorch_model.bin or an adapter, load'
@@ -105,25 +120,42 @@ def describe(name: str, revision: str | None = None) -> dict[str, Any]:
         )
     files = digests(folder)
     if Path(name).is_dir():
-        remember(files, folder)
+        remember({"files": files}, folder)
         return {"name": Path(name).resolve().name, "files": files, **terms(folder)}
-    commit = folder.name if is_of_hub(folder) else revision
+    commit = folder.name if COMMIT.fullmatch(folder.name) else revision
     return {"name": name, **({"revision": commit} if commit else {}), "files": files, **terms(folder)}
 
 
-def link_to(files: Mapping[str, str]) -> Path:
-    """Return the path of the local link to these files' folder. The workload omits the folder, as all sites read it."""
-    return state_folder() / "bases" / hashlib.sha256(json.dumps(files, sort_keys=True).encode()).hexdigest()
+def key_of(files: Mapping[str, str], other_files: Mapping[str, str] | None = None) -> str:
+    """Return a name for these files. Version 0.7.0 used only its first part."""
+    parts = [files] if other_files is None else [files, other_files]
+    return "-".join(hashlib.sha256(json.dumps(part, sort_keys=True).encode()).hexdigest() for part in parts)
 
 
-def download_folder(files: Mapping[str, str]) -> Path:
+def link_to(base: Mapping[str, Any]) -> Path:
+    """Return the path of the local link to a base's folder. The workload omits the folder, as all sites read it."""
+    settings = settings_of(base) if "other_files" in base else None
+    return state_folder() / "bases" / key_of(base.get("files", {}), settings)
+
+
+def download_folder(files: Mapping[str, str], other_files: Mapping[str, str] | None = None) -> Path:
     """Return the folder for the copy from a coordinator, which all of this user's Islands share."""
-    link = link_to(files)
-    return link.parent / "downloaded" / link.name
+    return state_folder() / "bases" / "downloaded" / key_of(files, other_files)
 
 
-def remember(files: Mapping[str, str], folder: Path) -> None:
-    link = link_to(files)
+def is_downloaded(folder: Path) -> bool:
+    return folder.parent == download_folder({}).parent
+
+
+def downloads_of(base: Mapping[str, Any]) -> list[Path]:
+    """Return the finished downloads with this base's `files`, beginning with the best match of its `other_files`."""
+    plain = download_folder(base.get("files", {}))
+    folders = sorted(path for path in plain.parent.glob(f"{plain.name}*") if not path.suffix)
+    return sorted(folders, key=lambda folder: len(mismatches(base.get("other_files", {}), folder)))
+
+
+def remember(base: Mapping[str, Any], folder: Path) -> None:
+    link = link_to(base)
     # If the link is missing, place() raises an error that suggests FEDERATED_BASE.
     with suppress(OSError):
         link.parent.mkdir(parents=True, exist_ok=True)
@@ -161,6 +193,7 @@ def fetch_by_name(base: Mapping[str, Any]) -> Path:
     folder = place(base["name"], base.get("revision"))
     problem = difference(base, folder)
     if problem is not None:
+        problem = defect_of(folder) or problem
         expected = f'"{base["name"]}" {base.get("revision", "")}'.rstrip()
         raise FederatedError(
             one_line(f"the base model in {folder} does not match the workload's base model {expected}: {problem}")
@@ -172,7 +205,7 @@ def on_disk(base: Mapping[str, Any]) -> Path | None:
     """Return a folder of this machine that has the base's files, unless FEDERATED_BASE overrides it."""
     if os.environ.get("FEDERATED_BASE"):
         return None
-    for folder in (cached(base), Path(base["name"]), download_folder(base.get("files", {}))):
+    for folder in (cached(base), Path(base["name"]), *downloads_of(base)):
         if folder is not None and folder.is_dir() and difference(base, folder) is None:
             return folder
     return None
@@ -183,7 +216,9 @@ def cached(base: Mapping[str, Any]) -> Path | None:
     if "FEDERATED_BASE" in os.environ:
         return None
     if "revision" not in base:
-        link = link_to(base.get("files", {}))
+        if "other_files" in base and link_to(base).is_dir():
+            return link_to(base).resolve()
+        link = link_to({"files": base.get("files", {})})
         return link.resolve() if link.is_dir() and not Path(base["name"]).is_dir() else None
     from huggingface_hub import try_to_load_from_cache
     from huggingface_hub.errors import HFValidationError
@@ -207,7 +242,12 @@ def difference(base: Mapping[str, Any], folder: Path) -> str | None:
         # Version 0.3.0 also recorded files that nothing loads.
         if matches(file, COMPARED) and actual.get(file) != expected[file]:
             return f"{file} {'differs' if file in actual else 'is missing'}"
+    if problems := mismatches(settings_of(base), folder):
+        return problems[0]
     unexpected = [path.name for path in weights_of(folder) if path.name not in expected]
+    if "other_files" in base and is_downloaded(folder):
+        unrecorded = model_files(folder) - {*expected, *base["other_files"]}
+        unexpected += sorted(name for name in unrecorded if matches(name, SETTINGS))
     if expected.keys() & PREPROCESSING:
         unexpected += [name for name in PREPROCESSING if name in actual and name not in expected]
     return f"it has the unexpected file {unexpected[0]}" if unexpected else None

@@ -17,7 +17,7 @@ from safetensors import SafetensorError, safe_open
 
 from .._text import one_line, pip_command
 from ..errors import FederatedError
-from .files import PREPROCESSING, weights_of
+from .contents import INDEX, PREPROCESSING, WEIGHTS, defect_of, matches, weights_of
 
 # Attention implementations that need only PyTorch. A base's config could otherwise name a kernel on the Hub.
 BUILT_IN_ATTENTION = (None, "eager", "sdpa")
@@ -122,12 +122,11 @@ def quiet() -> None:
 
 def refuse_other_weights(folder: Path, config: dict[str, Any]) -> None:
     """Raise if the config or index points transformers to a file outside the model, which no digest would cover."""
-    index = folder / "model.safetensors.index.json"
+    index = folder / INDEX
     referenced = [*json.loads(index.read_text()).get("weight_map", {}).values()] if index.exists() else []
     referenced += [config["transformers_weights"]] if "transformers_weights" in config else []
-    allowed = [index.name, *(path.name for path in weights_of(folder))]
-    for name in referenced:
-        if name not in allowed:
+    for name in map(str, referenced):
+        if "/" in name or not matches(name, (INDEX, *WEIGHTS)):
             raise ValueError(f"it refers to the weights file {name!r:.80}, which is not part of the model")
 
 
@@ -147,7 +146,7 @@ def from_files(kind: Any, folder: Path, **options: Any) -> Any:
         reason = (
             "it requires custom code (trust_remote_code), which is never run"
             if "trust_remote_code" in str(error)
-            else str(error)
+            else defect_of(folder) or str(error)
         )
         raise FederatedError(
             f"the model in {folder} cannot be loaded by {kind.__name__}: {one_line(reason.strip().splitlines()[0])}"
