@@ -204,8 +204,8 @@ def test_status_says_why_the_site_is_out_of_a_running_session() -> None:
 @pytest.fixture
 def base(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.delenv("FEDERATED_BASE", raising=False)
-    folder = tmp_path / ("0123456789" * 4)
-    folder.mkdir()
+    folder = tmp_path / "models--acme--small/snapshots" / ("0123456789" * 4)
+    folder.mkdir(parents=True)
     save_file({"weight": np.zeros((300, 1000), np.float32)}, folder / "model.safetensors")
     (folder / "config.json").write_text("{}")
     (folder / "README.md").write_text('---\nlicense: "mit\\e[8m"\n---\n')
@@ -218,7 +218,7 @@ def test_the_base_is_described_by_its_files(base: Path) -> None:
         'Base model: "acme/small" from the Hugging Face Hub, publisher acme, revision 012345678901; license mit [8m;'
         " 300,000 parameters, 1.2 MB."
     )
-    said = screen.base_line({"name": "acme/small"}, own := base.rename(base.with_name("own")))
+    said = screen.base_line({"name": "acme/small"}, own := base.rename(base.parents[2] / base.name))
     assert f"from your folder {own}, publisher and revision unknown" in said and "not verified" in said
 
 

@@ -173,12 +173,12 @@ def models(cluster: Cluster, files: Path, toy: None) -> None:
 
     from federated.recipes import recipe_of
 
-    words = Tokenizer(WordLevel({"Fever": 0, "end": 1}, unk_token="Fever"))
+    words = Tokenizer(WordLevel({"Fever": 0, "end": 1, "cough": 2}, unk_token="Fever"))
     words.pre_tokenizer = pre_tokenizers.Whitespace()
     template = "{% for message in messages %}{{ message['content'] }} end {% endfor %}"
     tokenizer = transformers.PreTrainedTokenizerFast(tokenizer_object=words, eos_token="end", chat_template=template)
     shape = {"hidden_size": 8, "intermediate_size": 8, "num_hidden_layers": 1, "num_attention_heads": 1}
-    net = transformers.LlamaForCausalLM(transformers.LlamaConfig(vocab_size=2, bos_token_id=0, eos_token_id=1, **shape))
+    net = transformers.LlamaForCausalLM(transformers.LlamaConfig(vocab_size=3, bos_token_id=0, eos_token_id=1, **shape))
     # All logits are equal, so it says its first word until the limit.
     torch.nn.init.zeros_(net.lm_head.weight)
     for part in (net, tokenizer):

@@ -14,8 +14,10 @@ from typing import Any, SupportsIndex
 import psycopg
 from safetensors import safe_open
 
-from .._base_transfer.upload import Upload, require_upload, with_uploaded_files
+from .._base_transfer.selection import for_creation
+from .._base_transfer.upload import Upload, require_upload
 from .._bases.files import weights_of
+from .._bases.vocabulary import require_tokenizer
 from .._connections.coordinator import Coordinator, Database
 from .._connections.web import Web, token_of
 from .._models import Model, adapt
@@ -219,7 +221,8 @@ class Server(Aliased):
         existing = known[0] if known else {}
         training, reason = training_for(recipe, plain(options), base is not None, recipe_revision, existing, release)
         if base is not None:
-            training["base"] = with_uploaded_files(describe(base, revision), existing)
+            training["base"] = for_creation(describe(base, revision), base, existing, release)
+            require_tokenizer(training)
             if not is_older(release, "0.7.0") and (origin := exported_version(base)):
                 training["base"]["origin"] = origin
         if epsilon is not None or privacy is not None:

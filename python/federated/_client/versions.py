@@ -12,6 +12,7 @@ from typing import Any, SupportsIndex, TypeVar
 
 from .._base_transfer.download import download_base, is_missing
 from .._bases import Base, base_of, terms
+from .._bases.files import with_other_files
 from .._connections.coordinator import Coordinator
 from .._models import adapt
 from .._moved import Aliased
@@ -132,7 +133,7 @@ class Version(Aliased):
             return path
         path.mkdir(parents=True, exist_ok=True)
         self._export(path / "model.safetensors")
-        unpack(path)
+        unpack(path, self.training)
         write_training(path, self.training)
         self._write_card(path)
         return path
@@ -237,7 +238,8 @@ class Version(Aliased):
 def training_at(workload: Mapping[str, Any], version: int) -> dict[str, Any]:
     """The definition by which a version is read. Later labels or ranges would change what its outputs mean."""
     earlier = [one["training"] for one in workload.get("earlier_trainings", ()) if one["last_version"] >= version]
-    return earlier[0] if earlier else workload.get("training") or {}
+    current = workload.get("training") or {}
+    return with_other_files(earlier[0], current) if earlier else current
 
 
 def find_version(server: Any, workload_id: int, number: SupportsIndex | None = None) -> Version:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NoReturn
 
+from .._bases.files import with_other_files
 from .._connections import trial
 from .._data import Question
 from .._data.conversations.rules import NEWEST
@@ -171,6 +172,9 @@ def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
         if is_replaced(site.settings, workload) or not workload["training"]:
             raise FederatedError(f"{change}. Ask for a new invitation, or run fed leave {site.name}")
         site.settings = replace(site.settings, training=workload["training"])
+    elif workload:
+        training = with_other_files(dict(site.settings.training), workload["training"] or {})
+        site.settings = replace(site.settings, training=training)
     if request.recipe or site.settings.spec.recipe != saved_recipe:
         policy.refuse_unnamed(site.settings.spec.recipe, request.recipe)
     policy.refuse_forbidden(site.settings.training, site.settings.policy)

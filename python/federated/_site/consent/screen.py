@@ -178,7 +178,7 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
     if files.is_of_hub(folder) and not os.path.isdir(base["name"]) and "FEDERATED_BASE" not in os.environ:
         publisher = base["name"].rpartition("/")[0] or "not stated"
         origin = f"from the Hugging Face Hub, publisher {publisher}, revision {folder.name[:12]}"
-    elif folder == files.download_folder(base.get("files", {})):
+    elif files.is_downloaded(folder):
         origin = "from the coordinator, as the workload's owner uploaded it, publisher not verified"
     else:
         origin = f"from your folder {folder.resolve()}, publisher and revision unknown"

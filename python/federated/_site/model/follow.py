@@ -24,6 +24,7 @@ from ..._client.versions import training_at
 from ..._connections.coordinator import Coordinator
 from ..._data.folders import files_in
 from ..._data.memory import available_memory
+from ..._results.adapter_files import is_trained_adapter
 from ..._text import one_line, say
 from ...errors import FederatedError
 from ..consent import session_budget
@@ -164,6 +165,8 @@ class Follower:
         self.pause = self.retry_at = 0.0
         self.background = BackgroundTraining(site, release_base)
         self.hook = VersionHook(site)
+        # Whether each import that was inspected is trained, by its digest.
+        self.imports: dict[str, bool] = {}
 
     def follow(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
         version = fetch_version(coordinator, workload, workload["current_version"])
@@ -179,7 +182,7 @@ class Follower:
             # Tuning would need the version from the coordinator.
             site.update_status(install_problem=None, comparison_problem=None)
             return
-        if not version or not self.is_wanted(version, model):
+        if not version or not (self.is_wanted(version, model) or (not model and self.is_trained(coordinator, version))):
             site.update_status(install_problem=None)
             self.background.resume(coordinator)
             return
@@ -211,12 +214,29 @@ class Follower:
         # The site has changed its choice, and Ollama still has the tuned model.
         return "joint" in model and self.site.settings.use != "tuned"
 
+    def is_trained(self, coordinator: Coordinator, version: Mapping[str, Any]) -> bool:
+        """Return whether an import has learned public examples, or is an adapter that was trained elsewhere."""
+        site, digest = self.site, version["digest"]
+        is_public = version["version"] == (site.settings.training.get("public_examples") or {}).get("version")
+        is_candidate = is_public or (site.settings.spec.descriptor.generates_text and self.imports.get(digest, True))
+        # An installation would delay the rounds of a session, whose result will probably replace it.
+        if not is_candidate or site.is_in_session(coordinator):
+            return False
+        if not is_public and digest not in self.imports:
+            with tempfile.TemporaryDirectory(prefix="download-", dir=site.folder.path) as folder:
+                site.connection.download(coordinator, version, path := Path(folder, "model.safetensors"))
+                self.imports[digest] = is_trained_adapter(path)
+        return is_public or self.imports[digest]
+
     def install(self, coordinator: Coordinator, version: Mapping[str, Any], training: Mapping[str, Any]) -> str:
         """Install a version and say how to use it."""
         site = self.site
         agreed, own = definition(site.settings.training), definition(training)
         if any(agreed[key] != own[key] for key in ("recipe", "base model", "files of the base model")):
             raise FederatedError("it was trained with a different recipe or base model from the one that you agreed to")
+        if training.get("base") != site.settings.training.get("base"):
+            # The owner has uploaded or corrected the base's other files while this site was running.
+            Site(site.folder, replace(site.settings, training=training)).obtain_base()
         with tempfile.TemporaryDirectory(prefix="download-", dir=site.folder.path) as folder:
             site.connection.download(coordinator, version, path := Path(folder, "model.safetensors"))
             file = ModelFile(path, version["workload"], version["version"], version["digest"])

@@ -14,7 +14,7 @@ from typing import Any
 
 from torch import nn
 
-from ..._bases.files import POOLING
+from ..._bases.contents import POOLING
 from ..._bases.layers import linear_layers
 
 # Architectures in which one more layer can compute the mean: attention without queries weighs all tokens equally.
