@@ -36,7 +36,7 @@ def with_new_words(folder: Path, rank: int, value: float) -> Any:
     net = transformers.LlamaForCausalLM.from_pretrained(folder / "base")
     net.resize_token_embeddings(34)
     net.get_input_embeddings().weight.data[32:] = value
-    return peft.get_peft_model(net, peft.LoraConfig(task_type="CAUSAL_LM", **{**LORA, "r": rank}))
+    return peft.get_peft_model(net, peft.LoraConfig(task_type="CAUSAL_LM", lora_alpha=4 * rank, **{**LORA, "r": rank}))
 
 
 def test_a_new_vocabulary_is_in_the_file_and_does_not_travel(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
