@@ -19,6 +19,7 @@
 #include "round/record_budget.h"
 #include "round/record_neighbours.h"
 #include "round/record_privacy.h"
+#include "round/record_shared.h"
 #include "round/rounds.h"
 #include "server/session.h"
 #include "server/workload.h"
@@ -70,7 +71,8 @@ fed_island_offer_dp_sgd(FedIsland *island, const char *ledger_dir, FedError *err
 	}
 	island->session_terms = fed_record_session_terms(island->dp_sgd, limit, ledger_dir, island->host_id, err);
 	island->accepts.privacy_unit = island->dp_sgd;
-	return island->session_terms != NULL;
+	return island->session_terms != NULL &&
+		fed_shared_link(island->session_terms, fed_policy_consent(island->policy)->shared_budget, island->host_id, err);
 }
 
 bool
@@ -100,7 +102,7 @@ fed_island_greet(FedIsland *island, FedHello *hello, FedError *err)
 
 /* A failure is only a warning, because the ledger enforces the limits by itself. */
 static void
-join_neighbours(const FedIsland *island)
+join_neighbours(const FedIsland *island, const json_t *terms)
 {
 	json_t	   *workloads = json_array();
 	FedError	why = {0};
@@ -109,7 +111,7 @@ join_neighbours(const FedIsland *island)
 		json_array_append_new(workloads, json_string(island->only));
 	for (int i = 0; island->only == NULL && i < island->accepts.n; i++)
 		json_array_append_new(workloads, json_string(island->accepts.all[i].workload));
-	if (!fed_neighbours_join(island->record_terms, &island->owner, workloads, &why))
+	if (!fed_neighbours_join(terms, &island->owner, workloads, &why))
 		fed_log_warning("other Islands with the same privacy ledger cannot plan for this one: %s", why.message);
 	json_decref(workloads);
 }
@@ -118,12 +120,16 @@ bool
 fed_island_introduce(FedIsland *island, FedError *err)
 {
 	FedHello	hello;
+	json_t	   *shared = NULL;
 
 	if (!fed_island_greet(island, &hello, err))
 		return false;
 	/* The members of a group only reserve, because each would need an open file. */
 	if (island->record_terms != NULL && !island->takes_turns)
-		join_neighbours(island);
+		join_neighbours(island, island->record_terms);
+	if (!island->takes_turns && fed_shared_terms(island->session_terms, &shared, NULL) && shared != NULL)
+		join_neighbours(island, shared);
+	json_decref(shared);
 	fed_keys_refresh(&island->keys, &island->member);
 	if (!fed_island_accept(island, err))
 		return false;

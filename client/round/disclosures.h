@@ -19,6 +19,7 @@ typedef enum FedAction
 /* The columns of the table. Of two that decline, the first gives the reason. */
 typedef enum FedSafeguard
 {
+	FED_LACKS_NOISE,			/* the site requires record-level noise, and the task has none */
 	FED_VALIDATE_ONLY,			/* the site joined with --validate-only */
 	FED_UNSHARED,				/* its --share lacks the content's word */
 	FED_BEFORE_SHARE,			/* it agreed before --share existed */

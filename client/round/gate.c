@@ -21,6 +21,7 @@ typedef struct Field
 
 /* The coordinator reads these, so they say nothing about the data. */
 static const char *const reasons[FED_SAFEGUARDS] = {
+	[FED_LACKS_NOISE] = FED_REASON_RECORD_NOISE,
 	[FED_VALIDATE_ONLY] = FED_REASON_VALIDATE_ONLY,
 	[FED_POLICY_HIDES] = "the policy requires sample counts to be hidden, but the session discloses them",
 	[FED_MASKED_METRICS] = "the policy's \"secagg_metrics\" requires masked metrics, but the session discloses them",
@@ -88,6 +89,8 @@ applies(const FedGate *gate, FedSafeguard safeguard, const Field *field)
 
 	switch (safeguard)
 	{
+		case FED_LACKS_NOISE:
+			return consent->record_noise && gate->task != NULL && !gate->record_privacy;
 		case FED_VALIDATE_ONLY:
 			return consent->validate_only;
 		case FED_UNSHARED:
@@ -97,7 +100,7 @@ applies(const FedGate *gate, FedSafeguard safeguard, const Field *field)
 		case FED_BASIC_METRICS:
 			return lacks(consent->metrics, field->key);
 		case FED_RECORD_PRIVACY:
-			return gate->record_privacy || consent->record_privacy;
+			return gate->record_privacy || consent->record_privacy || consent->record_noise;
 		case FED_DEMANDS_NOISE:
 			return consent->share != NULL && !consent->chose_share && fed_policy_demands_noise(gate->policy);
 		case FED_POLICY_HIDES:

@@ -134,11 +134,13 @@ read_consent(json_t *value, FedConsent *out, FedError *err)
 	json_error_t why;
 
 	out->exists = true;
-	if (json_unpack_ex(value, &why, JSON_STRICT, "{s?o, s?o, s?b, s?o, s?b, s?b, s?I, s?b, s?b}", "agreed", &out->agreed,
+	if (json_unpack_ex(value, &why, JSON_STRICT, "{s?o, s?o, s?b, s?o, s?b, s?b, s?I, s?b, s?b, s?b, s?s}",
+					   "agreed", &out->agreed,
 					   "share", &out->share, "chose_share", &out->chose_share, "metrics", &out->metrics,
 					   "validate_only", &out->validate_only, "record_privacy", &out->record_privacy,
 					   "min_cell", &out->min_cell, "unadjusted", &out->unadjusted,
-					   "hides_labels", &out->hides_labels) != 0)
+					   "hides_labels", &out->hides_labels, "record_noise", &out->record_noise,
+					   "shared_budget", &out->shared_budget) != 0)
 		return fed_error_set(err, FED_ERR_USAGE, "\"consent\" in the policy is invalid: %s", why.text);
 	if ((out->agreed != NULL && !is_string_list(out->agreed)) || (out->share != NULL && !is_string_list(out->share)) ||
 		(out->metrics != NULL && !is_string_list(out->metrics)))
@@ -302,6 +304,9 @@ check_protections(const FedPolicy *policy, const FedTask *task, FedError *err)
 
 	if (contains(required, "secure_aggregation") && !task->secure_aggregation)
 		return fed_error_set(err, FED_ERR_POLICY, "the policy requires secure aggregation, but the session does not use it");
+	/* The gate would decline too, but only after the download and after others have counted on this Island's masks. */
+	if (policy->consent.record_noise && task->record_choice.unit == NULL)
+		return fed_error_set(err, FED_ERR_POLICY, FED_REASON_RECORD_NOISE);
 	/* The gate declines other unmasked rounds for their count. These send none, but little noise does not hide it. */
 	if (task->record_choice.unit != NULL && policy->secagg.hidden_weights && !task->secure_aggregation)
 		return fed_error_set(err, FED_ERR_POLICY, "the policy requires sample counts to be hidden, but the session does"

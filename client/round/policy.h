@@ -40,6 +40,8 @@ extern void fed_policy_free(FedPolicy *policy);
  */
 extern bool fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *spent, FedError *err);
 
+#define FED_REASON_RECORD_NOISE "the site requires record-level noise, but the session does not have dp_mode record"
+
 /* The reason names no count, because the coordinator reads it. */
 #define FED_REASON_STEPS "local_steps would exceed the site's limit on local epochs; use fewer steps or smaller batches"
 
@@ -86,6 +88,8 @@ typedef struct FedConsent
 	json_int_t	min_cell;
 	int			unadjusted;
 	int			hides_labels;
+	int			record_noise;	/* it takes only the sessions that choose record-level privacy */
+	const char *shared_budget;	/* the file with the terms that it shares with other workloads, or NULL */
 } FedConsent;
 
 /* Returns the total that the policy approves for sessions that choose record-level privacy, or 0 if it names none. */

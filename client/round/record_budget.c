@@ -19,6 +19,7 @@
 #include "core/privacy/accountant.h"
 #include "round/record_ledger.h"
 #include "round/record_neighbours.h"
+#include "round/record_shared.h"
 
 #define RESERVATIONS "%s.reserved"
 
@@ -49,6 +50,9 @@ new_entry(const json_t *terms, const char *host_id, const FedTask *task)
 					  "round", (json_int_t) task->round, "unit", json_object_get(terms, "unit"),
 					  "dataset", json_object_get(terms, "dataset"), "by", json_object_get(terms, "by"),
 					  "noise_multiplier", task->record_noise);
+	/* With this, the site can restore the shared ledger, and can tell the reservations of version 0.7.0 from ours. */
+	if (json_object_get(terms, "shared_dataset") != NULL)
+		json_object_set(entry, "shared_dataset", json_object_get(terms, "shared_dataset"));
 	if (!task->evaluate_only)
 	{
 		json_object_set(entry, "sampling_rate", json_object_get(terms, "sampling_rate"));
@@ -119,12 +123,12 @@ save_reservations(const FedLedger *ledger, const json_t *plans, FedError *err)
 }
 
 static bool
-reserve_later_rounds(const json_t *terms, const char *host_id, const FedTask *task, const FedLedger *ledger,
-					 FedError *err)
+reserve_rounds(const json_t *terms, const char *host_id, const FedTask *task, double rounds, const FedLedger *ledger,
+			   FedError *err)
 {
-	json_t	   *plan = new_plan(terms, host_id, task, later_rounds(task));
+	json_t	   *plan = new_plan(terms, host_id, task, rounds);
 	json_t	   *plans = load_reservations(ledger->path, plan);
-	bool		ok = (later_rounds(task) == 0 || json_array_append(plans, plan) == 0 || fed_error_memory(err)) &&
+	bool		ok = (rounds == 0 || json_array_append(plans, plan) == 0 || fed_error_memory(err)) &&
 		save_reservations(ledger, plans, err);
 
 	json_decref(plans);
@@ -208,7 +212,7 @@ find_conflict(const FedLedger *ledger, json_t *own, json_t *others)
 
 /* Adds the plans of the Islands that are about to begin the same session, and could afford it by themselves. */
 static void
-add_neighbours(json_t *plans, const FedLedger *ledger, const FedOwner *owner, const FedTask *task)
+add_neighbours(json_t *plans, const json_t *own, const FedLedger *ledger, const FedOwner *owner, const FedTask *task)
 {
 	json_t	   *neighbours = fed_neighbours_in_session(ledger->path, owner, task);
 	const char *host_id;
@@ -216,8 +220,18 @@ add_neighbours(json_t *plans, const FedLedger *ledger, const FedOwner *owner, co
 
 	json_object_foreach(neighbours, host_id, terms)
 	{
-		json_t	   *plan = new_plan(terms, host_id, task, later_rounds(task) + 1);
+		json_t	   *shared = NULL;
+		json_t	   *plan;
 
+		/* A neighbour listed itself before the session chose its mechanism, and its cap may have changed since. */
+		if (fed_shared_terms(terms, &shared, NULL) && shared != NULL)
+		{
+			json_object_update(terms, shared);
+			json_object_set(terms, "sampling_rate", json_object_get(own, "sampling_rate"));
+			json_object_set(terms, "steps", json_object_get(own, "steps"));
+			json_decref(shared);
+		}
+		plan = new_plan(terms, host_id, task, later_rounds(task) + 1);
 		if (fed_entry_is_valid(plan) && !contains(plans, plan, same_plan) &&
 			!contains(ledger->entries, plan, same_plan) && check_limits(plan, ledger, plan, "session", NULL))
 			json_array_append(plans, plan);
@@ -253,7 +267,7 @@ admit(const json_t *terms, const FedOwner *owner, const FedTask *task, const Fed
 	const json_t *conflict;
 	bool		ok = check_limits(terms, ledger, own, "session", err);
 
-	add_neighbours(others, ledger, owner, task);
+	add_neighbours(others, terms, ledger, owner, task);
 	if (ok && (conflict = find_conflict(ledger, own, others)) != NULL)
 		ok = refuse_conflict(ledger, task, conflict, err);
 	json_decref(others);
@@ -300,8 +314,8 @@ check_evaluation(const FedLedger *ledger, json_t *entry, FedError *err)
 	return json_object_set_new(entry, "noise_multiplier", json_real(noise)) == 0 || fed_error_memory(err);
 }
 
-double
-fed_budget_account(const json_t *terms, const FedOwner *owner, const FedTask *task, double applied, FedError *err)
+static double
+account(const json_t *terms, const FedOwner *owner, const FedTask *task, double applied, FedError *err)
 {
 	FedLedger	ledger;
 	json_t	   *entry = new_entry(terms, owner->host_id, task);
@@ -315,11 +329,91 @@ fed_budget_account(const json_t *terms, const FedOwner *owner, const FedTask *ta
 	if (ok && applied > 0 && applied < noise)
 		ok = fed_error_set(err, FED_ERR_TRAINER, "the privacy ledger changed during the evaluation");
 	if (ok && applied > 0)
-		ok = (task->evaluate_only || reserve_later_rounds(terms, owner->host_id, task, &ledger, err)) &&
+		ok = (task->evaluate_only || reserve_rounds(terms, owner->host_id, task, later_rounds(task), &ledger, err)) &&
 			fed_ledger_append(&ledger, entry, err);
 	json_decref(entry);
 	fed_ledger_close(&ledger);
 	return ok ? noise : 0;
+}
+
+/* Returns the reservation that has room for this round at the same cost, or NULL. */
+static const json_t *
+find_reservation(const json_t *plans, const json_t *entry)
+{
+	static const char *const keys[] = {"host_id", "session_id", "workload", "unit", "noise_multiplier", "sampling_rate",
+	NULL};
+
+	for (size_t i = 0; i < json_array_size(plans); i++)
+	{
+		const json_t *plan = json_array_get(plans, i);
+
+		if (fed_entries_agree(plan, entry, keys) && number(plan, "steps") >= number(entry, "steps"))
+			return plan;
+	}
+	return NULL;
+}
+
+/*
+ * Checks a round against the shared ledger, and optionally charges it. Reserved rounds keep the cap under which they
+ * were admitted. Their reservation therefore only shrinks, however many rounds a later task announces.
+ */
+static bool
+account_shared(json_t *shared, const FedOwner *owner, const FedTask *task, FedLedger *ledger, bool charges,
+			   FedError *err)
+{
+	json_t	   *entry = new_entry(shared, owner->host_id, task);
+	json_t	   *plans = load_reservations(ledger->path, NULL);
+	const json_t *reserved = find_reservation(plans, entry);
+	double		rounds = later_rounds(task);
+	bool		ok;
+
+	if (reserved != NULL)
+	{
+		double		cap = fmax(number(shared, "site_epsilon"), number(reserved, "site_epsilon"));
+
+		rounds = fmin(rounds, floor(number(reserved, "steps") / number(entry, "steps")) - 1);
+		json_object_set_new(shared, "site_epsilon", json_real(cap));
+	}
+	ok = (entry != NULL || fed_error_memory(err)) && (reserved != NULL || admit(shared, owner, task, ledger, err)) &&
+		check_limits(shared, ledger, entry, "round", err);
+	if (ok && charges)
+		ok = reserve_rounds(shared, owner->host_id, task, rounds, ledger, err) && fed_ledger_append(ledger, entry, err);
+	json_decref(plans);
+	json_decref(entry);
+	return ok;
+}
+
+/* The shared ledger is locked throughout and charged first, so a crash never leaves it behind the Island's own. */
+static double
+account_both(const json_t *terms, json_t *shared, const FedOwner *owner, const FedTask *task, double applied,
+			 FedError *err)
+{
+	FedLedger	ledger;
+	json_t	   *own = json_deep_copy(terms);
+	bool		ok = fed_ledger_open(&ledger, fed_json_text(shared, "ledger"), err) &&
+		(json_object_set(own, "shared_dataset", json_object_get(shared, "dataset")) == 0 || fed_error_memory(err)) &&
+		account(own, owner, task, 0, err) > 0 && account_shared(shared, owner, task, &ledger, applied > 0, err);
+
+	if (ok && applied > 0)
+		ok = account(own, owner, task, applied, err) > 0;
+	json_decref(own);
+	fed_ledger_close(&ledger);
+	return ok ? task->record_noise : 0;
+}
+
+double
+fed_budget_account(const json_t *terms, const FedOwner *owner, const FedTask *task, double applied, FedError *err)
+{
+	json_t	   *shared = NULL;
+	double		noise;
+
+	if (!task->evaluate_only && !fed_shared_terms(terms, &shared, err))
+		return 0;
+	if (shared == NULL)
+		return account(terms, owner, task, applied, err);
+	noise = account_both(terms, shared, owner, task, applied, err);
+	json_decref(shared);
+	return noise;
 }
 
 bool
@@ -355,8 +449,8 @@ release_session(const char *path, const char *session_id)
 }
 
 /* The file is replaced atomically, so it can be read without the lock, which must not wait for the network. */
-void
-fed_budget_release(const json_t *terms, const char *host_id, FedSessionEnded ended, void *arg)
+static void
+release_ended(const json_t *terms, const char *host_id, FedSessionEnded ended, void *arg)
 {
 	const char *path = fed_json_text(terms, "ledger");
 	json_t	   *plans = load_reservations(path, NULL);
@@ -377,6 +471,17 @@ fed_budget_release(const json_t *terms, const char *host_id, FedSessionEnded end
 	}
 	json_decref(asked);
 	json_decref(plans);
+}
+
+void
+fed_budget_release(const json_t *terms, const char *host_id, FedSessionEnded ended, void *arg)
+{
+	json_t	   *shared = NULL;
+
+	release_ended(terms, host_id, ended, arg);
+	if (fed_shared_terms(terms, &shared, NULL) && shared != NULL)
+		release_ended(shared, host_id, ended, arg);
+	json_decref(shared);
 }
 
 bool

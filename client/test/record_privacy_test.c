@@ -2,12 +2,17 @@
  * record_privacy_test.c
  *		An Island pays for all that it trains in a session that chooses record-level privacy.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "check.h"
 #include "common/file.h"
+#include "round/record_budget.h"
 #include "round/record_privacy.h"
+#include "round/record_shared.h"
 
 static char dir[] = "/tmp/fed-record-privacy-XXXXXX";
 
@@ -49,6 +54,57 @@ trains(const char *host_id, double limit, FedTask task, bool finishes)
 	return ok;
 }
 
+/* Returns whether an Island is charged for the task under a shared cap. With a cap of 0 it has no file of terms. */
+static bool
+pays(const char *ledger, const char *host_id, double cap, FedTask task)
+{
+	char		path[200];
+	FedError	err = {0};
+	FedOwner	owner = {0};
+	json_t	   *linked = fed_record_session_terms("row", 0, dir, host_id, &err);
+	json_t	   *terms = fed_record_terms_for(linked, &task);
+	json_t	   *shared = json_pack("{s:s++, s:s, s:{s:s}, s:f}", "ledger", dir, "/", ledger, "workload", host_id,
+								   "datasets", host_id, "", "site_epsilon", cap);
+	bool		ok;
+
+	strcpy(owner.host_id, host_id);
+	snprintf(path, sizeof(path), "%s/%s.json", dir, host_id);
+	ok = (cap == 0 || json_dump_file(shared, path, 0) == 0) && fed_shared_link(terms, path, host_id, &err) &&
+		fed_budget_account(terms, &owner, &task, task.record_noise, &err) > 0;
+	json_decref(shared);
+	json_decref(terms);
+	json_decref(linked);
+	return ok;
+}
+
+/* Two rounds cost epsilon 2.4, and four cost 3.4. */
+static void
+test_shared_cap(void)
+{
+	FedTask		longer = task_of(2, 0.2, 10);
+	FedTask		weaker = longer;
+	int			admitted = 0;
+	int			status;
+
+	for (char name[] = "a"; name[0] < 'i'; name[0]++)
+	{
+		if (fork() == 0)
+			_exit(pays("race", name, 3, task_of(1, 0.2, 10)) ? 0 : 1);
+	}
+	while (wait(&status) > 0)
+		admitted += status == 0;
+	check(admitted == 1, "of eight concurrent workloads, the cap admits one");
+	check(!pays("race", "unknown", 0, task_of(1, 0.01, 1)), "an Island that cannot read the cap declines");
+
+	weaker.record_noise = 1;
+	longer.record_rounds = 50;
+	check(pays("lowered", "first", 100, task_of(1, 0.2, 10)) && !pays("lowered", "first", 1, weaker),
+		  "a reservation covers no round with less noise");
+	check(pays("lowered", "first", 1, longer), "a reserved round finishes after the cap was lowered");
+	longer.round = 3;
+	check(!pays("lowered", "first", 1, longer), "but the session cannot add rounds");
+}
+
 int
 main(void)
 {
@@ -63,6 +119,7 @@ main(void)
 	check(trains("free", 0, task_of(1, 0.2, 10), true) && trains("free", 0, task_of(1, 0.2, 10), true),
 		  "a lost update is trained again");
 	check(!trains("free", 0, task_of(2, 0.2, 10), true), "which costs the last round, also without a limit");
+	test_shared_cap();
 	fed_remove_tree(dir);
 	return checks_done();
 }

@@ -51,7 +51,10 @@ POLICIES = {
     "noise budget": {"lifetime_epsilon": 8},
     "noise at the site": {"require": ["local_differential_privacy"]},
     "noise within an epsilon": {"min_noise_multiplier": 2, "record_epsilon": 4},
+    "record noise": {},
 }
+# These policies are values of --require.
+REQUIRED = {"noise option": ("noise",), "record noise": ("record-noise",)}
 FOLD = {"validation": {"fold": 1, "parts": 2}}
 TASKS = {
     "training": ("train", 2, {}),
@@ -196,7 +199,7 @@ def settings_of(site, folder):
     settings = settings_with(
         training=RECIPES[site.recipe][0] | ({"privacy": {"epsilon": 3}} if site.epsilon else {}),
         policy=str(policy) if POLICIES[site.policy] else None,
-        bounds=Bounds(require=("noise",) * (site.policy == "noise option")),
+        bounds=Bounds(require=REQUIRED["noise option"] if site.policy == "noise option" else ()),
         tenants=Tenancy("00", 5, "ward") if site.tenants else None,
         file="rows.csv",
         split_salt="risk/north",
@@ -215,7 +218,8 @@ def settings_of(site, folder):
         later += ["split_salt"] * (release == "0.3.0")
         saved = json.loads(file.read_text())
         file.write_text(json.dumps({key: saved[key] for key in saved.keys() - later}))
-    return read_settings(file)
+    # A site of any release can add record-noise to the consent that it has.
+    return replace(read_settings(file), bounds=Bounds(require=REQUIRED.get(site.policy, ())))
 
 
 def ask(*requests):

@@ -156,7 +156,7 @@ SITE_DATA = {
     **REGRESSION_ONLY,
     **CHAT_ONLY,
     "--max-epsilon 5": r"up\s+to\s+epsilon\s+5\s",
-    "--dataset ward": "exit 1\n.*needs a workload with record-level privacy",
+    "--dataset ward": "python/tests/test_shared_budget.py",
 }
 
 MODES = [

@@ -11,7 +11,7 @@ from gate_cases import ask
 UPDATES = """
 SELECT jsonb_agg(u.metrics || jsonb_build_object('island', i.host_id, 'samples', u.num_samples, 'kind', r.kind,
     'has_sums', EXISTS (SELECT FROM federated.update_sums WHERE update_id = u.id), 'validates', s.kind <> 'training',
-    'recipe', w.training -> 'recipe', 'is_noisy', w.training ? 'privacy'))
+    'recipe', w.training -> 'recipe', 'is_noisy', s.config ? 'dp_record'))
 FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id JOIN federated.islands i ON i.id = u.island_id
 JOIN federated.sessions s ON s.id = r.session_id JOIN federated.workloads w ON w.id = s.workload_id
 WHERE s.id::text = ANY (%s) AND %s IN (i.host_id, i.group_name)

@@ -23,6 +23,7 @@ from gate_cases import (
 from sites import settings_with
 from test_web import TREE
 
+from federated import FederatedError
 from federated._site.gate import Gate
 from federated._site.options import apply_options
 
@@ -57,6 +58,7 @@ def promised(case):
     """Return the fields that may leave by docs/validation.md and docs/reference/{policy,record-privacy}.md."""
     share, fields = () if noise_overrides_share(case) else case.share, set(case.fields)
     declines = [
+        case.policy == "record noise" and not case.is_noisy,
         case.consent == "validate only" and case.task != "validation",
         case.consent == "narrow" and (case.task.startswith("fold") or "word_counts" in fields),
         "adjusted_sums" in fields and (case.is_before_gate or case.consent == "none"),
@@ -72,7 +74,7 @@ def promised(case):
     if case.task and any(declines):
         return DECLINED
     withheld = [
-        (case.is_noisy, fields - WITHIN_EPSILON),
+        (case.is_noisy or case.policy == "record noise", fields - WITHIN_EPSILON),
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"} if case.is_before_share else COHORT),
         (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated", "noisy_evaluated"}),
@@ -161,6 +163,9 @@ def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
     for case, new in decisions.items():
         if case.consent == "narrow" or case.task.startswith("record") or is_refused_earlier(case):
             continue
+        if case.policy == "record noise":
+            # Version 0.5.0 refuses the folder of such a site.
+            continue
         old = released_by_0_5_0(case)
         if case.metrics == "none":
             # Neither version sends metrics in such a session.
@@ -182,7 +187,12 @@ def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
 def test_a_site_offers_dp_sgd_only_where_no_safeguard_is_lost_without_approval(policy, tmp_path):
     settings = settings_of(Case("0.5.0", policy, False, "chat", False), tmp_path)
     for masks, epsilon in product((None, True), (None, 5)):
-        gate = Gate(apply_options(settings, {"--mask": masks, "--max-epsilon": epsilon}, {}))
+        options = {"--mask": masks, "--max-epsilon": epsilon}
+        if policy == "record noise" and masks and not epsilon:
+            with pytest.raises(FederatedError, match="needs --max-epsilon"):
+                apply_options(settings, options, {})
+            continue
+        gate = Gate(apply_options(settings, options, {}))
         approved = POLICIES[policy].get("record_epsilon", epsilon)
         takes_part = approved or not (masks or policy.startswith("noise"))
         assert (gate.dp_sgd_unit, gate.rules.get("record_epsilon")) == ("row" if takes_part else None, approved)

@@ -195,6 +195,7 @@ def test_a_site_remembers_the_guarantee_and_the_epsilon_of_a_deleted_session(sit
     sites.owner.sql("SELECT federated_delete_session(%s)", run.id)
     (status,) = json.loads(sites.owner.fed("status", name, "--json"))
     assert [one["statement"] for one in status["session_privacy"]] == [statement]
+    assert status["messages"][0] == f"Privacy of version {status['version']}, which {name} uses: {statement}"
 
     (process := sites.processes.pop()).terminate()
     process.wait()
@@ -215,6 +216,68 @@ def test_a_site_with_epsilon_sends_only_noisy_figures(sites):
     assert not sites.received(run) & {"loss", "sums"}
     assert not sites.summary(name) and not sites.owner.sql(DECLARED, name)
     sites.check_screen(name, run)
+
+
+def test_a_site_that_requires_record_noise_sends_nothing_else(sites):
+    name = sites.join("gate-record", "--require=record-noise", "--max-epsilon=3")
+    run = sites.start(1, dp_mode="central", dp_sigma=0.001)
+    sites.until(lambda: run.status == "failed")
+    assert "requires record-level noise" in run.document["participants"][0]["reason"] and not sites.received(run)
+    run = sites.train(1, **RECORD)
+    assert journalled(name, run).keys() == WITHIN_EPSILON and journalled(name).keys() == {"reason"}
+    assert sites.summary(name).keys() == {"terms"} and not sites.owner.sql(DECLARED, name)
+    sites.check_screen(name, run)
+    report = sites.owner.sql("SELECT federated_report(result_version_id) FROM federated.sessions WHERE id = %s", run.id)
+    assert "sampling_rate 0.2, steps 10" in report and not re.search("local_epochs|learning_rate|batch_size", report)
+
+    # The cap also binds a workload that is joined without it.
+    sites.workload = "gate-second"
+    sites.owner.creator.create(sites.workload, "table", columns=COLUMNS, target="ill")
+    second = sites.join("gate-second")
+    assert "is epsilon 3 per row, of which 2.00 is spent" in sites.log(second).read_text()
+    run = sites.start(1, **RECORD | {"epsilon_budget": 3})
+    sites.until(lambda: run.status == "failed")
+    assert "budget for all workloads" in run.document["participants"][0]["reason"] and not sites.received(run)
+
+
+def test_status_begins_with_the_guarantee_of_the_model_in_use(sites):
+    sites.program = FED
+    name = sites.join("gate-status")
+    used = sites.train(1, publish="last", make_current="always").document["result_version"]
+    sites.until(lambda: "uses version" in sites.log(name).read_text())
+    noisy = sites.train(1, **RECORD, base_version="1").document
+    first, *lines = sites.owner.fed("status", name).splitlines()
+    assert first.startswith(f"Privacy of version {used}, which {name} uses: none.")
+    (claim,) = (line for line in lines if noisy["privacy"]["statement"] in line)
+    assert claim.startswith(f"Privacy of version {noisy['result_version']} ") and "not in use" in claim
+    assert lines.count("Outside the guarantee:") == 1
+
+
+def test_an_epsilon_that_replaces_a_safeguard_needs_consent(idle):
+    idle.fed("join", *idle.invitation(), "--yes", "--require=noise")
+    resume, lost = ("join", "--resume", idle.name), "the noise for your site as a whole"
+    assert f"would replace {lost}" in idle.fed(*resume, "--max-epsilon=40", status=1)
+    assert not Gate(idle.site.settings).dp_sgd_unit and "needs new consent" not in idle.fed("status")
+    screen = idle.fed(*resume, "--max-epsilon=40", "--accept-changes")
+    assert all(words in screen for words in (f"replaces {lost}", "next to nothing", "Outside the guarantee"))
+    for epsilon in (40, 3):
+        assert "consent" not in idle.fed(*resume, f"--max-epsilon={epsilon}")
+    idle.fed(*resume, "--max-epsilon=4", status=1)
+    idle.fed(*resume, "--require=record-noise")
+    assert "without record-level noise" in idle.fed(*resume, "--require=secure-aggregation", status=1)
+
+
+@pytest.mark.parametrize("agreed", [{}, {"record_epsilon": 2}])
+def test_a_policy_cannot_raise_such_an_epsilon_unasked(idle, agreed):
+    (policy := idle.folder / "policy.json").write_text(json.dumps(agreed))
+    idle.fed("join", *idle.invitation(), "--yes", "--policy", policy)
+    resume = ("join", "--resume", idle.name)
+    assert ("noise replaces" in idle.fed(*resume, "--require=noise")) == bool(agreed)
+    policy.write_text('{"record_epsilon": 50}')
+    assert "epsilon of 50" in idle.fed(*resume, "--yes")
+    assert Gate(idle.site.settings).rules.get("record_epsilon") == agreed.get("record_epsilon")
+    idle.fed(*resume, "--accept-changes")
+    assert Gate(idle.site.settings).rules["record_epsilon"] == 50
 
 
 def divide(file):

@@ -156,7 +156,7 @@ def test_a_reason_has_no_values_of_the_rows():
     ("old", "new", "error"),
     [
         ("", "", ""),
-        ("CELLS(D, _,", "CELLS(D,", "CELLS"),
+        ("CELLS(D, D,", "CELLS(D,", "CELLS"),
         ("CONTENT(reason)", "CONTENT(oldest)", "FOR_oldest"),
         ("\tFED_SAFEGUARDS\n", "\tFED_NEW, FED_SAFEGUARDS\n", "one argument for each safeguard"),
     ],

@@ -41,6 +41,13 @@ SITES = {
     "masks-required": ("0.5.0", "bounds", {"bounds": Bounds(require=("secure-aggregation",))}),
     "noise-and-chosen-share": ("0.5.0", "bounds", {**SHARING, "chose_share": True, "bounds": Bounds(5, ("noise",))}),
     "epsilon": ("0.5.0", "record-level privacy", {"training": PRIVATE, "budget": Budget("north")}),
+    "max-epsilon": ("0.8.0", "shared epsilon", {"budget": Budget(session_epsilon=3)}),
+    "raised-policy": (
+        "0.8.0",
+        "agreed epsilon",
+        {"budget": Budget(agreed_epsilon=2), "policy": {"min_noise_multiplier": 1, "record_epsilon": 9}},
+    ),
+    "record-noise": ("0.8.0", "record-level noise only", {"bounds": Bounds(require=("record-noise",))}),
     "validates": ("0.5.0", "validate only", {**SHARING, "validate_only": True}),
     "validates-regression": ("0.5.0", "validate only", {**SHARING, "validate_only": True, "training": REGRESSION}),
     "validates-with-answers": (NEW, "validate only", {**SHARING, "validate_only": True, "answers": GROUPED}),
@@ -66,6 +73,8 @@ SITES = {
     "bins": (NEW, "small cells in persons", {"share": SHARES, "summary": {"sum_slots": 9}, "answers": GROUPED}),
     "tenants": (NEW, "tenants", {"tenants": Tenancy("00", 5, "shop"), "consent": "1", "split_salt": "risk/acme"}),
 }
+# Earlier releases may fail on these even without the guard, because they do not know a value.
+UNKNOWN_VALUES = {"record-noise", "raised-policy"}
 # A release has accepted a folder when it goes on to load the recipe.
 RESUME = """
 import json, sys
@@ -149,10 +158,11 @@ def test_a_release_resumes_only_the_sites_whose_safeguards_it_applies(sites, ver
         Site(folder).save_migrated()
         assert Site(folder).settings == settings
     # Only the settings file can be the reason for a refusal, because the release resumes these copies.
-    for name, settings in sites.items():
-        unguarded_folder(tmp_path / "federated" / f"unguarded-{name}", settings)
+    known = sites.keys() - UNKNOWN_VALUES
+    for name in known:
+        unguarded_folder(tmp_path / "federated" / f"unguarded-{name}", sites[name])
     expected = {name for name, (oldest, *_) in SITES.items() if Version(oldest) <= Version(version)}
-    assert resumed_by(version, tmp_path) == expected | {f"unguarded-{name}" for name in sites}
+    assert resumed_by(version, tmp_path) == expected | {f"unguarded-{name}" for name in known}
 
 
 def test_an_unreadable_policy_counts_as_a_strict_one(sites):

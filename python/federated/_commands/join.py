@@ -20,7 +20,7 @@ from .._data.sheet import GROUP
 from .._site import lifecycle
 from .._site.consent import policy
 from .._site.invitation import locate
-from .._site.settings import SHARES
+from .._site.settings import RECORD_NOISE, SHARES
 from .._site.site import open_site
 from .._site.tenants.lifecycle import take_back
 from ..errors import FederatedError
@@ -78,10 +78,12 @@ def make_parser() -> Parser:
         "--require",
         metavar="WHAT",
         action="append",
-        choices=[*policy.PROTECTIONS, "none"],
-        help="decline sessions that lack noise or secure-aggregation; repeatable; none removes the requirement",
+        choices=[*policy.PROTECTIONS, RECORD_NOISE, "none"],
+        help="decline sessions that lack noise, record-noise or secure-aggregation; repeatable; none clears the list",
     )
-    add("--max-epsilon", metavar="E", type=epsilon, help="the total record-level epsilon that you approve")
+    add(
+        "--max-epsilon", metavar="E", type=epsilon, help="the total record-level epsilon of all workloads on these data"
+    )
     add("--dataset", metavar="NAME", help="declare that workloads with another NAME use none of these people")
     add("--policy", metavar="FILE", type=Path, help='your own rules as JSON, such as {"min_cohort": 5}')
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")

@@ -71,6 +71,7 @@ class Folder:
         self.invitation = path / "invitation"
         self.identity, self.public_key, self.trust = path / "identity", path / "identity.pub", path / "trust"
         self.fed_state, self.cache = path / "state", path / "cache.sqlite"
+        self.session_ledgers, self.shared_budget = self.fed_state / "session-ledgers", path / "shared-budget.json"
         self.models, self.comparison = path / "models", path / "comparison"
         self.memorised, self.new_rows = path / "memorised.json", path / "new-rows"
         self.tuned_weights = self.comparison / "tuned.safetensors"

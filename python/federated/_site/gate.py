@@ -88,6 +88,7 @@ def consent_of(settings: Settings, is_proposal: bool) -> dict[str, Any]:
         "metrics": None if is_proposal or settings.sends_all_metrics or settings.spec.is_custom else BASIC_METRICS,
         "validate_only": settings.validate_only,
         "record_privacy": settings.has_record_privacy,
+        "record_noise": settings.requires_record_noise or None,
         "min_cell": settings.min_class_rows,
         "unadjusted": not settings.adjusts,
         "hides_labels": hides_labels(settings),
@@ -100,7 +101,7 @@ class Gate:
 
     def __init__(self, settings: Settings, is_proposal: bool = False) -> None:
         self.settings = settings
-        rules = policy.within(policy.in_force(settings), {} if is_proposal else settings.agreed_limits)
+        rules = policy.in_force(settings) if is_proposal else policy.as_consented(settings)
         self.rules = {**rules, "consent": consent_of(settings, is_proposal)}
 
     def ask(self, **request: Any) -> Any:
@@ -111,7 +112,9 @@ class Gate:
 
     def write_policy(self, folder: Folder) -> Path:
         """Write the terms for fed island run, and return their file."""
-        write_json(path := folder.path / "policy-in-force.json", self.rules)
+        shared = {"shared_budget": str(folder.shared_budget)} if self.dp_sgd_unit else {}
+        rules = {**self.rules, "consent": self.rules["consent"] | shared}
+        write_json(path := folder.path / "policy-in-force.json", rules)
         return path
 
     def table(self, keys: Mapping[str, Sequence[str]], **terms: bool) -> list[Disclosure]:
@@ -204,6 +207,8 @@ def not_agreed(settings: Settings) -> list[str]:
     relaxed = [
         f'more than "{key}" of the earlier policy allowed' for key in limited if limited[key] != proposal.rules.get(key)
     ]
+    if policy.exceeds_approval(settings, proposal.rules):
+        relaxed.append(f"updates with a record-level epsilon of {proposal.rules['record_epsilon']:g}")
     return [one.label for one in proposal.contents.values() if one.name not in agreed(settings)] + relaxed
 
 
@@ -212,4 +217,5 @@ def as_agreed(settings: Settings) -> Settings:
     proposal = Gate(settings, is_proposal=True)
     limits = policy.limits_of(proposal.rules)
     names = (*proposal.contents, *({TENANT_LABELS} & set(settings.agreed)))
-    return replace(settings, agreed=names, agreed_limits=limits, sends_all_metrics=True)
+    budget = replace(settings.budget, agreed_epsilon=policy.replacing_epsilon(settings, proposal.rules))
+    return replace(settings, agreed=names, agreed_limits=limits, budget=budget, sends_all_metrics=True)

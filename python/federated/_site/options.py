@@ -9,7 +9,7 @@ from typing import Any
 from .._data.sheet import MAP
 from .._data.tenants import PLACEHOLDER
 from ..errors import FederatedError
-from .consent import budget
+from .consent import budget, shared_budget
 from .dataset import is_query
 from .gate import Gate
 from .settings import SHARES, Budget, Settings, Tenancy, options_of, with_options
@@ -29,10 +29,9 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
             f"{names[0]} needs an invitation for many Islands."
             " Ask an administrator of the coordinator for one: fed workload invite WORKLOAD NAME --max-islands N"
         )
-    if new.budget.max_epsilon and new.spec.leaves_privacy_to_sessions:
-        new = replace(new, budget=replace(new.budget, max_epsilon=None, session_epsilon=new.budget.max_epsilon))
-        given = [name for name in given if name != "--max-epsilon"]
-    if not new.has_record_privacy and (names := [name for name in given if name in options_of(Budget())]):
+    if new.spec.leaves_privacy_to_sessions:
+        new = with_session_epsilon(new)
+    elif not new.has_record_privacy and (names := [name for name in given if name in options_of(Budget())]):
         raise FederatedError(
             f"{names[0]} needs a workload with record-level privacy, but this one has none."
             " To decline sessions without noise, use --require noise"
@@ -42,7 +41,33 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
             raise FederatedError(f'{name} needs the recipe "regression", but the recipe is "{new.spec.recipe}"')
     check_sharing(new, options)
     check_conversations(new, options)
+    if new.requires_record_noise:
+        check_record_noise(new)
     return new
+
+
+def with_session_epsilon(settings: Settings) -> Settings:
+    """Make --max-epsilon the workload's own limit too. A restart script that repeats it changes nothing."""
+    if not (epsilon := settings.budget.max_epsilon):
+        return settings
+    unchanged = replace(settings, budget=replace(settings.budget, max_epsilon=None))
+    if epsilon == settings.budget.session_epsilon and epsilon == shared_budget.limit(unchanged):
+        return unchanged
+    return replace(settings, budget=replace(settings.budget, session_epsilon=epsilon))
+
+
+def check_record_noise(settings: Settings) -> None:
+    """Refuse a requirement that no session could meet."""
+    if not settings.spec.leaves_privacy_to_sessions:
+        raise FederatedError(
+            f'--require record-noise cannot be met: sessions cannot add it to the recipe "{settings.spec.recipe}"'
+        )
+    if settings.validate_only:
+        raise FederatedError("--require record-noise allows no exact figures, so it needs --no-validate-only")
+    if not Gate(settings, is_proposal=True).dp_sgd_unit:
+        raise FederatedError(
+            "--require record-noise needs --max-epsilon E here, because that noise replaces one of your safeguards"
+        )
 
 
 def check_conversations(settings: Settings, options: Mapping[str, Any]) -> None:
@@ -65,7 +90,7 @@ def check_conversations(settings: Settings, options: Mapping[str, Any]) -> None:
 
 
 def check_sharing(settings: Settings, options: Mapping[str, Any]) -> None:
-    if settings.has_record_privacy and (options.get("--share") or options.get("--validate-only")):
+    if settings.is_always_noisy and (options.get("--share") or options.get("--validate-only")):
         raise FederatedError(
             "--share and --validate-only cannot be used with record-level privacy, which allows no exact figures"
         )

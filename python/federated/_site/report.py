@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 from collections.abc import Iterator, Mapping
+from functools import cached_property
 from typing import Any
 
 from .._client.display import basis_words, lost, metric_words
@@ -12,9 +14,10 @@ from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
 from . import keys, lifecycle, memorised, new_rows
-from .consent import budget, gaps, session_budget
+from .consent import budget, gaps, guarantees, session_budget, wording
 from .consent.changes import workload_change
 from .gate import hides_labels, labels_notice
+from .members import Member
 from .model.compare import Comparison, pending_comparisons
 from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
 from .model.install import installed
@@ -45,6 +48,7 @@ class SiteReport:
         self.problems = self.find_problems()
         # The coordinator's statements on the newest session and on that of the model in use.
         self.guarantees: list[dict[str, Any]] = []
+        self.model_guarantee = guarantees.last_known(site.folder, self.model)
         # These describe the model, and the coordinator corrects them.
         self.outdated, self.is_current, self.news = self.status.outdated, False, ""
         try:
@@ -106,6 +110,10 @@ class SiteReport:
                 reason = None
             continues = bool(workload) and self.is_running and not (change or reason or self.has_data_problem)
             version = fetch_version(coordinator, workload, model["version"]) if workload and model else {}
+            # A restored coordinator reuses numbers.
+            if model and version and model.get("digest") in (None, version["digest"]):
+                with contextlib.suppress(FederatedError):
+                    self.model_guarantee = guarantees.of_version(coordinator, version)
             upcoming = outlook(coordinator, sessions, site.settings.has_record_privacy) if continues else ""
             yield f"{self.state(change or reason)} {self.last_session(sessions, version.get('session_id'), upcoming)}"
             yield from [] if site.settings.tenants else exclusions(coordinator, sessions)
@@ -121,10 +129,43 @@ class SiteReport:
     ) -> Iterator[str]:
         latest = newest(sessions)
         shown = [row for row in sessions if row is latest or row["id"] == source]
-        self.guarantees = list(filter(None, (session_budget.guarantee_of(coordinator, row) for row in shown)))
+        self.guarantees = list(filter(None, (guarantees.of_session(coordinator, row) for row in shown)))
         if not any(row["id"] == source for row in sessions):
-            self.guarantees += session_budget.kept_guarantees(self.site.folder, self.model)
-        yield from session_budget.guarantee_lines(self.guarantees)
+            self.guarantees += filter(None, [guarantees.kept(self.site.folder, self.model, guarantees.KEPT_SESSION)])
+        for guarantee in self.guarantees:
+            if not self.model or guarantee["version"] != self.model["version"]:
+                yield guarantees.session_line(guarantee)
+
+    def model_privacy(self) -> Iterator[str]:
+        if model := self.model:
+            yield from guarantees.model_lines(self.site.name, model["version"], self.model_guarantee, "joint" in model)
+            if self.site.settings.tenants and self.site.settings.use == "tuned":
+                yield "A model that is tuned for a tenant has no privacy guarantee."
+
+    @cached_property
+    def own_member(self) -> Member | None:
+        return None if self.site.settings.tenants else self.site.members.known()[0]
+
+    @cached_property
+    def session_account(self) -> dict[str, Any] | None:
+        # budget_lines() reports a damaged file.
+        with contextlib.suppress(FederatedError):
+            return session_budget.account(self.site, self.own_member)
+        return None
+
+    def budget_lines(self) -> Iterator[str]:
+        """Describe both budgets, and then the exceptions to all guarantees of the report."""
+        settings, member = self.site.settings, self.own_member
+        yield from budget.describe(settings, member.dataset, member) if member else ()
+        try:
+            account = self.session_account or session_budget.account(self.site, member)
+            yield from session_budget.describe(self.site, member, account)
+        except FederatedError as error:
+            # The file may be that of another workload, so the rest of the report still stands.
+            yield f"Warning: the total epsilon of all workloads is unknown: {error}."
+        own = wording.EXCEPTIONS if settings.has_record_privacy or self.session_account else ()
+        stated = [line for one in (self.model_guarantee, *self.guarantees) for line in one.get("outside_epsilon", ())]
+        yield from wording.exceptions([*own, *stated])
 
     def compare_model(
         self, coordinator: Coordinator, workload: Mapping[str, Any], change: str | None, continues: bool
@@ -206,12 +247,11 @@ class SiteReport:
         if hides_labels(site.settings) and site.status.state is not State.LEFT:
             yield labels_notice(site.name)
         yield from session_budget.abstention(site) if site.status.state is not State.LEFT else ()
+        yield from self.budget_lines()
         if isinstance(members, Tenants):
             yield from tenant_report.overview(site, tenant_report.facts_of(members))
             return
         (member,) = members.known()
-        yield from budget.describe(site.settings, member.dataset)
-        yield from session_budget.describe(site.settings, site.folder, member.host_id)
         yield from memorised.describe(member.folder)
         yield from new_rows.describe(member.folder, site.name)
         if self.model:
@@ -219,11 +259,12 @@ class SiteReport:
             yield from Comparison(site, member, self.model).describe()
 
     def lines(self) -> list[str]:
-        return list(map(one_line, (*self.activity, *self.model_lines(), *self.problems, *self.member_lines())))
+        parts = self.model_privacy(), self.activity, self.model_lines(), self.problems, self.member_lines()
+        return [one_line(line) for part in parts for line in part]
 
     def document(self) -> dict[str, Any]:
         site, model = self.site, self.model or {}
-        own = next((member for member in site.members.known() if member.owns_site_model), None)
+        own = self.own_member
         return {
             "host_id": site.host_id,
             "workload": site.settings.workload,
@@ -235,6 +276,7 @@ class SiteReport:
             "comparison": Comparison(site, own, model).shareable() if own and model else None,
             "privacy": own and budget.account(site.settings, own.dataset),
             "session_privacy": self.guarantees,
+            "session_budget": self.session_account,
             "messages": self.lines(),
             "name": site.name,
             "alerts": self.alerts,

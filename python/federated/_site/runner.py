@@ -26,7 +26,7 @@ from .._signals import resending_lost
 from .._text import one_line, say
 from ..errors import FederatedError
 from . import keys, service
-from .consent import gaps, session_budget
+from .consent import gaps, session_budget, shared_budget
 from .consent.changes import workload_change
 from .data import MissingFile, SiteData, is_private
 from .gate import GateRefusal
@@ -72,12 +72,23 @@ def run(data: SiteData) -> None:
         for folder in (*site.folder.path.glob("download-*"), site.folder.fed_state / "awaited"):
             shutil.rmtree(folder, ignore_errors=True)
         remove_leftovers(site.folder.models)
+        try:
+            update_budget(data, with_charges=True)
+            if not site.settings.tenants and (account := session_budget.account(site, data.largest.member)):
+                say(*session_budget.exhaustion(account))
+        except (FederatedError, OSError) as error:
+            say(one_line(f"Warning: {site.name} declines sessions with dp_mode record: {error}"))
         tasks = CheckedTasks(data)
-        if not site.settings.tenants:
-            spent = session_budget.spent(site.folder, site.host_id, site.settings.spec.privacy_unit)
-            say(*session_budget.exhaustion(site.settings, spent))
         say(f"{site.name} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.")
         tasks.worker.serve(tasks)
+
+
+def update_budget(data: SiteData, with_charges: bool = False) -> None:
+    """Give fed the present cap of all workloads, and optionally the charges that their shared ledger lacks."""
+    if data.gate.dp_sgd_unit:
+        shared_budget.write_terms(data.site, (one.member for one in data.members.values()))
+        if with_charges:
+            shared_budget.catch_up()
 
 
 @contextlib.contextmanager
@@ -139,6 +150,7 @@ class CheckedTasks(Conversation):
         self.worker = data.make_worker()
         self.follower = Follower(site, partial(data.release, self.worker))
         self.checked_sessions: set[str] = set()
+        self.budgeted_round: tuple[str, str] | None = None
         self.current_task: dict[str, str] | None = None
         self.reported_evaluations: int | None = None
         self.has_declared = False
@@ -209,6 +221,9 @@ class CheckedTasks(Conversation):
         try:
             if not is_checked or not self.data.begin_turn(self.worker, task):
                 return False
+            if is_private(task) and (this_round := (task["FED_SESSION"], task["FED_ROUND"])) != self.budgeted_round:
+                update_budget(self.data, with_charges=True)
+                self.budgeted_round = this_round
         except (FederatedError, OSError) as error:
             self.update_status(problem=one_line(f"tasks are declined: {error}"))
             return False
@@ -242,6 +257,8 @@ class CheckedTasks(Conversation):
 
     def poll(self) -> None:
         site, data = self.site, self.data
+        with tolerating_outage():
+            update_budget(data)
         with tolerating_outage():
             coordinator = site.connection.open()
             with site.members.acting(coordinator):
@@ -284,6 +301,9 @@ class CheckedTasks(Conversation):
                 gaps.repair_ledger(self.site)
             self.data.read(in_session=in_session)
             change = next(iter(self.data.changes), None)
+            # fed must know the dataset of a new tenant before it serves it.
+            with tolerating_outage():
+                update_budget(self.data)
             self.data.record(in_session)
             self.data.journal(session_id, self.data.members.values() if session_id else ())
         except (FederatedError, OSError) as error:

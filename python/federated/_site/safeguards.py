@@ -13,7 +13,7 @@ from ..errors import FederatedError
 from .consent import policy
 from .gate import Gate
 from .migrate import EARLIER_CONTENTS
-from .settings import Bounds, Settings
+from .settings import RECORD_NOISE, Bounds, Settings
 
 
 @dataclass(frozen=True)
@@ -36,6 +36,10 @@ def withholds_labels(settings: Settings) -> bool:
 
 def limits_metrics(settings: Settings) -> bool:
     return bool(settings.agreed_limits or policy.limits_of(policy.in_force(settings)))
+
+
+def limits_policy_epsilon(settings: Settings) -> bool:
+    return settings.budget.agreed_epsilon is not None and policy.exceeds_approval(settings, policy.in_force(settings))
 
 
 def overrides_share(settings: Settings) -> bool:
@@ -81,6 +85,12 @@ SAFEGUARDS = (
         ("training", "budget.dataset", "budget.max_epsilon"),
         lambda site: site.has_record_privacy,
     ),
+    # Version 0.7.0 counts each workload by itself.
+    Safeguard("shared epsilon", "0.8.0", ("budget.session_epsilon",), lambda site: site.budget.session_epsilon),
+    Safeguard("agreed epsilon", "0.8.0", ("budget.agreed_epsilon",), limits_policy_epsilon),
+    Safeguard(
+        "record-level noise only", "0.8.0", ("bounds.require",), lambda site: RECORD_NOISE in site.bounds.require
+    ),
     Safeguard("validate only", "0.5.0", ("validate_only",), lambda site: site.validate_only),
     # Version 0.4.0 sends the whole summary.
     Safeguard("withheld missing cells", "0.5.0", ("share",), lambda site: withholds("missing", site)),
@@ -111,7 +121,7 @@ NO_SAFEGUARD = (
     # These concern only what happens at the site.
     *("compare", "use", "on_version", "on_version_directory", "device", "merges_4bit", "yes_accepts_changes"),
     # A release that ignores one of these cannot do what it limits.
-    *("max_evaluations", "adjust", "budget.session_epsilon"),
+    *("max_evaluations", "adjust"),
 )
 
 

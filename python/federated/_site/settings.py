@@ -24,6 +24,8 @@ from .migrate import EARLIER_CONTENTS, guard, is_too_new, migrate_settings, ungu
 
 # The values of --share.
 SHARES = ("counts", "validation", "site-results", "cohort")
+# A value of --require.
+RECORD_NOISE = "record-noise"
 
 
 def option(name: str, default: Any = None) -> Any:
@@ -45,8 +47,10 @@ class Budget:
     dataset: str = option("--dataset", "")
     # Set only until the site has agreed. It then moves to the file that all sites of this user share.
     max_epsilon: float | None = option("--max-epsilon")
-    # That option in a workload without an epsilon: the total for sessions that choose record-level privacy.
+    # That option in a workload without an epsilon: the most that its own sessions with dp_mode record may spend.
     session_epsilon: float | None = None
+    # The epsilon, from that option or the policy, that the site has accepted in place of a safeguard, or 0.
+    agreed_epsilon: float | None = None
 
 
 @dataclass(frozen=True)
@@ -140,6 +144,15 @@ class Settings(Baseline):
     @property
     def has_record_privacy(self) -> bool:
         return bool(self.spec.privacy)
+
+    @property
+    def requires_record_noise(self) -> bool:
+        """Return whether the site declines sessions without record-level noise. A workload with epsilon has none."""
+        return RECORD_NOISE in self.bounds.require and not self.has_record_privacy
+
+    @property
+    def is_always_noisy(self) -> bool:
+        return self.has_record_privacy or self.requires_record_noise
 
     @property
     def reads_conversations(self) -> bool:

@@ -169,9 +169,9 @@ BEGIN
 				   coalesce(training ->> 'updates', 'not disclosed, because Islands were sampled secretly'),
 				   coalesce(training ->> 'samples' || ', counting the largest number that each participant reported in a round',
 							'not disclosed'));
-	IF federated.chooses_record_privacy(session -> 'config') THEN
+	IF session -> 'config' ? 'dp_record' THEN
 		-- These keys hold defaults that no Island used.
-		session := jsonb_set(session, '{config}', (session -> 'config') - federated.overridden_keys());
+		session := jsonb_set(session, '{config}', federated.used_config(session -> 'config'));
 	END IF;
 	IF session IS NULL THEN
 		RETURN part || E'\n\nParticipants and rounds are shown only to users who may see the session.';

@@ -153,11 +153,8 @@ AS $$
 		['Lineage', (SELECT string_agg(format('version %s: %s', l -> 'version', coalesce('round ' || (l ->> 'rounds') || ' of a session with ' || (l ->> 'participants') || ' Islands', 'the starting weights')), '; ')
 					 FROM jsonb_array_elements(facts -> 'lineage') l)],
 		['Training rows', federated.count_text(facts #> '{training,samples}')],
-		['Training settings', (SELECT string_agg(k || ' ' || (facts #>> ARRAY['training', 'session', 'config', k]), ', ')
-							   FROM unnest('{algorithm,aggregation,local_epochs,local_steps,learning_rate,batch_size,
-											 seed,publish,best_metric,patience}'::text[]) k
-							   WHERE facts ->> 'recipe' IS DISTINCT FROM 'regression'
-								 AND NOT (k = 'local_epochs' AND facts #> '{training,session,config}' ? 'local_steps'))],
+		['Training settings', CASE WHEN facts ->> 'recipe' IS DISTINCT FROM 'regression'
+								   THEN federated.settings_text(facts #> '{training,session,config}') END],
 		['Session', CASE WHEN facts #> '{training,session}' = 'null' THEN 'deleted, with its settings' END],
 		['Published', federated.card_time(facts ->> 'published_at')], ['Owner', facts ->> 'owner'],
 		['Software', 'federated ' || (facts #>> '{software,federated}')], ['Digest', facts ->> 'digest']]), 'text')

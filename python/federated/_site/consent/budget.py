@@ -3,32 +3,19 @@
 from __future__ import annotations
 
 import json
-import math
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from ... import _program
-from ..._data.sheet import GROUP, plain_name
-from ..._text import epsilon_text
+from ..._data.sheet import plain_name
 from ...errors import FederatedError
 from ..folder import read_json, root, write_json
+from ..members import Member
 from ..settings import Settings
-from . import ledger
-
-# The coordinator has the same list in federated.record_exceptions().
-EXCEPTIONS = (
-    "whether a site joins or declines a task, and how long it takes, which can reveal its size or a person with"
-    " very many rows",
-    "the workload's definition, with any ranges, means and class names that were drafted from a sample file",
-    "the data behind the starting weights, if these were pretrained or imported",
-    "what fed infers from a file as a whole, such as its encoding, decimal sign and columns; in an ambiguous file"
-    " one row can change this",
-    "a person with several rows, unless the unit is a person; and a person at several sites, whose epsilons add up",
-    "any use of the same data without epsilon, such as another workload or a model tuned at a site",
-)
-WEAK_EPSILON = 8
+from . import ledger, wording
+from .wording import EXCEPTIONS
 
 
 def limits_file() -> Path:
@@ -93,41 +80,12 @@ def account(settings: Settings, dataset: str) -> dict[str, Any] | None:
     }
 
 
-def describe(settings: Settings, dataset: str) -> Iterator[str]:
+def describe(settings: Settings, dataset: str, member: Member | None = None) -> Iterator[str]:
     """Describe a member's budgets for the consent screen and for fed status."""
     if (found := account(settings, dataset)) is None:
         return
-    unit, other = found["unit"], "row" if found["unit"] == "person" else "person"
-    one = f"one {settings.spec.descriptor.record}"
-    yield (
-        f"Record-level differential privacy protects {one if unit == 'row' else 'all rows of one person'}: epsilon"
-        f" {found['epsilon']:g} over all sessions (delta {found['delta']:g}), of which"
-        f" {epsilon_text(found['spent'])} is spent."
-    )
-    if found["epsilon"] > WEAK_EPSILON:
-        yield (
-            f"Warning: an epsilon above {WEAK_EPSILON} guarantees next to nothing. It lets the odds that a {unit} is in"
-            f" your data change by a factor of over {math.floor(math.exp(WEAK_EPSILON)):,}."
-        )
-    yield "Outside the guarantee:"
-    yield from (f"  - {exception}" for exception in EXCEPTIONS)
-    if unit == "row" and GROUP in settings.answers:
-        yield (
-            "Your --group option affects only the held-out split. To protect all rows of one person, the workload"
-            " must be created with --group."
-        )
-    data = f'the dataset "{found["dataset"]}"' if found["dataset"] else "your data"
-    yield (
-        f"Your budget for all workloads on {data} is epsilon {found['site_epsilon']:g} per {unit}, of which"
-        f" {epsilon_text(found['site_spent'])} is spent."
-    )
-    if apart := spent({**(terms(settings, dataset) or {}), "unit": other})["site_spent"]:
-        yield f"Other workloads have spent epsilon {epsilon_text(apart)} per {other}, which is counted separately."
-    # Epsilons of Gaussian noise combine roughly by their squares.
-    others = max(0, found["site_spent"] ** 2 - found["spent"] ** 2)
-    if others + found["epsilon"] ** 2 > 1.001 * found["site_epsilon"] ** 2:
-        yield (
-            "Your budget may be too small for this workload. Sessions that would exceed the budget are declined."
-            " Raise the budget with --max-epsilon. Workloads on different people have separate budgets only if each"
-            " has trained under its own --dataset NAME from the start."
-        )
+    charges = [entry for entry in ledger.entries() if entry["workload"] == settings.workload] if found["spent"] else []
+    extent = f"epsilon {found['epsilon']:g} over all sessions"
+    yield wording.guarantee(wording.protected_unit(settings, member, charges), extent, found)
+    yield from wording.warnings(settings, found["epsilon"])
+    yield from wording.site_budget(found)

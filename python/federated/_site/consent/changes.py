@@ -12,6 +12,7 @@ from ..._text import one_line
 from ..._training import TrainingSpec
 from ..dataset import Reading, is_query, query_connection
 from ..settings import Baseline, Settings, options_of
+from . import policy, wording
 
 # By how much the share of left-out rows, or of a column's missing cells, may rise above that at the last consent.
 LEFT_OUT_RISE = 0.25
@@ -103,7 +104,21 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
         added.append(f"strings that it has {'redacted' if saved.redacts else 'masked'} so far")
     elif saved.redacts and not now.redacts:
         added.append("rare phrases")
-    return [f"it would share more ({', '.join(added)})"] if added else []
+    if saved.requires_record_noise and not now.is_always_noisy:
+        added.append("updates and figures without record-level noise")
+    return ([f"it would share more ({', '.join(added)})"] if added else []) + epsilon_changes(saved, now)
+
+
+def epsilon_changes(saved: Settings, now: Settings) -> list[str]:
+    """Describe the safeguards that a new or higher --max-epsilon gives up."""
+    before = saved.budget.session_epsilon or saved.budget.agreed_epsilon or 0
+    if (now.budget.session_epsilon or 0) <= before:
+        return []
+    rules = policy.in_force(now)
+    if not (epsilon := policy.replacing_epsilon(now, rules)):
+        return []
+    lost = wording.given_up(now, policy.demands_noise(rules))
+    return [f"in sessions with dp_mode record, an epsilon of up to {epsilon:g} would replace {lost}"]
 
 
 def data_changes(baseline: Baseline, reading: Reading) -> list[str]:

@@ -24,13 +24,13 @@ if TYPE_CHECKING:
 INSPECTED_ROWS = 100_000
 
 
-def repeated_people(recipe: Recipe, reading: Reading) -> Iterator[str]:
+def repeated_people(recipe: Recipe, reading: Reading, protects_rows: bool = False) -> Iterator[str]:
     """Warn of a column that seems to identify people with several rows, unless it is already handled."""
     from ...recipes.table.column_names import hints_of
     from ...recipes.table.people import MANY_VALUES
 
     sheet, group = reading.sheet, reading.sheet.found.get(GROUP)
-    if recipe.protects_persons or (group and not recipe.privacy):
+    if recipe.protects_persons or (group and not recipe.privacy and not protects_rows):
         return
     used = set(reading.columns)
     unused = [name for name in sheet.columns if name not in used and "person id" in hints_of(name)]
@@ -41,7 +41,7 @@ def repeated_people(recipe: Recipe, reading: Reading) -> Iterator[str]:
             found = f'Warning: "{name}" repeats, up to {max(counts):,} times. If it identifies people,'
             yield (
                 f"{found} epsilon does not protect them, only single rows. Ask the owner for a workload with --group."
-                if recipe.privacy
+                if recipe.privacy or protects_rows
                 else f"{found} add --group {shell_words(name)}, or the model is evaluated on people it was trained on."
             )
 
@@ -55,7 +55,7 @@ def has_same_data(site: Site, reading: Reading) -> bool:
 def voided_guarantees(site: Site, reading: Reading) -> Iterator[str]:
     """Warn if one workload of this user has epsilon and another has none."""
     try:
-        others = readable_sites(lambda newer: newer.may_have_epsilon != site.settings.has_record_privacy)
+        others = readable_sites(lambda newer: newer.may_have_epsilon != site.settings.is_always_noisy)
     except NewerSettings:
         others = readable_sites()
         yield (
@@ -63,8 +63,8 @@ def voided_guarantees(site: Site, reading: Reading) -> Iterator[str]:
             " Its guarantee is void for anybody in both."
         )
     for other in others:
-        if other.name != site.name and other.settings.has_record_privacy != site.settings.has_record_privacy:
-            plain, private = sorted((site.settings, other.settings), key=lambda one: one.has_record_privacy)
+        if other.name != site.name and other.settings.is_always_noisy != site.settings.is_always_noisy:
+            plain, private = sorted((site.settings, other.settings), key=lambda one: one.is_always_noisy)
             overlap = "It uses the same data, so it" if has_same_data(other, reading) else "For anybody in both, it"
             yield f'Warning: "{plain.workload}" has no epsilon. {overlap} voids the guarantee of "{private.workload}".'
 
@@ -86,7 +86,7 @@ def shared_budget(site: Site) -> Iterator[str]:
 
 def refuse_second_name(site: Site, reading: Reading) -> None:
     """Refuse a --dataset that would give the same data a second budget."""
-    charged = {entry["dataset"] for entry in ledger.entries()}
+    charged = {entry["dataset"] for entry in ledger.entries() + ledger.entries(ledger.session_path())}
     for other in readable_sites(lambda newer: newer.may_have_epsilon):
         name = other.settings.budget.dataset
         is_in_use = name not in ("", site.settings.budget.dataset) and (other.name != site.name or name in charged)

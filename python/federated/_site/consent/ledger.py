@@ -17,14 +17,22 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import IO, Any
 
+from ... import _program
 from ...errors import FederatedError
 from ..folder import root, write_file
 
 HASHED = re.compile("tenant #[0-9a-f]{64}")
+# All budgets of a site have this delta.
+DELTA = 1e-5
 
 
 def path() -> Path:
     return root() / "privacy-ledger.jsonl"
+
+
+def session_path() -> Path:
+    """Return the ledger of the sessions that choose record-level privacy, which shared_budget.py keeps."""
+    return root() / "session-ledger.jsonl"
 
 
 def key_file() -> Path:
@@ -32,13 +40,16 @@ def key_file() -> Path:
 
 
 @contextlib.contextmanager
-def locked(mode: str) -> Iterator[IO[str]]:
-    """Open the ledger under the lock that fed uses."""
+def locked(mode: str, ledger: Path | None = None) -> Iterator[IO[str]]:
+    """Open a ledger under the lock that fed uses."""
+    ledger = ledger or path()
+    if mode == "a":
+        ledger.touch(0o600)
     while True:
-        with path().open(mode, encoding="utf-8") as file:
+        with ledger.open(mode, encoding="utf-8") as file:
             fcntl.flock(file, fcntl.LOCK_SH if mode == "r" else fcntl.LOCK_EX)
             # rename() may have replaced the file while this process waited.
-            if os.path.samestat(os.fstat(file.fileno()), path().stat()):
+            if os.path.samestat(os.fstat(file.fileno()), ledger.stat()):
                 yield file
                 return
 
@@ -48,14 +59,24 @@ def parse(file: IO[str]) -> list[dict[str, Any]]:
         # The part after the last line break is empty, or was cut off by a crash.
         return [json.loads(line) for line in file.read().split("\n")[:-1]]
     except ValueError:
-        raise FederatedError(f'the privacy ledger "{path()}" is damaged; restore the file from a backup') from None
+        raise FederatedError(f'the privacy ledger "{file.name}" is damaged; restore the file from a backup') from None
 
 
-def entries() -> list[dict[str, Any]]:
-    if not path().exists():
+def entries(ledger: Path | None = None) -> list[dict[str, Any]]:
+    if not (ledger or path()).exists():
         return []
-    with locked("r") as file:
+    with locked("r", ledger) as file:
         return parse(file)
+
+
+def totals(ledger: Path, unit: str, **scope: str) -> dict[str, float]:
+    """Return what a workload, and all together, have spent on some data. `scope` has its workload, dataset and by."""
+    if not any(entry.get("unit") == unit for entry in entries(ledger)):
+        return {"spent": 0.0, "site_spent": 0.0}
+    # fed asks for complete terms, but the totals depend on none of these.
+    unused = dict.fromkeys(("epsilon", "sampling_rate", "steps", "learning_rate", "clip_norm"), 1)
+    terms = {**unused, **scope, "ledger": str(ledger), "unit": unit, "delta": DELTA}
+    return dict(json.loads(_program.run("island", "budget", json.dumps(terms))))
 
 
 def hashed(dataset: str) -> str:
@@ -75,14 +96,21 @@ def hashed_datasets() -> set[str]:
     return names
 
 
+def create_key() -> None:
+    """Create the key unless it exists. A lost key that the ledger needs is an error."""
+    if key_file().exists() or hashed_datasets():
+        return
+    with locked("a"):
+        if not key_file().exists():
+            write_file(key_file(), f"{secrets.token_hex(32)}\n", is_durable=True)
+
+
 def hide_name(dataset: str) -> bool:
     """Replace a dataset's name by its keyed hash, and return whether the ledger has that dataset."""
     if not hashed_datasets() and not key_file().exists():
         if not any(entry["dataset"] == dataset for entry in entries()):
             return False
-        with locked("r+"):
-            if not key_file().exists():
-                write_file(key_file(), f"{secrets.token_hex(32)}\n", is_durable=True)
+        create_key()
     rename({dataset: hashed(dataset)})
     return hashed(dataset) in hashed_datasets()
 
@@ -116,29 +144,39 @@ def lacking(charges: Iterable[dict[str, Any]], known: Iterable[Mapping[str, Any]
     return list({round_of(charge): charge for charge in charges if round_of(charge) not in rounds}.values())
 
 
+def append(file: IO[str], charges: list[dict[str, Any]]) -> None:
+    file.seek(0)
+    # A crash may have left half a line.
+    file.truncate(file.read().encode().rfind(b"\n") + 1)
+    file.seek(0, os.SEEK_END)
+    file.writelines(f"{json.dumps(charge)}\n" for charge in charges)
+    file.flush()
+    os.fsync(file.fileno())
+
+
 def add_lacking(charges: list[dict[str, Any]]) -> None:
     path().touch(0o600)
     with locked("r+") as file:
-        known = parse(file)
-        file.seek(0)
-        # A crash may have left half a line.
-        file.truncate(file.read().encode().rfind(b"\n") + 1)
-        file.seek(0, os.SEEK_END)
-        file.writelines(f"{json.dumps(charge)}\n" for charge in lacking(charges, known))
-        file.flush()
-        os.fsync(file.fileno())
+        append(file, lacking(charges, parse(file)))
+
+
+def reservations(ledger: Path) -> list[dict[str, Any]]:
+    try:
+        plans = json.loads(Path(f"{ledger}.reserved").read_bytes())
+        return [plan for plan in plans if plan.keys() >= {"workload", "host_id"}]
+    except (FileNotFoundError, AttributeError, TypeError, ValueError):
+        # fed ignores a damaged file too, because the limits do not depend on it.
+        return []
+
+
+def save_reservations(ledger: Path, plans: list[dict[str, Any]]) -> None:
+    write_file(Path(f"{ledger}.reserved"), json.dumps(plans), is_durable=True)
 
 
 def release(workload: str, host_ids: Collection[str]) -> None:
     """Drop the rounds that fed has reserved for Islands which have left a workload. Their charges stay."""
-    file = Path(f"{path()}.reserved")
-    if not file.exists():
-        return
-    with locked("a"):
-        try:
-            plans = json.loads(file.read_bytes())
+    for ledger in (one for one in (path(), session_path()) if Path(f"{one}.reserved").exists()):
+        with locked("a", ledger):
+            plans = reservations(ledger)
             kept = [plan for plan in plans if plan["workload"] != workload or plan["host_id"] not in host_ids]
-        except (KeyError, TypeError, ValueError):
-            # fed ignores a damaged file too, because the limits do not depend on it.
-            kept = []
-        write_file(file, json.dumps(kept), is_durable=True)
+            save_reservations(ledger, kept)

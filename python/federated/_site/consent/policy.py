@@ -12,7 +12,7 @@ from ... import _program
 from ..._text import one_line
 from ..._training import TrainingSpec
 from ...errors import FederatedError
-from ..settings import Settings
+from ..settings import RECORD_NOISE, Settings
 
 # Values of fed join --require, with the entry of the policy's "require" that each stands for.
 PROTECTIONS = {"noise": "differential_privacy", "secure-aggregation": "secure_aggregation"}
@@ -48,6 +48,8 @@ def default_epoch_limit(training: Mapping[str, Any]) -> int:
 def in_force(settings: Settings) -> dict[str, Any]:
     """Merge the policy and the bounds. The stricter one wins."""
     rules, required = read(settings.policy) if settings.policy else {}, set(settings.bounds.require)
+    # The gate gets this one as a part of the consent.
+    required.discard(RECORD_NOISE)
     if settings.has_record_privacy:
         # Every session adds noise and ignores local_epochs. If the workload drops epsilon, the site stops for consent.
         required.discard("noise")
@@ -63,6 +65,28 @@ def in_force(settings: Settings) -> dict[str, Any]:
 def demands_noise(rules: Mapping[str, Any]) -> bool:
     kinds = {"differential_privacy", "local_differential_privacy"} & set(rules.get("require", ()))
     return bool(kinds or rules.keys() & {"min_noise_multiplier", "lifetime_epsilon"})
+
+
+def replacing_epsilon(settings: Settings, rules: Mapping[str, Any]) -> float | None:
+    """Return the epsilon that the rules allow in place of a safeguard, or None if the site has no such safeguard."""
+    if settings.spec.leaves_privacy_to_sessions and (settings.masks or demands_noise(rules)):
+        return float(rules.get("record_epsilon", 0))
+    return None
+
+
+def exceeds_approval(settings: Settings, rules: Mapping[str, Any]) -> bool:
+    agreed = settings.budget.agreed_epsilon
+    return agreed is not None and (replacing_epsilon(settings, rules) or 0) > agreed
+
+
+def as_consented(settings: Settings) -> dict[str, Any]:
+    """Return the rules in force, without whatever the policy has relaxed since the last consent."""
+    rules = within(in_force(settings), settings.agreed_limits)
+    if exceeds_approval(settings, rules):
+        del rules["record_epsilon"]
+        if settings.budget.agreed_epsilon:
+            rules["record_epsilon"] = settings.budget.agreed_epsilon
+    return rules
 
 
 def limits_of(rules: Mapping[str, Any]) -> dict[str, Any]:

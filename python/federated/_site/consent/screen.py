@@ -20,7 +20,7 @@ from ..dataset import Reading, account
 from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
-from . import budget, gaps, policy, session_budget
+from . import budget, gaps, policy, session_budget, wording
 from .sent import Sent
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
         "What the things that you send can reveal:": [
             *sent.notes(),
             *(recipe._disclosures(reading.examples) if sent.has(*RECIPE_CONTENTS) else ()),
-            *(exposure(recipe, gate.rules) if sent.has("weights") else ()),
+            *(exposure(settings, gate.rules) if sent.has("weights") else ()),
         ],
         "You also agree to each of these. To choose, pass --share with a list, or none:": list(sent.shares()),
         "Protections, and whether this machine guarantees them:": list(protections(data, sent, only)),
@@ -115,10 +115,15 @@ def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str
     # Each member has a budget of its own, so the screen shows the one that has the least left.
     by_dataset = {one.member.dataset: one.member for one in data.members.values()}
     member = only or by_dataset.get(budget.most_spent(by_dataset) or "") if recipe.privacy else None
-    yield from budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset)
+    yield from budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset, member)
+    own = only if site.settings.tenants else data.largest.member
+    in_sessions = session_budget.account(site, own, is_proposal=only is None)
+    yield from session_budget.describe(site, own, in_sessions)
+    if recipe.privacy or in_sessions:
+        yield from wording.exceptions()
     yield from guarantees(recipe, sent)
-    yield from session_budget.approval(sent.gate)
-    yield from (*gaps.repeated_people(recipe, reading), *gaps.voided_guarantees(site, reading))
+    protects_rows = in_sessions is not None and in_sessions["unit"] == "row"
+    yield from (*gaps.repeated_people(recipe, reading, protects_rows), *gaps.voided_guarantees(site, reading))
     yield from (*gaps.stale_ledger(site), *gaps.shared_budget(site))
     if path := site.settings.policy:
         yield f"Your policy in {path} applies: {json.dumps(policy.read(path), ensure_ascii=False)}"
@@ -192,19 +197,19 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
     )
 
 
-def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
+def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
     """Describe who can learn what from the things that are sent."""
     yield "The weights are computed from your rows."
     if "secure_aggregation" in rules.get("require", ()):
         yield "The coordinator's administrators can read the sum of the sites' updates, but not yours alone."
     else:
-        updates = "your noisy updates" if recipe.privacy else "your updates"
+        updates = "your noisy updates" if settings.is_always_noisy else "your updates"
         yield f"The coordinator's administrators can read {updates}, unless a session uses secure aggregation."
         if rules.get("min_cohort", 1) < 2:
             yield "You may be the only site in a session. In that case, the session's model reveals your update."
     yield "The model is shared with the workload's owner, a session's creator, the administrators and the other sites."
-    if recipe.privacy:
-        yield f"Models can memorise. The noise limits what anybody can learn about one {recipe.privacy['unit']}."
+    if settings.is_always_noisy:
+        yield f"Models can memorise. The noise limits what anybody can learn about one {settings.spec.privacy_unit}."
     else:
         yield "Models can memorise: anyone who has the model may be able to extract training examples from it."
 
@@ -228,8 +233,12 @@ def guarantees(recipe: Recipe, sent: Sent) -> Iterator[str]:
         yield "Secure aggregation: yes. It hides your update, but does not protect the model."
     else:
         yield "Secure aggregation: not guaranteed; each session decides (--require secure-aggregation enforces it)."
-    if not recipe.privacy:
+    if sent.gate.settings.requires_record_noise:
+        yield "Noise: yes. This machine adds record-level noise, and declines all other sessions and exact evaluations."
+    elif not recipe.privacy:
         yield f"Noise: {noise_guarantee(rules)}."
+        if sent.gate.dp_sgd_unit and "record_epsilon" in rules:
+            yield "Sessions without record-level noise are outside your epsilon (--require record-noise declines them)."
 
 
 def noise_guarantee(rules: Mapping[str, Any]) -> str:

@@ -46,14 +46,14 @@ def details(data: SiteData, found: DryRun, rules: Mapping[str, Any]) -> dict[str
     summary, total = data.summary(found.seconds), len(examples) + len(examples.held_out)
     uses_all = settings.validate_only or not examples.held_out
     evaluated = f"all {total:,}" if uses_all else f"{len(examples.held_out):,} held out"
-    held = tensor_contents(recipe)
+    held, is_noisy = tensor_contents(recipe), settings.is_always_noisy
     return {
         **{name: name in held for name in RECIPE_CONTENTS},
-        **dict.fromkeys(("noisy_accuracy", "noisy_evaluated"), bool(recipe.privacy and recipe.class_names)),
+        **dict.fromkeys(("noisy_accuracy", "noisy_evaluated"), bool(is_noisy and recipe.class_names)),
         **dict.fromkeys(("tenant_count", "pseudonyms"), settings.tenants is not None),
-        "weights": update_size(found, rules) + ", trained with noise" * bool(recipe.privacy),
+        "weights": update_size(found, rules) + ", trained with noise" * is_noisy,
         "samples": f"{total if settings.validate_only else len(examples):,}",
-        "steps": "fixed" if recipe.privacy else not isinstance(recipe, ExactFit),
+        "steps": "fixed" if is_noisy else not isinstance(recipe, ExactFit),
         "settings": any("lora_" in name for name in found.tensors),
         "metrics": bool(metric_names(found)),
         "answer_scores": any(name in found.metrics for name in ANSWER_SCORES),
@@ -82,7 +82,7 @@ class Sent:
         self.contents = [one for one in table if one.is_sent]
         self.withheld = [one for one in table if not one.is_sent]
         # A content reveals label counts if the safeguard that hides them would remove all or part of it.
-        has_exact_labels = self.details["labels"] and not data.recipe.privacy
+        has_exact_labels = self.details["labels"] and not gate.settings.is_always_noisy
         harmless = gate.table(keys, hides_labels=True) if has_exact_labels else table
         self.revealing = [one for one in self.contents if one not in harmless]
 

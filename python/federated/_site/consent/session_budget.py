@@ -1,81 +1,123 @@
 """Describes what a site has approved and spent in sessions that choose record-level privacy. fed enforces it.
 
-Each Island has a ledger of its own for these sessions, so they never touch the budget in budget.py.
+These sessions have ledgers of their own, so they never touch the budget in budget.py.
 """
 
 from __future__ import annotations
 
 import contextlib
-import json
 import math
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
-from ... import _program
-from ..._connections.coordinator import Coordinator
-from ..._text import epsilon_text
+from ..._text import epsilon_text, say
 from ...errors import FederatedError
-from ..folder import Folder, read_json, write_json
 from ..gate import Gate
-from ..settings import Settings
-from ..site import Site
-from .policy import demands_noise
-
-DELTA = 1e-5
-# The guarantee of the model in use. A site can no longer read a version once its session is deleted.
-KEPT_GUARANTEE = "guarantee.json"
+from ..members import Member
+from ..site import Site, all_sites
+from ..status import State
+from . import ledger, policy, shared_budget, wording
 
 
-def spent(folder: Folder, host_id: str, unit: str) -> float:
-    if not (ledger := folder.fed_state / "session-ledgers" / f"{host_id}.jsonl").exists():
-        return 0.0
-    # fed asks for complete terms, but the total depends on none of these.
-    unused = dict.fromkeys(("epsilon", "sampling_rate", "steps", "learning_rate", "clip_norm"), 1)
-    terms = {**unused, "ledger": str(ledger), "unit": unit, "delta": DELTA}
-    return float(json.loads(_program.run("island", "budget", json.dumps(terms)))["spent"])
-
-
-def approval(gate: Gate) -> Iterator[str]:
-    """Yield the consent screen's line on an approved epsilon, with the safeguards that it replaces."""
-    if not gate.dp_sgd_unit or "record_epsilon" not in gate.rules:
-        return
-    replaced = ["the noise for your site as a whole"] if demands_noise(gate.rules) else []
-    if gate.settings.masks:
-        replaced.append("the checks for rare and memorised strings")
-    yield (
-        f"Sessions may protect each {unit_name(gate.settings)} with noise that this machine adds, up to epsilon"
-        f" {gate.rules['record_epsilon']:g} over all such sessions (delta {DELTA:g})."
-        + (f" In them it replaces {' and '.join(replaced)}." if replaced else "")
-    )
-
-
-def unit_name(settings: Settings) -> str:
-    spec = settings.spec
-    return "person" if spec.privacy_unit == "person" else spec.descriptor.record
-
-
-def describe(settings: Settings, folder: Folder, host_id: str) -> Iterator[str]:
-    """Yield the lines of fed status for one Island. `folder` is the site's."""
+def account(site: Site, member: Member | None, is_proposal: bool = False) -> dict[str, Any] | None:
+    """Return the limits and totals of a member, or of the busiest one. It is None if there is nothing to tell."""
+    settings, unit = site.settings, site.settings.spec.privacy_unit
+    if not settings.spec.leaves_privacy_to_sessions:
+        return None
+    cap, epsilon = shared_budget.limit(settings), None
     # Other lines report a policy that cannot be read.
     with contextlib.suppress(FederatedError):
-        yield from approval(Gate(settings))
-    if total := spent(folder, host_id, settings.spec.privacy_unit):
+        if (gate := Gate(settings, is_proposal)).dp_sgd_unit:
+            epsilon = min(filter(None, (gate.rules.get("record_epsilon"), cap)), default=None)
+    totals = shared_budget.spent(settings, member, unit)
+    if member:
+        # The Island's limit does not count its neighbours in the same workload.
+        totals["spent"] = ledger.totals(shared_budget.own_ledger(site.folder, member.host_id), unit)["spent"]
+    if not (epsilon or totals["site_spent"] or settings.requires_record_noise):
+        return None
+    dataset = member.dataset if member else settings.budget.dataset
+    return {"unit": unit, "epsilon": epsilon, "delta": ledger.DELTA, "site_epsilon": cap, "dataset": dataset, **totals}
+
+
+def describe(site: Site, member: Member | None, found: Mapping[str, Any] | None) -> Iterator[str]:
+    """Describe an account for the consent screen and for fed status. Without one, only other totals are named."""
+    settings = site.settings
+    if found and found["epsilon"]:
+        own = [member] if member else site.members.known()
+        charges = [entry for one in own for entry in ledger.entries(shared_budget.own_ledger(site.folder, one.host_id))]
+        extent = f"up to epsilon {found['epsilon']:g} over all sessions with dp_mode record"
+        yield wording.guarantee(wording.protected_unit(settings, member, charges), extent, found)
+        yield from wording.warnings(settings, found["epsilon"], policy.demands_noise(policy.in_force(settings)))
+        if found["site_epsilon"]:
+            yield from (*wording.site_budget(found), *neighbours(site))
+    elif found:
+        if settings.requires_record_noise:
+            yield "Warning: each session chooses its own epsilon, however large. Set a total with --max-epsilon E."
+        # Such a site takes part only after an approval, so it gives nothing up.
+        yield from () if settings.masks else wording.warnings(settings, found["site_spent"])
+    if found and found["site_spent"]:
         yield (
-            f"Sessions with record-level privacy have spent epsilon {epsilon_text(total)} per {unit_name(settings)}"
-            " here, all together. This does not cover any other session."
+            f"Sessions with dp_mode record have spent epsilon {epsilon_text(found['site_spent'])} per {found['unit']}"
+            f" on {wording.data_name(found['dataset'])}, in all workloads. This does not cover any other session."
         )
-        yield from exhaustion(settings, total)
+        yield from exhaustion(found)
+    yield from other_totals(site, member)
 
 
-def exhaustion(settings: Settings, total: float) -> Iterator[str]:
-    """Yield a warning if the spent total leaves nothing of the approved epsilon."""
-    with contextlib.suppress(FederatedError):
+def other_totals(site: Site, member: Member | None) -> Iterator[str]:
+    """Name what was spent on the same data outside the budget of this site's workload."""
+    settings = site.settings
+    for unit in ("row", "person"):
+        is_own = unit == settings.spec.privacy_unit
+        if not (is_own and settings.has_record_privacy):
+            names = ledger.names_of(member.dataset if member else settings.budget.dataset)
+            scope = shared_budget.scope_of(settings)
+            total = max(ledger.totals(ledger.path(), unit, **scope, dataset=name)["site_spent"] for name in names)
+            yield from wording.counted_apart("Workloads with --epsilon", total, unit)
+        if not (is_own and settings.spec.leaves_privacy_to_sessions):
+            total = shared_budget.spent(settings, member, unit)["site_spent"]
+            yield from wording.counted_apart("Sessions with dp_mode record", total, unit)
+
+
+def neighbours(site: Site) -> Iterator[str]:
+    """Warn if another Island of this user pays for the same sessions from the same budget."""
+    for other in all_sites(site.settings.workload):
+        datasets = {site.settings.budget.dataset, other.settings.budget.dataset}
+        if other.name != site.name and other.status.state is not State.LEFT and (len(datasets) == 1 or "" in datasets):
+            yield (
+                f"Warning: {site.name} and {other.name} share this budget, so a session with both is charged twice. If"
+                " no person is in the data of both, name the data of each: fed join --resume ISLAND --dataset NAME"
+            )
+
+
+def exhaustion(found: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a warning if a total leaves nothing of its limit."""
+    for total, approved in ((found["site_spent"], found["site_epsilon"]), (found["spent"], found["epsilon"])):
         # The noise is planned to end just below a budget.
-        if total >= 0.999 * (approved := Gate(settings).rules.get("record_epsilon", math.inf)):
+        if total >= 0.999 * (approved or math.inf):
             yield (
                 f"Warning: this Island declines all sessions with dp_mode record, because epsilon {epsilon_text(total)}"
                 f" is spent and you have approved {approved:g} in total. To take part, raise --max-epsilon."
             )
+            return
+
+
+def store_approval(site: Site) -> None:
+    """Store the epsilon that replaces a safeguard if no screen has, so that a later policy cannot raise it unasked."""
+    settings = site.settings
+    if settings.budget.agreed_epsilon is not None:
+        return
+    rules = policy.in_force(settings)
+    if (epsilon := policy.replacing_epsilon(settings, rules)) is None:
+        return
+    if epsilon:
+        say(f"{site.name} takes part in sessions with dp_mode record, up to epsilon {epsilon:g}.")
+        say(*wording.warnings(settings, epsilon, policy.demands_noise(rules)))
+    site.settings = replace(settings, budget=replace(settings.budget, agreed_epsilon=epsilon))
+    # An Island can restart on a full disk.
+    with contextlib.suppress(OSError):
+        site.save()
 
 
 def abstention(site: Site) -> Iterator[str]:
@@ -86,29 +128,3 @@ def abstention(site: Site) -> Iterator[str]:
                 "It takes no part in sessions with dp_mode record, which would replace one of its safeguards. To"
                 f" approve an epsilon for them, run fed join --resume {site.name} --max-epsilon E."
             )
-
-
-def guarantee_of(coordinator: Coordinator, session: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return the coordinator's statement on a session that has chosen record-level privacy, or None for any other."""
-    privacy = coordinator.ask("session", id=session["id"])["privacy"] if session.get("dp_mode") == "record" else None
-    return {"session": session["name"], **privacy} if privacy and privacy.get("scope") == "session" else None
-
-
-def keep_guarantee(coordinator: Coordinator, folder: Folder, version: Mapping[str, Any]) -> None:
-    """Store the guarantee of a version that was just installed, if its session has chosen record-level privacy."""
-    with contextlib.suppress(FederatedError, OSError):
-        for session in coordinator.rows("sessions", id=version["session_id"]) if version.get("session_id") else ():
-            if guarantee := guarantee_of(coordinator, session):
-                write_json(folder.path / KEPT_GUARANTEE, {"digest": version["digest"], "guarantee": guarantee})
-
-
-def kept_guarantees(folder: Folder, model: Mapping[str, Any] | None) -> list[dict[str, Any]]:
-    kept = read_json(folder.path / KEPT_GUARANTEE)
-    return [kept["guarantee"]] if kept and model and kept["digest"] == model.get("digest") else []
-
-
-def guarantee_lines(guarantees: list[dict[str, Any]]) -> Iterator[str]:
-    yield from (f'Privacy of session "{one["session"]}": {one["statement"]}' for one in guarantees)
-    if outside := dict.fromkeys(line for one in guarantees for line in one["outside_epsilon"]):
-        yield "Outside the guarantee:"
-        yield from (f"  - {line}" for line in outside)

@@ -27,7 +27,7 @@ from ..._data.memory import available_memory
 from ..._results.adapter_files import is_trained_adapter
 from ..._text import one_line, say
 from ...errors import FederatedError
-from ..consent import session_budget
+from ..consent import guarantees
 from ..consent.changes import definition
 from ..dataset import is_query
 from ..settings import Settings, write_settings
@@ -197,7 +197,7 @@ class Follower:
             self.postpone(number, one_line(f"version {number} could not be installed: {error}"))
             return
         self.failed = None
-        session_budget.keep_guarantee(coordinator, site.folder, version)
+        guarantees.keep(coordinator, site.folder, version)
         site.journal.record("installed", workload=workload["name"], version=number, digest=version["digest"])
         site.update_status(outdated=None, install_problem=None)
         say(f"{site.name} uses version {number} now: {use}")

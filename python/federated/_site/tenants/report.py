@@ -12,7 +12,7 @@ from ..._tables import Table
 from ..._text import one_line
 from ...errors import FederatedError
 from .. import memorised, new_rows
-from ..consent import budget, session_budget
+from ..consent import budget, guarantees, session_budget, wording
 from ..members import Member
 from ..model.compare import Comparison, pending_comparisons
 from ..model.install import installed
@@ -115,8 +115,12 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     )
     if model := installed(tenants.folder.models):
         yield f"It uses version {model['version']}{', tuned on its data' * (facts['model'] == 'tuned')}."
-    yield from budget.describe(tenants.settings, member.dataset)
-    yield from session_budget.describe(tenants.settings, tenants.folder, member.host_id)
+        guarantee = guarantees.last_known(tenants.folder, model)
+        yield from guarantees.model_lines("this tenant", model["version"], guarantee, facts["model"] == "tuned")
+    site = Site(tenants.folder, tenants.settings)
+    yield from budget.describe(site.settings, member.dataset, member)
+    yield from session_budget.describe(site, member, in_sessions := session_budget.account(site, member))
+    yield from wording.exceptions() if in_sessions or site.settings.has_record_privacy else ()
     yield from memorised.describe(member.folder)
     yield from new_rows.describe(member.folder, tenants.folder.name)
     if model and tenants.serves(member):

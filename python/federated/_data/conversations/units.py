@@ -1,0 +1,28 @@
+"""Defines how a layout records what identifies a conversation, which record-level privacy then protects as one unit."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from .decisions import DECIDED
+from .layout import NONE
+
+# Its value is a column, OPENING, or NONE if each row is a conversation. An unsettled layout lacks this key.
+UNIT = "unit"
+# Rows with the same first question and answer are one conversation.
+OPENING = "opening"
+# The answer that names the customers' column. Unlike --group, it moves no row of a site that has joined.
+PERSON = "person"
+
+
+def fit_key(unit: str) -> str:
+    """Return the key of the decision on whether a member's rows agreed with a unit when they were first read."""
+    return f"{DECIDED}fits:{unit}"
+
+
+def stored_unit(layout: Mapping[str, str]) -> str | None:
+    """Return what identifies a conversation, or None if that is unsettled. A message log needs a column of IDs."""
+    if "role" in layout:
+        return None if (column := layout.get("conversation")) == NONE else column
+    unit = layout.get(UNIT)
+    return unit if unit and layout.get(fit_key(unit)) != "no" else None

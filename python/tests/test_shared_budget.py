@@ -1,0 +1,220 @@
+"""--max-epsilon caps the sessions with dp_mode record over all workloads on one dataset."""
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import numpy as np
+import pytest
+from conftest import add_island
+from sites import saved_site, snapshot
+from test_privacy_reservations import TERMS, TRAINER, ended, machine  # noqa: F401 - a fixture
+from test_web import TREE
+from waiting import until
+
+from federated import FederatedError, _program
+from federated._data.sheet import GROUP
+from federated._site.consent import budget, guarantees, ledger, session_budget, shared_budget
+from federated._site.folder import root, write_json
+from federated._site.gate import Gate
+from federated._site.options import apply_options
+from federated._site.settings import Budget, Tenancy
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+TABLE = {"recipe": "table"}
+PERSONS = {**TABLE, "options": {"group": "patient"}}
+RECORD = {"dp_mode": "record", "epsilon_budget": 3}
+CHARGE_OF_0_7_0 = {"workload": "", "session_id": "s", "round": 1, "unit": "row", "dataset": ""}
+CHARGE_OF_0_7_0 |= {"noise_multiplier": 2.0, "sampling_rate": 0.2, "steps": 10}
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+
+
+def joined(name, epsilon=None, dataset=None, **values):
+    site = saved_site(name, **{"workload": name, "training": TABLE, **values})
+    settings = apply_options(site.settings, {"--max-epsilon": epsilon, "--dataset": dataset}, {})
+    shared_budget.save_limit(settings)
+    site.settings = budget.save_limit(settings)
+    site.save()
+    return site
+
+
+def charge(site, host_id=None, **values):
+    host_id = host_id or site.host_id
+    site.folder.session_ledgers.mkdir(parents=True, exist_ok=True)
+    with shared_budget.own_ledger(site.folder, host_id).open("a") as file:
+        print(json.dumps({**CHARGE_OF_0_7_0, "host_id": host_id, **values}), file=file)
+
+
+def total(site, member=None):
+    return shared_budget.spent(site.settings, member, site.settings.spec.privacy_unit)["site_spent"]
+
+
+def test_the_last_cap_holds_for_its_dataset_and_unit():
+    old = [saved_site(f"old{cap}", training=TABLE, budget=Budget(session_epsilon=cap)) for cap in (5, 3)]
+    sites = [*old, joined("plain"), joined("ward", 2, "ward"), joined("persons", training=PERSONS)]
+    assert [shared_budget.limit(site.settings) for site in sites] == [3, 3, 3, 2, None]
+    raising = joined("raising", 7)
+    assert [shared_budget.limit(site.settings) for site in sites] == [7, 7, 7, 2, None]
+    assert Gate(old[1].settings).rules["record_epsilon"] == 3 and not budget.limits()
+    assert apply_options(raising.settings, {"--max-epsilon": 7}, {}) == raising.settings
+
+
+def test_earlier_charges_count_once_and_outlive_their_folder():
+    first, second = joined("first"), joined("second")
+    charge(first)
+    once = total(second)
+    charge(first)
+    before = snapshot(root())
+    assert (twice := total(second)) > once > 0 and snapshot(root()) == before
+    ledger.session_path().write_text('{"cut off')
+    for _ in range(2):
+        shared_budget.catch_up()
+        assert len(ledger.entries(ledger.session_path())) == 2
+    shutil.rmtree(first.folder.path)
+    assert total(second) == twice and total(joined("persons", training=PERSONS)) == 0
+
+
+def test_a_lost_ledger_regains_the_names_of_datasets():
+    ward, lab = joined("ward", 3, "ward"), joined("lab", 3, "lab")
+    charge(ward, shared_dataset="ward")
+    assert total(ward) == total(joined("unnamed")) > total(lab) == 0
+
+
+def test_a_tenant_has_one_total_under_a_hashed_name():
+    first, second = (joined(f"site{key}", tenants=Tenancy(key, 5, "shop")) for key in ("00", "11"))
+    first.members.save(member := first.members.get("acme"))
+    charge(first, member.host_id)
+    for _ in range(2):
+        assert total(second, second.members.get("acme")) > total(second, second.members.get("other")) == 0
+        shared_budget.catch_up()
+    before = total(second)
+    shutil.rmtree(member.folder.path)
+    shared_budget.catch_up()
+    assert total(second) == total(second, second.members.get("acme")) == before
+    assert "acme" not in ledger.session_path().read_text()
+
+
+def description(site):
+    (member,) = site.members.known()
+    in_sessions = session_budget.describe(site, member, session_budget.account(site, member))
+    return [*budget.describe(site.settings, member.dataset, member), *in_sessions]
+
+
+def test_both_kinds_have_the_same_warnings_and_name_both_totals():
+    chat, choices = {"recipe": "chat"}, {"redact": True, "answers": {GROUP: "patient"}}
+    fixed = joined("fixed", training={**chat, "privacy": {**TERMS, "epsilon": 40}}, **choices)
+    chosen = joined("chosen", 40, training=chat, **choices)
+    assert (lines := description(fixed)[1:]) == description(chosen)[1:]
+    assert all(words in " ".join(lines) for words in ("next to nothing", "rare phrases", "created with --group"))
+    charge(chosen)
+    ledger.add_lacking([{**CHARGE_OF_0_7_0, "workload": "fixed", "steps": 40}])
+    figures = [set(re.findall(r"\d\.\d\d\b", " ".join(description(site)))) for site in (fixed, chosen)]
+    assert figures[0] == figures[1] and len(figures[0]) == 2
+
+
+@pytest.mark.parametrize(
+    ("recipe", "options", "error"),
+    [
+        ("regression", {"--dataset": "ward"}, "needs a workload with record-level privacy"),
+        ("regression", {}, "cannot be met"),
+        ("table", {"--share": ("counts",)}, "no exact figures"),
+        ("table", {"--validate-only": True}, "no exact figures"),
+    ],
+)
+def test_impossible_demands_are_refused(recipe, options, error):
+    settings = joined("site", training={"recipe": recipe}).settings
+    with pytest.raises(FederatedError, match=error):
+        apply_options(settings, {"--require": ("record-noise",), **options}, {})
+
+
+def test_a_kept_guarantee_holds_only_for_its_own_untuned_model():
+    folder, model = joined("site").folder, {"version": 4, "digest": "aa"}
+    of_0_7_0 = {"statement": "epsilon 1 per row: adding or removing one conversation"}
+    write_json(folder.path / "guarantee.json", {"digest": "aa", "guarantee": of_0_7_0})
+    tuned, joint = guarantees.model_lines("site", 4, guarantees.last_known(folder, model), is_tuned=True)
+    assert "uses: none" in tuned and "version 4" in joint and joint.endswith("one row")
+    assert guarantees.last_known(folder, {**model, "digest": "bb"})["statement"].startswith("unknown")
+
+
+def test_each_config_with_noise_in_the_manual_names_its_mode():
+    """Without the mode, a workload's default would decide what the config protects."""
+    pages = [TREE / "README.md", *TREE.glob("docs/**/*.md"), *TREE.glob("examples/*/*.md")]
+    configs = [code for page in pages for code in page.read_text().split("`") if '"dp_sigma":' in code]
+    assert configs and [code for code in configs if code.count('"dp_mode":') < code.count('"dp_sigma":')] == []
+
+
+@pytest.fixture
+def island(machine, tmp_path):  # noqa: F811
+    """Return a function that starts fed as a site with a cap of 3 does, but with a shell script as its trainer."""
+
+    def start(name, workload=None, dataset=None, is_held=False, is_of_0_7_0=False):
+        name = f"{tmp_path.name}-{name}"
+        if workload is None:
+            machine.server.publish(workload := name, {"weights": np.zeros(4, np.float32)})
+        site, client = joined(name, 3, dataset, workload=workload), add_island(machine.cluster, name)
+        policy = Gate(site.settings).write_policy(site.folder)
+        if is_of_0_7_0:
+            write_json(policy, Gate(site.settings).rules)
+        shared_budget.write_terms(site, site.members.known())
+        client.options.update(policy=policy, dp_sgd="row", state_dir=site.folder.fed_state)
+        machine.commands[name] = [_program.path(), *client._arguments(workload), "--train", TRAINER]
+        if is_held:
+            Path(f"{name}.held").touch()
+        machine.start(name)
+        return site
+
+    return start
+
+
+def begin(machine, site):  # noqa: F811
+    run = machine.session(site.name, **RECORD)
+    until(Path(f"{site.name}.training").exists)
+    return run
+
+
+def test_a_killed_site_keeps_its_share_of_the_cap(machine, island):  # noqa: F811
+    holder, other, lab = island("a", dataset="ward", is_held=True), island("b"), island("c", dataset="lab")
+    run = begin(machine, holder)
+    machine.kill(holder.name)
+    small = {**RECORD, "epsilon_budget": 1}
+    assert "another session has reserved" in ended(machine.session(other.name, **small))["reason"]
+    Path(f"{holder.name}.held").unlink()
+    machine.start(holder.name)
+    assert ended(run)["status"] == ended(machine.session(lab.name, **RECORD))["status"] == "completed"
+    assert "budget for all workloads" in ended(machine.session(other.name, **small))["reason"]
+    shared_budget.catch_up()
+    assert len(ledger.entries(ledger.session_path())) == 8 and 2.99 < total(other) <= 3
+
+
+def test_a_cancelled_session_releases_its_share(machine, island):  # noqa: F811
+    run = begin(machine, island("a", is_held=True))
+    assert ledger.reservations(ledger.session_path())
+    run.cancel()
+    until(lambda: not ledger.reservations(ledger.session_path()))
+
+
+def test_rounds_that_0_7_0_has_reserved_finish(machine, island):  # noqa: F811
+    sites = [island(name, is_held=True, is_of_0_7_0=True) for name in "ab"]
+    runs = [begin(machine, site) for site in sites]
+    for site in sites:
+        machine.kill(site.name)
+        Path(f"{site.name}.held").unlink()
+        Gate(site.settings).write_policy(site.folder)
+        shared_budget.catch_up()
+        machine.start(site.name)
+    assert [ended(run)["status"] for run in runs] == ["completed"] * 2
+    assert len(ledger.entries(ledger.session_path())) == 8 and total(sites[0]) > 4
+    assert "budget for all workloads" in ended(machine.session(island("c").name, **RECORD))["reason"]
+
+
+def test_neighbours_decline_before_any_charge(machine, island):  # noqa: F811
+    first = island("a")
+    assert not list(session_budget.neighbours(first))
+    island("b", first.name)
+    assert "--dataset" in next(session_budget.neighbours(first))
+    assert "--dataset" in ended(machine.session(first.name, 2, **RECORD))["reason"] and total(first) == 0
