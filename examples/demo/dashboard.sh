@@ -64,7 +64,7 @@ print_digits_requests() {
 	fi
 	if [ -n "${private_workload:-}" ]; then
 		print_start "Protect each image with differential privacy. Workload 2 has a model that is still untrained:" \
-			"Differential privacy" 2 "{$average, \"dp_sigma\": 2}"
+			"Differential privacy" 2 "{$average, \"dp_mode\": \"record\", \"dp_sigma\": 2}"
 	fi
 }
 
