@@ -73,9 +73,10 @@ function Participants({ participants }: { participants: ParticipantPrivacy[] }) 
   );
 }
 
-function Meaning({ privacy }: { privacy: SessionPrivacy }) {
+function Meaning({ session, privacy }: { session: Session; privacy: SessionPrivacy }) {
   return (
     <div class="prose">
+      {session.result_version != null && <p>This statement is about version {session.result_version}.</p>}
       <p>{privacy.statement}</p>
       {protectionOf(privacy).map((sentence) => (
         <p key={sentence}>{sentence}</p>
@@ -123,14 +124,14 @@ function Account({ session, privacy }: { session: Session; privacy: SessionPriva
         {privacy.max_colluding != null && <Fact name="Colluding Islands tolerated" value={formatCount(privacy.max_colluding)} />}
       </dl>
       {most !== null && <progress class="bar" value={Math.min(privacy.epsilon ?? 0, most)} max={most} aria-label="Epsilon spent" aria-valuetext={spentWords(privacy)} />}
-      <Meaning privacy={privacy} />
+      <Meaning session={session} privacy={privacy} />
       {charges.length > 0 && <Charges charges={charges} most={most} />}
       <PagedList list={spent} noun="Island">{(rows) => <Participants participants={rows} />}</PagedList>
     </Panel>
   );
 }
 
-function RecordLevel({ privacy }: { privacy: SessionPrivacy }) {
+function RecordLevel({ session, privacy }: { session: Session; privacy: SessionPrivacy }) {
   return (
     <Panel id="privacy" title="Record-level differential privacy" note={trustWords(privacy)}>
       <dl class="facts privacy">
@@ -143,7 +144,7 @@ function RecordLevel({ privacy }: { privacy: SessionPrivacy }) {
         <Fact name="Sampling rate" value={formatShare(privacy.sampling_rate ?? 0)} />
         <Fact name="Steps per round" value={formatCount(privacy.steps ?? 0)} />
       </dl>
-      <Meaning privacy={privacy} />
+      <Meaning session={session} privacy={privacy} />
     </Panel>
   );
 }
@@ -151,5 +152,6 @@ function RecordLevel({ privacy }: { privacy: SessionPrivacy }) {
 export function Privacy({ session }: SectionProps) {
   const { privacy } = session;
   if (!isPrivate(privacy)) return null;
-  return isRecordLevel(privacy) ? <RecordLevel privacy={privacy} /> : <Account session={session} privacy={privacy} />;
+  if (isRecordLevel(privacy)) return <RecordLevel session={session} privacy={privacy} />;
+  return <Account session={session} privacy={privacy} />;
 }
