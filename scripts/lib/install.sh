@@ -122,6 +122,7 @@ install_packages() {
 		apt-cache show "postgresql-$major-plpgsql-check" >/dev/null 2>&1; then
 		wanted+=" postgresql-$major-plpgsql-check"
 	fi
+	if [[ " $* " == *" test "* && " $* " == *" browser "* ]]; then wanted+=" postgresql-$major-cron"; fi
 	# shellcheck disable=SC2086 # a list of words
 	missing=$(missing_packages "postgresql-$major" "postgresql-server-dev-$major" $wanted)
 	[ -n "$missing" ] || return 0

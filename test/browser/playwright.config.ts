@@ -8,8 +8,8 @@ export default defineConfig({
   fullyParallel: false,
   // The runner starts the Islands after the first project.
   projects: [
-    { name: 'empty', testMatch: 'journey.spec.ts', fullyParallel: true },
-    { name: 'federation', testIgnore: 'journey.spec.ts' },
+    { name: 'empty', testMatch: ['journey.spec.ts', 'retraining.spec.ts'], fullyParallel: true },
+    { name: 'federation', testIgnore: ['journey.spec.ts', 'retraining.spec.ts'] },
   ],
   // What is waited for comes, but may take long on a busy machine.
   timeout: 600_000,

@@ -4,11 +4,20 @@
 #
 # Globals used: as in examples/demo/federation.sh; test/browser/support/env.ts says what the tests need.
 
+# preload_cron DIR: restarts the server with the settings of the guide to retraining, if it has pg_cron.
+preload_cron() {
+	[ -f "$("$PG_CONFIG" --sharedir)/extension/pg_cron.control" ] || return 0
+	grep -E '^(shared_preload_libraries|cron\.[a-z_]+) = ' "$top/docs/retraining.md" >>"$1/data/postgresql.conf"
+	cluster_stop "$1"
+	cluster_start "$1"
+}
+
 # found_browser_coordinator DIR: the HTTP stack before an empty database, with the files that its Islands will need.
 found_browser_coordinator() {
 	local dir=$1
 	poll=1 wrapper=$dir/trainer
 	found_federation "$dir"
+	preload_cron "$dir/server"
 	cp "$top/test/browser/support/trainer" "$wrapper"
 	mkdir "$dir/data"
 	/usr/bin/python3 "$dir/examples/digits/data.py" --islands 3 --out "$dir/data" >"$dir/data/list"

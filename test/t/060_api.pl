@@ -122,6 +122,7 @@ my %function = (
 	cancel_upload => [ 404, { workload_id => 0 }, qw(admin creator) ],
 	import_model => [ 404, [ Workload => 0 ], qw(admin creator) ],
 	export_model => [ 404, { workload_id => 0 }, qw(admin creator) ],
+	departures => [ 404, { workload_id => 0 }, @without_island ],
 	lineage => [ 404, { version_id => 0 }, @without_island ],
 	diff => [ 404, { version_id => 0, other_version_id => 0 }, qw(admin creator island) ],
 	model_card => [ 404, { version_id => 0 }, @everybody ],
@@ -225,7 +226,7 @@ my %function = (
 	metrics => [ 200, {}, qw(admin viewer) ]
 );
 my @in_get = qw(base base_data base_slice session find_version model model_data model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
-	validations plan_validation island_readiness island_overview workload_overview session_overview
+	validations plan_validation island_readiness island_overview workload_overview session_overview departures
 	validation report ledger_anchor verify_events event_anchors health worker_status metrics island_states invited_sites public_address openapi);
 
 is_deeply([ split /\n/, $fed->sql(q{SELECT proname FROM pg_proc WHERE pronamespace = 'federated_api'::regnamespace
@@ -288,6 +289,7 @@ my %view = (
 	privacy_charges => \@everybody,
 	secagg_progress => \@without_island,
 	cargos => \@without_island,
+	version_islands => \@without_island,
 	version_tree => \@without_island,
 	version_tags => \@everybody,
 	head_moves => \@without_island,

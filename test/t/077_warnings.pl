@@ -45,7 +45,7 @@ SQL
 is_deeply(
 	\@can_warn,
 	[   qw(add_member approve_samples create_invitation create_session device_token invite_island invite_site
-		  plan_session plan_validation register_group register_island reinstate_island set_island_account
+		  plan_session plan_validation register_group register_island reinstate_island rollback set_island_account
 		  start_validation) ],
 	'each endpoint that can warn returns an object');
 

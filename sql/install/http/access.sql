@@ -151,6 +151,13 @@ FROM federated.lineage l;
 COMMENT ON VIEW federated_api.version_tree IS 'Every version with its parent and the import that it descends from. depth'
 	' is the number of rounds since the import';
 
+CREATE OR REPLACE VIEW federated_api.version_islands WITH (security_invoker = true) AS
+SELECT i.version_id, i.workload_id, i.workload, i.version, i.host_id, i.group_name, i.status, i.departed, i.gap,
+	   i.since_version
+FROM federated.version_islands i;
+COMMENT ON VIEW federated_api.version_islands IS
+	'The Islands whose updates are in each version, through all its ancestors, and what is unknown about it';
+
 CREATE OR REPLACE VIEW federated_api.version_tags WITH (security_invoker = true) AS
 SELECT t.workload_id, t.tag, t.version_id, t.tagged_at, t.tagged_by
 FROM federated.version_tags t;
@@ -161,7 +168,8 @@ SELECT m.id, m.workload_id, m.from_version_id, m.to_version_id, m.reason, m.move
 FROM federated.head_moves m;
 COMMENT ON VIEW federated_api.head_moves IS 'Every change of a workload''s current version';
 
-GRANT SELECT ON federated_api.cargos, federated_api.version_tree, federated_api.head_moves
+GRANT SELECT ON federated_api.cargos, federated_api.version_tree, federated_api.head_moves,
+	federated_api.version_islands
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor;
 GRANT SELECT ON federated_api.version_tags
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;

@@ -48,6 +48,17 @@ LEFT JOIN federated.workload_heads h ON h.version_id = v.id;
 COMMENT ON VIEW federated.lineage IS
 	'Every version with its parent and the import that it descends from. depth is the number of rounds since the import';
 
+ALTER TABLE federated.kept_islands ENABLE ROW LEVEL SECURITY;
+
+CREATE OR REPLACE VIEW federated.version_islands WITH (security_invoker = true) AS
+SELECT v.id AS version_id, v.workload_id, w.name AS workload, v.version,
+	   i.host_id, i.group_name, i.status, i.departed, i.gap, i.since_version
+FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
+CROSS JOIN LATERAL federated.read_version_islands(v.id) i
+WHERE v.status IN ('ready', 'retired');
+COMMENT ON VIEW federated.version_islands IS
+	'The Islands whose updates are in each version, through all its ancestors, and what is unknown about it';
+
 CREATE OR REPLACE VIEW federated.cargos WITH (security_invoker = true) AS
 SELECT v.id AS version_id, v.workload_id, w.name AS workload, v.version, v.status, h.version_id IS NOT NULL AS current,
 	   federated.tag_list(v.id) AS tags,
@@ -69,7 +80,7 @@ WHERE v.published_at IS NOT NULL;
 COMMENT ON VIEW federated.cargos IS
 	'Published versions with their provenance. For callers who may not see the session, session and config are NULL, as'
 	' is session_id if the session is differentially private';
-GRANT SELECT ON federated.lineage, federated.cargos
+GRANT SELECT ON federated.lineage, federated.cargos, federated.version_islands
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor;
 ALTER TABLE federated.model_versions ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.workload_heads ENABLE ROW LEVEL SECURITY;

@@ -123,6 +123,7 @@ AS $$
 			ELSE format('trained from version %s by %s; rounds: %s, participants: %s', made ->> 'base_version',
 						coalesce('session ' || (made ->> 'session_id'), 'a differentially private session'), made ->> 'rounds', made ->> 'participants') END), E'\n' ORDER BY place)
 		|| format(E'\n\nVersions that descend from it: %s.', facts ->> 'descendants')
+		|| E'\n\n' || federated.card_sources(facts -> 'sources')
 	FROM jsonb_array_elements(facts -> 'lineage') WITH ORDINALITY line (made, place)
 $$;
 COMMENT ON FUNCTION federated.card_lineage(jsonb) IS

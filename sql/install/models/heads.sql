@@ -52,6 +52,7 @@ BEGIN
 		'workload_id', target.workload_id,
 		'from', (SELECT v.version FROM federated.model_versions v WHERE v.id = old_id), 'to', target.version,
 		'from_version_id', old_id, 'to_version_id', target.id));
+	PERFORM federated.warn_of_departed(target);
 	PERFORM federated.make_durable();
 END
 $$;

@@ -186,6 +186,7 @@ AS $$
 		'software', version.provenance -> 'software', 'kind', version.kind, 'converged', version.converged,
 		'validated', federated.validated_estimate(estimates), 'judgement', federated.judge(version, estimates),
 		'lineage', federated.stated_lineage(version), 'descendants', federated.count_descendants(version),
+		'sources', federated.stated_sources(version),
 		'training', federated.stated_training(version), 'metrics', version.metrics,
 		'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(version.metrics) END,
 		'evaluations', federated.stated_evaluations(version),

@@ -132,6 +132,7 @@ BEGIN
 	PERFORM federated.check_recipe(nullif(training ->> 'recipe', workload.training ->> 'recipe'));
 	PERFORM federated.lock_workload(workload.id);
 	PERFORM federated.change_record_terms(federated.get_workload(workload.id), training);
+	PERFORM federated.require_fitting_tensors(federated.get_workload(workload.id), training);
 	PERFORM federated.keep_earlier_training(workload.id, training);
 	UPDATE federated.workloads w SET training = federated_set_training.training
 	WHERE w.id = workload.id AND w.training IS DISTINCT FROM federated_set_training.training;

@@ -115,7 +115,9 @@ BEGIN
 		  UNION ALL
 		  SELECT federated.message('parent_awaited', 'the region is waiting for the parent coordinator''s next round')
 		  WHERE session.status = 'training' AND (federated.open_round_of(session.id)).id IS NULL
-			AND NOT federated.has_base(session)) n (notice)
+			AND NOT federated.has_base(session)
+		  UNION ALL
+		  SELECT federated.retraining_notices(session)) n (notice)
 	WHERE n.notice IS NOT NULL;
 END
 $$;

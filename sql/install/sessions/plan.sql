@@ -209,6 +209,7 @@ BEGIN
 	workload := federated.get_workload(base_workload_id);
 	planned := federated.planned_session(workload, total_rounds, config);
 	notices := ARRAY(SELECT federated.start_notices(planned) UNION ALL SELECT federated.config_notices(planned)
+					 UNION ALL SELECT federated.retraining_notices(planned)
 					 UNION ALL SELECT n FROM federated.drowning_notice(planned) n WHERE n IS NOT NULL);
 
 	ready := federated.ready_islands(planned);

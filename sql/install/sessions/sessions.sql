@@ -184,6 +184,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	notice CONSTANT jsonb := (SELECT n FROM federated.noise_veto_notice(session) n);
+	change jsonb;
 BEGIN
 	PERFORM federated.announce_privacy(session);
 	IF notice IS NOT NULL THEN
@@ -193,6 +194,9 @@ BEGIN
 	PERFORM federated.announce_unverified(session);
 	PERFORM federated.announce_excluded_devices(session);
 	PERFORM federated.announce_missing_islands(session);
+	FOR change IN SELECT federated.retraining_notices(session) LOOP
+		RAISE NOTICE USING MESSAGE = change ->> 'text';
+	END LOOP;
 	PERFORM federated.announce_duration(session);
 	IF NOT federated.worker_enabled() THEN
 		PERFORM federated.warn(

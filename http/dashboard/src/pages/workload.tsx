@@ -3,6 +3,7 @@ import { mayCreate, mayDownload, type Account } from '../account';
 import { getCurrent, getWorkload } from '../calls';
 import { Alert } from '../components/alert';
 import { BaseModel } from '../components/base-model';
+import { DepartedSites } from '../components/departed-sites';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
 import { StartButton } from '../components/start-button';
@@ -149,6 +150,7 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
         <div class="main-column">
           <Facts model={model} />
           {model.workload.training?.base && <BaseModel workload={model.workload} who={who} />}
+          <DepartedSites workloadId={id} current={model.version?.version} />
           <Validations workloadId={id} />
           <WorkloadIslands workload={model.workload} who={who} />
           <VersionTree title="Model versions" workload={model.workload} mark={String(model.version?.version)} />

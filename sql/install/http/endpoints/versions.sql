@@ -6,6 +6,10 @@ SELECT federated.define_endpoint('lineage', 'version_id bigint',
 	'STABLE', '{admin,creator,viewer,auditor}', 'List a version, its ancestors back to the import, and all its descendants', $$
 	RETURN QUERY SELECT * FROM @extschema@.federated_lineage(version_id);$$);
 
+SELECT federated.define_endpoint('departures', 'workload_id bigint', 'json', 'STABLE', '{admin,creator,viewer,auditor}',
+	'Say which versions contain updates from departed sites, and which is the newest with weights that does not', $$
+	RETURN federated.departures(workload_id);$$);
+
 SELECT federated.define_endpoint('diff', 'version_id bigint, other_version_id bigint',
 	'TABLE (tensor text, dtype text, trainable boolean, elements bigint, same boolean, norm float8, other_norm float8,
 			norm_difference float8, cosine float8, max_difference float8)',
