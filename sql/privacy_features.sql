@@ -45,7 +45,7 @@ FROM (VALUES
 		{"dp_sample_cap": 5}, {"dp_sampling": "fixed"}, {"dp_weighting": "samples"}, {"secagg_range": 2},
 		{"secagg_metric_bounds": {"evaluation": {"loss": 1}}}, {"secagg_sample_cap": 5}, {"secagg_weights": "hidden"},
 		{"secagg_metrics": "masked"}, {"dp_adaptive_clip": {"count_noise": 9}}, {"secagg_max_colluding": 5}]'),
-	('without noise', 'plain', '{}', '[{"dp_sigma": 9, "dp_mode": "distributed"},
+	('without noise', 'plain', '{}', '[{"dp_sigma": 9, "dp_mode": "distributed"}, {"dp_unit": "conversation"},
 		{"secure_aggregation": true, "secagg_weights": "unit"},
 		{"secure_aggregation": true, "secagg_max_colluding": 0}]'),
 	('record', 'record', '{}', '[{}, {"dp_mode": "local"}, {"local_steps": 2}, {"buffer_size": 2},

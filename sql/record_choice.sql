@@ -162,7 +162,7 @@ SELECT dp_mode FROM federated_api.workloads WHERE id = :workload;
 SELECT federated_set_training(:workload, '{"recipe": "regression", "config": {"dp_mode": "record"}}');
 SELECT test.modes('recipe'), test.choice(:'noisy', '{config}', 'recipe');
 
--- A chat workload has conversations, and no classes
+-- A chat workload has no classes
 SELECT federated_set_training(:workload, '{"recipe": "chat"}');
 SELECT n ->> 'text' AS text
 FROM jsonb_array_elements(test.choice(:'noisy', '{notice_details}', 'recipe')::jsonb) n

@@ -122,6 +122,18 @@ check_choice(const json_t *terms, const FedRecordChoice *choice, FedError *err)
 		fed_error_set(err, FED_ERR_TRAINER, "the session protects another unit than this Island's trainer (--dp-sgd)");
 }
 
+/* The ledger charges a conversation as a row. Only the trainer can tell the two apart. */
+static bool
+promises_conversations(const json_t *terms, const FedTask *task)
+{
+	json_t	   *document = json_loads(task->document, 0, NULL);
+	json_t	   *plan = json_object_get(json_object_get(document, "config"), "dp_record");
+	bool		promises = json_is_true(json_object_get(plan, "conversations"));
+
+	json_decref(document);
+	return promises && strcmp(fed_json_text(terms, "unit"), "row") == 0;
+}
+
 static char *
 with_mechanism(const json_t *terms, const FedTask *task, const char *document, double noise, FedError *err)
 {
@@ -132,6 +144,8 @@ with_mechanism(const json_t *terms, const FedTask *task, const char *document, d
 
 	for (size_t i = 0; i < sizeof(copied) / sizeof(*copied); i++)
 		json_object_set(mechanism, copied[i], json_object_get(terms, copied[i]));
+	if (promises_conversations(terms, task))
+		json_object_set_new(mechanism, "unit", json_string("conversation"));
 	json_object_set_new(object, "record_privacy", mechanism);
 	json_object_set_new(object, "evaluate", json_boolean(task->evaluate_only));
 	text = json_dumps(object, JSON_INDENT(1));

@@ -1,6 +1,7 @@
 """Adding one unit to a file changes one unit of the examples, and the clipped sum by at most the clip norm."""
 
 import csv
+import json
 import random
 from collections import Counter
 from itertools import product
@@ -11,9 +12,12 @@ torch = pytest.importorskip("torch")
 
 import chat_bases  # noqa: E402
 import test_image  # noqa: E402
+import test_message_logs as logs  # noqa: E402
 import test_text  # noqa: E402
 from test_record_privacy import flat  # noqa: E402
+from tickets import exchange, site_recipe  # noqa: E402
 
+from federated._data.conversations.rules import DEFAULT_RULES, NEW_SITE_RULES  # noqa: E402
 from federated._data.sheet import GROUP  # noqa: E402
 from federated._island.worker import Declined  # noqa: E402
 from federated._site import dataset  # noqa: E402
@@ -22,7 +26,9 @@ from federated._site.folder import Folder  # noqa: E402
 from federated._site.members import Member  # noqa: E402
 from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E402
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
+from federated.recipes.context import rebind  # noqa: E402
 from federated.recipes.privacy import units_of  # noqa: E402
+from federated.recipes.recipe import copy_of  # noqa: E402
 
 # Every gradient is longer, so each unit uses all of its bound.
 CLIP_NORM = 1e-4
@@ -79,10 +85,14 @@ def read(recipe, net, rows, path, answers):
     """Return the recipe that trains with noise, and the training units and held-out units of a file with these rows."""
     with path.open("w", newline="") as file:
         csv.writer(file).writerows(rows)
+    return units_in(recipe, net, path, answers)
+
+
+def units_in(recipe, net, path, answers):
     member = Member("north", Folder(path.parent), "north", "", None)
     getattr(recipe, "embeddings", {}).clear()
     data = MemberData(member, recipe, dataset.Reading(path, *dataset.load(recipe, path, answers)))
-    if not recipe.privacy:
+    if net and not recipe.privacy:
         # An ordinary session has come first, and has filled the recipe's caches.
         recipe.prepare(net, data.reading.examples.trained)
     data = data.for_task({"charge": "on request"})
@@ -151,3 +161,151 @@ def test_a_session_is_declined_if_the_whole_file_decides_what_a_row_means(tmp_pa
     with pytest.raises(Declined, match="no_units"):
         read(recipe, recipe.build(), rows, tmp_path / "rows.csv", {})
     assert "--answer annotated=all" in "".join(capsys.readouterr())
+
+
+def pairs(n):
+    return [(f"Where is {n}, part {turn}?", f"Left {turn}.") for turn in range(2 + n % 2)]
+
+
+def talk(n):
+    return [part for pair in pairs(n) for part in exchange(*pair)]
+
+
+def growing(n):
+    return [talk(n)[:end] for end in range(2, len(talk(n)) + 1, 2)]
+
+
+def transcript(messages):
+    return "\n".join(f"{part['role']}: {part['content']}" for part in messages)
+
+
+def answer_rows(n, **cells):
+    return [{**cells, "question": question, "answer": answer} for question, answer in pairs(n)]
+
+
+def log_of(helpdesk):
+    return lambda n: [helpdesk(n, turn, *message) for turn, message in enumerate(logs.ticket(n))]
+
+
+# The rows of conversation n in each layout.
+LAYOUTS = {
+    "question and answer": lambda n: answer_rows(n)[:1],
+    "instruction": lambda n: [{"system": "Help.", "instruction": "Find", "input": f"Box {n}", "output": "Left."}],
+    "messages": lambda n: [{"messages": talk(n)}],
+    "ShareGPT": lambda n: [{"conversations": [{"from": one["role"], "value": one["content"]} for one in talk(n)]}],
+    "Gemini": lambda n: [{"contents": [{"role": one["role"], "parts": [one["content"]]} for one in talk(n)]}],
+    "tools": lambda n: [{"messages": talk(n), "tools": [{"name": "find"}]}],
+    "preferences": lambda n: [{"prompt": talk(n)[:1], "chosen": talk(n)[:2], "rejected": "No."}],
+    "mixed sources": lambda n: [{"messages": talk(n)}] if n % 2 else answer_rows(n)[:1],
+    "texts": lambda n: [{"text": transcript(talk(n))}],
+    "answers by ticket_id": lambda n: answer_rows(n, ticket_id=n),
+    "rated answers by Ticket #": lambda n: answer_rows(n, **{"Ticket #": f"T-{n}", "rating": 5 if n % 7 else 1}),
+    "answers by a nested ID": lambda n: answer_rows(n, meta={"thread": f"T-{n}"}),
+    "answers by a chosen column": lambda n: answer_rows(n, Vorgang=f"V{n}"),
+    "growing messages": lambda n: [{"messages": part} for part in growing(n)],
+    "growing prompts": lambda n: [{"prompt": part[:-1], "completion": part[-1:]} for part in growing(n)],
+    "growing history": lambda n: [{**row, "history": pairs(n)[:at]} for at, row in enumerate(answer_rows(n))],
+    "growing texts": lambda n: [{"Issue key": f"T-{n}", "text": transcript(part)} for part in growing(n)],
+    "windows": lambda n: [{"chat_id": n, "messages": part[-4:]} for part in growing(n)],
+    "branches": lambda n: [{"messages": talk(n)[:3] + exchange("", end)[1:]} for end in ("Yes.", "No.")],
+    "Zendesk": log_of(logs.zendesk),
+    "Intercom": log_of(logs.intercom),
+    "Chatwoot": log_of(logs.chatwoot),
+    "log with the newest first": lambda n: log_of(logs.chatwoot)(n)[::-1],
+    "log with merged cells": lambda n: [{"ticket_id": "" if at else n, **one} for at, one in enumerate(talk(n))],
+    "log by a chosen column": lambda n: [{"Vorgang": f"V{n}", **one} for one in talk(n)],
+    "log with IDs and links": lambda n: [{"thread_id": f"T{n}", **row} for row in log_of(logs.tweets)(n)],
+}
+# These have a unit only if the workload protects persons.
+WITHOUT_IDS = {"log with links": log_of(logs.tweets), "log without IDs": talk}
+ANSWERS = {
+    "answers by a chosen column": {"conversation": "Vorgang"},
+    "log by a chosen column": {"conversation": "Vorgang"},
+    "branches": {"conversation": "opening"},
+}
+
+
+@pytest.fixture(scope="module")
+def chats(tmp_path_factory):
+    base = chat_bases.write_base(tmp_path_factory.mktemp("base"), chat_bases.TOOLS)
+    found = {"session": site_recipe(base), "person": site_recipe(base, group="who")}
+    found["workload"] = recipe_of(with_privacy(site_recipe(base, redact=True).training, 3, {}), "salt")
+    found["documents"] = site_recipe(base, group="path", max_length=40)
+    assert all(recipe.encoder and recipe.context_length for recipe in found.values())
+    return found
+
+
+@pytest.fixture
+def even_split(monkeypatch):
+    """Hold out half, so that a few units fill both sides, and the rows of one often lie on both."""
+    monkeypatch.setattr("federated.recipes.examples.HELD_OUT", 128)
+
+
+def joined(recipe, path, answers, rules=NEW_SITE_RULES):
+    rebind(recipe := copy_of(recipe), rules=rules)
+    rebind(recipe, layout=dataset.load(recipe, path, answers)[0].layout)
+    return recipe
+
+
+def write_units(path, units):
+    path.write_text("".join(f"{json.dumps(row)}\n" for rows in units for row in rows))
+    return path
+
+
+@pytest.mark.usefixtures("even_split")
+@pytest.mark.parametrize(
+    ("layout", "scope"),
+    [
+        *product(LAYOUTS, ["session", "earlier split"]),
+        *product(WITHOUT_IDS, ["person"]),
+        *(pytest.param(*case, marks=pytest.mark.slow) for case in product(LAYOUTS, ["workload", "person"])),
+    ],
+)
+def test_one_conversation_or_person_adds_one_unit_in_every_layout(chats, tmp_path, layout, scope):
+    def unit(n):
+        rows_of = (LAYOUTS | WITHOUT_IDS)[layout]
+        if scope != "person":
+            return rows_of(n)
+        return [{**row, "who": f"p{n}"} for one in ([n, n + 1] if n > 30 else [n]) for row in rows_of(one)]
+
+    units, answers = [unit(n) for n in range(12)], ANSWERS.get(layout, {})
+    path = write_units(tmp_path / "rows.jsonl", units)
+    rules = DEFAULT_RULES if scope == "earlier split" else NEW_SITE_RULES
+    recipe = joined(chats.get(scope, chats["session"]), path, answers, rules)
+    before = counted(units_in(recipe, None, path, answers)[1])
+    for place, n in ((0, 33), (7, 39)):
+        units.insert(place, unit(n))
+        after = counted(units_in(recipe, None, write_units(path, units), answers)[1])
+        assert before <= after and (after - before).total() == 1
+        before = after
+
+
+@pytest.mark.parametrize("layout", WITHOUT_IDS)
+def test_a_log_without_ids_has_no_units(chats, tmp_path, layout):
+    path = write_units(tmp_path / "rows.jsonl", map(WITHOUT_IDS[layout], range(30)))
+    with pytest.raises(Declined, match="no_units"):
+        units_in(joined(chats["session"], path, {}), None, path, {})
+
+
+@pytest.mark.usefixtures("even_split")
+def test_a_document_is_one_unit_whatever_its_passages(chats, tmp_path):
+    (folder := tmp_path / "files").mkdir()
+    for n in range(12):
+        (folder / f"{n}.txt").write_text(f"Day {n}.")
+    before = counted(units_in(recipe := joined(chats["documents"], folder, {}), None, folder, {})[1])
+    (folder / "15a.txt").write_text("It left for home.\n\n" * 12)
+    after = counted(units_in(recipe, None, folder, {})[1])
+    ((_, added),) = (after - before).elements()
+    assert before <= after and added.count("role") > 1
+    with pytest.raises(Declined, match="no_units"):
+        units_in(copy_of(chats["session"]), None, folder, {})
+
+
+def test_a_ticket_of_many_rows_moves_the_sum_by_one_clip_norm(chats, tmp_path):
+    units = [answer_rows(n, ticket_id=n)[:1] for n in range(12)]
+    recipe = joined(chats["session"], path := write_units(tmp_path / "rows.jsonl", units), {})
+    net, sums = recipe.build().eval(), []
+    for added in ([], answer_rows(33, ticket_id=33) * 3):
+        private, (trained, _) = units_in(recipe, net, write_units(path, [*units, added]), {})
+        sums.append(gradient_sum(private, net, trained))
+    assert float((sums[1] - sums[0]).norm()) / CLIP_NORM == pytest.approx(1, abs=0.001)

@@ -67,6 +67,8 @@ SITES = {
     "log": (NEW, "layout of a message log", {"training": CHAT, "layout": {"conversation": "Ticket Number"}}),
     "chat-of-0.6.0": ("0.8.0", "rules for conversations", {"training": CHAT, "reading_rules": "0.6.0", "split_rules": "0.6.0"}),
     "new-reading": ("0.8.0", "rules for conversations", {"training": CHAT, "reading_rules": "0.8.0"}),
+    "tickets": ("0.8.0", "conversations and persons", {"training": CHAT, "layout": {"unit": "ticket_id"}}),
+    "customers": ("0.8.0", "conversations and persons", {"training": CHAT, "answers": {"person": "requester"}}),
     "regression": (NEW, "small cells", {"training": REGRESSION}),
     "site-groups": (NEW, "small cells in persons", {"training": REGRESSION, "answers": GROUPED}),
     "workload-groups": (NEW, "small cells in persons", {"training": {**REGRESSION, "options": {"group": "patient"}}}),

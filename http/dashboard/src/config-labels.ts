@@ -84,6 +84,7 @@ export const LABELS: Record<string, string> = {
   dp_divisor: 'Divisor of the noisy sum',
   dp_sample_cap: 'Sample cap for differential privacy',
   dp_sampling: 'Island sampling',
+  dp_unit: 'Unit of record-level privacy',
   dp_weighting: 'Update weighting for differential privacy',
   epsilon_budget: 'Epsilon budget',
 

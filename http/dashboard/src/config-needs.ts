@@ -12,6 +12,7 @@ const ONLY_WITH: Record<string, [key: string, ...values: string[]]> = {
   min_learning_rate: ['learning_rate_schedule', 'cosine', 'linear'],
   best_goal: ['best_metric'],
   dp_sample_cap: ['dp_weighting', 'samples'],
+  dp_unit: ['dp_mode', 'record'],
   secagg_max_colluding: ['dp_sigma'],
 };
 

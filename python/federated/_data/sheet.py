@@ -42,6 +42,7 @@ WARNING = "Warning: "
 FILTER = "filter:"
 BAD_ANSWER = "all of its answers are excluded from training (weight 0, label false or a bad rating)"
 ONLY_NOTES = "no answer, only internal notes"
+ALSO_TRAINED = "held out, but not evaluated, because other rows of its conversation are trained on"
 
 
 class Question(FederatedError):

@@ -29,7 +29,7 @@ from ..errors import FederatedError
 from ..recipes import recipe_in
 from ..recipes.context import rebind
 from . import dataset, new_rows
-from .consent import budget
+from .consent import budget, units
 from .consent.changes import data_changes, usable
 from .context import context_of
 from .gate import Gate
@@ -84,6 +84,12 @@ class MemberData:
         return MemberData(replace(self.member, baseline=None), recipe, reading)
 
     def for_task(self, task: Mapping[str, str]) -> MemberData:
+        if units.promises_conversations(task) and not self.reading.examples.sources.conversation_key:
+            say(
+                f"{self.member.host_id} declines a session that protects conversations, because it cannot tell which"
+                " rows form one. Name their column with --answer conversation=COLUMN."
+            )
+            raise Declined("no_units")
         if self.recipe.privacy or not is_private(task):
             return self
         try:
@@ -241,6 +247,7 @@ class SiteData:
         for data in (one for one in members if session_id not in one.journaled):
             facts = {"file": self.site.settings.file, "sha256": data.reading.digest, **data.reading.counts}
             notes = {"session_id": session_id, "declined": bool(data.changes)}
+            notes["conversation"] = data.reading.examples.sources.conversation_key
             data.member.journal.record("data", **facts, **{name: value for name, value in notes.items() if value})
             data.journaled.add(session_id)
 

@@ -16,7 +16,7 @@ from .. import _program
 from .._connections.coordinator import Coordinator
 from .._training import RECIPE_CONTENTS
 from ..errors import FederatedError
-from .consent import policy
+from .consent import policy, units
 from .folder import Folder, write_json
 from .settings import SHARES, Settings
 
@@ -175,6 +175,8 @@ class Gate:
         if self.dp_sgd_unit and "record_epsilon" in self.rules:
             # An upper bound, which spares the site sessions that could never fit. Its ledger decides the rest.
             terms["epsilon_left"] = self.rules["record_epsilon"]
+        if units.unit_word(self.settings) == "conversation":
+            terms["conversations"] = True
         return self.release(figures, folder) | ({"terms": terms} if terms else {})
 
     def send_summary(self, coordinator: Coordinator, folder: Folder, evaluations_used: int) -> None:

@@ -17,7 +17,7 @@ from .._data.sheet import GROUP, MAP
 from .._text import one_line, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, new_rows, runner, service
-from .consent import budget, gaps, ledger, policy, screen, session_budget, shared_budget
+from .consent import budget, gaps, ledger, policy, screen, session_budget, shared_budget, units
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
@@ -198,7 +198,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     if not changes:
         site.obtain_base(request.ca)
         read(data, request)
-        changes = newer_reading(data, request) + data.changes + new_losses(data, request)
+        changes = newer_reading(data, request) + newer_unit(data, request) + data.changes + new_losses(data, request)
     changes += corrected_screen(site, request, is_asked=bool(changes))
     changes += wider_consent(site, is_asked=bool(changes), is_wanted=request.accept_changes or request.dry_run)
     if not changes and not request.dry_run:
@@ -213,7 +213,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     if not data.members:
         site.obtain_base(request.ca)
         read(data, request)
-        of_data = newer_reading(data, request) + data.changes + new_losses(data, request)
+        of_data = newer_reading(data, request) + newer_unit(data, request) + data.changes + new_losses(data, request)
         say(*(f"{site.name} needs new consent: {change}." for change in of_data))
         changes += of_data
     return changes if ask_consent(data, request) else None
@@ -242,6 +242,21 @@ def new_losses(data: SiteData, request: Request) -> list[str]:
     ]
     say(*new_rows.shortened(alerts))
     return ["its new rows lose more than the rows that you agreed to"] if alerts else []
+
+
+def newer_unit(data: SiteData, request: Request) -> list[str]:
+    """Propose to protect conversations, if the site has not settled them and its rows leave no doubt."""
+    site, key = data.site, data.largest.reading.examples.sources.offered_key
+    if not key or site.settings.spec.is_custom or units.unit_word(site.settings) != "row":
+        return []
+    if not request.accept_changes and not request.dry_run:
+        if "conversation" not in request.answers:
+            say(units.offer(site.name))
+        return []
+    site.settings = units.with_unit(site.settings, key)
+    data.apply_settings()
+    read(data, request)
+    return ["record-level privacy would protect its conversations instead of single rows"]
 
 
 def reading_offer(site: Site, count: int) -> str:
@@ -324,6 +339,8 @@ def ask_about_data(data: SiteData, request: Request) -> bool:
 
 def ask_consent(data: SiteData, request: Request) -> bool:
     """Show the consent screen, and ask. The unsaved settings then describe what it showed."""
+    # The screen takes the unit of record-level privacy from the layout.
+    data.store_layout()
     data.take_baseline(data.summary(screen.show(data, request.dry_run)))
     data.site.settings = replace(as_agreed(data.site.settings), consent=secrets.token_hex(8))
     return confirm_values(data, request) and confirm(request)

@@ -18,7 +18,7 @@ import numpy as np
 
 from .._data.cells import Array
 from .._data.losses import Kind, Loss
-from .._data.sheet import BAD_ANSWER, ONLY_NOTES
+from .._data.sheet import ALSO_TRAINED, BAD_ANSWER, ONLY_NOTES
 from .._data.summary import by_cause
 from .._text import one_line
 from .dataset import Reading
@@ -76,8 +76,8 @@ class CheckedRows:
         self.fingerprints = np.concatenate([own, fingerprints_of(row.values.values() for row in rejected)])
         self.lines = np.concatenate([sheet.lines, np.array([row.line for row in rejected], np.int64)])
         self.is_used = ~np.isin(self.lines, list(self.left_out))
-        # Notes and bad answers are left out on purpose.
-        faults = {line: why for line, why in self.left_out.items() if why not in (BAD_ANSWER, ONLY_NOTES)}
+        on_purpose = (BAD_ANSWER, ONLY_NOTES, ALSO_TRAINED)
+        faults = {line: why for line, why in self.left_out.items() if why not in on_purpose}
         self.losses = [Loss(Kind.LEFT_OUT, "", self.lines, faults), *(sheet.losses.losses if sheet.losses else ())]
         # A conversation that is left out counts once, however many rows it has.
         self.min_rise = MIN_RISE * min(1, reading.counts["examples"] / max(1, len(self.lines)))

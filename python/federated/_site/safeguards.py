@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from .._data.sheet import GROUP
 from ..errors import FederatedError
-from .consent import policy
+from .consent import policy, units
 from .gate import Gate
 from .migrate import EARLIER_CONTENTS
 from .settings import RECORD_NOISE, Bounds, Settings
@@ -104,6 +104,7 @@ SAFEGUARDS = (
     Safeguard("internal notes", "0.6.0", ("answers", "tidies"), lambda site: site.spec.descriptor.generates_text),
     Safeguard("layout of a message log", "0.7.0", ("layout", "decisions"), lambda site: site.layout),
     Safeguard("rules for conversations", "0.8.0", ("reading_rules", "split_rules"), has_other_rules),
+    Safeguard("conversations and persons", "0.8.0", ("layout", "answers"), units.joins_rows),
     # Version 0.5.0 checks neither folds nor numeric columns.
     Safeguard("small cells", "0.6.0", ("min_class_rows", "min_rows_per_term"), has_small_cells),
     Safeguard("small cells in persons", "0.7.0", ("answers", "training"), counts_persons),

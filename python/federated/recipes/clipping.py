@@ -1,4 +1,4 @@
-"""The sum of per-unit gradients, each clipped, as DP-SGD needs it. A unit is a row, or all rows of one person."""
+"""The sum of per-unit gradients, each clipped, as DP-SGD needs it. A unit is a row, a conversation or a person."""
 
 from __future__ import annotations
 

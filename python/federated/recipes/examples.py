@@ -8,10 +8,10 @@ import zlib
 from abc import abstractmethod
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import numpy as np
@@ -23,6 +23,26 @@ from ..errors import FederatedError
 # Of the 256 values of a digest's first byte.
 HELD_OUT = 26
 _IS_TEST_SET = ContextVar("is_test_set", default=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RowSources:
+    """Holds the conversation and the person behind each of a chat model's rows, by line."""
+
+    # What identifies a conversation, as a layout stores it. With None, record-level privacy protects only rows.
+    conversation_key: str | None = None
+    # The key that the site would store with its next consent.
+    offered_key: str | None = None
+    # Empty unless a conversation can have several examples. A row that lacks its ID has an empty value.
+    conversations: Mapping[int, Hashable] = field(default_factory=dict)
+    # The values of each further column by which redaction counts.
+    counted: Sequence[Mapping[int, Hashable]] = ()
+    customer_columns: Sequence[str] = ()
+
+    def of(self, lines: Sequence[int]) -> list[list[Hashable]]:
+        """Return a list for each kind of source, with the sources of these rows."""
+        own = [[self.conversations.get(line) or line for line in lines]] if self.conversations else []
+        return own + [[column[line] for line in lines] for column in self.counted]
 
 
 @dataclass
@@ -38,6 +58,7 @@ class Examples:
     held_out_groups: Sequence[Any] = ()
     # Whether the split is fit for differential privacy: see split().
     is_independent: bool = False
+    sources: RowSources = field(default_factory=RowSources, kw_only=True, compare=False, repr=False)
 
     def __len__(self) -> int:
         return len(self.trained)

@@ -8,6 +8,13 @@ from typing import Any
 import numpy as np
 
 from .._data.cells import Array
+from .._data.classes import plain_class
+from .._data.numbers import is_missing
+
+
+def person_key(cell: Any) -> str:
+    """Return the form in which the IDs of persons are compared, or an empty text for a missing one."""
+    return "" if is_missing(cell) else plain_class(cell).casefold()
 
 
 def person_numbers(groups: Sequence[Any], rows: int) -> Array:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -27,6 +27,8 @@ from .targets import correct_shares
 DEFAULTS = {"delta": 1e-5, "sampling_rate": 0.2, "steps": 10}
 # Divides the noisy sum in place of the batch size, which is secret. With Adam it only scales the proximal term.
 DIVISOR = 200
+# The attribute with which an example names its conversation.
+CONVERSATION = "_conversation_key"
 
 
 def new_terms(recipe: Recipe, epsilon: Any, given: Mapping[str, Any]) -> dict[str, Any]:
@@ -82,13 +84,31 @@ def noisy_sum(
     return total
 
 
+class UnitPart(list[Any]):
+    """Holds the messages of one row. Unlike a plain list, it can carry the key of its conversation."""
+
+
+def as_part_of(conversation: Hashable, messages: list[Any]) -> list[Any]:
+    """Mark an example, so that it is sampled and clipped together with the other rows of its conversation."""
+    part = UnitPart(messages) if type(messages) is list else messages
+    vars(part)[CONVERSATION] = conversation
+    return part
+
+
+def conversation_of(example: Any) -> Hashable:
+    return getattr(example, CONVERSATION, None)
+
+
 def units_of(examples: Sequence[Any], groups: Sequence[Any], unit: str) -> list[Unit]:
-    if unit == "row":
-        return [[example] for example in examples]
-    people: dict[Any, list[Any]] = {}
-    for group, example in zip(groups, examples, strict=True):
-        people.setdefault(group, []).append(example)
-    return list(people.values())
+    """Return the examples of each person, or else of each conversation. Any other row is a unit by itself."""
+    units: dict[Any, list[Any]] = {}
+    if unit == "person":
+        for group, example in zip(groups, examples, strict=True):
+            units.setdefault(group, []).append(example)
+    else:
+        for index, example in enumerate(examples):
+            units.setdefault(conversation_of(example) or index, []).append(example)
+    return list(units.values())
 
 
 def mechanism_of(task: Task) -> Mapping[str, Any]:
@@ -179,6 +199,10 @@ class PrivateTrainer:
         if not self.recipe.class_names or not paid:
             return {}
         units = units_of(task.data.held_out, task.data.held_out_groups, mechanism["unit"])
+        if any(conversation_of(unit[0]) for unit in units):
+            # A conversation that has been trained on must not pay a second time.
+            trained = set(map(conversation_of, task.data.trained))
+            units = [unit for unit in units if conversation_of(unit[0]) not in trained]
         right = sum(self.accuracy(net, unit) for unit in units)
         # A unit adds at most 1 to the norm of these two counts.
         counts = torch.tensor([right, len(units) - right]) + gaussian(

@@ -17,7 +17,6 @@ from .._bases import device, fetch, load, precision
 from .._bases.loading import device_memory, has_native_bf16
 from .._bases.shared import shared
 from .._data import Sheet, read
-from .._data.classes import plain_class
 from .._data.numbers import is_missing
 from .._data.sheet import GROUP
 from .._models.task import Task
@@ -27,6 +26,7 @@ from .context import SiteContext
 from .examples import Examples, split
 from .loop import MemoryBudget, batches, mean_loss, steps, train_round
 from .memory import fitted_budget, transformer_of
+from .persons import person_key
 from .sums import Predictions
 
 # Version 0.3.0 defined all of these here.
@@ -323,7 +323,7 @@ class Recipe(ABC):
                 # Repetitions are numbered, and a row of a group must not renumber the equal rows that have none.
                 alone = [line for line, cell in groups.items() if is_missing(cell)]
                 keys.update(zip(alone, self.split_keys(examples[line] for line in alone), strict=True))
-            keys.update({line: plain_class(cell).casefold() for line, cell in groups.items() if not is_missing(cell)})
+            keys.update({line: person_key(cell) for line, cell in groups.items() if not is_missing(cell)})
             people = len({keys[line] for line, cell in groups.items() if not is_missing(cell)})
             sheet.notes.append(group_note(self, column, people, sum(map(is_missing, groups.values()))))
         salted = [(self.split_salt, key) for key in keys.values()]

@@ -57,7 +57,9 @@ AS $$
 DECLARE
 	version CONSTANT text := federated.fed_version(client);
 BEGIN
-	IF federated.chooses_record_privacy(session.config) AND federated.may_be_older(client, '0.7.0') THEN
+	IF federated.promises_conversations(session.config) AND federated.may_be_older(client, '0.8.0') THEN
+		RETURN 'update fed: the session requires version 0.8.0 or later for dp_unit';
+	ELSIF federated.chooses_record_privacy(session.config) AND federated.may_be_older(client, '0.7.0') THEN
 		RETURN 'update fed: the session requires version 0.7.0 or later for dp_mode record';
 	ELSIF session.config ? 'local_steps' AND federated.may_be_older(client, '0.6.0') THEN
 		RETURN 'update fed: the session requires version 0.6.0 or later for local_steps';

@@ -3,6 +3,9 @@
 INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choices, default_value, description) VALUES
 ('dp_sigma', 'number', 0, true, 1000, NULL, NULL, 'Enable differential privacy with this noise multiplier: the standard deviation of the noise divided by the clip norm'),
 ('dp_mode', 'text', NULL, false, NULL, '{central,local,distributed,record}', NULL, 'central: the coordinator clips updates and adds noise to the sum. local: each Island clips its own update and adds noise. distributed: the Islands add noise together, set automatically by secure_aggregation. record: Islands protect each row or person by DP-SGD, which suits a few sites. If not set: record if that is the workload''s default or it was created with epsilon; otherwise central, or distributed with secure_aggregation'),
+('dp_unit', 'text', NULL, false, NULL, '{conversation}', NULL,
+ 'With dp_mode record and the recipe chat: state epsilon for one conversation, and admit only sites that protect'
+ ' conversations. If not set: epsilon is stated for one row or person'),
 ('dp_clip_norm', 'number', 0, true, 1000000, NULL, NULL, 'Maximum L2 norm of an update. Larger updates are scaled down. If not set: 1'),
 ('dp_adaptive_clip', 'object', NULL, false, NULL, NULL, NULL, 'Instead of dp_clip_norm: adapt the clip norm to a quantile of the norms. {"initial", "quantile", "learning_rate", "count_noise"}. Defaults: 0.1, 0.5, 0.2, and a twentieth of the Islands in a round, but at least dp_sigma. Not with dp_mode local'),
 ('dp_delta', 'number', 0, true, 1, NULL, NULL, 'Delta for which epsilon is reported, at most 1 / participants. If not set: the smaller of 0.00001 and 1 / (10 × participants)'),
@@ -71,7 +74,8 @@ INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 -- Record-level privacy. A session's plan removes dp_mode record before its config is resolved.
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
 ('given', 'dp_mode', '$.dp_mode == "record"',
- 'central, local or distributed. To plan a session with the mode record, use federated_plan_session()');
+ 'central, local or distributed. To plan a session with the mode record, use federated_plan_session()'),
+('given', 'dp_unit', 'exists($.dp_unit)', 'no value, unless dp_mode is record');
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed) VALUES
 (true, 'record', 'dp_mode', '$.dp_mode != "record"', 'the workload has record-level privacy, so the mode must be record'),
 (true, 'record', 'local_steps', 'exists($.local_steps)',
@@ -80,7 +84,8 @@ INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 SELECT true, 'record', k.key, format('exists($.%s)', k.key)::jsonpath,
 	   'it belongs to participant-level privacy (dp_mode central), but this session has record-level privacy'
-FROM federated.config_keys k WHERE k.key LIKE E'dp\\_%' AND k.key NOT IN ('dp_mode', 'dp_sigma') ORDER BY k.key COLLATE "C";
+FROM federated.config_keys k WHERE k.key LIKE E'dp\\_%' AND k.key NOT IN ('dp_mode', 'dp_sigma', 'dp_unit')
+ORDER BY k.key COLLATE "C";
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 SELECT true, 'record', k.key, coalesce(k.condition, format('exists($.%s)', k.key))::jsonpath,
 	   'with record-level privacy sites evaluate only the last version, which is always the result'

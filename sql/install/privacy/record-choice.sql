@@ -214,7 +214,7 @@ BEGIN
 			' (epsilon = %s, delta = %s) differential privacy per %s. The accuracy and its number of examples include'
 			' noise.', federated.unprotected_base(session),
 			federated.short_bound(federated.record_epsilon(plan, rounds)),
-			federated.short_bound((plan -> 'delta')::float8), plan ->> 'unit');
+			federated.short_bound((plan -> 'delta')::float8), federated.planned_unit(plan));
 	ELSIF rounds > 0 THEN
 		statement := federated.record_statement(session, 'all sessions in this version''s lineage', total);
 	END IF;
@@ -268,7 +268,8 @@ BEGIN
 	RETURN NEXT federated.message('epsilon_share', concat(
 		format('this session spends record-level epsilon %s, with dp_sigma %s; the protected unit is %s',
 			   federated.short_bound(epsilon), plan -> 'noise_multiplier', federated.unit_text(session)),
-		'; with the earlier sessions of its lineage, the model will have epsilon ' || federated.short_bound(total),
+		'; with the earlier sessions of its lineage, the model will have epsilon ' || federated.short_bound(total)
+			|| CASE WHEN federated.total_unit(session) = federated.planned_unit(plan) THEN '' ELSE ' per row' END,
 		' (' || federated.privacy_warning(greatest(epsilon, total), NULL) || '; raise dp_sigma or set epsilon_budget)'));
 	IF lineage IS NULL THEN
 		RETURN NEXT federated.message('unprotected_base', format(

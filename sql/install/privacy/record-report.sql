@@ -41,11 +41,16 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT federated.chosen_notices(session) WHERE federated.chooses_record_privacy(session.config)
 	UNION ALL
+	SELECT n FROM federated.unable_islands_notice(session) n
+	WHERE federated.promises_conversations(session.config) AND NOT federated.chooses_record_privacy(session.config)
+	  AND n IS NOT NULL
+	UNION ALL
 	SELECT unnest(array_remove(ARRAY[
 		CASE WHEN w.training ? 'privacy' THEN federated.message('epsilon_share', format(
 			'this session spends record-level epsilon %s per %s, with dp_sigma %s; %s of the workload''s %s will be'
 			' left',
-			federated.short_bound((plan -> 'epsilon_budget')::float8), plan ->> 'unit', plan -> 'noise_multiplier',
+			federated.short_bound((plan -> 'epsilon_budget')::float8), federated.planned_unit(plan),
+			plan -> 'noise_multiplier',
 			-- A session that is only planned has not reserved its share.
 			federated.short_number(round((federated.epsilon_left(w) - CASE WHEN session.id IS NULL
 				THEN (plan -> 'epsilon_budget')::float8 ELSE 0 END)::numeric, 6)::float8),
@@ -69,8 +74,7 @@ AS $$
 					' a site needs half that many cases of it' END,
 			to_char(federated.units_needed(plan, islands, coalesce(federated.linear_parameters(w), v.parameters)),
 					'FM999,999,999,999,999'),
-			CASE WHEN w.training ->> 'recipe' = 'chat' AND plan ->> 'unit' = 'row' THEN 'conversation'
-				 ELSE plan ->> 'unit' END))],
+			federated.planned_unit(plan)))],
 		NULL))
 	FROM (SELECT session.config -> 'dp_record', greatest((session.config -> 'min_participants')::bigint,
 				 least((session.config -> 'max_participants')::bigint, (federated.secagg_unnamed(session.workload_id)).islands))) s (plan, islands),
@@ -84,9 +88,7 @@ CREATE OR REPLACE FUNCTION federated.unit_text(session federated.sessions) RETUR
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT CASE WHEN session.config #>> '{dp_record,unit}' = 'person' THEN 'all rows of one person'
-				WHEN w.training ->> 'recipe' = 'chat' THEN 'one conversation' ELSE 'one row' END
-	FROM federated.workloads w WHERE w.id = session.workload_id
+	SELECT federated.one_unit(federated.planned_unit(session.config -> 'dp_record'))
 $$;
 COMMENT ON FUNCTION federated.unit_text(federated.sessions) IS
 	'Describe the unit that a session''s record-level privacy protects';
@@ -101,8 +103,9 @@ AS $$
 				  'the models and the final accuracy, also against the coordinator. It does not hide facts about a site or about groups. '
 				  'The accuracy and its number of examples include noise.',
 				  federated.short_bound(epsilon), federated.short_bound((session.config #> '{dp_record,delta}')::float8),
-				  session.config #>> '{dp_record,unit}', federated.unit_text(session),
+				  unit, federated.one_unit(unit),
 				  federated.short_bound(federated.odds_factor(epsilon)), scope)
+	FROM federated.total_unit(session) unit
 $$;
 COMMENT ON FUNCTION federated.record_statement(federated.sessions, text, float8) IS
 	'State the guarantee of record-level privacy over the sessions that scope describes';
@@ -124,6 +127,7 @@ AS $$
 		|| (SELECT federated.chosen_exceptions(v)
 			FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
 			WHERE v.id = version_id AND w.training -> 'privacy' IS NULL)
+		|| federated.conversation_exceptions(version_id)
 $$;
 COMMENT ON FUNCTION federated.record_exceptions(bigint) IS
 	'List what record-level privacy does not cover for a version and its descendants';
@@ -136,6 +140,7 @@ AS $$
 		'calibration', 'Clipping makes a model understate rare outcomes. ' || CASE
 			WHEN version.provenance #>> '{privacy,scope}' = 'session' THEN 'This session did not correct that.'
 			ELSE 'Even after a calibration round, probabilities of very rare outcomes stay uncalibrated.' END)
+			|| federated.corrected_statement(version.provenance -> 'privacy')
 		ELSE '{}' END
 $$;
 COMMENT ON FUNCTION federated.record_caveats(federated.model_versions) IS

@@ -231,7 +231,7 @@ BEGIN
 		PERFORM federated.refuse_conflicts('record', config, config - 'make_current');
 	END IF;
 	-- Every Island reports one sample, so all updates have the same weight.
-	RETURN (config - federated.overridden_keys() - '{dp_mode,dp_sigma,epsilon_budget}'::text[])
+	RETURN (config - federated.overridden_keys() - '{dp_mode,dp_sigma,dp_unit,epsilon_budget}'::text[])
 		|| fixed || '{"publish": "last"}'
 		|| CASE WHEN NOT federated.uses_secagg(config) THEN '{}'
 				WHEN coalesce(config ->> 'secagg_metrics', 'masked') <> 'masked' THEN '{"secagg_sample_cap": 1}'
@@ -286,6 +286,7 @@ BEGIN
 		PERFORM federated.refuse_private('server_optimizer', resolved -> 'server_optimizer',
 			'SCAFFOLD needs the learning rate, which each trainer chooses with dp_mode record; use fed_prox');
 	END IF;
+	plan := federated.with_promised_unit(plan, given, workload);
 	plan := plan || jsonb_build_object('noise_multiplier', greatest(0.001, coalesce((given -> 'dp_sigma')::numeric, needed)));
 	FOR place IN REVERSE 20 .. 0 LOOP
 		CONTINUE WHEN rounds + (1 << place) > total_rounds OR federated.record_epsilon(plan, rounds + (1 << place)) > share;

@@ -13,7 +13,7 @@ END
 $$;
 COMMENT ON FUNCTION federated.site_terms(bigint, bigint) IS
 	'Return the terms that an Island or its group has stated for a workload: share, sum_slots, validate_only,'
-	' evaluations_left and epsilon_left';
+	' evaluations_left, epsilon_left and conversations';
 
 CREATE OR REPLACE FUNCTION federated.validates(session federated.sessions) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE
@@ -30,6 +30,8 @@ DECLARE
 BEGIN
 	IF session.kind <> 'evaluation' AND terms @> '{"validate_only": true}' THEN
 		RETURN 'has joined only to validate';
+	ELSIF federated.promises_conversations(session.config) AND NOT terms @> '{"conversations": true}' THEN
+		RETURN 'protects single rows, not conversations (fed join --resume ISLAND --answer conversation=COLUMN)';
 	ELSIF federated.chooses_record_privacy(session.config) THEN
 		RETURN federated.missing_record_consent(session, island_id, terms);
 	ELSIF NOT federated.validates(session) THEN

@@ -14,7 +14,7 @@ from ..lists import parsed
 from ..sheet import ONLY_NOTES, plain_name
 from .cleaning import Cleaner, is_blank, is_event
 from .decisions import decide, decide_whether
-from .grouping import Grouping
+from .grouping import Grouping, texts_of
 from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, note_fields, with_roles
 from .layout import NONE, Layout, helpdesk_role_column, prose_columns, with_layout
 from .messages import (
@@ -34,7 +34,7 @@ from .messages import (
 )
 from .notes import NoteFinder
 from .order import POSITIONS, TIMES, by_time, in_order, is_position, order_column, sort_key
-from .origins import origin_of, split_column
+from .origins import origin_of
 from .rules import DEFAULT_RULES, Rules
 from .speakers import ask_about_customers, speaker_columns
 
@@ -67,6 +67,8 @@ class Talk(list[Any]):
         super().__init__(messages)
         self.uncorrected, self.split_key = list(uncorrected), list(split_key or messages)
         self.origin: list[str] | None = None
+        # In a message log, the lines of the customer's messages.
+        self.customer_lines: list[int] = []
         # The messages by the earlier rules that the site still follows. What did not fit the model then stays out.
         self.earlier: list[Any] | None = None
 
@@ -99,8 +101,6 @@ def conversations(
         found, left_out = whole_rows(sheet, layout, cleaner, original)
         for column in suspected_speakers(original) if "text" in sheet.found else ():
             ask_about_customers(original, column, must_answer=False)
-        if rules.splits_by_origin:
-            add_origins(sheet, layout, found)
     sheet.notes += cleaner.notes()
     left_out |= {line: ONLY_NOTES for line in cleaner.noted & found.keys() if not learned(found[line])}
     return {line: talk for line, talk in found.items() if line not in left_out}, left_out
@@ -161,13 +161,6 @@ def whole_rows(
             found[line].earlier = cleaner.as_released(layout.rules.reading, messages, are_notes)
     sheet.notes += finder.report()
     return found, left_out
-
-
-def add_origins(sheet: Sheet, layout: Layout, talks: Mapping[int, Talk]) -> None:
-    column = split_column(sheet, layout)
-    for row in (one for one in sheet.rows if one.line in talks):
-        parts = [part for part in talks[row.line].uncorrected if isinstance(part, dict) and part["role"] != "system"]
-        talks[row.line].origin = origin_of([row], column, (part["content"] for part in parts))
 
 
 def cleaned(
@@ -394,8 +387,10 @@ def threads(
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
         are_bad = [is_bad(row) for _, row in rows]
         found[line] = thread_of(cleaner, line, cells, are_bad, *finder.classify(view, own))
+        found[line].customer_lines = [at for at, row in rows if role_of(row.get(role)) == "user"]
         if layout.rules.splits_by_origin:
-            found[line].origin = origin_of(rows, sheet.found.get("conversation"), (row.get(text) for _, row in rows))
+            ids = texts_of(rows, column) if (column := sheet.found.get("conversation")) else []
+            found[line].origin = origin_of(ids, (row.get(text) for _, row in rows))
     backwards = sum([one["role"] for one in talk[:1] + talk[-1:]] == ["assistant", "user"] for talk in found.values())
     if not sheet.found.get("order") and 2 * backwards > len(found):
         sheet.warn("most conversations begin with an answer. If the newest come first, add --answer order=COLUMN.")

@@ -228,5 +228,9 @@ class Grouping:
 
 
 def texts_of(rows: list[Row], column: str) -> list[str]:
-    """Return a column's cells as texts. pandas writes 17 as 17.0 in a column that has empty cells."""
-    return ["" if is_empty(cell := row.get(column)) else text_of(cell).strip().removesuffix(".0") for _, row in rows]
+    return [id_text(row.get(column)) for _, row in rows]
+
+
+def id_text(cell: object) -> str:
+    """Return a cell as a text. pandas writes 17 as 17.0 in a column that has empty cells."""
+    return "" if is_empty(cell) else text_of(cell).strip().removesuffix(".0")

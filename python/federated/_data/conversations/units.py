@@ -13,6 +13,10 @@ UNIT = "unit"
 OPENING = "opening"
 # The answer that names the customers' column. Unlike --group, it moves no row of a site that has joined.
 PERSON = "person"
+# Has that column if the site named it when it joined, and therefore holds out whole customers.
+PERSON_SPLIT = "split-person"
+# Lists the columns by which redaction counts without that answer.
+COUNTED = "counted"
 
 
 def fit_key(unit: str) -> str:

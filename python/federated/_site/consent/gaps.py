@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ..._data.conversations.units import PERSON_SPLIT
 from ..._data.numbers import is_missing
 from ..._data.sheet import GROUP
 from ..._text import say, shell_words
@@ -34,6 +35,10 @@ def repeated_people(recipe: Recipe, reading: Reading, protects_rows: bool = Fals
         return
     used = set(reading.columns)
     unused = [name for name in sheet.columns if name not in used and "person id" in hints_of(name)]
+    # Redaction may count by such a column, which neither the split nor the noise does.
+    unused += [name for name in reading.examples.sources.customer_columns if name not in unused]
+    if PERSON_SPLIT in sheet.layout and not recipe.privacy and not protects_rows:
+        return
     for name in [group] if group else unused:
         cells = sheet.cells(name).factors(np.arange(sheet.row_count) < INSPECTED_ROWS)
         counts = [count for value, count in cells.counted() if not is_missing(value)]

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
-from ..._data.conversations.units import stored_unit
+from ..._data.conversations.layout import NONE
+from ..._data.conversations.units import COUNTED, PERSON, UNIT, stored_unit
 from ..journal import Journal
 from ..settings import Baseline, Settings
 
@@ -22,6 +26,30 @@ def unit_word(settings: Settings, member: Baseline | None = None) -> str:
     if settings.spec.privacy_unit == "person":
         return "person"
     return "conversation" if conversation_key(settings, member) else "row"
+
+
+def promises_conversations(task: Mapping[str, str]) -> bool:
+    """Return whether a task belongs to a session with "dp_unit": "conversation"."""
+    document = json.loads(Path(task["FED_TASK"]).read_text()) if "FED_TASK" in task else {}
+    return bool((document.get("record_privacy") or {}).get("unit") == "conversation")
+
+
+def with_unit(settings: Settings, key: str) -> Settings:
+    return replace(settings, layout={**(settings.layout or {}), UNIT: key})
+
+
+def offer(name: str) -> str:
+    return (
+        f"Under record-level privacy, {name} protects single rows. This version can protect its conversations."
+        f" Preview that with fed join --resume {name} --dry-run, and agree with --accept-changes."
+    )
+
+
+def joins_rows(settings: Settings) -> bool:
+    """Return whether the site has stored a conversation or a person that releases before 0.8.0 would ignore."""
+    layout = settings.layout or {}
+    has_persons = settings.reads_conversations and settings.answers.get(PERSON, NONE) != NONE
+    return layout.get(UNIT, NONE) != NONE or COUNTED in layout or has_persons
 
 
 def spent_word(settings: Settings, journal: Journal, charges: Iterable[Mapping[str, Any]]) -> str:

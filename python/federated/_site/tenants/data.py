@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from ..._connections.coordinator import Coordinator
 from ..._data import Question, Sheet
 from ..._data.conversations.decisions import completed, decisions_in, without_decisions
+from ..._data.conversations.units import UNIT
 from ..._data.sheet import plain_name
 from ..._data.tenant_ids import true_id
 from ..._data.tenants import Source
@@ -131,7 +132,8 @@ class TenantData(SiteData):
         if (before := self.members.get(member.host_id)) and in_session and not before.changes:
             return before
         digest = dataset.digest_of(sheet.rows)
-        source = digest, len(sheet.rejected), dict(sheet.answers), self.site.settings.reading_rules
+        rules = self.site.settings.reading_rules, (self.site.settings.layout or {}).get(UNIT)
+        source = digest, len(sheet.rejected), dict(sheet.answers), rules
         if before and self.sources.get(member.host_id) == source:
             recipe, reading = before.recipe, before.reading
         else:

@@ -13,12 +13,15 @@ from ..._data.conversations.messages import learned, problem, with_system
 from ..._data.file_sheet import FileSheet
 from ..._data.text_files import CONTENT
 from ...errors import FederatedError
+from ..privacy import as_part_of
 from ..recipe import Examples
 from .encoding import ChatEncoding, TooLong
 from .mask import Unlearnable
 from .passages import passages_of
 from .redaction.redactor import Redactor
 from .report import notes_on, system_notes
+from .sources import find_sources
+from .sources.sides import drop_trained_conversations
 
 GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
 CUT = "Conversations that are too long, and keep only the answers that fit"
@@ -70,6 +73,11 @@ class ExampleMaker:
     def from_conversations(self, sheet: Sheet) -> Examples:
         recipe, redactor = self.recipe, self.redactor
         read, left_out = self.read(sheet)
+        sources = find_sources(recipe, sheet, read)
+        units = sources.conversations if recipe.privacy and not recipe.protects_persons else {}
+        # Such rows could belong to any conversation.
+        left_out |= {line: "its conversation's ID is missing" for line, key in units.items() if key == ""}
+        read = {line: talk for line, talk in read.items() if line not in left_out}
         recipe.encoded.clear()
         found, keys, remarks = {}, {}, Counter[str]()
         for line, talk in read.items():
@@ -84,15 +92,22 @@ class ExampleMaker:
             remarks.update(changes)
             keys[line] = self.split_key(talk, GREETING in changes)
         examples, line_of = recipe.hold_out(sheet, keys, left_out), {id(keys[line]): line for line in found}
-        lines = [line_of[id(key)] for key in examples.trained]
-        examples.trained, examples.held_out = (
-            [redactor.stored(found[line_of[id(key)]]) for key in side] for side in (examples.trained, examples.held_out)
-        )
+        lines, held_lines = ([line_of[id(key)] for key in side] for side in (examples.trained, examples.held_out))
+        stored = {line: redactor.stored(found[line]) for line in (*lines, *held_lines)}
+        stored |= {line: as_part_of(units[line], stored[line]) for line in units.keys() & stored.keys()}
+        examples.trained, examples.held_out = ([stored[line] for line in side] for side in (lines, held_lines))
+        examples.sources = sources
         reads_authors = redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
         notes = list(notes_on(sheet, list(found.values()), recipe.encoder, remarks, reads_authors))
         notes += system_notes(read.values()) if self.context.system else ()
         notes += redactor.identifier_notes(found.values(), recipe.is_built_in)
         examples.note = "\n".join([*notes, *redactor.count_phrases(recipe, sheet, examples, lines)])
+        # A program that uses the recipe without a site keeps its held-out rows.
+        is_site = self.context.layout is not None or self.context.rules.splits_by_origin
+        if units or (is_site and not recipe.protects_persons):
+            # A session that chooses record-level privacy evaluates no chat model.
+            is_evaluated = not recipe.privacy or bool(recipe._spec.privacy)
+            drop_trained_conversations(sheet, examples, lines, held_lines, is_evaluated)
         return examples
 
     def read(self, sheet: Sheet) -> tuple[dict[int, Talk], dict[int, str]]:

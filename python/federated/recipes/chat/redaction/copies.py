@@ -10,17 +10,26 @@ from itertools import accumulate, pairwise
 from ...._data import Sheet
 from ...._data.conversations.messages import Message, is_empty, learned, text_of
 from ...._data.conversations.origins import id_columns
+from ...._data.conversations.units import OPENING
 from ...._data.file_sheet import FileSheet
 from ...._data.sheet import FILTER
 from ...._data.text_files import CONTENT
 from .phrases import WORD
 
 SYSTEM_ROLES = ("system", "developer")
+# Different customers rarely write the same question of this many words, or the same whole text of the second length.
+DISTINCT_QUESTION, DISTINCT_TEXT = 12, 5
+# A beginning that more rows share is a script or a prompt with examples.
+MAX_BRANCHES = 20
+
+
+def words_in(text: str) -> tuple[str, ...]:
+    """Ignore case, spacing and punctuation."""
+    return tuple(re.findall(rf"{WORD}|\w", text.casefold()))
 
 
 def text_key(text: str) -> int:
-    """Ignore case, spacing and punctuation."""
-    return hash(tuple(re.findall(rf"{WORD}|\w", text.casefold())))
+    return hash(words_in(text))
 
 
 def message_keys(talk: Sequence[Message]) -> list[int]:
@@ -63,6 +72,43 @@ def conversation_ids(talks: Sequence[list[Message]]) -> list[int]:
     return [root(one) for one in ids]
 
 
+def plain_texts(talk: Sequence[Message]) -> list[str]:
+    """Return the words of each message, with a space after each word."""
+    return [" ".join((*words_in(str(part["content"])), "")) for part in talk if part["role"] not in SYSTEM_ROLES]
+
+
+def snapshot_ids(texts: Sequence[Sequence[str]]) -> list[int]:
+    """Give the snapshots of a growing text the same ID. `texts` are the results of plain_texts().
+
+    The first message of a later snapshot begins with that of an earlier one, and contains its other messages.
+    """
+    ids = list(range(len(texts)))
+    order = sorted(ids, key=lambda index: texts[index][0], reverse=True)
+    for later, earlier in pairwise(order):
+        (first, *others), whole = texts[earlier], texts[later][0]
+        is_distinct = sum(text.count(" ") for text in texts[earlier]) >= DISTINCT_TEXT
+        is_contained = whole.startswith(first) and all(text in whole[len(first) :] for text in others)
+        if texts[earlier] == texts[later] or (is_distinct and is_contained):
+            ids[earlier] = ids[later]
+    return ids
+
+
+def overlaps(talks: Sequence[list[Message]]) -> Iterator[dict[int, Hashable]]:
+    """Yield groups of rows, by index, that share too much to be different conversations. Short copies do not."""
+    texts = [plain_texts(talk) for talk in talks]
+    for ids in (conversation_ids(talks), snapshot_ids(texts)):
+        variants = Counter(one for one, _ in set(zip(ids, map(tuple, texts), strict=True)))
+        yield {index: one for index, one in enumerate(ids) if variants[one] > 1}
+    beginnings: dict[int, Hashable] = {}
+    for index, own in enumerate(texts):
+        if own[0].count(" ") >= DISTINCT_QUESTION:
+            beginnings[index] = tuple(own[:2])
+        elif len(own) > 2:
+            beginnings[index] = tuple(own[:3])
+    sizes = Counter(beginnings.values())
+    yield {index: one for index, one in beginnings.items() if sizes[one] <= MAX_BRANCHES}
+
+
 def shared_lengths(talks: Sequence[list[Message]]) -> Iterator[int]:
     """Yield how many messages of each conversation lead up to an answer that an earlier one has after the same turns.
 
@@ -77,12 +123,12 @@ def shared_lengths(talks: Sequence[list[Message]]) -> Iterator[int]:
 
 
 def ticket_column(sheet: Sheet) -> str | None:
-    """Return the column whose IDs join several rows, in a file that has a whole conversation or answer in each."""
-    if "role" in sheet.found:
+    """Return a repeating column of a known name. It counts also at a site that has not settled its conversations."""
+    answer = sheet.answers.get("conversation", OPENING)
+    if "role" in sheet.found or answer == "none":
         return None
-    if "conversation" in sheet.answers:
-        sheet.found["conversation"] = ""
-        return None if sheet.answers["conversation"] == "none" else sheet.answered("conversation")
+    if answer != OPENING:
+        return sheet.named("conversation", [answer])
     for column in id_columns(sheet):
         cells = [text_of(row[column]) for _, row in sheet.rows if not is_empty(row.get(column))]
         if len(set(cells)) < len(cells):
@@ -98,9 +144,11 @@ def origins(sheet: Sheet, talks: Sequence[list[Message]], lines: Sequence[int]) 
     rows = {line: row for line, row in sheet.rows}
     if isinstance(sheet, FileSheet):
         # Equal passages of different documents are no copies.
-        keys = {line: text_key(rows[line][CONTENT]) for line in set(lines)}
+        texts = {line: plain_texts([{"role": "text", "content": rows[line][CONTENT]}]) for line in set(lines)}
+        keys = dict(zip(texts, snapshot_ids(list(texts.values())), strict=True))
         return [[keys[line] for line in lines]], ""
     found: list[list[Hashable]] = [[*conversation_ids(talks)[: len(lines)]]]
+    found.append([*snapshot_ids([plain_texts(talk) for talk in talks])[: len(lines)]])
     if column := ticket_column(sheet):
         sheet.found[f"{FILTER}{column}"] = column
         found.append([line if is_empty(cell := rows[line].get(column)) else text_of(cell) for line in lines])

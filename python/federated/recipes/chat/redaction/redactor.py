@@ -66,6 +66,7 @@ class Redactor:
             return ["Rare phrases are learned too, because the noise protects them."] if context.redacts else []
         sources, column = origins(sheet, [talk.original for talk in (*talks, *examples.held_out)], lines)
         sources += [list(examples.groups)] if examples.groups else []
+        sources += examples.sources.of(lines)
         are_documents = all(talk[0]["role"] == "text" for talk in talks)
         authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), context.tidies)
         # A site's own model may sign with the site's names.

@@ -1,0 +1,193 @@
+"""Settles which rows are one conversation, in a file that has an answer or a list of messages in each row.
+
+All rows are judged once, when the site consents. After that, a row's own cells decide its conversation.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Mapping, Sequence
+from functools import cached_property
+from itertools import accumulate
+
+from ...._data import Question, Sheet
+from ...._data.conversations.decisions import DECIDED
+from ...._data.conversations.formats import Talk
+from ...._data.conversations.id_columns import IdColumn, answered_column, column_named
+from ...._data.conversations.layout import NONE
+from ...._data.conversations.messages import problem
+from ...._data.conversations.origins import MIN_IDS, opening_of, origin_of, raw_texts
+from ...._data.conversations.thread_ids import filled_down
+from ...._data.conversations.units import OPENING, UNIT, fit_key
+from ...._data.sheet import FILTER
+from ...._text import shell_words
+from ...context import SiteContext
+from ...examples import RowSources
+from ..redaction.copies import conversation_ids, overlaps
+
+Keys = Mapping[int, Hashable]
+# If IDs or the user tell the conversations apart, this share of the rows may overlap by chance.
+CHANCE_SHARE = 0.1
+EACH_ROW = "If each row is a whole conversation, add --answer conversation=none."
+
+
+def divided_rows(groups: Keys, keys: Keys) -> set[int]:
+    """Return the lines of the groups whose rows have more than one key."""
+    found = defaultdict[Hashable, set[Hashable]](set)
+    for line in groups.keys() & keys.keys():
+        found[groups[line]].add(keys[line])
+    return {line for line, group in groups.items() if len(found[group]) > 1}
+
+
+def groups_of(column: IdColumn) -> Keys:
+    """Return the groups that a column suggests. Merged cells leave a ticket's ID only in its first row."""
+    cells = accumulate(column.cells.values(), filled_down) if column.names_tickets else column.cells.values()
+    return {line: cell for line, cell in zip(column.cells, cells, strict=True) if cell}
+
+
+class ConversationFinder:
+    """Chooses and applies the unit, which is a column of IDs, OPENING, or NONE if each row is a conversation."""
+
+    def __init__(
+        self,
+        sheet: Sheet,
+        talks: Mapping[int, Talk],
+        columns: Mapping[str, IdColumn],
+        unused: Sequence[IdColumn],
+        context: SiteContext,
+    ) -> None:
+        self.sheet, self.talks, self.columns, self.rules = sheet, talks, columns, context.rules
+        self.stored, self.answer = context.layout or {}, sheet.answers.get("conversation")
+        # A site that replaces its message log by such a file has to consent again.
+        self.is_open = context.layout is None or "role" in self.stored
+        # A ticket's number repeats more than that of a row.
+        self.tickets = sorted((one for one in unused if one.names_tickets), key=lambda one: len(one.counts))
+        self.suspects = [one for one in unused if one.may_join_rows]
+
+    def sources(self) -> RowSources:
+        unit = self.chosen_unit()
+        if self.rules.splits_by_origin:
+            self.set_origins(unit)
+        if unit is None:
+            self.ask(NONE)
+            return RowSources(offered_key=self.inferred_unit)
+        was_settled, fits = self.stored.get(fit_key(unit)) == "yes", self.fits(unit)
+        self.record(unit, was_settled or fits)
+        if not fits:
+            self.ask(unit, was_settled)
+        elif unit == OPENING and not self.answer and self.mixes_openings:
+            self.sheet.warn(
+                "some conversations now begin with the same question and answer, so they count as one. To tell them"
+                " apart, export their IDs and add --answer conversation=COLUMN."
+            )
+        return RowSources(
+            conversation_key=unit if was_settled or fits else None,
+            offered_key=unit if fits and not was_settled and not self.is_open else None,
+            conversations={} if unit == NONE else self.keys(unit),
+        )
+
+    def column(self, unit: str | None) -> IdColumn | None:
+        return None if unit is None or unit in (NONE, OPENING) else column_named(self.sheet, self.columns, unit)
+
+    def chosen_unit(self) -> str | None:
+        if self.answer in (NONE, OPENING):
+            return self.answer
+        if self.answer is not None:
+            return answered_column(self.sheet, self.columns, "conversation").name
+        if self.is_open:
+            return self.inferred_unit
+        unit = self.stored.get(UNIT)
+        if unit in (None, NONE, OPENING) or self.column(unit):
+            return unit
+        self.sheet.warn(f'the file no longer has "{unit}", so record-level privacy protects only single rows.')
+        return None
+
+    @cached_property
+    def inferred_unit(self) -> str | None:
+        """The unit that the values leave no doubt about, or None."""
+        units = (*(one.name for one in self.tickets if one.is_ticket_id), NONE, OPENING)
+        unit = next(filter(self.fits, units), None)
+        return None if unit == OPENING and self.mixes_openings else unit
+
+    def keys(self, unit: str) -> Keys:
+        """Return each row's conversation, which is empty for a row that lacks its ID."""
+        if column := self.column(unit):
+            return column.cells
+        if unit == OPENING:
+            return {line: tuple(opening_of(talk.uncorrected)) for line, talk in self.talks.items()}
+        return {line: (line,) for line in self.talks}
+
+    @cached_property
+    def readable(self) -> dict[int, Talk]:
+        return {line: talk for line, talk in self.talks.items() if not problem(talk)}
+
+    @cached_property
+    def overlaps(self) -> list[Keys]:
+        lines = list(self.readable)
+        return [{lines[at]: key for at, key in kind.items()} for kind in overlaps(list(self.readable.values()))]
+
+    @cached_property
+    def mixes_openings(self) -> bool:
+        """Whether rows begin alike and then differ, as those of different customers do after a greeting."""
+        ids = dict(zip(self.readable, conversation_ids(list(self.readable.values())), strict=True))
+        return bool(divided_rows(self.keys(OPENING), ids))
+
+    def conflicts(self, unit: str) -> tuple[list[str], int]:
+        """Return the columns that join rows of different units, and how many rows overlap with another unit."""
+        if (column := self.column(unit)) and 2 * len(column.counts) <= len(self.talks):
+            return [], 0
+        keys, is_named = self.keys(unit), bool(column or self.answer)
+        suspects = [one for one in self.suspects if one is not column and (one.is_ticket_id or not is_named)]
+        count = len(set[int]().union(*(divided_rows(kind, keys) for kind in self.overlaps)))
+        is_chance = is_named and count <= CHANCE_SHARE * len(self.talks)
+        return [one.name for one in suspects if divided_rows(groups_of(one), keys)], 0 if is_chance else count
+
+    def fits(self, unit: str) -> bool:
+        return not any(self.conflicts(unit))
+
+    def ask(self, unit: str, was_settled: bool = False) -> None:
+        """Say why the rows of one conversation seem to lie in several units, if they do."""
+        names, count = self.conflicts(unit)
+        if not names and not count:
+            return
+        evidence = f'"{names[0]}" may join several rows' if names else f"{count:,} rows share turns with other rows"
+        choices = [*names, OPENING] if count and not self.conflicts(OPENING)[1] else names
+        option = shell_words("--answer", f"conversation={choices[0] if choices else 'COLUMN'}")
+        effect = "record-level privacy protects only single rows, not conversations"
+        if was_settled:
+            effect = "a conversation may now count several times under record-level privacy"
+        problem = f"{evidence}, so {effect}. To keep the rows of a conversation together, add {option}."
+        # If the rows may be single messages, the question about their speakers comes first.
+        may_be_log = self.sheet.layout.get(f"{DECIDED}log") == "yes"
+        if self.answer == NONE and not was_settled:
+            self.sheet.notes.append(problem)
+        elif self.answer or may_be_log or not choices:
+            self.sheet.warn(problem + ("" if self.answer else f" {EACH_ROW}"))
+        else:
+            opening = f", or {OPENING} for the first question and answer" if OPENING in choices else ""
+            text = f"{evidence}. Which column identifies a conversation? Choose {NONE} if each row is one{opening}."
+            self.sheet.doubt(Question("conversation", text, [*choices, NONE]), f"{problem} {EACH_ROW}")
+
+    def record(self, unit: str, is_settled: bool) -> None:
+        sheet = self.sheet
+        sheet.layout.update({UNIT: unit, fit_key(unit): "yes" if is_settled else "no"})
+        if column := self.column(unit):
+            sheet.found[f"{FILTER}{column.name}"] = column.name
+        if unit != NONE:
+            shared = f'"{column.name}"' if column else "first question and answer"
+            sheet.notes.append(f"Rows with the same {shared} are one conversation.")
+        elif is_settled:
+            sheet.notes.append("Each row counts as a whole conversation. If not, add --answer conversation=COLUMN.")
+
+    def set_origins(self, unit: str | None) -> None:
+        """Split by the unit with which the site has joined. Only an answer changes that."""
+        if self.is_open or self.answer:
+            split = unit or next((one.name for one in self.tickets if len(one.counts) >= MIN_IDS), NONE)
+        else:
+            split = self.stored.get("split", NONE)
+        self.sheet.layout["split"] = split
+        if column := self.column(split):
+            self.sheet.found[f"{FILTER}{column.name}"] = column.name
+        for line, talk in self.talks.items():
+            texts = opening_of(talk.uncorrected) if split == OPENING else raw_texts(talk.uncorrected)
+            talk.origin = origin_of([column.cells[line]] if column else [], texts)

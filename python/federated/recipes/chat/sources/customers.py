@@ -1,0 +1,82 @@
+"""Finds the columns that show which conversations are those of one customer."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Hashable, Mapping, Sequence
+
+from ...._data import Question, Sheet
+from ...._data.conversations.formats import Talk
+from ...._data.conversations.id_columns import CATEGORY_ROWS, IdColumn, answered_column, column_named
+from ...._data.conversations.layout import NONE
+from ...._data.conversations.origins import MIN_IDS
+from ...._data.conversations.units import COUNTED, PERSON, PERSON_SPLIT
+from ...._data.sheet import FILTER, GROUP
+from ...._text import shell_words, short_list
+from ...persons import person_key
+
+
+def named_column(sheet: Sheet, columns: Mapping[str, IdColumn]) -> IdColumn | None:
+    return None if sheet.answers.get(PERSON, NONE) == NONE else answered_column(sheet, columns, PERSON)
+
+
+def split_by_person(
+    sheet: Sheet, talks: Mapping[int, Talk], columns: Mapping[str, IdColumn], stored: Mapping[str, str] | None
+) -> None:
+    """Hold out whole customers, if the site has named their column when it joined."""
+    if stored is None:
+        column = named_column(sheet, columns)
+    else:
+        column = column_named(sheet, columns, stored[PERSON_SPLIT]) if PERSON_SPLIT in stored else None
+    if column is None:
+        return
+    sheet.layout[PERSON_SPLIT] = sheet.found[f"{FILTER}{column.name}"] = column.name
+    for line, talk in talks.items():
+        if key := person_key(column.cells[line]):
+            talk.origin = [PERSON, key]
+
+
+def counted_columns(
+    sheet: Sheet, columns: Mapping[str, IdColumn], unused: Sequence[IdColumn], stored: Mapping[str, str] | None
+) -> list[Mapping[int, Hashable]]:
+    """Return each row's value in the columns of which a frequent phrase needs several values."""
+    named = [one for one in (named_column(sheet, columns), columns.get(sheet.found.get(GROUP, ""))) if one]
+    if named or PERSON in sheet.answers:
+        inferred = [one for one in unused if one.names_tickets and one.repeats_like_ids]
+    else:
+        # Later rows can add a column, but must not take one away.
+        earlier = json.loads((stored or {}).get(COUNTED, "[]"))
+        inferred = [one for one in unused if one.repeats_like_ids or one.name in earlier]
+    if sheet.answers.get("conversation") == NONE:
+        inferred = [one for one in inferred if not one.names_tickets]
+    if not named and PERSON not in sheet.answers:
+        report(sheet, inferred, unused)
+    sheet.found.update({f"{FILTER}{one.name}": one.name for one in (*named, *inferred)})
+    return [values_of(one, one in named or one.is_filled or one.names_customers) for one in (*named, *inferred)]
+
+
+def values_of(column: IdColumn, joins_missing: bool) -> dict[int, Hashable]:
+    """Return each row's person. Rows that lack one may all be the same person's, unlike those without an order."""
+    return {line: person_key(cell) or ("" if joins_missing else line) for line, cell in column.cells.items()}
+
+
+def report(sheet: Sheet, counted: Sequence[IdColumn], unused: Sequence[IdColumn]) -> None:
+    """Record the counted columns, and ask about those that could be either customers or a category."""
+    if names := [one.name for one in counted]:
+        sheet.layout[COUNTED] = json.dumps(names)
+        sheet.notes.append(
+            f"For redaction, rows with the same {short_list(names, ' or ')} count as one person."
+            f" To choose the column, add --answer {PERSON}=COLUMN or {PERSON}={NONE}."
+        )
+    has_customers = any(one.names_customers for one in counted)
+    problems = {}
+    for column in unused:
+        if column.name in names:
+            if not (column.names_customers or column.names_tickets or column.has_groups_below(CATEGORY_ROWS)):
+                problems[column.name] = "If it is a category instead, its usual answers are not learned."
+        elif not has_customers and column.repeats and (column.names_customers or len(column.counts) >= MIN_IDS):
+            problems[column.name] = "It is not used, so a phrase of one customer's tickets can be learned."
+    question = Question(PERSON, "Which column identifies a customer?", dict.fromkeys([*names, *problems, NONE]))
+    for name, problem in problems.items():
+        yes, no = (shell_words("--answer", f"{PERSON}={one}") for one in (name, NONE))
+        sheet.doubt(question, f'"{name}" may identify customers. {problem} Add {yes}, another column, or {no}.')

@@ -1,0 +1,86 @@
+-- Record-level differential privacy: when a statement may name a conversation instead of a row.
+--
+-- Only a site knows which of its rows form a conversation. A session with dp_unit admits only sites that protect
+-- conversations. Its plan keeps the unit "row", so that both kinds of session draw on the same budgets.
+
+CREATE OR REPLACE FUNCTION federated.with_promised_unit(plan jsonb, given jsonb, workload federated.workloads)
+RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT given ? 'dp_unit' THEN
+		RETURN plan;
+	ELSIF workload.training ->> 'recipe' IS DISTINCT FROM 'chat' THEN
+		PERFORM federated.refuse_private('dp_unit', given -> 'dp_unit', 'only the recipe chat has conversations');
+	ELSIF plan ->> 'unit' = 'person' THEN
+		PERFORM federated.refuse_private('dp_unit', given -> 'dp_unit', 'the workload already protects whole persons');
+	END IF;
+	RETURN plan || '{"conversations": true}';
+END
+$$;
+COMMENT ON FUNCTION federated.with_promised_unit(jsonb, jsonb, federated.workloads) IS
+	'Add the dp_unit of a requested config to a dp_record, or raise an error (22023)';
+
+CREATE OR REPLACE FUNCTION federated.promises_conversations(config jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN config @> '{"dp_record": {"conversations": true}}'; END $$;
+COMMENT ON FUNCTION federated.promises_conversations(jsonb) IS
+	'Return whether a session with this config states its epsilon for one conversation';
+
+CREATE OR REPLACE FUNCTION federated.planned_unit(plan jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT CASE WHEN plan ? 'conversations' THEN 'conversation' ELSE plan ->> 'unit' END $$;
+COMMENT ON FUNCTION federated.planned_unit(jsonb) IS 'Return the unit of a dp_record: row, conversation or person';
+
+CREATE OR REPLACE FUNCTION federated.one_unit(unit text) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT CASE unit WHEN 'person' THEN 'all rows of one person' ELSE 'one ' || unit END $$;
+COMMENT ON FUNCTION federated.one_unit(text) IS 'Describe the rows of one unit';
+
+CREATE OR REPLACE FUNCTION federated.total_unit(session federated.sessions) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	WITH charged (plan) AS (
+		SELECT session.config -> 'dp_record'
+		UNION ALL
+		SELECT earlier FROM jsonb_array_elements(federated.record_lineage(session, 0)) earlier
+		WHERE federated.chooses_record_privacy(session.config) AND (earlier -> 'rounds')::bigint > 0
+		UNION ALL
+		SELECT c.plan FROM federated.record_charges c
+		WHERE NOT federated.chooses_record_privacy(session.config)
+		  AND c.workload_id = session.workload_id AND c.rounds > 0)
+	SELECT CASE WHEN bool_and(plan ? 'conversations') THEN 'conversation' ELSE session.config #>> '{dp_record,unit}' END
+	FROM charged
+$$;
+COMMENT ON FUNCTION federated.total_unit(federated.sessions) IS
+	'Return the unit that all charges of a session''s lineage or workload protect';
+
+CREATE OR REPLACE FUNCTION federated.conversation_exceptions(version_id bigint) RETURNS text[]
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ARRAY['a conversation whose rows a site does not group; a site that groups them protects the whole group,'
+				 ' and a change within it can count twice']
+	FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
+	WHERE v.id = version_id AND w.training ->> 'recipe' = 'chat'
+	  AND coalesce(w.training -> 'privacy', federated.chosen_terms(w.training)) ->> 'unit' = 'row'
+$$;
+COMMENT ON FUNCTION federated.conversation_exceptions(bigint) IS
+	'List what else lies outside the epsilon of a chat model whose unit is not a person; NULL for any other version';
+
+-- Version 0.7.0 called every row of a chat workload a conversation. A version's provenance is never rewritten.
+CREATE OR REPLACE FUNCTION federated.corrected_statement(privacy jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE WHEN privacy ? 'conversations' OR NOT privacy ? 'statement' THEN '{}'
+				ELSE jsonb_build_object('statement', replace(privacy ->> 'statement', 'one conversation', 'one row'))
+		   END
+$$;
+COMMENT ON FUNCTION federated.corrected_statement(jsonb) IS
+	'Return the keys that correct the stored guarantee of a version';
