@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
 import inspect
 import json
+import random
 import sys
 import tempfile
 import traceback
@@ -92,7 +94,17 @@ class Worker:
         """Before the server hears that the Island fails, and closes the session."""
 
     def prepare(self, task: Task) -> None:
-        """Before the functions of the user are called."""
+        """Seed the global random generators, so that no round repeats another's draws, even after a restart."""
+        random.seed(self.seed_for(task, random.randbytes(32)))
+        seed = self.seed_for(task, np.random.bytes(32))
+        np.random.seed(seed if seed < 2**32 else np.frombuffer(seed.to_bytes(32, "little"), np.uint32))
+        if torch := sys.modules.get("torch"):
+            entropy = f"{torch.initial_seed()} {torch.randint(2**62, (4,), device='cpu').tolist()}"
+            torch.manual_seed(self.seed_for(task, entropy.encode()) % 2**63)
+
+    def seed_for(self, task: Task, entropy: bytes) -> int:
+        """Derive a generator's seed from its own state. The session's seed would let the coordinator predict noise."""
+        return int.from_bytes(hashlib.sha256(entropy + str(task.round).encode()).digest(), "little")
 
     def do(self, files: Mapping[str, str]) -> None:
         """One task, from the files that it comes with to those that it asks for."""
@@ -154,17 +166,13 @@ class Worker:
             self.model.restore(path, received)
         self.completed = files["FED_SESSION"]
 
-    def write_update(self, received: Mapping[str, Any], path: str) -> None:
+    def write_update(self, received: Arrays, path: str) -> None:
         trained = self.model.read(received)
         missing = sorted(set(received) - set(trained))
         if missing:
             raise ModelError(f"the trained model lacks {some(missing)}")
-        if all(np.array_equal(value, received[name]) for name, value in trained.items()):
-            warnings.warn(
-                "train() did not change the model that it was given;"
-                " check that the optimizer uses this model's parameters",
-                stacklevel=2,
-            )
+        if reason := self.model.why_unchanged(received, trained):
+            warnings.warn(f"train() did not change the model that it was given; {reason}", stacklevel=2)
         for name, value in trained.items():
             if value.shape != received[name].shape:
                 raise ModelError(

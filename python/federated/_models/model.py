@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 from numpy.typing import NDArray
 
 from ..errors import ModelError
@@ -69,6 +70,16 @@ class Model(ABC):
     def counting_steps(self) -> AbstractContextManager[list[int]]:
         """Return a context whose list gains an item per optimizer step, if the model can observe its steps."""
         return nullcontext([])
+
+    def why_unchanged(self, received: Arrays, trained: Arrays) -> str | None:
+        """Return why the last round changed no weight, or None if it changed one."""
+        if all(np.array_equal(value, received[name]) for name, value in trained.items()):
+            return "check that the optimizer uses this model's parameters"
+        return None
+
+    def buffers(self, names: Iterable[str]) -> set[str]:
+        """Return those of these tensors that no optimizer trains, such as running statistics."""
+        return set()
 
     # Set by wrappers of objects that bring their own training loop and data, such as a Trainer.
     train: Callable[[Any, Any], Any] | None = None

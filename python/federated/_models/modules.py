@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import json
 import warnings
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,17 +20,25 @@ from .._training import ADJUSTED_TENSOR
 from ..errors import ModelError
 from .model import Arrays, Model, is_a, require, some
 
-step_counters: list[Callable[[list[torch.Tensor]], None]] = []
+step_counters: list[Callable[[list[torch.Tensor], float | None], None]] = []
 
 
-def report_step(parameters: list[torch.Tensor]) -> None:
+def report_step(parameters: list[torch.Tensor], rate: float | None = None) -> None:
     """Count a step on these parameters. FedNova and SCAFFOLD need the number of local steps."""
     for count in step_counters.copy():
-        count(parameters)
+        count(parameters, rate)
+
+
+def highest_rate(optimizer: torch.optim.Optimizer) -> float | None:
+    """Return the highest learning rate of the parameter groups, or None if the optimizer chooses its own."""
+    rates = [group.get("lr") for group in optimizer.param_groups if group["params"]]
+    return max((float(rate) for rate in rates if hasattr(rate, "__float__")), default=None)
 
 
 def count_step(optimizer: torch.optim.Optimizer, *_: Any) -> None:
-    report_step([parameter for group in optimizer.param_groups for parameter in group["params"]])
+    if step_counters:
+        parameters = [parameter for group in optimizer.param_groups for parameter in group["params"]]
+        report_step(parameters, highest_rate(optimizer))
 
 
 # Register once: PyTorch's hooks are global, and adding or removing one breaks an optimizer step in another thread.
@@ -79,6 +88,9 @@ class ModuleModel(Model):
         self.received: list[tuple[torch.nn.Parameter, torch.Tensor, torch.Tensor | None]] = []
         self.warned = False
         self.resting: list[torch.nn.Parameter] = []
+        # The learning rates of the last round's steps, and whether any step had a gradient.
+        self.step_rates: set[float | None] = set()
+        self.had_gradient = False
 
     @property
     def module(self) -> Any:
@@ -204,25 +216,54 @@ class ModuleModel(Model):
         by_pointer = {
             tensors[self.own_name(name)].data_ptr(): torch.from_numpy(value) for name, value in corrections.items()
         }
+        # The tensors that rested in the previous round are still frozen, but this round may train them.
+        resting = set(map(id, self.resting))
         self.received = [
             (p, p.detach().clone(), by_pointer[p.data_ptr()].to(p) if p.data_ptr() in by_pointer else None)
             for p in self.target.parameters()
-            if p.requires_grad
+            if p.requires_grad or id(p) in resting
         ]
 
     def pull(self, mu: float) -> Any:
         distance = 0.5 * mu * sum(((parameter - start) ** 2).sum() for parameter, start, _ in self.received)
         return distance + sum((parameter * added).sum() for parameter, _, added in self.received if added is not None)
 
+    def buffers(self, names: Iterable[str]) -> set[str]:
+        tensors, pointers = self.tensors(), {buffer.data_ptr() for buffer in self.module.buffers()}
+        return {name for name in names if tensors[self.own_name(name)].data_ptr() in pointers}
+
+    def why_unchanged(self, received: Arrays, trained: Arrays) -> str | None:
+        tensors = self.tensors()
+        # Running statistics change without an optimizer, and loading rounds the weights to the model's dtype.
+        for name in [name for name in trained if not is_statistic(name)] or trained:
+            loaded = torch.from_numpy(received[name]).to(tensors[self.own_name(name)].dtype)
+            if not torch.equal(loaded.float(), torch.from_numpy(trained[name])):
+                return None
+        if not self.step_rates:
+            return "no optimizer step reached it, so check that the optimizer uses this model's parameters"
+        if self.step_rates == {0}:
+            return "the learning rate was 0 in every step, as at the start of a warm-up or after the end of a schedule"
+        if not self.had_gradient:
+            return "no parameter had a gradient, so check that backward() is called on a loss of this model"
+        return "the gradients were 0, or the steps were too small for the precision of the weights"
+
     @contextmanager
     def counting_steps(self) -> Iterator[list[int]]:
-        """Count the steps of every optimizer that updates one of the module's parameters."""
+        """Count the steps of the most often updated parameter, because optimizers may each train a part."""
         ids = {id(parameter) for parameter in self.target.parameters()}
         steps: list[int] = []
+        updates: Counter[int] = Counter()
+        self.step_rates, self.had_gradient = set(), False
 
-        def count(parameters: list[torch.Tensor]) -> None:
-            if any(id(parameter) in ids for parameter in parameters):
+        def count(parameters: list[torch.Tensor], rate: float | None) -> None:
+            own = [parameter for parameter in parameters if id(parameter) in ids]
+            if not own:
+                return
+            updates.update(set(map(id, own)))
+            if max(updates.values()) > len(steps):
                 steps.append(1)
+            self.step_rates.add(rate)
+            self.had_gradient = self.had_gradient or any(parameter.grad is not None for parameter in own)
 
         step_counters.append(count)
         try:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import pickle
-import random
 import signal
 import sys
 import traceback
@@ -13,8 +12,6 @@ import zlib
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from typing import Any
-
-import numpy as np
 
 from .._island.conversation import Conversation
 from .._island.worker import Worker, serve_tasks
@@ -46,12 +43,9 @@ class SimulatedSite(Worker):
         elif "declined" in event and not self.has_sent:
             self.tell(SessionError(f"site {self.host_id!r} declined its task: {event['declined']}"))
 
-    def prepare(self, task: Task) -> None:
-        seed = zlib.crc32(f"{task.seed} {self.host_id} {task.round}".encode())
-        random.seed(seed)
-        np.random.seed(seed)
-        if "torch" in sys.modules:
-            sys.modules["torch"].manual_seed(seed)
+    def seed_for(self, task: Task, entropy: bytes) -> int:
+        """Ignore the generator's state, which depends on the order in which the sites have worked."""
+        return zlib.crc32(f"{task.seed} {self.host_id} {task.round}".encode())
 
     def report(self, task: Task, metrics: Mapping[str, float]) -> None:
         """Several sites at a time would only drown the rounds."""
