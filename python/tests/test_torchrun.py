@@ -85,7 +85,7 @@ class Site:
 
     def start(self, server, **config):
         self.until(lambda: any(row["ready"] and row["host_id"] == self.name for row in server.islands("assistant")))
-        config = {"learning_rate": 0.5, "proximal_mu": 0.5, "min_participants": 1, **config}
+        config = {"learning_rate": 0.5, "proximal_mu": 0.5, "min_participants": 1, "seed": 0, **config}
         return server.start("assistant", 2, islands=[self.name], make_current="never", **config)
 
     def held_process(self, rank):

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from psycopg.types.json import Jsonb
 
+from federated import ModelError
 from federated._models import adapt
 from federated._simulation.cluster import Cluster
 
@@ -78,7 +79,7 @@ def test_each_site_has_all_that_its_trainer_was_given(desk: Callable[..., Any], 
         assert {id(p) for p in site.optimizer.param_groups[0]["params"]} == {id(p) for p in site.model.parameters()}
         trained = at.do(model, model.train)
         assert abs(trained["classifier.weight"] - own.model.classifier.weight.detach().numpy()).max() > 0
-        assert at.result["training"]["learning_rate"] == 0.25 and at.result["training"]["local_steps"] == 2
+        assert at.result["training"]["learning_rate"] == 0.25 * 6 / 8 and at.result["training"]["local_steps"] == 2
         assert next(one for one in site.callback_handler.callbacks if isinstance(one, Watch)).begun == 1
 
 
@@ -98,7 +99,8 @@ def test_the_learning_rate_that_was_used_is_told(
     model = adapt(trainer(tmp_path))
     at = desk(adapt(model.target.model).read(model.target.model.state_dict()), learning_rate=given)
     at.do(model, model.train)
-    assert at.result["training"]["learning_rate"] == pytest.approx(used)
+    # The default schedule is linear, and two of eight rounds are over.
+    assert at.result["training"]["learning_rate"] == pytest.approx(used * 6 / 8)
 
 
 @pytest.mark.parametrize("rate", [0.01, 0.02])
@@ -117,7 +119,10 @@ def test_a_schedule_leaves_the_default_to_the_trainer(
     with cluster.connect() as admin:
         ((given,),) = admin.execute("SELECT federated.scheduled_rate(%s, 3, 8)", [config]).fetchall()
     assert given < rate
-    model = adapt(trainer(tmp_path))
+    # The session's warm-up and decay each replace the Trainer's.
+    own = {"warmup_steps": 10} if "warmup_rounds" in schedule else {}
+    kind = "linear" if "learning_rate_schedule" in schedule else "constant_with_warmup"
+    model = adapt(trainer(tmp_path, arguments={**own, "lr_scheduler_type": kind}))
     at = desk(adapt(model.target.model).read(model.target.model.state_dict()), learning_rate=given, **schedule)
     at.do(model, model.train)
     used = given if rate != 0.01 else 5e-5 * given / rate
@@ -137,3 +142,104 @@ def test_streamed_data(desk: Callable[..., Any], tmp_path: Path) -> None:
     with pytest.warns(UserWarning, match="max_steps=2 overrides the session's local_epochs"):
         at.do(model, model.train)
     assert at.result["training"]["local_steps"] == 2
+
+
+def desk_for(desk: Callable[..., Any], own: Any, **config: Any) -> Any:
+    return desk(adapt(own.model).read(own.model.state_dict()), **config)
+
+
+def rows_of_rounds(at: Any, model: Any, *rounds: int) -> list[int]:
+    """Perform these rounds, and return the rows that the model has seen."""
+    seen: list[int] = []
+    embeddings = model.target.model.get_input_embeddings()
+    with embeddings.register_forward_pre_hook(lambda _, inputs: seen.extend(inputs[0][:, 0].tolist())):
+        for number in rounds:
+            at.files["FED_ROUND"] = str(number)
+            at.do(model, model.train)
+    return seen
+
+
+class Counting(torch.utils.data.IterableDataset):
+    """A stream of 48 rows that counts how often it is opened, and can fail once."""
+
+    opened, fails_at = 0, None
+
+    def __iter__(self) -> Any:
+        self.opened += 1
+        for row in range(48):
+            if row == self.fails_at:
+                self.fails_at = None
+                raise ConnectionError
+            yield {"input_ids": [row, 3], "labels": row % 2}
+
+
+def test_a_stream_is_opened_again_only_to_repeat_a_round(desk: Callable[..., Any], tmp_path: Path) -> None:
+    own = trainer(tmp_path, arguments={"max_steps": 1})
+    stream = own.train_dataset = Counting()
+    at, model = desk_for(desk, own, local_steps=1), adapt(own)
+    assert rows_of_rounds(at, model, 1, 2, 4) == [*range(16), *range(24, 32)] and stream.opened == 1
+    assert rows_of_rounds(at, model, 2) == [*range(8, 16)] and stream.opened == 2
+    stream.fails_at = 30
+    with pytest.raises(ConnectionError):
+        rows_of_rounds(at, model, 4)
+    assert rows_of_rounds(at, model, 5) == [*range(32, 40)]
+    own.args.ignore_data_skip = True
+    assert rows_of_rounds(at, adapt(own), 3, 4) == [*range(16)]
+
+
+@pytest.mark.parametrize("has_own_loader", [False, True])
+def test_another_session_starts_with_other_rows(desk: Callable[..., Any], tmp_path: Path, has_own_loader: bool) -> None:
+    own = trainer(tmp_path)
+    if has_own_loader:
+        own.get_train_dataloader = lambda: torch.utils.data.DataLoader(ROWS, 8, True, collate_fn=own.data_collator)
+    first, second = (rows_of_rounds(desk_for(desk, own, local_steps=1, seed=seed), adapt(own), 1, 2) for seed in (1, 2))
+    assert sorted(first) == sorted(second) == [*range(16)] and set(first[:8]) != set(second[:8])
+
+
+def test_one_step_is_at_most_one_epoch(desk: Callable[..., Any], tmp_path: Path) -> None:
+    own = trainer(tmp_path, arguments={"gradient_accumulation_steps": 5})
+    settings = own.args.to_dict()
+    assert sorted(rows_of_rounds(desk_for(desk, own, local_steps=1), adapt(own), 2)) == [*range(16)]
+    assert own.args.to_dict() == settings and own.optimizer is None, "a later run() finds the Trainer as it was"
+
+
+def test_data_without_a_batch_are_refused(desk: Callable[..., Any], tmp_path: Path) -> None:
+    own = trainer(tmp_path, arguments={"dataloader_drop_last": True})
+    own.train_dataset = ROWS[:7]
+    with pytest.raises(ModelError, match="yields no batch"):
+        rows_of_rounds(desk_for(desk, own), adapt(own), 1)
+
+
+def test_an_own_scheduler_ends_with_a_warning_and_starts_again(desk: Callable[..., Any], tmp_path: Path) -> None:
+    own = trainer(tmp_path)
+    own.optimizer = torch.optim.SGD(own.model.parameters(), lr=0.25)
+    own.lr_scheduler = transformers.get_linear_schedule_with_warmup(own.optimizer, 0, 2)
+    at, model = desk_for(desk, own), adapt(own)
+    with pytest.warns(UserWarning, match="the learning rate was 0 in every step"):
+        rows_of_rounds(at, model, 2)
+    assert at.result["training"]["learning_rate"] == 0
+    rows_of_rounds(at, model, 1)
+    assert at.result["training"]["learning_rate"] == 0.25
+
+
+def test_a_warm_up_longer_than_the_session_is_noticed(desk: Callable[..., Any], tmp_path: Path) -> None:
+    own = trainer(tmp_path, arguments={"warmup_steps": 500})
+    with pytest.warns(UserWarning, match="warm-up of 500 steps does not end within the session's 16 steps"):
+        rows_of_rounds(desk_for(desk, own), adapt(own), 1)
+
+
+def test_a_schedule_may_follow_a_metric(desk: Callable[..., Any], tmp_path: Path) -> None:
+    arguments = {"lr_scheduler_type": "reduce_lr_on_plateau", "eval_strategy": "epoch"}
+    own = trainer(tmp_path, arguments=arguments, eval_dataset=ROWS)
+    rows_of_rounds(at := desk_for(desk, own), adapt(own), 3)
+    assert at.result["training"]["learning_rate"] == 0.1
+
+
+def test_the_received_weights_are_the_ones_trained(desk: Callable[..., Any], tmp_path: Path) -> None:
+    arguments = trainer(tmp_path, arguments={"bf16_full_eval": True}).args
+    own = transformers.Trainer(model_init=bert, args=arguments, train_dataset=ROWS, eval_dataset=ROWS)
+    at, model = desk_for(desk, own), adapt(own)
+    assert at.do(model, model.train, model.evaluate)["classifier.bias"].any()
+    assert own.model.dtype == torch.float32
+    with pytest.warns(UserWarning, match="model= instead of model_init="):
+        at.do(model, lambda given, task: {"loss": given.train().training_loss})

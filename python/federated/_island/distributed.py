@@ -9,6 +9,7 @@ torchrun then restarts all ranks, and fed has kept the task for them.
 
 from __future__ import annotations
 
+import math
 import shutil
 import tempfile
 from collections.abc import Callable, Mapping
@@ -16,9 +17,12 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any, TypeVar
 
+import numpy as np
 import torch.distributed
+from safetensors.numpy import load_file
 from transformers import TrainerCallback
 
+from .._models.model import Arrays
 from ..errors import ModelError
 from .conversation import TAKEN_BACK, Cancelled, Conversation
 from .worker import Worker, say
@@ -29,6 +33,12 @@ INPUTS = ("FED_MODEL", "FED_TASK", "FED_CORRECTION")
 OUTPUTS = ("FED_UPDATE", "FED_RESULT")
 # Ranks wait for the next session in a broadcast, which by default times out after half an hour.
 IDLE_TIMEOUT = timedelta(days=365)
+# The ranks' updates may differ by this fraction of their norm, because unlike devices round differently.
+TOLERANCE = 0.01
+
+
+class RanksDiffer(ModelError):
+    """The ranks hold different updates. All of them raise this error together."""
 
 
 class Ranks:
@@ -44,6 +54,12 @@ class Ranks:
         torch.distributed.broadcast_object_list(values, src=0, group=self.group)
         value: T = values[0]
         return value
+
+    def gather(self, value: T) -> list[T]:
+        """Return the values of all ranks, on every rank."""
+        values = [value] * torch.distributed.get_world_size()
+        torch.distributed.all_gather_object(values, value, group=self.group)
+        return values
 
 
 class StopWhenCancelled(TrainerCallback):
@@ -72,12 +88,17 @@ class DistributedWorker:
 
     def serve(self, start_fed: Callable[[], Conversation]) -> None:
         """Perform tasks until fed ends."""
-        if self.ranks.is_main:
-            self.lead(start_fed())
-            self.ranks.broadcast(lambda: None)
-        else:
-            while self.perform({}, lambda: False):
-                pass
+        try:
+            if self.ranks.is_main:
+                self.lead(start_fed())
+                self.ranks.broadcast(lambda: None)
+            else:
+                while self.perform({}, lambda: False):
+                    pass
+        except RanksDiffer:
+            # Wait until rank 0 has declined the task, because torchrun kills it as soon as another rank exits.
+            self.ranks.gather(None)
+            raise
 
     def lead(self, conversation: Conversation) -> None:
         conversation.keeps_task = True
@@ -93,6 +114,10 @@ class DistributedWorker:
                 if is_cancelled():
                     say("the task was cancelled because it timed out or the round is over")
                 conversation.answer()
+        except RanksDiffer as error:
+            conversation.answer(f"ModelError: {error}")
+            conversation.wait_for_decline()
+            raise
         finally:
             conversation.close()
 
@@ -107,6 +132,8 @@ class DistributedWorker:
             with tempfile.TemporaryDirectory() as folder:
                 local = unpack(task, Path(folder))
                 self.worker.do(local)
+                if "FED_UPDATE" in local and Path(local["FED_UPDATE"]).exists():
+                    self.require_same_update(load_file(local["FED_MODEL"]), load_file(local["FED_UPDATE"]))
                 for name in OUTPUTS:
                     if name in files and Path(local[name]).exists() and not is_cancelled():
                         shutil.copyfile(local[name], files[name])
@@ -115,6 +142,20 @@ class DistributedWorker:
         finally:
             self.trainer.remove_callback(callback)
         return True
+
+    def require_same_update(self, received: Arrays, trained: Arrays) -> None:
+        """Raise RanksDiffer unless every rank holds the update of rank 0."""
+        # DistributedDataParallel does not average buffers: it uses those of rank 0.
+        buffers = self.worker.model.buffers(trained)
+        main = self.ranks.broadcast(lambda: {name: value for name, value in trained.items() if name not in buffers})
+        norm = distance(main, received)
+        # fed itself refuses an update that is not finite, and names the tensor.
+        agrees = self.ranks.gather(not math.isfinite(norm) or distance(main, trained) <= TOLERANCE * norm)
+        if not all(agrees):
+            raise RanksDiffer(
+                f"ranks 0 and {agrees.index(False)} hold different updates, so none was sent. Give every process the"
+                " same settings, and let compute_loss() call the model that it is given, which averages the gradients"
+            )
 
     def fetch(self, path: Path, version: int | None) -> None:
         """Download the workload's file on rank 0, and write it on every rank."""
@@ -125,6 +166,11 @@ class DistributedWorker:
             return path.read_bytes()
 
         path.write_bytes(self.ranks.broadcast(download))
+
+
+def distance(first: Arrays, second: Arrays) -> float:
+    """Return the Euclidean distance over the tensors of `first`."""
+    return math.hypot(*(float(np.linalg.norm(value - second[name])) for name, value in first.items()))
 
 
 def with_contents(files: Mapping[str, str]) -> dict[str, str | bytes]:

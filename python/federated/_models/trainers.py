@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import warnings
 from collections.abc import Collection, Iterable, Mapping, Sized
 from contextlib import AbstractContextManager
@@ -14,37 +13,45 @@ from transformers import TrainerCallback
 
 from ..errors import ModelError
 from .adapters import module_model
+from .batches import SessionBatches
 from .copies import copied
 from .model import Arrays, Model
+from .modules import highest_rate
+from .overrides import overridden
+from .schedules import continued_schedule
 from .task import Task
 
 # The metrics of Trainer.evaluate() that describe its own speed rather than the model.
 CLOCKS = {"runtime", "samples_per_second", "steps_per_second", "model_preparation_time"}
-# The learning rate in a session's config if the user has not set one.
-DEFAULT_RATE = 0.01
 
 
-class Pull(TrainerCallback):
-    """A callback that adds the proximal term's gradients, because the Trainer controls how losses are accumulated."""
+class BeforeStep(TrainerCallback):
+    """A callback that records each step's learning rate, and adds the proximal term's gradients.
+
+    The term cannot be added to the loss, because the Trainer controls how losses are accumulated.
+    """
 
     def __init__(self, task: Task) -> None:
         self.task = task
+        self.rates: list[float] = []
 
-    def on_pre_optimizer_step(self, *_: Any, **__: Any) -> None:
-        self.task.proximal().backward()
+    def on_pre_optimizer_step(self, *_: Any, **objects: Any) -> None:
+        if (rate := highest_rate(objects["optimizer"])) is not None:
+            self.rates.append(rate)
+        if self.task._has_term:
+            self.task.proximal().backward()
 
 
 class TrainerModel(Model):
-    """A Trainer whose model is federated. It runs its usual loop for the session's number of local epochs."""
+    """A Trainer whose model is federated. Each round runs its usual loop, and leaves its settings as they were."""
 
     def __init__(self, trainer: Any) -> None:
         self.target = trainer
         self.model = module_model(trainer.model)
         self.samples = samples_of(trainer)
         self.processes = trainer.args.world_size
-        self.has_own_optimizer = trainer.optimizer is not None
-        self.own_rate = trainer.args.learning_rate
-        self.train = self.train_epochs
+        self.batches = SessionBatches(trainer)
+        self.train = self.train_round
         if trainer.eval_dataset is not None:
             self.evaluate = self.evaluate_trainer
 
@@ -79,63 +86,72 @@ class TrainerModel(Model):
     def counting_steps(self) -> AbstractContextManager[list[int]]:
         return self.model.counting_steps()
 
-    def train_epochs(self, trainer: Any, task: Task) -> dict[str, float]:
-        if not self.has_own_optimizer:
-            # The previous round's optimizer and scheduler would continue with old moments and a finished schedule.
-            trainer.optimizer = trainer.lr_scheduler = None
-            is_default = math.isclose(task.learning_rate, scheduled_default(task))
-            # Scale instead of replacing, so that the Trainer's own rate also follows the session's schedule.
-            scale = self.own_rate / DEFAULT_RATE if is_default else 1
-            trainer.args.learning_rate = task.learning_rate * scale
-        trainer.args.num_train_epochs = task.local_epochs
-        own = trainer.args.max_steps, trainer.args.data_seed
-        if "local_steps" in task.config:
-            # With one seed for all rounds, each would train on the same first batches.
-            trainer.args.max_steps, trainer.args.data_seed = task.config["local_steps"], trainer.args.seed + task.round
-            args = trainer.args
-            self.batch_size = args.train_batch_size * args.gradient_accumulation_steps * args.world_size
-        elif trainer.args.max_steps > 0:
-            warnings.warn(
-                f"the Trainer's max_steps={trainer.args.max_steps} overrides the session's local_epochs", stacklevel=2
-            )
-        pull = Pull(task) if task._has_term else None
-        if pull is not None:
-            trainer.add_callback(pull)
-        try:
-            loss = trainer.train().training_loss
-        finally:
-            trainer.args.max_steps, trainer.args.data_seed = own
-            if pull is not None:
-                trainer.remove_callback(pull)
-        return {"loss": loss, "learning_rate": self.rate_used()}
+    def why_unchanged(self, received: Arrays, trained: Arrays) -> str | None:
+        reason = self.model.why_unchanged(received, trained)
+        if reason and self.target.model is not self.model.target:
+            return "the Trainer has replaced its model; give it model= instead of model_init="
+        return reason
 
-    def rate_used(self) -> float:
-        """Return the largest learning rate before scheduling, which is compared with the session's rate."""
-        groups = self.target.optimizer.param_groups
-        return max(float(group.get("initial_lr", group["lr"])) for group in groups)
+    def buffers(self, names: Iterable[str]) -> set[str]:
+        return self.model.buffers(names)
+
+    def begin_training(self) -> None:
+        """Make the Trainer wrap its model in DistributedDataParallel anew.
+
+        An old wrapper averages only the tensors that were trainable when it was built. After an evaluation, accelerate
+        considers the model prepared, and builds no wrapper at all.
+        """
+        trainer = self.target
+        if self.processes == 1 or trainer.is_fsdp_enabled or trainer.is_deepspeed_enabled:
+            return
+        trainer.model_wrapped = trainer.model
+        vars(trainer.model).pop("_is_accelerate_prepared", None)
+        # With mixed precision, each preparation would wrap forward() once more.
+        if forward := vars(trainer.model).pop("_original_forward", None):
+            trainer.model.forward = forward
+
+    def train_round(self, trainer: Any, task: Task) -> dict[str, float]:
+        steps = task.config.get("local_steps", trainer.args.max_steps)
+        if "local_steps" in task.config:
+            self.batch_size = total_batch_size(trainer)
+        elif steps > 0:
+            warnings.warn(f"the Trainer's max_steps={steps} overrides the session's local_epochs", stacklevel=2)
+        callback = BeforeStep(task)
+        with (
+            # model_init would replace the model that holds the received weights.
+            overridden(trainer, model_init=None),
+            overridden(trainer.args, num_train_epochs=task.local_epochs, max_steps=steps),
+            self.batches.continued(task),
+            continued_schedule(trainer, task),
+        ):
+            trainer.add_callback(callback)
+            try:
+                metrics = {"loss": trainer.train().training_loss}
+            finally:
+                trainer.remove_callback(callback)
+        if callback.rates:
+            metrics["learning_rate"] = max(callback.rates)
+        return metrics
 
     def evaluate_trainer(self, trainer: Any) -> dict[str, float]:
-        metrics = {name.removeprefix("eval_"): value for name, value in trainer.evaluate().items()}
+        # These options convert the model permanently, so the round would then train rounded weights.
+        with overridden(trainer.args, fp16_full_eval=False, bf16_full_eval=False):
+            metrics = {name.removeprefix("eval_"): value for name, value in trainer.evaluate().items()}
         return {name: value for name, value in metrics.items() if name not in CLOCKS | {"epoch"}}
 
 
-def scheduled_default(task: Task) -> float:
-    """Return this round's learning rate if the session uses the default, as federated.scheduled_rate() computes it."""
-    warmup: int = task.config.get("warmup_rounds", 0)
-    if task.round <= warmup:
-        return DEFAULT_RATE * task.round / (warmup + 1)
-    progress = (task.round - warmup - 1) / max(1, task.total_rounds - warmup)
-    factors = {"linear": 1 - progress, "cosine": (1 + math.cos(math.pi * progress)) / 2}
-    minimum = task.config.get("min_learning_rate", 0)
-    return float(minimum + (DEFAULT_RATE - minimum) * factors.get(task.config.get("learning_rate_schedule", ""), 1))
+def total_batch_size(trainer: Any) -> int:
+    """Return the number of samples in one optimizer step, over all processes."""
+    processes = 1 if trainer.accelerator.split_batches else trainer.args.world_size
+    return int(trainer.args.train_batch_size * trainer.args.gradient_accumulation_steps * processes)
 
 
 def samples_of(trainer: Any) -> int | None:
-    """Return the number of samples trained on per round. A streaming dataset has no length, and ends at max_steps."""
+    """Return the size of the dataset, which weights the update. A stream counts as the samples of max_steps."""
     if trainer.train_dataset is None:
         return None
     if isinstance(trainer.train_dataset, Sized):
         return len(trainer.train_dataset)
     if trainer.args.max_steps <= 0:
         raise ModelError("the Trainer's dataset has no length; set max_steps in its TrainingArguments")
-    return int(trainer.args.max_steps * trainer.args.train_batch_size * trainer.args.gradient_accumulation_steps)
+    return int(trainer.args.max_steps * total_batch_size(trainer))

@@ -94,7 +94,9 @@ def scorer(site: SimulatedSite, data: Split, config: dict[str, Any], folder: Pat
     return by_logits if losses is None or (logits is not None and np.allclose(logits, losses, 1e-3, 1e-5)) else own
 
 
-def trainer_of(site: SimulatedSite, data: Split, config: Mapping[str, Any], folder: Path) -> LocalTrainer:
+def trainer_of(
+    site: SimulatedSite, data: Split, config: Mapping[str, Any], folder: Path, rounds: int = 1
+) -> LocalTrainer:
     """Raises if the site's model cannot be compared."""
     recipe: Any = getattr(site.train, "__self__", None)
     if is_a(recipe, "federated.recipes.recipe", "Recipe") and recipe.has_example_losses:
@@ -107,6 +109,10 @@ def trainer_of(site: SimulatedSite, data: Split, config: Mapping[str, Any], fold
             from .._models.copies import prepared
 
             net.train_dataset = prepared(net, task.data)
+            # The Trainer's own schedule applies as it did in the session.
+            task.total_rounds = rounds
+            if "learning_rate_schedule" not in config:
+                task.config = {key: value for key, value in task.config.items() if key != "learning_rate_schedule"}
         site.prepare(task)
         site.train(net, task)
 
@@ -136,7 +142,7 @@ def check_sites(sites: list[SimulatedSite], splits: Mapping[str, Split], config:
 def compare_sites(run: Run, sites: list[SimulatedSite], splits: Mapping[str, Split]) -> dict[str, dict[str, Any]]:
     """Prints the table of each site, and returns the reports."""
     config, rows, reports = run.document["config"], run.rounds, {}
-    rounds = max(1, len(rows) - 1)
+    rounds, planned = max(1, len(rows) - 1), run.document["total_rounds"]
     print(
         "training a local baseline and fine-tuning the joint model at each site; this takes as long as"
         f" {3 * rounds + 6} rounds",
@@ -149,7 +155,7 @@ def compare_sites(run: Run, sites: list[SimulatedSite], splits: Mapping[str, Spl
         for number, site in enumerate(sites):
             site.model.rest(())
             base, joint = (restored(site, file, names) for file in files)
-            trainer = trainer_of(site, splits[site.host_id], config, Path(temporary, str(number)))
+            trainer = trainer_of(site, splits[site.host_id], config, Path(temporary, str(number)), planned)
             report = reports[site.host_id] = compare_site(trainer, base, joint, rounds, config.get("patience"))
             print(*table(f"{site.host_id}, on its", report), sep="\n")
             print(verdict(report), memorisation_note(report["memorisation"]), "", sep="\n", flush=True)

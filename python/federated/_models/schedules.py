@@ -1,0 +1,106 @@
+"""Stretches a Trainer's learning rate schedule over a session, although each call of train() starts over."""
+
+from __future__ import annotations
+
+import copy
+import inspect
+import math
+import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from transformers import SchedulerType
+
+from .overrides import overridden
+from .task import Task
+
+# The learning rate in a session's config if the user has not set one.
+DEFAULT_RATE = 0.01
+# The keys of a parameter group that PyTorch's schedulers change.
+SCHEDULED_KEYS = ("lr", "momentum", "betas")
+
+
+@contextmanager
+def continued_schedule(trainer: Any, task: Task) -> Iterator[None]:
+    """Start the Trainer's scheduler at this round's first step of the session."""
+    create_own = trainer.create_scheduler
+
+    def create_scheduler(num_training_steps: int, *arguments: Any, **options: Any) -> Any:
+        total = num_training_steps * task.total_rounds
+        if trainer.lr_scheduler is None and (warmup := trainer.args.get_warmup_steps(total)) >= total:
+            warnings.warn(
+                f"the Trainer's warm-up of {warmup} steps does not end within the session's {total} steps;"
+                " lower warmup_steps",
+                stacklevel=2,
+            )
+        create_own(total, *arguments, **options)
+        # A comparison's baseline trains for extra rounds. They start the schedule again, as the tuning rounds do.
+        advance(trainer.lr_scheduler, (task.round - 1) % task.total_rounds * num_training_steps)
+        return trainer.lr_scheduler
+
+    with (
+        overridden(trainer.args, **session_arguments(trainer, task)),
+        overridden(trainer, create_scheduler=create_scheduler),
+        rewinding(trainer),
+    ):
+        yield
+
+
+def session_arguments(trainer: Any, task: Task) -> dict[str, Any]:
+    """Return the TrainingArguments that the session replaces, so that no rate warms up or decays twice."""
+    if trainer.optimizer is not None or trainer.optimizer_cls_and_kwargs is not None:
+        return {}
+    is_default = math.isclose(task.learning_rate, scheduled_default(task))
+    # Scale instead of replacing, so that the Trainer's own rate also follows the session's schedule.
+    scale = trainer.args.learning_rate / DEFAULT_RATE if is_default else 1
+    arguments = {"learning_rate": task.learning_rate * scale}
+    if task.config.get("warmup_rounds"):
+        arguments["warmup_steps"] = 0
+    if "learning_rate_schedule" in task.config and trainer.args.lr_scheduler_type != SchedulerType.CONSTANT:
+        arguments.update(lr_scheduler_type=SchedulerType.CONSTANT_WITH_WARMUP, lr_scheduler_kwargs={})
+    return arguments
+
+
+def scheduled_default(task: Task) -> float:
+    """Return this round's learning rate if the session uses the default, as federated.scheduled_rate() computes it."""
+    warmup: int = task.config.get("warmup_rounds", 0)
+    if task.round <= warmup:
+        return DEFAULT_RATE * task.round / (warmup + 1)
+    progress = (task.round - warmup - 1) / max(1, task.total_rounds - warmup)
+    factors = {"linear": 1 - progress, "cosine": (1 + math.cos(math.pi * progress)) / 2}
+    minimum = task.config.get("min_learning_rate", 0)
+    return float(minimum + (DEFAULT_RATE - minimum) * factors.get(task.config.get("learning_rate_schedule", ""), 1))
+
+
+def follows_steps(scheduler: Any) -> bool:
+    """Return whether the rate depends on the step, and not on a metric as with ReduceLROnPlateau."""
+    return "metrics" not in inspect.signature(scheduler.step).parameters
+
+
+def advance(scheduler: Any, steps: int) -> None:
+    if follows_steps(scheduler):
+        with warnings.catch_warnings():
+            # PyTorch expects an optimizer step before the scheduler's first.
+            warnings.filterwarnings("ignore", message=r".*`optimizer\.step\(\)`")
+            for _ in range(steps):
+                scheduler.step()
+
+
+@contextmanager
+def rewinding(trainer: Any) -> Iterator[None]:
+    """Afterwards, drop an optimizer and a scheduler that the Trainer has created, and rewind the user's own."""
+    optimizer, scheduler = trainer.optimizer, trainer.lr_scheduler
+    with overridden(trainer, optimizer=optimizer, lr_scheduler=None if optimizer is None else scheduler):
+        if optimizer is None or (scheduler is not None and not follows_steps(scheduler)):
+            yield
+            return
+        groups = [{key: group[key] for key in SCHEDULED_KEYS if key in group} for group in optimizer.param_groups]
+        groups, state = copy.deepcopy((groups, None if scheduler is None else scheduler.state_dict()))
+        try:
+            yield
+        finally:
+            if scheduler is not None:
+                scheduler.load_state_dict(state)
+            for group, saved in zip(optimizer.param_groups, groups, strict=False):
+                group.update(saved)
