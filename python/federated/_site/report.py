@@ -163,7 +163,7 @@ class SiteReport:
         except FederatedError as error:
             # The file may be that of another workload, so the rest of the report still stands.
             yield f"Warning: the total epsilon of all workloads is unknown: {error}."
-        own = wording.EXCEPTIONS if settings.has_record_privacy or self.session_account else ()
+        own = wording.exceptions_of(settings) if settings.has_record_privacy or self.session_account else ()
         stated = [line for one in (self.model_guarantee, *self.guarantees) for line in one.get("outside_epsilon", ())]
         yield from wording.exceptions([*own, *stated])
 

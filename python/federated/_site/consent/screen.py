@@ -120,7 +120,7 @@ def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str
     in_sessions = session_budget.account(site, own, is_proposal=only is None)
     yield from session_budget.describe(site, own, in_sessions)
     if recipe.privacy or in_sessions:
-        yield from wording.exceptions()
+        yield from wording.exceptions(wording.exceptions_of(site.settings))
     yield from guarantees(recipe, sent)
     protects_rows = in_sessions is not None and in_sessions["unit"] == "row"
     yield from (*gaps.repeated_people(recipe, reading, protects_rows), *gaps.voided_guarantees(site, reading))

@@ -23,6 +23,11 @@ EXCEPTIONS = (
     "a person with several rows, unless the unit is a person; and a person at several sites, whose epsilons add up",
     "any use of the same data without epsilon, such as another workload or a model tuned at a site",
 )
+# This one is in federated.conversation_exceptions().
+CONVERSATION_EXCEPTION = (
+    "a conversation whose rows a site does not group; a site that groups them protects the whole group, and a change"
+    " within it can count twice"
+)
 WEAK_EPSILON = 8
 
 
@@ -68,7 +73,12 @@ def warnings(settings: Settings, epsilon: float, demands_noise: bool = False) ->
         )
 
 
-def exceptions(lines: Iterable[str] = EXCEPTIONS) -> Iterator[str]:
+def exceptions_of(settings: Settings) -> tuple[str, ...]:
+    has_conversations = settings.reads_conversations and settings.spec.privacy_unit == "row"
+    return (*EXCEPTIONS, CONVERSATION_EXCEPTION) if has_conversations else EXCEPTIONS
+
+
+def exceptions(lines: Iterable[str]) -> Iterator[str]:
     if distinct := dict.fromkeys(lines):
         yield "Outside the guarantee:"
         yield from (f"  - {line}" for line in distinct)

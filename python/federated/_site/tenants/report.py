@@ -120,7 +120,8 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     site = Site(tenants.folder, tenants.settings)
     yield from budget.describe(site.settings, member.dataset, member)
     yield from session_budget.describe(site, member, in_sessions := session_budget.account(site, member))
-    yield from wording.exceptions() if in_sessions or site.settings.has_record_privacy else ()
+    if in_sessions or site.settings.has_record_privacy:
+        yield from wording.exceptions(wording.exceptions_of(site.settings))
     yield from memorised.describe(member.folder)
     yield from new_rows.describe(member.folder, tenants.folder.name)
     if model and tenants.serves(member):
