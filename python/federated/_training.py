@@ -57,6 +57,7 @@ class Descriptor:
     counts_missing_cells: bool = False
     has_log_scale: bool = False
     has_brightness_range: bool = False
+    takes_public_examples: bool = False
     # The variant that a workload without a base gets.
     without_base: Descriptor | None = None
 
@@ -87,7 +88,9 @@ class Descriptor:
 
 
 CHAT_1 = Descriptor(trainer=".chat:Chat", input=Input.CONVERSATIONS, record="conversation", can_stay_unmerged=True)
-CHAT_2 = replace(CHAT_1, release="0.4.0", trainer=".chat:ChatRevision2", adapts_chat_template=True)
+CHAT_2 = replace(
+    CHAT_1, release="0.4.0", trainer=".chat:ChatRevision2", adapts_chat_template=True, takes_public_examples=True
+)
 
 IMAGE_1 = Descriptor(
     release="0.4.0", trainer=".image:ImageClassifier", input=Input.IMAGES, has_head=True, contents=("class_means",)
@@ -125,7 +128,9 @@ TABLE_3 = replace(
 
 TEXT_1 = Descriptor(trainer=".text:Text", input=Input.TEXTS, model="a linear model", can_stay_unmerged=True)
 TEXT_2 = replace(TEXT_1, release="0.4.0", trainer=".text:TextClassifier", has_head=True, contents=("class_means",))
-TEXT_3 = replace(TEXT_2, release="0.5.0", trainer=".text:TextRevision3", reads_documents=True)
+TEXT_3 = replace(
+    TEXT_2, release="0.5.0", trainer=".text:TextRevision3", reads_documents=True, takes_public_examples=True
+)
 NGRAMS_3 = replace(TEXT_3, trainer=".text:NgramClassifier", has_no_base=True, contents=("word_counts",))
 
 # The revisions of each recipe, oldest first.
@@ -166,12 +171,15 @@ class TrainingSpec:
     adapter: Mapping[str, Any] | None = None
     # Whether a regression is also fitted with an intercept for each site.
     is_adjusted: bool = False
+    # The file name, count and digest of the examples on which the first version was trained.
+    public_examples: Mapping[str, Any] | None = None
 
     @classmethod
     def parse(cls, training: Mapping[str, Any] | None) -> TrainingSpec:
         given = training or {}
         parts: dict[str, Any] = {key: given.get(key) or {} for key in ("options", "config", "base", "privacy")}
         parts |= {"adapter": given.get("adapter"), "is_adjusted": bool(given.get("adjusted"))}
+        parts["public_examples"] = given.get("public_examples")
         return cls(given.get("recipe") or "", given.get("recipe_revision", 1), **parts)
 
     @property

@@ -12,6 +12,7 @@ IGNORED = "warning: OPTION has no effect"
 REFUSED = r"exit [12]\n(?s:.*)^fed: .*OPTION"
 JSON = r"exit \d\n[\[{]"
 BASES = "python/tests/test_base_transfer.py"
+PUBLIC = "python/tests/test_public_examples.py"
 STUDY = "python/tests/test_study.py"
 TENANTS = "python/tests/test_tenants.py"
 TERMINAL = "python/tests/test_terminal.py"
@@ -112,6 +113,7 @@ ROWS = {
     "--coefficients": REFUSED,
 }
 DRAFTING = {
+    "--public-examples sample.csv": REFUSED,
     "--recipe-revision 2": '"recipe_revision": 2|--recipe-revision 2',
     **NO_TIME,
     "--group site": '"group": "site"|group=site',
@@ -170,6 +172,7 @@ MODES = [
             "--sites 2": "--by cannot be used with --sites",
             "--recipe none": 'no recipe "none"',
             "--recipe-revision": STUDY,
+            "--public-examples sample.csv": REFUSED,
             **all_of(STUDY, "--rounds", "--compare", "--base", "--revision", "--group", "--epsilon", "--like"),
             **all_of(STUDY, "--time", "--exposure", "--columns", "--map", "--missing", "--ignore", "--answer"),
         },
@@ -306,6 +309,7 @@ MODES = [
         "fresh --recipe table --option columns=@columns.json --target ill",
         {
             "--recipe-revision 2": '"recipe_revision": 2',
+            "--public-examples sample.csv": REFUSED,
             "--group site": '"group": "site"',
             "--epsilon 3": '"epsilon": 3',
             "--config batch_size=7": '"batch_size": 7',
@@ -323,6 +327,7 @@ MODES = [
         {
             "--revision main": IGNORED,
             "--upload-base": BASES,
+            "--public-examples": PUBLIC,
             "--recipe-revision 3": "has no revision 3",
             "--option rank=3": '"rank": 3',
             "--config batch_size=7": '"batch_size": 7',

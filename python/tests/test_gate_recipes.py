@@ -18,6 +18,12 @@ pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 CASES = [
     *VARIANTS,
     ("text", {"epsilon": 3}),
+    # The site's file serves as the public one.
+    *(
+        (name, {"public_examples": "data.csv", "epsilon": epsilon})
+        for name in ("chat", "text")
+        for epsilon in (None, 3)
+    ),
     ("image", {"epsilon": 3}),
     ("table", {"recipe_revision": 2, "epsilon": 3}),
 ]

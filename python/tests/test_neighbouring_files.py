@@ -28,6 +28,7 @@ from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E40
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
 from federated.recipes.context import rebind  # noqa: E402
 from federated.recipes.privacy import units_of  # noqa: E402
+from federated.recipes.public import PublicExamples  # noqa: E402
 from federated.recipes.recipe import copy_of  # noqa: E402
 
 # Every gradient is longer, so each unit uses all of its bound.
@@ -81,6 +82,23 @@ def redacted_chat(folder, **options):
     return training, {**values, "answer": [*values["answer"], "a@b.org", "c@d.org"]}
 
 
+def public_text(folder, **options):
+    training, values = text(folder, **options)
+    return {**training, "public_examples": {"file": "public.csv"}}, values
+
+
+def public_chat(folder, **options):
+    training, values = redacted_chat(folder, **options)
+    return {**training, "public_examples": {"file": "public.csv"}}, values
+
+
+def start_from_public_examples(recipe, net, values, path):
+    with path.open("w", newline="") as file:
+        csv.writer(file).writerows([values, *zip(*values.values(), strict=False)])
+    (examples := PublicExamples(recipe.training, path, {})).train(net)
+    rebind(recipe, public_answers=examples.public_answers)
+
+
 def read(recipe, net, rows, path, answers):
     """Return the recipe that trains with noise, and the training units and held-out units of a file with these rows."""
     with path.open("w", newline="") as file:
@@ -117,6 +135,8 @@ CASES = [
     *product(WORKLOADS, ["workload"], ["row", "grouped-row", "person"]),
     *product([table, table_of_0_3_0, label_lists, image], ["session"], ["row", "grouped-row", "person"]),
     *product([text, redacted_chat], ["session"], ["row", "person"]),
+    *((workload, "workload", "row") for workload in (public_text, public_chat)),
+    *((workload, "session", "person") for workload in (public_text, public_chat)),
 ]
 
 
@@ -131,6 +151,8 @@ def test_one_unit_changes_one_unit(workload, scope, unit, tmp_path):
     net = recipe.build().eval()
     for parameter in trainable(net):
         torch.nn.init.normal_(parameter, std=0.01)
+    if "public_examples" in training:
+        start_from_public_examples(recipe, net, values, tmp_path / "public.csv")
 
     def new_row(patient=None):
         return [patient or draw.choice(["", *[f"p{draw.randrange(25)}"] * 2]), *map(draw.choice, values.values())]

@@ -3,6 +3,12 @@
 DROP FUNCTION IF EXISTS federated.require_storage(bigint);
 DROP FUNCTION IF EXISTS federated.base_storage_needed(federated.workloads, jsonb);
 
+CREATE TABLE federated.public_answers (
+	workload_id	bigint PRIMARY KEY REFERENCES federated.workloads ON DELETE CASCADE,
+	answers		jsonb NOT NULL
+);
+COMMENT ON TABLE federated.public_answers IS 'The distinct answers or labels of a workload''s public examples';
+
 -- Deleting a workload used to remove its invitation codes, but left their tokens valid.
 UPDATE federated.tokens t SET revoked_at = now()
 WHERE t.role = 'federated_invited' AND t.workload_id IS NOT NULL AND t.revoked_at IS NULL AND t.expires_at > now()

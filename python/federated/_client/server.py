@@ -8,6 +8,7 @@ import re
 import tempfile
 import unicodedata
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any, SupportsIndex
 
@@ -75,6 +76,8 @@ class Server(Aliased):
 
     # fed workload create prints these before it loads the base, which can take long or exhaust the memory.
     _on_creation_notes: Callable[..., None] | None = None
+    # The commands read public examples through this function, which can ask the user.
+    _review_public: Callable[[Any], Any] | None = None
 
     def __init__(
         self, dsn: str = "", *, env: Mapping[str, object] | None = None, way: Coordinator | None = None
@@ -185,6 +188,7 @@ class Server(Aliased):
         privacy: Mapping[str, Any] | None = None,
         recipe_revision: int | None = None,
         upload_base: bool = False,
+        public_examples: str | Path | None = None,
         **options: Any,
     ) -> Version:
         """Create a workload that uses a built-in recipe, and return its first version.
@@ -204,9 +208,11 @@ class Server(Aliased):
             recipe_revision: An older revision of the recipe, for sites with an older `fed`. Defaults to the newest one
                 that the coordinator supports.
             upload_base: Also store the base model on the coordinator, as `upload_base()` does.
+            public_examples: For "chat" and "text", a file of examples on which the first version is trained. They get
+                no protection, so everybody must be allowed to see them.
             **options: Options of the recipe, such as `max_length=512`.
         """
-        from ..recipes import add_evaluation, describe, recipe_of, with_privacy
+        from ..recipes import add_evaluation, describe, public, recipe_class, recipe_of, with_privacy
         from ..recipes.creation import creation_notes, settle_adapter, settle_adjustment, tried_model
         from ..recipes.revisions import required_coordinator, training_for
 
@@ -214,25 +220,39 @@ class Server(Aliased):
         release = self._way.require(required_coordinator(recipe, recipe_revision), f'{chosen}the recipe "{recipe}"')
         if upload_base:
             require_upload(self._way, base is not None)
+        if public_examples is not None and "public_examples" in recipe_class(recipe).options:
+            # A custom recipe may have had an option of this name before the argument existed.
+            options["public_examples"], public_examples = public_examples, None
+        if public_examples is not None:
+            public.check_request(recipe, recipe_revision, Path(public_examples))
+            self._way.require(public.RELEASE, "a workload with public examples")
         known = self._way.rows("workloads", name=workload)
         if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
             # An untrained version would take the place of the current one.
             raise FederatedError(f'workload "{workload}" already has a trained model; choose another name')
         existing = known[0] if known else {}
+        public.check_unchanged(existing, public_examples is not None)
         training, reason = training_for(recipe, plain(options), base is not None, recipe_revision, existing, release)
         if base is not None:
             training["base"] = for_creation(describe(base, revision), base, existing, release)
             require_tokenizer(training)
             if not is_older(release, "0.7.0") and (origin := exported_version(base)):
                 training["base"]["origin"] = origin
+        settle_adapter(training, existing, release, recipe_revision is not None)
+        start = None
+        if public_examples is not None:
+            review = self._review_public or public.read_unattended
+            start = review(partial(public.PublicExamples, training, Path(public_examples)))
+            training["public_examples"] = start.description
         if epsilon is not None or privacy is not None:
             if reason:
                 raise FederatedError(f"{reason}, which does not support record-level privacy")
             training = with_privacy(training, plain(epsilon), plain(privacy or {}))
-        settle_adapter(training, existing, release, recipe_revision is not None)
         settle_adjustment(training, existing, release)
         ready = recipe_of(training)
-        if ready._site_context.redacts:
+        if start:
+            training["requires_fed"] = public.RELEASE
+        elif ready._site_context.redacts:
             training["requires_fed"] = "0.7.0"
         elif ready._site_context.masks or "local_steps" in (config or {}):
             training["requires_fed"] = "0.6.0"
@@ -255,7 +275,11 @@ class Server(Aliased):
         net = tried_model(ready)
         if ready.is_built_in and getattr(net, "calibration", None) is not None:
             self._way.require("0.5.0", 'the option "calibrate"')
+        if start:
+            start.train(net)
         version = self.publish(workload, net)
+        if start:
+            training["public_examples"] |= {"version": version.number, "answers": start.public_answers}
         self._way.call("set_training", workload_id=self._workload(workload), training=training)
         if upload_base:
             self.upload_base(workload)

@@ -69,6 +69,8 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
     """Return an error message for an option that would have no effect, or None."""
     if args.like is None:
         unused = given_options(args, "--columns", "--map", "--missing", "--ignore", "--answer", "--draft", "--yes")
+        if args.public_examples:
+            unused = [name for name in unused if name not in ("--answer", "--yes")]
         return f"{unused[0]} needs a sample file: add --like FILE" if unused else None
     if descriptor_named(args.recipe).is_classifier:
         if unused := given_options(args, "--target", "--columns", "--map", "--missing", "--ignore", "--draft"):

@@ -30,13 +30,14 @@ from .._training import Input, descriptor_named
 from ..errors import FederatedError
 from ..recipes import recipe_class, recipe_in
 from ..recipes.context import SiteContext
-from . import ask, drafting, join, run, workload
+from . import ask, drafting, join, public_examples, run, workload
 from .config import add_config, read_config
 from .connection import settle
 from .options import Parser, given_options
 
 if TYPE_CHECKING:
     from .._study.study import Study
+    from ..recipes.public import PublicExamples, Reader
 
 WORKLOAD = "study"
 DRAFT = "columns.json"
@@ -65,7 +66,7 @@ def parser() -> Parser:
     add("--recipe", default="table", help="table (the default), regression, text, image, chat, or MODULE:CLASS")
     workload.add_recipe_options(cli)
     drafting.add_options(cli)
-    cli.set_defaults(name=WORKLOAD, draft=None, yes=False, notes=Notes())
+    cli.set_defaults(name=WORKLOAD, draft=None, yes=False, notes=Notes(), public=None)
     return cli
 
 
@@ -245,6 +246,13 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
         args.notes.say(notes)
         if notes and args.descriptor.is_tabular:
             say(f"To change the draft, edit {DRAFT} in the result's folder, and run again with --option columns=@FILE.")
+
+    def review(read: Reader) -> PublicExamples:
+        # Nothing leaves this machine, so there is nothing to confirm.
+        args.public = public = public_examples.described(args, read)
+        return public
+
+    consortium.server._review_public = review
     return workload.create_version(consortium.server, args, options, {})
 
 
@@ -256,16 +264,21 @@ def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Co
     has_losses = recipe_class(args.recipe).example_losses is not Recipe.example_losses
     compares = args.compare != "no" and has_losses and not args.descriptor.is_exact
     sites, tests = partition.set_aside(sites, args.options.get("group")) if compares else (sites, {})
-    training = create_workload(args, sites, consortium).training
+    first = create_workload(args, sites, consortium)
+    training = first.training
     per_class, per_term = (3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term))
     context = SiteContext(
         rules=NEW_SITE_RULES,
         small_cells=(per_class, per_term),
         mask_patterns=args.mask_pattern or (),
         keep=args.keep or (),
+        public_answers=args.public.public_answers if args.public else (),
     )
     recipe = recipe_in(context, {key: value for key, value in training.items() if key != "privacy"})
     study = Study(WORKLOAD, recipe, consortium.folder, partial(settle, confirms=True), args.notes)
+    if args.public:
+        # A classifier has other layers without noise, and its start is quick to compute again.
+        study.load_start = args.public.train if args.descriptor.is_classifier else first.load
     say(f"Starting {len(sites)} sites:")
     for name, sheet in sites.items():
         study.add_site(name, sheet)
@@ -344,7 +357,7 @@ def site_options(args: argparse.Namespace) -> list[str]:
 
 def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, sites: list[str]) -> Iterator[str]:
     create = repeated(args, "--recipe", "--recipe-revision", "--base", "--revision", "--option", "--group", "--epsilon")
-    create += repeated(args, "--target", "--time", "--exposure")
+    create += repeated(args, "--target", "--time", "--exposure", "--public-examples")
     if args.drafts:
         # Epsilon does not protect what is drafted from a sample.
         create += ["--like", str(args.like or ("PUBLIC_SAMPLE" if args.epsilon else args.data[0]))]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from contextlib import redirect_stdout, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +16,7 @@ from .._text import say, shell_words
 from .._training import descriptor_named
 from .._version import is_older
 from ..errors import FederatedError
-from . import drafting
+from . import drafting, public_examples
 from .config import add_config, pairs, read_config
 from .connection import add_server, print_json, server_of
 from .options import Parser, warn_ignored
@@ -36,7 +37,7 @@ def parser() -> Parser:
     add("--u", dest="url", help=argparse.SUPPRESS)
     add = drafting.add_options(cli).add_argument
     add("--draft", type=Path, metavar="FILE", help="write the draft to a file instead of creating the workload")
-    add("--yes", action="store_true", help="accept the draft without being asked")
+    add("--yes", action="store_true", help="accept the draft or the public examples without being asked")
     add_server(cli)
     return cli
 
@@ -58,6 +59,12 @@ def add_recipe_options(cli: Parser) -> None:
         help="column that identifies the patient or customer, so that their rows are not split up",
     )
     add("--epsilon", type=epsilon, metavar="E", help="total differential privacy budget for each row or group")
+    add(
+        "--public-examples",
+        type=Path,
+        metavar="FILE",
+        help="chat and text: train the first version on these examples, which everybody may see",
+    )
 
 
 def epsilon(text: str) -> float:
@@ -92,6 +99,10 @@ def command(arguments: list[str]) -> int:
 def checked_options(cli: Parser, args: argparse.Namespace) -> dict[str, Any]:
     """Return the options of the recipe, and move those of record-level privacy to `args.privacy`."""
     recipe_args = recipe_options(args)
+    if args.public_examples and not descriptor_named(args.recipe).takes_public_examples:
+        cli.error(f'--public-examples works only with the recipes "chat" and "text", not with "{args.recipe}"')
+    if "public_examples" in recipe_args and descriptor_named(args.recipe).trainer:
+        cli.error("public examples cannot be set with --option; use --public-examples FILE")
     args.privacy = recipe_args.pop("privacy", None)
     if args.privacy is not None and not (args.epsilon and isinstance(args.privacy, dict)):
         cli.error('--option privacy needs --epsilon and a JSON object, such as {"delta": 1e-7}')
@@ -124,7 +135,12 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
             return None
         recipe_args = accepted
     server._on_creation_notes = say
-    version = create_version(server, args, recipe_args, config)
+    server._review_public = partial(public_examples.confirmed, args)
+    try:
+        version = create_version(server, args, recipe_args, config)
+    except public_examples.NotConfirmed:
+        print("No workload was created.")
+        return None
     number = server._workload(args.name)
     if args.epsilon and not recipe_args.get("group"):
         print("Epsilon protects each example separately. If a person can have several, use a workload with --group.")
@@ -144,6 +160,8 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
 def create_version(
     server: Server, args: argparse.Namespace, recipe_args: dict[str, Any], config: dict[str, Any]
 ) -> Version:
+    if args.public_examples:
+        recipe_args = {**recipe_args, "public_examples": args.public_examples}
     return server.create(
         args.name,
         args.recipe,

@@ -162,6 +162,9 @@ class ModuleModel(Model):
         selected = {name: tensors[self.own_name(name)] for name in names if self.own_name(name) in tensors}
         return {name: tensor.detach().to("cpu", torch.float32).numpy() for name, tensor in selected.items()}
 
+    def lacks(self, names: Iterable[str]) -> bool:
+        return getattr(self.module, "_needs_frozen_tensors", False)
+
     def kept(self) -> dict[str, torch.Tensor]:
         """Return the tensors that belong in a workload's file."""
         return self.tensors()

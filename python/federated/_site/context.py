@@ -21,6 +21,7 @@ def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContex
         redacts=settings.redacts,
         mask_patterns=settings.mask_patterns,
         keep=settings.keep,
+        public_answers=settings.public_answers or (),
         redacts_tuning=settings.redact_tuning,
         small_cells=settings.small_cells,
     )

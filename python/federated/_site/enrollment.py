@@ -10,6 +10,7 @@ from typing import Any
 from .._connections import trial
 from .._data.conversations.rules import NEW_SITE_RULES
 from .._text import one_line, shell_words
+from .._training import TrainingSpec
 from ..errors import FederatedError
 from .consent import policy
 from .folder import full_name, read_json, root, write_json
@@ -40,6 +41,7 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
     host_id, workload, training = invitation["host_id"], invitation["workload"], invitation["training"]
     cap, limit = invitation.get("max_islands"), policy.default_epoch_limit(training)
     tenancy = Tenancy(secrets.token_hex(32), cap) if cap else None
+    public = public_answers_in(invitation)
     folder, joined = folder_of(host_id), sites_of(host_id)
     if (site := next((one for one in joined if one.settings.workload == workload), None)) is None:
         new = Settings(
@@ -49,7 +51,7 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
         new = replace(new, split_salt=f"{workload}/{host_id}", use="tuned" if cap else "joint", merges_4bit=False)
         if new.spec.descriptor.generates_text or new.spec.is_custom:
             new = replace(new, layout=None, reading_rules=NEW_SITE_RULES.reading, split_rules=NEW_SITE_RULES.split)
-        return Site(folder_of(full_name(host_id, workload)) if joined else folder, new)
+        return Site(folder_of(full_name(host_id, workload)) if joined else folder, replace(new, public_answers=public))
     saved = site.settings
     if saved.url != url and not trial.is_trial(saved.url):
         raise FederatedError(
@@ -66,7 +68,15 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
         bounds=replace(saved.bounds, max_local_epochs=saved.bounds.max_local_epochs or limit),
         tenants=replace(saved.tenants, max_islands=cap) if saved.tenants and cap else tenancy,
     )
-    return Site(site.folder, replace(kept, url=url, training=training, workload_id=None))
+    return Site(site.folder, replace(kept, url=url, training=training, workload_id=None, public_answers=public))
+
+
+def public_answers_in(invitation: Mapping[str, Any]) -> tuple[str, ...] | None:
+    """Take public answers only for a workload whose consent screen names them."""
+    spec = TrainingSpec.parse(invitation["training"])
+    if not spec.public_examples or not spec.descriptor.takes_public_examples:
+        return None
+    return tuple(map(str, invitation.get("public_answers") or ()))
 
 
 def redeem(site: Site, invitation: Mapping[str, Any], code: str, ca: str | None) -> None:

@@ -86,6 +86,8 @@ class Settings(Baseline):
     # Unknown until the Island has seen the workload, because an invitation does not have it.
     workload_id: int | None = None
     training: Mapping[str, Any]
+    # They come with the invitation and are never fetched again, so a coordinator cannot add to them.
+    public_answers: Sequence[str] | None = None
     file: str = option("FILE", "")
     answers: Mapping[str, str] = field(default_factory=dict)
     # The PG* variables with which a query was run.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import reduce
 from pathlib import Path
 from typing import Any
@@ -48,8 +48,13 @@ class Baselines:
         self.recipe, self.rounds, self.config, self.folder = recipe, rounds, config, folder
         torch.manual_seed(0)
         self.model = module_model(build(recipe))
-        self.initial = weights_of(self.model, self.model.travels())
+        self.initial = self.start = weights_of(self.model, self.model.travels())
         self.has_predictions = recipe.is_built_in and type(recipe)._predictions is not Recipe._predictions
+
+    def start_from(self, load: Callable[[Any], object]) -> None:
+        self.model.load(self.initial)
+        load(self.model.target)
+        self.start = weights_of(self.model, self.initial)
 
     def trainer(self, data: Examples) -> LocalTrainer:
         return recipe_trainer(self.recipe, self.model, data, self.config, "baseline", self.folder)
@@ -68,7 +73,7 @@ class Baselines:
         The extra rounds match those of tuning, so that more training is not taken for a gain from federation.
         """
         trainer = self.trainer(data)
-        weights = best = self.initial
+        weights = best = self.start
         least, temperature = np.inf, 0
         # A session never calibrates a language model, so a tuned temperature would favour the baselines.
         temperatures = 1 if descriptor_of(self.recipe.training).generates_text else len(TEMPERATURES)

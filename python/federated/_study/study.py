@@ -52,6 +52,8 @@ class Study:
     notes: Notes
     sites: dict[str, dataset.Reading] = field(default_factory=dict)
     tests: dict[str, Examples] = field(default_factory=dict)
+    # Gives a model what it learns from the public examples, which would help a site alone too.
+    load_start: Callable[[Any], object] | None = None
 
     def read(self, sheet: Sheet, name: str, site: Sheet | None = None) -> dataset.Reading:
         """Read rows as a site would. A few test rows may leave open what the other rows of their `site` show."""
@@ -138,6 +140,8 @@ class Study:
             del baselines
             free_memory()
             baselines = Baselines(self.recipe, rounds, config, self.folder)
+        if self.load_start:
+            baselines.start_from(self.load_start)
         found = {**comparison.train_baselines(baselines), **chat, "warnings": self.notes.warnings}
         trivial = found["trivial"]["model"]
         return found, list(model_plots(comparison.models[FEDERATED], comparison.models[trivial], trivial))

@@ -32,6 +32,7 @@ class SiteContext:
     redacts: bool = False
     mask_patterns: Sequence[str] = ()
     keep: Sequence[str] = ()
+    public_answers: Sequence[str] = ()
     # Whether a model that stays at the site follows the rule of rare phrases.
     redacts_tuning: bool = True
     # The fewest rows in a class, and for each term of an exact fit.

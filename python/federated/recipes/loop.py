@@ -119,8 +119,9 @@ def continued_batches(task: Task, count: int) -> Iterator[Array]:
 def steps(task: Task) -> Iterator[Sequence[Any]]:
     """Yield the batches of a round, shuffled by the session's seed. A terminal shows the time that is left."""
     data = task.data.trained
+    label = getattr(task, "_progress_label", f"round {task.round}/{task.total_rounds}")
     # None: only on a terminal.
-    with tqdm(total=step_count(task), desc=f"round {task.round}/{task.total_rounds}", disable=None, leave=False) as bar:
+    with tqdm(total=step_count(task), desc=label, disable=None, leave=False) as bar:
         for indexes in (continued_batches if local_steps(task) else epoch_batches)(task, len(data)):
             yield take(data, indexes)
             bar.update()

@@ -146,7 +146,8 @@ COMMENT ON VIEW federated_api.cargos IS 'Published versions with their provenanc
 
 CREATE OR REPLACE VIEW federated_api.version_tree WITH (security_invoker = true) AS
 SELECT l.version_id, l.workload_id, l.workload, l.version, l.status, l.depth, l.import_version, l.parent_version, l.parent_id,
-	   l.session_id, l.round, l.current, l.tags, l.digest, l.created_at, l.published_at, l.base_origin
+	   l.session_id, l.round, l.current, l.tags, l.digest, l.created_at, l.published_at, l.base_origin,
+	   l.public_examples
 FROM federated.lineage l;
 COMMENT ON VIEW federated_api.version_tree IS 'Every version with its parent and the import that it descends from. depth'
 	' is the number of rounds since the import';

@@ -154,6 +154,7 @@ BEGIN
 			('{secagg_progress}', 'revealed', 'Number of Islands that have revealed shares for unmasking'),
 			('{secagg_progress}', 'deadline', 'Deadline of the current step'),
 			('{secagg_progress}', 'reason', 'Why the attempt was aborted or failed'),
+			('{lineage}', 'public_examples', 'File, count and digest of the public examples on which the import was trained'),
 			(NULL, 'base_origin', 'Workload, version and digest of the model whose merged export is the base model'),
 			('{version_islands}', 'group_name', 'Group of the Island, if it is a member'),
 			('{version_islands}', 'status', 'Status today: joined, left, suspended, retired, removed or unknown'),

@@ -2,6 +2,7 @@
 
 ALTER TABLE federated.workloads ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.tensors ENABLE ROW LEVEL SECURITY;
+ALTER TABLE federated.public_answers ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.workloads FOR SELECT
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor USING (true);
 CREATE POLICY read_invited ON federated.workloads FOR SELECT TO federated_island USING (id IN (SELECT federated.readable_workloads()));
@@ -37,7 +38,8 @@ SELECT v.id AS version_id, v.workload_id, w.name AS workload, v.version, v.statu
 	   h.version_id IS NOT NULL AS current,
 	   federated.tag_list(v.id) AS tags,
 	   encode(v.digest, 'hex') AS digest, v.created_at, v.published_at,
-	   federated.training_of(w, v.version) #> '{base,origin}' AS base_origin
+	   federated.training_of(w, v.version) #> '{base,origin}' AS base_origin,
+	   CASE WHEN w.training #> '{public_examples,version}' = to_jsonb(r.version) THEN w.training -> 'public_examples' END AS public_examples
 FROM federated.version_depths() t
 JOIN federated.model_versions v ON v.id = t.id
 LEFT JOIN federated.model_versions r ON r.id = t.root_id

@@ -24,6 +24,12 @@ COMMENT ON COLUMN federated.workloads.earlier_trainings IS
 COMMENT ON COLUMN federated.workloads.training IS
 	'Recipe, base model and options for Islands that join with a data file. NULL: the workload has no recipe';
 
+CREATE TABLE federated.public_answers (
+	workload_id	bigint PRIMARY KEY REFERENCES federated.workloads ON DELETE CASCADE,
+	answers		jsonb NOT NULL
+);
+COMMENT ON TABLE federated.public_answers IS 'The distinct answers or labels of a workload''s public examples';
+
 CREATE TABLE federated.tensors (
 	workload_id	bigint NOT NULL REFERENCES federated.workloads ON DELETE CASCADE,
 	name		text NOT NULL,

@@ -37,12 +37,12 @@ AS $$
 DECLARE
 	unknown CONSTANT text := (SELECT min(key) FROM jsonb_object_keys(CASE jsonb_typeof(training) WHEN 'object' THEN training ELSE '{}' END) key
 							  WHERE key <> ALL ('{recipe,recipe_revision,requires_fed,base,options,config,
-												  metric_bounds,privacy,adapter,adjusted}'));
+												  metric_bounds,privacy,adapter,adjusted,public_examples}'));
 	problem CONSTANT text := CASE
 		WHEN training IS NULL THEN NULL
 		WHEN jsonb_typeof(training) <> 'object' THEN 'It must be a JSON object.'
 		WHEN unknown IS NOT NULL THEN format('"%s" is not known. The allowed keys are recipe, recipe_revision,'
-			' requires_fed, base, options, config, metric_bounds, privacy, adapter and adjusted.', unknown)
+			' requires_fed, base, options, config, metric_bounds, privacy, adapter, adjusted and public_examples.', unknown)
 		WHEN coalesce(jsonb_typeof(training -> 'recipe'), '') <> 'string'
 			OR training ->> 'recipe' !~ '^[A-Za-z_][A-Za-z0-9_]*(([.][A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*)?$' THEN
 			'"recipe" must be the name of a recipe, such as "chat", or "module:class".'
@@ -56,6 +56,8 @@ DECLARE
 		WHEN jsonb_typeof(training -> 'adjusted') <> 'boolean' THEN '"adjusted" must be true or false.'
 		WHEN jsonb_typeof(training -> 'config') <> 'object' THEN '"config" must be an object.'
 		WHEN jsonb_typeof(training -> 'metric_bounds') <> 'object' THEN '"metric_bounds" must be an object.'
+		WHEN federated.public_examples_problem(training -> 'public_examples') IS NOT NULL THEN
+			federated.public_examples_problem(training -> 'public_examples')
 		WHEN training ? 'privacy' AND training ->> 'recipe' = 'regression' THEN 'A regression must be exact, so it cannot have "privacy".'
 		WHEN training ? 'privacy' THEN federated.record_terms_problem(training -> 'privacy')
 	END;
@@ -131,6 +133,7 @@ BEGIN
 	-- Version 0.3.0 accepted any name, and a workload may keep the one that it has.
 	PERFORM federated.check_recipe(nullif(training ->> 'recipe', workload.training ->> 'recipe'));
 	PERFORM federated.lock_workload(workload.id);
+	training := federated.store_public_answers(federated.get_workload(workload.id), training);
 	PERFORM federated.change_record_terms(federated.get_workload(workload.id), training);
 	PERFORM federated.require_fitting_tensors(federated.get_workload(workload.id), training);
 	PERFORM federated.keep_earlier_training(workload.id, training);

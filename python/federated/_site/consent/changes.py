@@ -30,6 +30,7 @@ def definition(training: Mapping[str, Any]) -> dict[str, Any]:
         "base model": spec.base.get("name"),
         "files of the base model": (spec.base.get("revision"), spec.base.get("files")),
         **({"adapter": spec.adapter} if spec.adapter else {}),
+        **({"public examples": spec.public_examples} if spec.public_examples else {}),
         **{f"option {name}": value for name, value in spec.options.items()},
     }
 

@@ -20,7 +20,7 @@ from ..dataset import Reading, account
 from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
-from . import budget, gaps, policy, session_budget, wording
+from . import budget, gaps, policy, public, session_budget, wording
 from .sent import Sent
 
 if TYPE_CHECKING:
@@ -64,6 +64,7 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     sent = Sent(data, found, gate)
     sections = {
         "Your data:": [*about_file, *example(recipe, reading)],
+        "Public examples:": list(map(screen_line, public.describe(settings, recipe, reading.examples))),
         "Tenants:": [] if only else list(data.screen_footer()),
         "What the things that you send can reveal:": [
             *sent.notes(),
@@ -80,6 +81,7 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
         if rest := [line for line in lines if not line.startswith(WARNING)]:
             say("", heading, *(line if line.startswith("    ") else f"  {line}" for line in rest))
     if is_dry_run:
+        say(*public.listing(settings))
         shapes = (f"{name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items())
         say("", "Tensors:", *indented(shapes), *recipe.preview(reading.examples, data.site.host_id))
     scope = "if they train nothing" if settings.validate_only else "with any number of rounds"

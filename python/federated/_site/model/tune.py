@@ -14,6 +14,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Any, cast
 
 import torch
@@ -76,13 +77,16 @@ class LocalTraining:
             raise FederatedError("the recipe does not define example_losses; join with --compare no --use joint")
         self.file = site.folder.comparison / "joint.safetensors"
         self.config, self.rounds, self.earlier_rounds = self.download()
-        self.replica = replica_start(self.data.recipe)
+        self.public_start = self.download_public_start()
+        self.replica = None if self.public_start else replica_start(self.data.recipe)
         self.to_install: ModelFile | None = None
         self.load()
 
     def load(self) -> None:
         torch.manual_seed(0)
         self.model = module_model(self.data.shared.load())
+        if self.public_start:
+            self.model.restore(self.public_start)
         self.base = weights_of(self.model, self.model.travels())
         self.model.restore(self.file)
         self.joint = weights_of(self.model, self.base)
@@ -96,6 +100,18 @@ class LocalTraining:
                     self.site.connection.download(coordinator, version, self.file)
                     return session_of(coordinator, version)
         raise FederatedError(f"the coordinator no longer has version {number}")
+
+    def download_public_start(self) -> Path | None:
+        """Download the version that has learned only the public examples, which would help a site alone too."""
+        site, file = self.site, self.site.folder.comparison / "public.safetensors"
+        if not (facts := site.settings.spec.public_examples) or not site.settings.compare:
+            return None
+        with site.members.acting(coordinator := site.connection.open()):
+            for version in coordinator.rows("versions", workload=site.settings.workload, version=facts["version"]):
+                site.connection.download(coordinator, version, file)
+                return file
+        say(f"{site.name} may not read version {facts['version']}, so it trains alone without the public examples.")
+        return None
 
     def run(self) -> None:
         self.data.read()

@@ -27,7 +27,9 @@ from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
 from ..._data import Sheet
 from ..._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
+from ..._data.conversations.messages import learned
 from ..._data.file_sheet import FileSheet
+from ..._data.identifiers import Detector
 from ..._data.text_files import read_texts, without_copies
 from ..._models.task import Task
 from ..._text import one_line
@@ -38,12 +40,14 @@ from ..kinds import LoraRecipe
 from ..loop import batches, micro_batches, within_memory
 from ..lora import resolve_targets
 from ..recipe import Examples
+from ..warm_start import WarmStartTask, warm_start
 from .encoding import ChatEncoding
 from .examples import CUT, FIRST_ANSWERS, GREETING, ExampleMaker, reads_as_built_in, without_greeting
 from .fused import fuse_layers
 from .mask import IGNORED, Tokens, stretches
 from .packing import ScoredRow, UnpackableError, logits_at, packed_lengths, packed_logits
 from .packing_trial import max_packed_length
+from .redaction.masking import identifiers
 from .redaction.redactor import Redactor
 
 # Released versions defined all of these here.
@@ -51,6 +55,8 @@ __all__ = ["CUT", "FIRST_ANSWERS", "GREETING", "Chat", "ChatRevision2", "padded"
 
 # The result of each model's trial, which the recipes of all members share.
 MAX_PACKED_LENGTHS = WeakKeyDictionary[Any, float]()
+# The learning rate on public examples, for a base up to this hidden size. It falls in proportion for a wider one.
+PUBLIC_RATE, PUBLIC_RATE_WIDTH = 1.5e-3, 576
 
 
 class Chat(ChatEncoding, LoraRecipe):
@@ -65,7 +71,7 @@ class Chat(ChatEncoding, LoraRecipe):
 
     def _bind_context(self, context: SiteContext) -> None:
         super()._bind_context(context)
-        self._redactor = Redactor(self._site_context, bool(self.privacy), self._redactor.hidden)
+        self._redactor = Redactor(self._site_context, bool(self.privacy), self._redactor.hidden, context.public_answers)
 
     def build(self) -> torch.nn.Module:
         assert self.encoder, "a base without a usable chat template fails here, before there are sites"
@@ -98,6 +104,20 @@ class Chat(ChatEncoding, LoraRecipe):
         trained = sum(shape.numel() for shape in shapes.values())
         tokens = min(self.given.get("longest") or self.given["max_length"], self.context_length)
         yield from size_notes(self._skeleton, trained, int(tokens), self.given.get("load_in_4bit", False))
+
+    def _learn_public(self, net: Any, examples: Examples) -> None:
+        width = net.get_output_embeddings().weight.shape[1]
+        # A large file needs fewer epochs, and a small one needs smaller batches to get enough steps.
+        epochs, batch_size = min(5, max(1, 2000 // len(examples))), min(6, max(1, len(examples) // 25))
+        rate = PUBLIC_RATE * min(1, PUBLIC_RATE_WIDTH / width)
+        warm_start(self, net, WarmStartTask(examples, epochs, batch_size, rate))
+
+    def _answer_texts(self, example: Any) -> list[str]:
+        talk = getattr(example, "original", example)
+        return [talk[index]["content"] for index in learned(talk) if talk[index].get("content")]
+
+    def _identifiers(self, example: Any, detector: Detector) -> dict[str, str]:
+        return identifiers(example, detector)
 
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         if not reads_as_built_in(self):

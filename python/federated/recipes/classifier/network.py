@@ -51,6 +51,8 @@ class Network(nn.Module):
                 part.p = 0.0
         self.encoder = classifier.requires_grad_(False)
         self.head = head(last.out_features, last.in_features, last.bias is not None)
+        # Rounds send only trained tensors, so a site downloads a public start once in each session.
+        self._needs_frozen_tensors = hasattr(self.head, "public")
         self.offset, self.scale = offset, scale
         self.has_adapter = rank > 0
         if self.has_adapter:

@@ -23,6 +23,7 @@ from .calibration import CountedStatistics, LabelSetStatistics
 from .centring import RADII, Centre, CentredHead, SessionCentre
 from .head import LOGIT_SCALE, Head, Statistics
 from .network import Network
+from .public_head import SCALE_RATE
 
 # So large that the noise of a later differentially private session leaves the statistics intact, yet within float16.
 STATISTICS_FACTOR = 2**15
@@ -140,7 +141,11 @@ class Classifier(BaseClassifier):
 
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         adapter = [parameter for parameter in net.encoder.parameters() if parameter.requires_grad]
-        groups = [{"params": list(net.head.parameters())}, {"params": adapter, "lr": ADAPTER_RATE * learning_rate}]
+        head = dict(net.head.named_parameters())
+        scale = head.pop("public.scale.weight", None)
+        groups = [{"params": list(head.values())}, {"params": adapter, "lr": ADAPTER_RATE * learning_rate}]
+        if scale is not None:
+            groups.append({"params": [scale], "lr": SCALE_RATE * learning_rate})
         return torch.optim.AdamW(groups, learning_rate)
 
     def make_private_optimizer(self, net: Any, learning_rate: float) -> torch.optim.Optimizer:

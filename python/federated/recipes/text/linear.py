@@ -18,6 +18,7 @@ from ..clipping import ROWS_AT_ONCE
 from ..loop import batches
 from ..metrics import Array
 from ..recipe import Examples
+from ..warm_start import WarmStartTask, warm_start
 from .ngrams import BUCKETS, hashed_ngrams
 from .texts import TextRecipe
 
@@ -26,6 +27,7 @@ LOGIT_SCALE = 200
 # The intercept's share of the learning rate. A faster one would absorb the differences between the sites' texts.
 INTERCEPT_RATE = 0.05
 PRIVATE_RATE = 0.001
+PUBLIC_EPOCHS = 20
 ENCODER_OPTIONS = ("rank", "max_length", "longest", "pooling", "load_in_4bit")
 
 
@@ -101,6 +103,12 @@ class NgramClassifier(TextRecipe):
 
     def build(self) -> nn.Module:
         return NgramNetwork(len(self.class_names), LOGIT_SCALE * self.gain, bool(self._spec.privacy)).to(self.device)
+
+    def _learn_public(self, net: Any, examples: Examples) -> None:
+        size = self.config["batch_size"]
+        # In a batch that is not full, each example would otherwise take a larger step.
+        rate = self.config["learning_rate"] * min(1, len(examples) / size)
+        warm_start(self, net, WarmStartTask(examples, PUBLIC_EPOCHS, size, rate))
 
     def retain(self, texts: Collection[str]) -> None:
         self.vectors = {text: vector for text, vector in self.vectors.items() if text in texts}

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from typing import Any, ClassVar
 
+import torch
 from torch import Tensor
 
 from ..._bases import load, load_tokenizer
@@ -14,11 +15,15 @@ from ..._bases.sizes import size_notes
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.head import Head, PlainHead
+from ..classifier.public_head import PublicHead, PublicPlainHead
 from ..kinds import LoraRecipe
 from ..lora import resolve_targets
 from ..recipe import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
 from .texts import TextRecipe, length_note
+
+# DP-SGD from a public start takes this learning rate, and this share of the usual clip norm: its errors are smaller.
+PUBLIC_RATE, PUBLIC_CLIP_SHARE = 0.0075, 0.5
 
 
 class TextClassifier(TextRecipe, Classifier, LoraRecipe):
@@ -40,6 +45,9 @@ class TextClassifier(TextRecipe, Classifier, LoraRecipe):
         if self.given["pooling"] not in ("", "mean", "cls"):
             raise FederatedError(f'option "pooling" is {self.given["pooling"]!r:.80}, but must be mean or cls')
         self.lengths: dict[str, int] = {}
+        if self._spec.public_examples:
+            clip_norm = PUBLIC_CLIP_SHARE * self.private_training["clip_norm"]
+            vars(self)["private_training"] = {"learning_rate": PUBLIC_RATE, "clip_norm": clip_norm}
 
     def resolved_options(self) -> dict[str, Any]:
         return {"pooling": self.given["pooling"] or own_pooling(self.folder)}
@@ -128,9 +136,15 @@ class TextClassifier(TextRecipe, Classifier, LoraRecipe):
         kind = AutoModelForSequenceClassification
         classifier = load(kind, self.folder, **options) if for_export else self.load_base(kind, True, **options)
         offset, scale = pass_embedding(classifier, mean_layer)
-        head = PlainHead if self._spec.privacy else partial(Head, statistics=self.statistics)
+        private, ordinary = (PublicPlainHead, PublicHead) if self._spec.public_examples else (PlainHead, Head)
+        head = private if self._spec.privacy else partial(ordinary, statistics=self.statistics)
         added = added_modules(classifier, mean_layer)
         return Network(classifier, offset, scale, added, head, self.given["rank"], self._targets)
+
+    def _learn_public(self, net: Any, examples: Examples) -> None:
+        with torch.no_grad():
+            embeddings = self.embed(net.eval(), examples.trained)
+            net.head.public.fit(embeddings, self.truth(examples.trained), net.head.has_bias)
 
     def retain(self, texts: Collection[str]) -> None:
         self.embeddings = {text: known for text, known in self.embeddings.items() if text in texts}

@@ -11,6 +11,7 @@ from ..._data import Sheet
 from ..._data.classes import LABEL_COLUMNS, class_name
 from ..._data.encodings import SURROGATE
 from ..._data.file_sheet import FileSheet
+from ..._data.identifiers import Detector
 from ..._data.numbers import is_missing
 from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause
@@ -52,6 +53,12 @@ class TextRecipe(BaseClassifier):
         self.retain({text for text, _ in found.values()})
         examples.note = "\n".join(filter(None, self.notes(examples)))
         return examples
+
+    def _answer_texts(self, example: Example) -> list[str]:
+        return self.label_names(example)
+
+    def _identifiers(self, example: Example, detector: Detector) -> dict[str, str]:
+        return {example[0][start:end]: kind for start, end, kind in detector.spans(example[0], "")}
 
     def show(self, example: Any) -> str:
         text = example[0] if len(example[0]) <= 400 else f"{example[0][:400]} …"

@@ -1,0 +1,46 @@
+"""Describes a workload's public examples on the consent screen. Nothing that is computed here is sent or stored."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from ..._text import one_line
+from ...recipes import Examples
+from ..settings import Settings
+
+
+def describe(settings: Settings, recipe: Any, examples: Examples) -> Iterator[str]:
+    facts, descriptor, public = settings.spec.public_examples, settings.spec.descriptor, settings.public_answers or ()
+    if not facts or not descriptor.takes_public_examples:
+        return
+    yield (
+        f"The owner has trained version {facts['version']} on {facts['examples']:,} public examples from"
+        f' "{facts["file"]}". They get no protection, and they cannot change.'
+    )
+    noun = "answers" if descriptor.generates_text else "labels"
+    yield f"They have {len(public):,} distinct {noun}. To read them before you agree, add --dry-run."
+    own = [text for example in (*examples.trained, *examples.held_out) for text in recipe._answer_texts(example)]
+    if own:
+        new, with_new_word = uncovered_shares(own, public)
+        words = f", and {with_new_word:.1%} have a word that no public answer has" if descriptor.generates_text else ""
+        yield f"They do not cover {new:.1%} of your examples' {noun}{words}. This is not sent."
+
+
+def uncovered_shares(own: Sequence[str], public: Sequence[str]) -> tuple[float, float]:
+    """Return the shares of answers that are not public, and that have a new word. Only the second suits free text."""
+    answers, words = {tuple(text.split()) for text in public}, words_in(" ".join(public))
+    new = [text for text in own if tuple(text.split()) not in answers]
+    return len(new) / len(own), sum(not words_in(text) <= words for text in new) / len(own)
+
+
+def words_in(text: str) -> set[str]:
+    return set(re.findall(r"\w+", text.casefold()))
+
+
+def listing(settings: Settings) -> Iterator[str]:
+    """Yield each public answer on a line. Runs of spaces could make a creator's text wrap into a line like ours."""
+    if settings.public_answers:
+        yield from ("", "Public answers:" if settings.spec.descriptor.generates_text else "Public labels:")
+        yield from (f"    {' '.join(one_line(text).split())}" for text in settings.public_answers)

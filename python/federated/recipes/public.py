@@ -1,0 +1,124 @@
+"""Reads a creator's public examples, on which a workload's first version is trained."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import warnings
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from .._data import Question
+from .._data.identifiers import KINDS, Detector, plain
+from .._data.sheet import WARNING
+from .._data.summary import by_cause
+from .._text import one_line, short_list, size_text
+from .._training import descriptor_named
+from ..errors import FederatedError
+from . import recipe_of
+from .examples import reading_test_set
+
+RELEASE = "0.8.0"
+MAX_EXAMPLES, MAX_FILE_BYTES = 10_000, 20_000_000
+# The answers are sent to the coordinator with the workload's definition, and each site stores them.
+MAX_ANSWER_BYTES = 800_000
+LIMITS = f"between 1 and {MAX_EXAMPLES:,} examples, in at most {size_text(MAX_FILE_BYTES)}"
+# These options protect the sites' rows.
+SITE_OPTIONS = ("group", "mask", "redact")
+
+
+def check_request(recipe: str, revision: int | None, file: Path) -> None:
+    """Refuse a recipe or a file before any base model is downloaded."""
+    if not descriptor_named(recipe).takes_public_examples:
+        raise FederatedError(f'public examples work only with the recipes "chat" and "text", not with "{recipe}"')
+    if not descriptor_named(recipe, revision).takes_public_examples:
+        raise FederatedError(f'public examples need the newest revision of the recipe "{recipe}", not {revision}')
+    if not file.exists():
+        raise FederatedError(f'there is no file "{file}" with public examples')
+    size = sum(path.stat().st_size for path in (file, *file.rglob("*")) if path.is_file())
+    if not 0 < size <= MAX_FILE_BYTES:
+        problem = f"has {size_text(size)}" if size else "is empty"
+        raise FederatedError(f'"{file}" {problem}, but a public file must have {LIMITS}')
+
+
+def check_unchanged(existing: Mapping[str, Any], has_examples: bool) -> None:
+    """Refuse to define a workload again if either definition has public examples. Its sites may have read them."""
+    if (training := existing.get("training")) and (has_examples or "public_examples" in training):
+        raise FederatedError(
+            f'workload "{existing["name"]}" already exists, and public examples cannot be added or changed;'
+            " choose another name"
+        )
+
+
+class PublicExamples:
+    """Holds all usable rows of a public file. None is held out or redacted."""
+
+    def __init__(self, training: Mapping[str, Any], file: Path, answers: Mapping[str, str]) -> None:
+        options = {name: one for name, one in training["options"].items() if name not in SITE_OPTIONS}
+        self.file = file
+        # With any salt, conversations are tidied as at a site.
+        self.recipe: Any = recipe_of({**training, "options": options, "privacy": None}, split_salt="")
+        try:
+            self.sheet = self.recipe.read_data(file, answers)
+            with reading_test_set():
+                self.examples = self.recipe.examples(self.sheet)
+        except Question:
+            raise
+        except FederatedError as error:
+            reason = str(error).rstrip(".")
+            raise FederatedError(f'"{file}" cannot be used: {reason}. A public file must have {LIMITS}') from None
+        if len(self.examples) > MAX_EXAMPLES:
+            raise FederatedError(f'"{file}" has {len(self.examples):,} examples, but a public file must have {LIMITS}')
+        if (size := len(json.dumps(self.public_answers, ensure_ascii=False).encode())) > MAX_ANSWER_BYTES:
+            raise FederatedError(
+                f'the distinct answers in "{file}" have {size:,} bytes, but the limit is {MAX_ANSWER_BYTES:,};'
+                " remove some examples"
+            )
+
+    @cached_property
+    def public_answers(self) -> list[str]:
+        found = {answer for example in self.examples.trained for answer in self.recipe._answer_texts(example)}
+        # PostgreSQL cannot store this character.
+        return sorted(answer for answer in found if "\0" not in answer)
+
+    @cached_property
+    def description(self) -> dict[str, Any]:
+        """The facts that name these examples in a workload's `training`."""
+        is_plain_file = self.file.is_file() and self.file.suffix.lower() != ".sql" and not self.sheet.digest
+        content = self.file.read_bytes() if is_plain_file else json.dumps(self.examples.trained, default=str).encode()
+        name = one_line(self.file.absolute().name.encode(errors="replace").decode())
+        return {"file": name, "examples": len(self.examples), "sha256": hashlib.sha256(content).hexdigest()}
+
+    def problems(self) -> Iterator[str]:
+        """Yield the warnings for the creator. They may end up in a log, so they quote no identifier."""
+        yield from (f"a public example is left out: {cause}" for cause in by_cause(self.examples.left_out.items())[:20])
+        yield from (warning.removeprefix(WARNING) for warning in self.sheet.warnings)
+        if missing := [name for name in self.recipe.class_names if name not in self.public_answers]:
+            yield f"these labels have no public example: {short_list(missing, limit=12)}"
+        detector, found = Detector((), ()), dict[str, str]()
+        for example in self.examples.trained:
+            found |= {plain(text): kind for text, kind in self.recipe._identifiers(example, detector).items()}
+        if kinds := Counter(found.values()):
+            counts = ", ".join(f"{KINDS[kind]}: {count:,}" for kind, count in kinds.items())
+            yield f"the public examples have identifiers ({counts}), which anybody who has the model may extract"
+
+    def train(self, net: Any) -> None:
+        self.recipe._learn_public(net, self.examples)
+
+
+# Reads the file, given the answers to questions about it.
+Reader = Callable[[dict[str, str]], PublicExamples]
+
+
+def read_unattended(read: Reader) -> PublicExamples:
+    """Read the examples for a program, which gets warnings instead of questions."""
+    try:
+        public = read({})
+    except Question as question:
+        raise FederatedError(f"{question}, using fed workload create --answer, or change the public file") from None
+    for problem in public.problems():
+        warnings.warn(problem, stacklevel=3)
+    return public

@@ -1,0 +1,37 @@
+"""Runs the shared training loop on public examples, before there is a session."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from ..errors import FederatedError
+from .examples import Examples
+from .loop import train_round
+from .recipe import Recipe, copy_of
+
+
+@dataclass
+class WarmStartTask:
+    """Provides the part of a `Task` that the loop needs."""
+
+    data: Examples
+    local_epochs: int
+    batch_size: int
+    learning_rate: float
+    seed = round = total_rounds = 1
+    _progress_label = "training on the public examples"
+
+    def proximal(self, net: Any = None) -> float:
+        return 0.0
+
+
+def warm_start(recipe: Recipe, net: Any, task: Any) -> None:
+    """Train the model in place. The learning rate decays, because no averaging smooths the last steps."""
+    recipe = copy_of(recipe)
+    recipe.anneals = True
+    net.train()
+    recipe.prepare(net, task.data.trained)
+    train_round(recipe, net, task)
+    if not all(parameter.isfinite().all() for parameter in net.parameters() if parameter.requires_grad):
+        raise FederatedError("training on the public examples has diverged; choose another base model")
