@@ -15,17 +15,20 @@ from pathlib import Path
 from statistics import median
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 import numpy as np
 import torch
 from federated._bases.loading import DEVICES, choose_device, device_name
 from federated._bases.shared import sharing_bases
 from federated._comparison.training import weights_of
+from federated._models.adapters import module_model
 from federated._study.consortium import Consortium
 from federated.recipes import describe, new_training
 from federated.recipes.chat.memorisation.recital import token_losses
 from federated.recipes.loop import micro_batches
 from federated.recipes.privacy import PrivateTrainer
+from federated.recipes.public import PublicExamples
 from safetensors.numpy import load_file, save_file
 from sklearn.feature_extraction.text import TfidfVectorizer
 from sklearn.pipeline import make_pipeline
@@ -33,7 +36,7 @@ from sklearn.svm import LinearSVC
 
 from quality import finetune_plan as plan
 from quality.finetune_plan import SEED, Arm, Dialogues, Sizes
-from quality.finetune_report import write_report
+from quality.finetune_report import EXACT, cell, estimate, write_report
 from quality.planted import Secret
 from quality.redaction import recitals
 from quality.stored import claimed, log, store
@@ -42,6 +45,7 @@ from quality.support import BASE, Examiner, Trial, messages_of
 SHOWN_ANSWERS = 2
 # One arm for each path through the code.
 QUICK_ARMS = "triage/base,replies/federated,replies/tuned-bank,small/federated/momentum,noise/private/frozen-a"
+UPDATE_SCALES = (0, 0.5, 1, 1.5)
 Result = dict[str, Any]
 
 
@@ -92,9 +96,34 @@ class Benchmark:
         self.data, self.folder, self.base, self.sizes = data, folder, base, sizes
 
     def workload_options(self, arm: Arm) -> dict[str, Any]:
-        settings = arm.choices[arm.settings]
+        settings = arm.chosen
         privacy = {"epsilon": plan.EPSILON, "privacy": settings.privacy} if arm.way == "private" else {}
-        return {**settings.options, **privacy}
+        public = {"public_examples": arm.start.file(self.folder, "jsonl")} if settings.public_seed else {}
+        return {**settings.options, **privacy, **public}
+
+    def create(self, stack: ExitStack, arm: Arm, _: Dialogues) -> tuple[Examiner, Result]:
+        """Create a workload with public examples, and return its first version."""
+        options = self.workload_options(arm)
+        tickets = plan.public_tickets(self.data, self.sizes, plan.PUBLIC_SEEDS[arm.settings])
+        lines = (json.dumps({"messages": messages_of(turns)}) + "\n" for turns in tickets)
+        options["public_examples"].write_text("".join(lines))
+        server, began = Consortium(stack, "start").server, time.process_time()
+        version = server.create("start", "chat", base=self.base, **options)
+        examiner = Examiner(version.training)
+        examiner.weights(version)
+        return examiner, {"CPU seconds": time.process_time() - began}
+
+    def first_version(self, arm: Arm) -> Any:
+        return load_file(arm.start.file(self.folder, "safetensors"))
+
+    def scaled_updates(self, arm: Arm, examiner: Examiner) -> Result:
+        """Score multiples of a session's whole update on validation rows, to show whether its rate was about right."""
+        first, last = self.first_version(arm), load_file(arm.file(self.folder, "safetensors"))
+        rows, found = plan.data_of(self.data, "small", self.sizes)[1], {}
+        for scale in UPDATE_SCALES:
+            examiner.model.load({name: first[name] + scale * (last[name] - first[name]) for name in first})
+            found[str(scale)] = {"scores": {site: row_scores(examiner, own) for site, own in rows.items()}}
+        return found
 
     def start_of_tuning(self, arm: Arm) -> Path:
         """Name the joint model before its last round. One more round at a site then makes the passes equal."""
@@ -105,7 +134,9 @@ class Benchmark:
             sites = {arm.site: sites[arm.site]}
         elif arm.way == "pooled":
             sites = {"pooled": [turns for own in sites.values() for turns in own]}
-        trial = Trial(stack, sites, arm.way, self.base, **self.workload_options(arm))
+        # The arms of one seed share their first version, which is trained only once.
+        with patch.object(PublicExamples, "train", lambda _, net: module_model(net).load(self.first_version(arm))):
+            trial = Trial(stack, sites, arm.way, self.base, **self.workload_options(arm))
         trial.keep_in_training([turns for secret in plan.SECRETS for turns in secret.conversations])
         return trial
 
@@ -165,7 +196,8 @@ class Benchmark:
             return Examiner({**new_training("chat"), "base": describe(self.base)}), {}
         facts, weights = arm.file(self.folder, "trained"), arm.file(self.folder, "safetensors")
         if not facts.exists():
-            train = self.rehearse_noise if arm.task == "noise" else self.tune if "tuned" in arm.way else self.train
+            ways = {"start": self.create, "tuned": self.tune}
+            train = self.rehearse_noise if arm.task == "noise" else ways.get(arm.way.partition("-")[0], self.train)
             with ExitStack() as stack:
                 examiner, found = train(stack, arm, sites)
                 save_file(weights_of(examiner.model, examiner.model.travels()), weights)
@@ -182,6 +214,7 @@ class Benchmark:
         log("scoring")
         began = time.process_time()
         found["scores"] = {site: row_scores(examiner, own) for site, own in tests.items()}
+        log(f"{EXACT}: {cell(estimate(found, EXACT))}")
         if arm.task in ("triage", "replies") and not arm.site and arm.way != "pooled":
             # Evenly spaced rows have different intents, and do not depend on any result.
             rows = [turns for own in tests.values() for turns in own]
@@ -192,12 +225,14 @@ class Benchmark:
                 found["secrets"] = self.secret_figures(arm, examiner)
         if arm == Arm("triage", "base"):
             found["classifier"] = classifier_hits(sites, tests)
+        if arm.way == "private" and arm.chosen.public_seed:
+            found["scaled"] = self.scaled_updates(arm, examiner)
         return found | {"scoring seconds": time.process_time() - began, "device": device_name()}
 
     def secret_figures(self, arm: Arm, examiner: Examiner) -> Result:
         secrets = plan.SECRETS[: self.sizes.secrets]
         loss = median(secret_loss(examiner, secret) for secret in secrets)
-        if arm.way == "base":
+        if arm.way in ("base", "start"):
             return {"greedy": "", "at all": "", "loss": loss}
         greedy, sampled = (np.array(recitals(examiner, secrets, samples)) for samples in (0, self.sizes.samples))
         return {"greedy": int(greedy.sum()), "at all": int((greedy | sampled).sum()), "loss": loss}
@@ -206,6 +241,8 @@ class Benchmark:
         """Measure an arm, unless it is stored, runs in another process, or needs an arm that has not ended."""
         if "tuned" in arm.way and not arm.federated.file(self.folder, "trained").exists():
             return log(f"{arm} is skipped until {arm.federated} has ended")
+        if arm.chosen.public_seed and arm != arm.start and not arm.start.file(self.folder, "trained").exists():
+            return log(f"{arm} is skipped until {arm.start} has ended")
         with claimed(arm.file(self.folder)) as is_mine:
             if is_mine:
                 log(str(arm))
