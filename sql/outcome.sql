@@ -77,18 +77,20 @@ SELECT test.brief(test.run('[[9, 9], [1, 3], [{"loss": 1.1, "samples": 900}, 3.1
 SELECT d #>> '{outcome,reason}', d #> '{outcome,before}', d #> '{outcome,judgement,details}'
 FROM test.doc(test.run('[[1, 2, 9], [2, 3, null]]', '{"dp_sigma": 5, "min_participants": 3}')) d;
 
--- "Better" and "worse" need more than noise. On 144 rows, 1.96 standard errors are 0.056 between 0.90 and 0.97
+-- "Better" and "worse" need more than noise. On 144 rows, accuracies of 0.90 and 0.97 are 2.3 standard errors apart
+-- at least. Two Islands cannot measure the scatter of a loss
 SELECT test.box(test.run(format('[[{%1$s: %2$s}, {%1$s: %2$s}], [%3$s, %3$s]]', to_json(metric), before,
 								jsonb_build_object(metric, after, 'num_examples', n))::jsonb))
 FROM (VALUES ('accuracy', 0.90, 0.97, 72), ('accuracy', 0.92, 0.97, 72), ('accuracy', 0.97, 0.96, 72),
 			 ('accuracy', 0.1, 1, 14), ('loss', 7.087, 7.050, 500), ('loss', 7.087, 6.34, 500)) c (metric, before, after, n);
 
--- Any score between 0 and 1 is a share, so two rows in 200 are noise
+-- A score between 0 and 1 need not be a share of the examples
 SELECT test.box(test.run('[[{"hits": 0.01}, {"hits": 0.01}], [{"hits": 0.02}, {"hits": 0.02}]]', '{"best_metric": "hits"}'));
 -- Masked means cannot be reweighted. No Island's loss changes here, but the weights or the Islands do
 CREATE FUNCTION test.masked(session uuid) RETURNS uuid LANGUAGE sql AS $$
 	UPDATE federated.sessions SET config = config || '{"secagg_metrics": "masked"}' WHERE id = session;
 	UPDATE federated.updates SET metrics = '{}' FROM federated.rounds r WHERE r.id = round_id AND r.session_id = session;
+	DELETE FROM federated.round_evidence e USING federated.rounds r WHERE r.id = e.round_id AND r.session_id = session;
 	-- One sample stands for an Island that dropped out.
 	DELETE FROM federated.updates u USING federated.rounds r
 	WHERE r.id = u.round_id AND r.session_id = session AND u.num_samples = 1;
@@ -98,7 +100,7 @@ SELECT j ->> 'code', j #>> '{caveat,code}'
 FROM (VALUES ('[[{"loss": 9, "samples": 900}, 1], [9, 1]]'), ('[[{"loss": 1, "samples": 900}, 9], [1, 9]]'),
 			 ('[[{"loss": 1, "num_examples": 99}, {"loss": 9, "num_examples": 99}],
 				[{"loss": 1, "num_examples": 99}, {"samples": 1}]]'),
-			 -- With equal weights, a change counts.
+			 -- With equal weights, the change is stated.
 			 ('[[9, 9], [1, 1]]')) c (curve),
 	 test.masked(test.run(curve::jsonb)) s, jsonb_extract_path(test.doc(s), 'outcome', 'judgement') j;
 -- A version that a central test set has measured was evaluated, also in a stored judgement
@@ -107,6 +109,41 @@ SELECT result_version_id AS v, federated.store_judgements('infinity') FROM feder
 SELECT federated.read_judgement(:v) ->> 'code';
 SELECT federated_set_held_out(:v, '{"accuracy": 0.9}') \gset
 SELECT federated.read_judgement(:v) ->> 'code';
+
+-- The scatter between Islands: a steady gain, a steady loss, one Island's gain, and equal changes
+SELECT test.box(test.run(jsonb_build_array('[2, 2, 2, 2]'::jsonb, after)))
+FROM jsonb_array_elements('[[1.4, 1.5, 1.7, 1.8], [2.2, 2.3, 2.5, 2.6], [1, 2.1, 2.1, 2], [1, 1, 1, 1]]') after;
+-- That gain has p = 0.022, which is too much for the best of three rounds. Rows of a single class prove nothing
+SELECT test.box(test.run('[[2, 2, 2, 2], [2, 2, 2, 2], [2, 2, 2, 2], [1.4, 1.5, 1.7, 1.8]]', config))
+FROM jsonb_array_elements('[{}, {"publish": "best"}]') config;
+SELECT test.box(test.play(test.start('one class', max(id), 1),
+						  '[[2, 2, 2, 2], [{"loss": 1.4, "majority_accuracy": 1}, 1.5, 1.7, 1.8]]'))
+FROM federated.workloads;
+
+-- A later evaluation changes neither verdict nor figure. It is the caveat if it contradicts them
+CREATE FUNCTION test.both(accuracy numeric) RETURNS jsonb LANGUAGE sql AS $$
+	SELECT jsonb_build_array(r, r) FROM jsonb_build_object('accuracy', accuracy, 'loss', 1, 'num_examples', 200) r
+$$;
+SELECT test.run(jsonb_build_array(test.both(0.7), test.both(0.9))) AS s \gset
+SELECT workload_id AS w, result_version_id AS v FROM federated.sessions WHERE id = :'s' \gset
+SELECT test.status(test.play(test.start('later', :w, 0), jsonb_build_array(test.both(accuracy)))), test.box(:'s')
+FROM unnest('{0.88,0.3}'::numeric[]) accuracy;
+-- The history keeps its metric, whichever one decides
+SELECT test.play(test.start('by loss', :w, 1, '{"best_metric": "loss"}'),
+				 jsonb_build_array(test.both(0.9), test.both(0.95))) \gset
+SELECT judgement #>> '{figure,metric}', judgement -> 'tracked' FROM federated.versions
+WHERE workload_id = :w AND version > 1 ORDER BY version;
+-- An estimate that 0.7.0 kept has a verdict from an assumed variance
+SELECT federated.judged_code('{"verdict": "better", "against": "base", "beyond_chance": true, "examples": 400}');
+-- A later cap on an Island's samples changes no verdict, nor one of an earlier release that housekeeping has seen
+BEGIN;
+\set curve '[[2, 4], [{"loss": 1, "num_examples": 50}, {"loss": 1, "num_examples": 150}]]'
+SELECT test.run(:'curve') AS earlier \gset
+DELETE FROM federated.round_evidence;
+SELECT federated.store_judgements('infinity'), test.run(:'curve') AS s \gset
+SELECT federated_approve_samples('island-b', 50) \gset
+SELECT test.doc(:'earlier') #> '{outcome,before}', test.doc(:'s') #> '{outcome,before}';
+ROLLBACK;
 
 -- Noise of one parameter: dp_sigma / 3 times the largest update, and more in local mode or with further masked Islands
 SET client_min_messages = error;

@@ -74,7 +74,7 @@ SELECT * FROM test.versions(:'sid');
 SELECT test.start('base is best', :workload, 1, '{"publish": "best"}') AS sid \gset
 CALL test.drive(:'sid');
 CALL test.play(:'sid', 'accuracy', '{0.9, 0.5}');
-SELECT test.status(:'sid') ~ 'worse than the version' AS said, v.* FROM test.versions(:'sid') v;
+SELECT test.status(:'sid') ~ 'score of the version' AS said, v.* FROM test.versions(:'sid') v;
 SELECT test.try('regress_creator', format('SELECT federated_start_session(''x'', %s, 1, %L)', :workload, config))
 FROM unnest(ARRAY['{"publish": "best", "keep_versions": "last"}', '{"publish": "best", "dp_sigma": 1}']) config;
 

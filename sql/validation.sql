@@ -9,7 +9,7 @@ CREATE FUNCTION test.agree(islands text, terms jsonb DEFAULT '{}') RETURNS void
 LANGUAGE sql
 AS $$
 	SELECT test.run_as('regress_' || x, format('SELECT federated_heartbeat(%L)', jsonb_set(
-		'{"data": {"heart <script>": {"examples": 40, "left_out": 0, "labels": {"<script>": 40}, "missing": {"<script>": 2}}}}', '{data,heart <script>,terms}',
+		'{"data": {"heart <script>": {"examples": 140, "left_out": 0, "labels": {"<script>": 40}, "missing": {"<script>": 2}}}}', '{data,heart <script>,terms}',
 		'{"share": ["counts", "validation", "site-results", "cohort"], "sum_slots": 1134}' || terms)))
 	FROM regexp_split_to_table(islands, '') x
 $$;
@@ -65,6 +65,66 @@ SELECT jsonb_array_elements(e -> 'table') AS line FROM test.estimates() e;
 BEGIN;
 SELECT test.run(1, '{"base_version": "1", "make_current": "never"}', r, r) FROM test.result(14, 6, 6, 14) r \gset
 SELECT federated_session(id) #>> '{outcome,headline}' AS headline FROM federated.sessions ORDER BY result_version_id;
+ROLLBACK;
+
+-- A verdict that its figure seems to deny is explained
+BEGIN;
+SELECT test.run(1, '{"base_version": "1"}', r, r) FROM test.result(14, 6, 6, 14) r \gset
+SELECT judgement #>> '{figure,text}' AS figure, judgement -> 'caveat' AS caveat FROM federated.versions WHERE current;
+ROLLBACK;
+
+-- Paired sums decide if all compared Islands sent them. Here the losses of 20 rows fall by 0.1, and of 20 by 0.3
+BEGIN;
+CREATE FUNCTION test.paired(a jsonb, b jsonb) RETURNS text
+LANGUAGE plpgsql
+AS $$
+DECLARE
+	session CONSTANT uuid := test.start('paired', (SELECT min(id) FROM federated.workloads), 1,
+										'{"islands": ["island-a", "island-b"]}');
+BEGIN
+	PERFORM test.until_null(session);
+	PERFORM test.submit(x, session, 100, '{1}', '{"evaluation": {"loss": 2.2, "num_examples": 40}}')
+	FROM unnest('{a,b}'::text[]) x;
+	PERFORM test.until_null(session);
+	PERFORM test.evaluate(x, session, 100, jsonb_set('{"evaluation": {"loss": 2, "num_examples": 40}}', '{sums}',
+		'{"100": 1, "91": 40, "92": 40, "93": 40, "80": -8, "81": -8, "82": -8, "83": 2, "84": 2, "85": -0.56}' || own))
+	FROM unnest('{a,b}'::text[], ARRAY[a, b]) i (x, own);
+	PERFORM test.until_null(session);
+	RETURN (SELECT concat_ws(' ', j ->> 'code', j ->> 'test')
+			FROM jsonb_extract_path(federated_session(session)::jsonb, 'outcome', 'judgement') j);
+END
+$$;
+SELECT b, test.paired('{"97": 1}', b)
+FROM jsonb_array_elements('[{"97": 1}, {}, {"97": 1, "83": 900}, {"97": 1, "91": -40, "92": 1e57}]') b;
+-- A masked session asks for them only if all sites offer them, also where they are the only sums
+SELECT id AS s FROM federated.sessions WHERE name = 'paired' LIMIT 1 \gset
+CREATE FUNCTION test.slots(session uuid, a jsonb, b jsonb) RETURNS integer
+LANGUAGE sql
+AS $$
+	SELECT test.agree('a', a), test.agree('b', b);
+	SELECT federated.common_slots(s) FROM federated.sessions s WHERE s.id = session;
+$$;
+SELECT b, test.slots(:'s', b || '{"pairs": true}', b)
+FROM jsonb_array_elements('[{"pairs": true}, {}, {"sum_slots": 0, "pairs": true}, {"sum_slots": 0}]') b;
+ROLLBACK;
+
+-- Counts are those of the version's round, and are withheld unless they fit its 100 training and 40 held-out rows
+BEGIN;
+CREATE FUNCTION test.share(island text, examples integer, cases integer) RETURNS void
+LANGUAGE sql
+AS $$
+	SELECT test.run_as('regress_' || island, format('SELECT federated_heartbeat(%L)', format('{"data": {"heart <script>":
+		{"examples": %s, "left_out": 5, "labels": {"no": 30, "yes": %s}, "terms": {"share": ["cohort"]}}}}',
+		examples, cases)))
+$$;
+CREATE VIEW test.cohort AS
+SELECT regexp_matches(federated_report(federated_find_version(:w)), '<td>island-[ab].*', 'gn') AS line,
+	   (SELECT e #> '{overall,reliable}' FROM test.estimates() e) AS reliable;
+SELECT test.share('a', 145, 10), test.share('b', 105, 10), test.run(1, '{}', r, r)
+FROM CAST('{"evaluation": {"loss": 1, "auc": 0.9, "num_examples": 40}}' AS jsonb) r \gset
+TABLE test.cohort;
+SELECT test.share('a', 146, 11), test.share('b', 145, 10) \gset
+TABLE test.cohort;
 ROLLBACK;
 
 -- A later evaluation of only some of the held-out rows does not replace the figure

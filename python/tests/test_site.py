@@ -211,7 +211,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
 
     # A bad one, whose result the coordinator rejects.
     assert clinic.train(server_learning_rate=1000) > second == clinic.creator.version(name).number
-    clinic.expect(second, "completed: the result is worse", current)
+    clinic.expect(second, "completed: the result did not reach", current)
     assert "federated_rollback" not in (status := clinic.fed("status")) and "Metrics of the model" not in status
 
     # A rollback.

@@ -156,7 +156,23 @@ def test_left_out_sites_have_no_pooled_auc_in_the_report(study, fed):
     html = file.read_text()
     assert html.index("<h2>Held-out rows") < html.index("<h2>Leave-one-site-out validation with changed training")
     assert "risk &lt;script&gt;" in html and not re.search("<script|src=|href=", html)
-    assert "<td>v-lake</td><td>no</td><td>150</td>" in html and "<td>yes, predicted above" in html
+    # The 150 rows of its consent are not those of its last evaluation.
+    assert "<td>v-lake</td><td>no</td><td>-</td>" in html and "<td>yes, predicted above" in html
+
+
+@pytest.mark.parametrize("config", [{}, {"secure_aggregation": True}], ids=["plain", "masked"])
+def test_sites_pair_the_losses_of_base_and_result(study, fed, cluster, config):
+    for name in ROWS if config else ():
+        fed("keys", f"v-{name}", "--words", fed("keys", f"v-{name}").splitlines()[1])
+    run = study.creator.start(NAME, 1, min_participants=3, make_current="never", **config).wait(show=False)
+    outcome = run.document["outcome"]
+    query = """SELECT x.sums, federated_report(r.base_version_id) FROM federated.round_sums x
+               JOIN federated.rounds r ON r.id = x.round_id WHERE r.session_id = %s"""
+    with cluster.connect() as db:
+        sums, report = db.execute(query, [run.id]).fetchone()
+    assert outcome["judgement"]["test"] == "paired" and sums["97"] == 3
+    assert sums["80"] / sums["91"] == pytest.approx(outcome["after"] - outcome["before"], abs=1e-4)
+    assert outcome["judgement"]["tracked"]["metric"] == "auc" and "<td>v-north</td><td>yes</td><td>300</td>" in report
 
 
 def test_a_site_that_has_not_agreed_sends_no_counts(study, fed):

@@ -23,3 +23,11 @@ CREATE TABLE federated.kept_islands (
 	PRIMARY KEY (session_id, host_id)
 );
 CREATE INDEX ON federated.kept_islands (workload_id);
+
+CREATE TABLE federated.round_evidence (
+	round_id	bigint PRIMARY KEY REFERENCES federated.rounds ON DELETE CASCADE,
+	cohort		jsonb NOT NULL,
+	is_final	boolean NOT NULL DEFAULT false,
+	comparison	jsonb,
+	fit			jsonb
+);

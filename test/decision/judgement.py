@@ -7,14 +7,15 @@ HEADLINES = {
     "worse": r"(is|appears) worse than",
     "about_the_same": r"about the same",
     "inconclusive": r"not clearly",
+    "not_judged": r"has a (lower|higher)",
     "no_better": r"no better",
     "selected": r"was the best",
     "not_converged": r"not converged",
     "not_evaluated": r"not evaluated",
     "not_compared": r"is ready|was validated",
 }
-# With the driver's many rows, a smaller change of the loss is noise, and a larger one is not.
-NOISE, SIGNAL = 3, 20
+# Up to this change, the driver's losses can be about the same.
+NEGLIGIBLE = 20
 
 
 def check_judgement(outcome, session, model):
@@ -36,6 +37,7 @@ def check_words(outcome, judgement):
     assert matches == [code] and outcome["headline"] == judgement["headline"], "The headline denies the code."
     others = figure.get("text", "") + judgement.get("caveat", {}).get("text", "")
     assert not re.search("better|worse|the same as", others), "The box has a second verdict."
+    assert not re.search("is (better|worse)", outcome["reason"]), "The reason has a second verdict."
     assert code != "not_evaluated" or not figure, "A version that was not evaluated has a figure."
     if code in ("better", "worse"):
         assert outcome["verdict"] == code, "The judgement denies the verdict."
@@ -54,11 +56,13 @@ def check_caveat(outcome, judgement, session, model):
 
 def check_change(judgement, session, model):
     change = model.reported_loss(session) - session.base.loss
-    direction = "better" if change < 0 else "worse"
+    direction = "lower" if change < 0 else "higher"
     if session.plan.has_few_rows or model.is_private:
         allowed = ["inconclusive"]
-    elif abs(change) <= NOISE:
-        allowed = ["about_the_same", "inconclusive"] if change else ["about_the_same"]
+    elif not change:
+        allowed = ["about_the_same"]
     else:
-        allowed = [direction] if abs(change) >= SIGNAL else [direction, "about_the_same", "inconclusive"]
+        # The honest Islands report equal changes, which measure no variance.
+        allowed = ["not_judged"] if abs(change) >= NEGLIGIBLE else ["not_judged", "about_the_same"]
+    assert judgement["code"] != "not_judged" or direction in judgement["headline"], "The headline has the wrong sign."
     assert judgement["code"] in allowed, f"A change of {change} must be one of {allowed}."

@@ -123,7 +123,7 @@ $north->run;
 is($north->status(FederatedTest::Region::play($upper, $tree, $north) && $north->session_for($tree)), 'completed', 'a region that missed the evaluation ends with the others');
 is((split /\|/, $north->result($north->session_for($tree)))[1], (split /\|/, $upper->result($tree))[1], 'and publishes the same model');
 
-like($south->reason($south->session_for($tree)), qr/worse than the version that training began with: loss 2 instead of 1/, 'and each says what its Islands think of it');
+like($south->reason($south->session_for($tree)), qr/the score of the version that training began with: loss 2 instead of 1/, 'and each says what its Islands think of it');
 
 # What a region cannot do is refused with the reason, and nothing begins there.
 $tree = $upper->start_session($workload, 1, min_participants => 2, algorithm => 'scaffold');

@@ -76,6 +76,7 @@ class Folder:
         self.memorised, self.new_rows = path / "memorised.json", path / "new-rows"
         self.tuned_weights = self.comparison / "tuned.safetensors"
         self.evaluations, self.folds = path / "evaluations", self.comparison / "folds"
+        self.base_losses = self.evaluations / "base-losses"
 
     def create(self) -> None:
         self.path.mkdir(parents=True, exist_ok=True)

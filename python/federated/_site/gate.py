@@ -25,6 +25,8 @@ BASIC_METRICS = ("loss", "accuracy", "error")
 # A consent has this name besides its contents if the screen said that each tenant's label counts can leave. The
 # screens of versions 0.4.0 to 0.6.0 denied it.
 TENANT_LABELS = "tenant_labels"
+# A chat site's consent has this name if its screen listed sums. Up to version 0.7.0 it had "counts" without them.
+LOSS_SUMS = "loss_sums"
 
 
 class GateRefusal(FederatedError):
@@ -62,6 +64,18 @@ def hides_labels(settings: Settings) -> bool:
 def with_tenant_labels(settings: Settings) -> Settings:
     """Return the settings from which a consent screen proposes to send each tenant's label counts."""
     return replace(settings, agreed=(*settings.agreed, TENANT_LABELS)) if settings.tenants else settings
+
+
+def has_only_loss_sums(settings: Settings) -> bool:
+    """Return whether the site's recipe reports paired losses, but no counts."""
+    return not settings.spec.is_custom and settings.spec.descriptor.generates_text
+
+
+def offers_pairs(settings: Settings) -> bool:
+    """Return whether paired losses are among the sums that the site was shown. fed decides whether sums leave."""
+    if has_only_loss_sums(settings):
+        return LOSS_SUMS in settings.agreed
+    return bool(settings.summary.get("sum_slots")) and not settings.spec.descriptor.is_exact
 
 
 def labels_notice(name: str) -> str:
@@ -168,6 +182,8 @@ class Gate:
         figures = {key: value for key, value in self.settings.summary.items() if key != "terms"}
         slots = figures.pop("sum_slots", 0) * ("counts" in self.shared)
         terms = {"share": self.shared, "sum_slots": slots, "validate_only": self.settings.validate_only}
+        if "counts" in self.shared and offers_pairs(self.settings):
+            terms["pairs"] = True
         if evaluations_used is not None and "validation" in self.shared:
             # With this, a cross-validation need not stop halfway.
             terms["evaluations_left"] = max(0, self.settings.max_evaluations - evaluations_used)
@@ -214,10 +230,18 @@ def not_agreed(settings: Settings) -> list[str]:
     return [one.label for one in proposal.contents.values() if one.name not in agreed(settings)] + relaxed
 
 
+def unshown_sums(settings: Settings) -> list[str]:
+    """Describe the sums that a new consent screen would add at a chat site of an earlier release."""
+    is_new = has_only_loss_sums(settings) and not offers_pairs(settings)
+    return ["sums of held-out losses"] if is_new and offers_pairs(as_agreed(settings)) else []
+
+
 def as_agreed(settings: Settings) -> Settings:
     """Return the settings with a consent to all that a consent screen lists now."""
     proposal = Gate(settings, is_proposal=True)
     limits = policy.limits_of(proposal.rules)
     names = (*proposal.contents, *({TENANT_LABELS} & set(settings.agreed)))
+    if has_only_loss_sums(settings) and "counts" in names:
+        names = (*names, LOSS_SUMS)
     budget = replace(settings.budget, agreed_epsilon=policy.replacing_epsilon(settings, proposal.rules))
     return replace(settings, agreed=names, agreed_limits=limits, budget=budget, sends_all_metrics=True)

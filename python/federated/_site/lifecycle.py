@@ -21,7 +21,16 @@ from .consent import budget, gaps, ledger, policy, screen, session_budget, share
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
-from .gate import Gate, as_agreed, hides_labels, labels_notice, not_agreed, with_tenant_labels, withdraw_summary
+from .gate import (
+    Gate,
+    as_agreed,
+    hides_labels,
+    labels_notice,
+    not_agreed,
+    unshown_sums,
+    with_tenant_labels,
+    withdraw_summary,
+)
 from .invitation import fetch_ca, normalize_address
 from .options import apply_options, with_default_share
 from .settings import Settings
@@ -280,7 +289,7 @@ def corrected_screen(site: Site, request: Request, is_asked: bool) -> list[str]:
 
 def wider_consent(site: Site, is_asked: bool, is_wanted: bool) -> list[str]:
     """Name what a consent screen would add to the stored consent. Without a screen the site goes on without it."""
-    more = not_agreed(site.settings)
+    more = not_agreed(site.settings) + (unshown_sums(site.settings) if is_asked or is_wanted else [])
     if is_asked or (more and is_wanted):
         more += ["all metrics of the recipe"] * (not site.settings.sends_all_metrics)
         return [f"it would also send {', '.join(more)}"] if more else []
@@ -400,6 +409,7 @@ def leave(site: Site) -> str | None:
     site.folder.cache.unlink(missing_ok=True)
     for member in site.members.known():
         shutil.rmtree(member.folder.new_rows, ignore_errors=True)
+        shutil.rmtree(member.folder.base_losses, ignore_errors=True)
     is_new = site.status.state is not State.LEFT
     site.update_status(state=State.LEFT, leave_pending=True, problem=None, outdated=None)
     if is_new:

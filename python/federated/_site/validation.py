@@ -12,20 +12,25 @@ import time
 from collections.abc import Mapping
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
+
+import numpy as np
 
 from .._island.worker import Declined, Evaluate
 from .._models.task import Task, numbers
 from .._text import say
 from ..recipes.kinds import ExactFit
+from . import base_losses
 from .consent.policy import in_force
 from .dataset import Reading, file_digest
 from .folder import Folder, read_json, write_file
+from .gate import offers_pairs
 from .model.folds import keep_fold
 from .settings import Settings
 
 if TYPE_CHECKING:
     from ..recipes import Examples, Recipe
+    from ..recipes.sums import Predictions
 
 YEAR_SECONDS = 365 * 86400
 MAX_FOLDS = 20
@@ -118,15 +123,40 @@ class Turn:
 
         recipe, data = self.recipe, task.data
         answer: dict[str, Any] = {"metrics": numbers(evaluate(net, task), evaluate) if len(data.held_out) else {}}
-        if not recipe._has_sums:
+        if not recipe._has_sums and not self.wants_pairs:
             return answer
-        found = recipe._predictions(net, data.held_out) if len(data.held_out) else None
+        found = recipe._predictions(net, data.held_out) if recipe._has_sums and len(data.held_out) else None
         empty = header(len(recipe.class_names), getattr(recipe, "positive", None), recipe._is_multi_label)
+        pairs = self.pairs(data, found) if self.wants_pairs and len(data.held_out) else {}
         # A stored answer may be asked for again, with or without secure aggregation.
-        return answer | {
-            "merged_sums" if merges else "sums": sums_of(found, data.held_out_groups, merges) if found else empty
-            for merges in ((True, False) if self.validates else (not self.is_masked,))
-        }
+        for merges in (True, False) if self.validates else (not self.is_masked,):
+            sums = sums_of(found, data.held_out_groups, merges) if found else empty
+            answer["merged_sums" if merges else "sums"] = sums and sums | pairs
+        return answer
+
+    @property
+    def wants_pairs(self) -> bool:
+        """Whether the task asks for paired sums, by one spare slot. A masked task does so only if all sites pair."""
+        from ..recipes.sums import FIRST_COUNT
+
+        is_asked = self.document.get("sum_slots") == self.settings.summary.get("sum_slots", FIRST_COUNT) + 1
+        return is_asked and offers_pairs(self.settings) and not self.validates and not self.recipe.privacy
+
+    def pairs(self, data: Examples, found: Predictions | None) -> dict[str, float]:
+        """Pair the losses of the model that was just evaluated with those of the session's first round."""
+        from ..recipes.pairs import by_person, paired_sums
+
+        if found:
+            result = by_person(found.losses, data.held_out_groups)
+        else:
+            weights = np.array([self.recipe.example_weight(one) for one in data.held_out])
+            result = by_person(np.array(cast(Any, self.recipe)._evaluated_losses), data.held_out_groups, weights)
+        # Losses on other rows must not be paired.
+        state = json.dumps([self.document["session_id"], self.reading.digest, self.settings.answers], sort_keys=True)
+        file = self.folder.base_losses / hashlib.sha256(state.encode()).hexdigest()
+        if self.trains and self.document["round"] == 1:
+            base_losses.store(file, result.losses)
+        return paired_sums(result, base_losses.load(file, len(result.losses)), self.is_masked)
 
     def answer_once(self, evaluate: Evaluate, net: Any, task: Task) -> dict[str, Any]:
         if not (answer := read_json(self.answer_file)):

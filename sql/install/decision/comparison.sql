@@ -214,12 +214,13 @@ $$;
 COMMENT ON FUNCTION federated.is_outvoted(federated.sessions, federated.rounds, text) IS
 	'Return whether only a minority reported a metric in a round of a Byzantine-robust session';
 
+-- Any step back counts here, so the word "worse" is left to the judgement, which tests it.
 CREATE OR REPLACE FUNCTION federated.worse_than(code text, rival text, comparison jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	brief CONSTANT text := 'the result is worse than ' || rival;
+	brief CONSTANT text := 'the result did not reach the score of ' || rival;
 	metric CONSTANT text := comparison ->> 'metric';
 	median CONSTANT numeric := comparison -> 'median_change';
 BEGIN

@@ -193,10 +193,16 @@ AS $$
 DECLARE
 	version federated.model_versions := federated.get_ready_version(version_id);
 	previous bigint;
+	was_tracked boolean;
 	decision jsonb;
 BEGIN
 	PERFORM federated.lock_head(version.workload_id), federated.backfill_versions();
+	was_tracked := federated.tracked_metric(version.workload_id) IS NOT NULL;
 	UPDATE federated.model_versions v SET published_at = now() WHERE v.id = version.id AND v.published_at IS NULL;
+	IF NOT was_tracked AND federated.tracked_metric(version.workload_id) IS NOT NULL THEN
+		PERFORM federated.forget_judgement(v.id) FROM federated.model_versions v
+		WHERE v.workload_id = version.workload_id AND v.published_at IS NOT NULL;
+	END IF;
 	version := federated.get_version(version.id);
 	previous := (federated.current_version(version.workload_id)).id;
 	decision := federated.decide_current(version, cause, session);

@@ -5,13 +5,16 @@ RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT jsonb_build_object('headline', format('Version %s ' || w.headline, version.version, rival, verb),
-							  'label', format(w.label, verdict -> 'base'))
+	SELECT jsonb_build_object('headline', format('Version %s ' || w.headline, version.version, rival, verb,
+												 direction, metric),
+							  'label', format(w.label, verdict -> 'base', initcap(direction), metric))
 	FROM (VALUES
 		('better', 'base', '%3$s better than %2$s', 'Better than version %s'),
 		('worse', 'base', '%3$s worse than %2$s', 'Worse than version %s'),
 		('about_the_same', 'base', '%3$s about the same as %2$s', 'About the same'),
 		('inconclusive', 'base', 'is not clearly different from %s', 'No clear change'),
+		('not_judged', 'base', 'has a %4$s %5$s than %2$s', '%2$s %3$s, not judged'),
+		('not_judged', 'constant', 'has a lower loss than %s', 'Not judged'),
 		('better', 'constant', '%3$s better than %2$s', 'Better than a constant'),
 		('no_better', 'constant', 'is no better than %s', 'No better than a constant'),
 		('inconclusive', 'constant', 'is not clearly better than %s', 'No clear gain'),
@@ -25,7 +28,11 @@ AS $$
 	LATERAL (SELECT CASE WHEN w.against = 'base' THEN 'version ' || (verdict ->> 'base')
 						 WHEN best #> '{overall,metrics}' ?| '{r2,mae}' THEN 'predicting the mean'
 						 ELSE 'predicting the class frequencies' END,
-					CASE verdict -> 'certain' WHEN 'false' THEN 'appears' ELSE 'is' END) r (rival, verb)
+					CASE verdict -> 'certain' WHEN 'false' THEN 'appears' ELSE 'is' END,
+					CASE WHEN (verdict ->> 'verdict' = 'better') = (verdict ->> 'goal' = 'max') THEN 'higher'
+						 ELSE 'lower' END,
+					concat(CASE WHEN verdict ? 'median_change' THEN 'typical ' END,
+						   federated.metric_label(verdict ->> 'metric'))) r (rival, verb, direction, metric)
 	WHERE w.code = verdict ->> 'code' AND (w.against IS NULL OR w.against = verdict ->> 'against')
 $$;
 COMMENT ON FUNCTION federated.verdict_words(federated.model_versions, jsonb, jsonb) IS
@@ -155,6 +162,52 @@ $$;
 COMMENT ON FUNCTION federated.decision_caveat(federated.model_versions, federated.sessions, jsonb, jsonb) IS
 	'Say that a session''s result did not become current, and why; NULL if it did';
 
+CREATE OR REPLACE FUNCTION federated.contradiction(verdict jsonb, figure jsonb, newer jsonb) RETURNS integer
+LANGUAGE plpgsql STABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	metric CONSTANT text := figure ->> 'metric';
+	other CONSTANT jsonb := newer #> ARRAY['overall', 'metrics', metric];
+	sign CONSTANT integer := federated.metric_sign(metric, coalesce(
+		CASE WHEN verdict ->> 'metric' = metric THEN verdict ->> 'goal' END, federated.catalog_goal(metric)));
+	gain CONSTANT numeric := sign * ((other ->> 'value')::numeric - (figure ->> 'value')::numeric);
+	gain_on_base CONSTANT numeric := CASE WHEN verdict ->> 'metric' = metric
+		THEN sign * ((other ->> 'value')::numeric - (verdict ->> 'before')::numeric) END;
+	on_constant CONSTANT text := federated.judged_code(federated.verdict_on_constant(newer));
+BEGIN
+	RETURN CASE
+		WHEN verdict @> '{"against": "constant", "code": "better"}' AND on_constant = 'no_better' THEN -1
+		WHEN verdict @> '{"against": "constant", "code": "no_better"}' AND on_constant = 'better' THEN 1
+		WHEN figure -> 'value' BETWEEN other -> 'low' AND other -> 'high'
+		  OR federated.is_negligible(gain, (figure ->> 'value')::numeric) THEN NULL
+		WHEN coalesce(other -> 'low', other -> 'value') > figure -> 'high'
+		  OR coalesce(other -> 'high', other -> 'value') < figure -> 'low' THEN sign(gain)
+		WHEN gain < 0 AND gain_on_base <= 0 THEN -1
+		WHEN gain > 0 AND gain_on_base >= 0 AND verdict ->> 'verdict' = 'worse' THEN 1 END;
+END
+$$;
+COMMENT ON FUNCTION federated.contradiction(jsonb, jsonb, jsonb) IS
+	'Return -1 if a newer estimate is poorer than a verdict or its figure allows, 1 if it is better, or else NULL';
+
+CREATE OR REPLACE FUNCTION federated.newer_evidence(estimates jsonb, basis jsonb, verdict jsonb, figure jsonb)
+RETURNS jsonb
+LANGUAGE plpgsql STABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (
+		SELECT jsonb_build_object('code', 'newer_evidence', 'warns', direction < 0, 'text', format(
+			'Newer evidence disagrees. %s.',
+			federated.main_figure(e, jsonb_build_object('metric', figure -> 'metric')) ->> 'text'))
+		FROM jsonb_array_elements(estimates) e, federated.contradiction(verdict, figure, e) direction
+		WHERE (e ->> 'at')::timestamptz > (basis ->> 'at')::timestamptz AND direction IS NOT NULL
+		ORDER BY (e ->> 'at')::timestamptz DESC LIMIT 1);
+END
+$$;
+COMMENT ON FUNCTION federated.newer_evidence(jsonb, jsonb, jsonb, jsonb) IS
+	'Return the caveat that an estimate after the verdict''s own contradicts it; NULL if none does';
+
 CREATE OR REPLACE FUNCTION federated.evidence_caveats(session federated.sessions, best jsonb, verdict jsonb,
 													  figure jsonb) RETURNS SETOF jsonb
 LANGUAGE plpgsql STABLE
@@ -179,8 +232,19 @@ BEGIN
 		('few_examples', false,
 		 verdict ? 'beyond_chance' AND (verdict ->> 'examples')::numeric < federated.fewest_examples(),
 		 format('A verdict needs at least %s evaluated examples.', federated.fewest_examples())),
+		('one_outcome', false, verdict ? 'one_outcome',
+		 'All held-out rows have the same outcome, so they cannot show how the model does on the others.'),
 		('few_cases', false, best @> '{"overall": {"reliable": false}}',
 		 'The figure is unreliable: an outcome has fewer than ten cases.'),
+		('no_variance', false, verdict ->> 'code' = 'not_judged',
+		 'The sites'' reports cannot show whether this difference is more than chance.'),
+		('skill_decides', false, verdict ? 'skill' AND verdict ->> 'code' <> 'not_judged' AND CASE figure ->> 'metric'
+			WHEN 'auc' THEN (coalesce(figure -> 'low', figure -> 'value') > '0.5') <> (verdict ->> 'code' = 'better')
+			WHEN 'accuracy' THEN verdict ->> 'code' <> 'better' END,
+		 format('This figure depends only on how the model ranks. The verdict is about its probabilities, whose skill'
+				' is %s, where a constant has 0.%s', federated.figure_text(verdict -> 'skill', '95% CI '),
+				CASE WHEN best @@ '$.candidates > 2'
+					 THEN format(' It allows for the choice among %s rounds.', best -> 'candidates') END)),
 		('majority_baseline', false, is_own AND figure ->> 'metric' = 'accuracy'
 			AND result.evaluation -> 'accuracy' <= result.evaluation -> 'majority_accuracy',
 		 'Accuracy says little here: always predicting each site''s most common class reaches it too.'),
@@ -207,9 +271,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	comparison CONSTANT jsonb := federated.own_comparison(estimates);
-	label CONSTANT text := coalesce(
-		(SELECT c.label FROM federated.metric_catalog c WHERE c.name = comparison ->> 'metric'),
-		comparison ->> 'metric');
+	label CONSTANT text := federated.metric_label(comparison ->> 'metric');
 BEGIN
 	RETURN QUERY
 	SELECT format('Compared with version %s on the held-out rows, %s.', verdict -> 'base', change)

@@ -1,31 +1,12 @@
 -- The judgement of a version: one verdict, one figure and at most one caveat, from its best evidence.
 --
 -- Documents, lists, the model card and the report all show it. The evidence is the version's estimates, the best first
--- (validation/estimates.sql), and the decision about it.
+-- (validation/estimates.sql), and the decision about it. Verdict and figure come from the same estimate.
 
 CREATE OR REPLACE FUNCTION federated.fewest_examples() RETURNS integer
 LANGUAGE sql IMMUTABLE
 RETURN 30;
 COMMENT ON FUNCTION federated.fewest_examples() IS 'Return the fewest evaluated examples that can support a verdict';
-
--- Islands send means, so the variance is unknown. A share gets that of two independent proportions, which overstates
--- it for the same rows. For any other metric, an example's change is taken to scatter by half the larger value.
-CREATE OR REPLACE FUNCTION federated.exceeds_noise(metric text, sign integer, before numeric, after numeric,
-												   examples numeric) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	is_share CONSTANT boolean := (sign > 0 OR metric ~* '^error(_rate)?$')
-		AND before BETWEEN 0 AND 1 AND after BETWEEN 0 AND 1;
-	variance CONSTANT numeric := CASE WHEN is_share THEN before * (1 - before) + after * (1 - after)
-									  ELSE greatest(before * before, after * after) * 0.25 END;
-BEGIN
-	RETURN coalesce(examples * (after - before) * (after - before) > 1.96 ^ 2 * variance, false);
-END
-$$;
-COMMENT ON FUNCTION federated.exceeds_noise(text, integer, numeric, numeric, numeric) IS
-	'Return whether the change of a metric on this many examples is more than 1.96 standard errors';
 
 CREATE OR REPLACE FUNCTION federated.own_comparison(estimates jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE
@@ -44,11 +25,16 @@ BEGIN
 		WHEN NOT verdict ? 'beyond_chance' THEN verdict ->> 'verdict'
 		WHEN verdict @> '{"unequal_weights": true}' THEN 'inconclusive'
 		WHEN coalesce((verdict ->> 'examples')::numeric, 0) < federated.fewest_examples() THEN 'inconclusive'
-		WHEN verdict ->> 'verdict' = 'about_the_same' OR verdict -> 'beyond_chance' = 'true' THEN verdict ->> 'verdict'
+		WHEN verdict ->> 'verdict' = 'about_the_same' THEN 'about_the_same'
+		WHEN verdict @> '{"few_cases": true}' OR verdict ? 'one_outcome' THEN 'inconclusive'
+		-- This includes the estimates that 0.7.0 has kept, whose variance was assumed.
+		WHEN verdict ->> 'test' IS NULL AND verdict ->> 'verdict' IN ('better', 'worse') THEN 'not_judged'
+		WHEN verdict -> 'beyond_chance' = 'true' THEN verdict ->> 'verdict'
 		WHEN verdict IS NOT NULL THEN 'inconclusive' END;
 END
 $$;
-COMMENT ON FUNCTION federated.judged_code(jsonb) IS 'Return a verdict, or "inconclusive" if it could be noise';
+COMMENT ON FUNCTION federated.judged_code(jsonb) IS
+	'Return a verdict, or "inconclusive" if it could be noise, or "not_judged" if no test applies';
 
 -- A validation has no figure for the base, so it is judged against a constant prediction, or else only stated.
 -- Lesser evidence never speaks for it, but a clear loss against the base must not be hidden.
@@ -59,13 +45,16 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	best CONSTANT jsonb := estimates -> 0;
-	on_base CONSTANT jsonb := federated.own_comparison(estimates);
+	on_base CONSTANT jsonb := federated.own_comparison(estimates)
+		|| jsonb_build_object('estimate', jsonb_path_query_first(estimates, '$[*] ? (exists(@.comparison))'));
 	on_constant CONSTANT jsonb := federated.verdict_on_constant(best);
 BEGIN
 	RETURN coalesce(
 		CASE WHEN federated.is_validation(best) AND version.converged IS NOT FALSE THEN on_constant END,
 		federated.verdict_without_metrics(version, decision),
 		CASE WHEN federated.judged_code(on_base) = 'worse' THEN on_base END,
+		CASE WHEN federated.judged_code(on_base) = 'not_judged' AND on_base ->> 'verdict' = 'worse'
+				  AND NOT federated.is_validation(best) THEN on_base END,
 		CASE WHEN federated.is_validation(best) THEN NULL WHEN version.kind = 'import' THEN on_constant
 			 ELSE coalesce(federated.first_model_verdict(estimates), on_base) END,
 		jsonb_build_object('verdict', CASE WHEN best IS NULL AND coalesce(version.held_out, '{}') = '{}'
@@ -73,7 +62,54 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.best_verdict(federated.model_versions, jsonb, jsonb) IS
-	'Return the verdict that the best evidence about a version supports';
+	'Return the verdict that the best evidence about a version supports, and its "estimate" if that is another';
+
+-- The first result sets it, so that later ones cannot change the history.
+CREATE OR REPLACE FUNCTION federated.tracked_metric(workload_id bigint) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	version federated.model_versions;
+	metric text;
+BEGIN
+	FOR version IN SELECT * FROM federated.model_versions v
+				   WHERE v.workload_id = tracked_metric.workload_id AND v.published_at IS NOT NULL
+					 AND v.parent_id IS NOT NULL ORDER BY v.published_at, v.id
+	LOOP
+		SELECT m.name INTO metric FROM jsonb_object_keys((federated.full_version(version)).metrics) m (name)
+		LEFT JOIN federated.metric_catalog c USING (name)
+		WHERE c.label IS NULL OR c.goal IS NOT NULL ORDER BY c.place, m.name COLLATE "C" LIMIT 1;
+		EXIT WHEN FOUND;
+	END LOOP;
+	RETURN metric;
+END
+$$;
+COMMENT ON FUNCTION federated.tracked_metric(bigint) IS
+	'Return the metric of a workload''s history: the most important one of its first evaluated result';
+
+CREATE OR REPLACE FUNCTION federated.tracked_figure(workload_id bigint, estimate jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	metric CONSTANT text := federated.tracked_metric(workload_id);
+	figure jsonb := federated.main_figure(estimate, jsonb_build_object('metric', metric));
+	bounds numeric[];
+BEGIN
+	-- The model card gives a reported accuracy this interval too.
+	IF metric = 'accuracy' AND NOT figure ? 'low' AND NOT estimate @> '{"noisy": true}' THEN
+		bounds := federated.accuracy_interval(
+			jsonb_build_object('accuracy', figure -> 'value', 'num_examples', figure -> 'rows'));
+		figure := figure || jsonb_build_object('low', bounds[1], 'high', bounds[2]);
+	END IF;
+	RETURN CASE WHEN figure ->> 'metric' = metric THEN figure || jsonb_build_object(
+		'label', federated.metric_label(metric), 'goal',
+		CASE federated.metric_sign(metric, federated.catalog_goal(metric)) WHEN 1 THEN 'max' ELSE 'min' END) END;
+END
+$$;
+COMMENT ON FUNCTION federated.tracked_figure(bigint, jsonb) IS
+	'Return an estimate''s figure for the metric of its workload''s history; NULL if it lacks that metric';
 
 CREATE OR REPLACE FUNCTION federated.judge(version federated.model_versions, estimates jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -98,15 +134,19 @@ BEGIN
 	verdict := federated.best_verdict(version, estimates, decision);
 	verdict := verdict || jsonb_build_object('code', federated.judged_code(verdict),
 											 'base', version.provenance -> 'base_version');
+	best := coalesce(verdict -> 'estimate', best);
 	figure := federated.main_figure(best, verdict);
-	caveats := ARRAY[federated.decision_caveat(version, session, decision, verdict)]
+	caveats := ARRAY[federated.decision_caveat(version, session, decision, verdict),
+					 federated.newer_evidence(estimates, best, verdict, figure)]
 		|| ARRAY(SELECT federated.evidence_caveats(session, best, verdict, figure));
 	caveats := array_remove(caveats, NULL);
 	RETURN jsonb_strip_nulls(federated.verdict_words(version, best, verdict) || jsonb_build_object(
 		'code', verdict -> 'code', 'against', verdict -> 'against', 'evidence', best -> 'kind', 'figure', figure,
+		'test', verdict -> 'test', 'tracked', federated.tracked_figure(version.workload_id, best),
 		'tone', CASE
 			WHEN verdict ->> 'code' IN ('worse', 'no_better', 'not_converged')
 			  OR verdict @> '{"code": "inconclusive", "against": "constant"}'
+			  OR verdict @> '{"code": "not_judged", "verdict": "worse"}'
 			  OR to_jsonb(caveats) @> '[{"warns": true}]' THEN 'warn'
 			WHEN verdict ->> 'code' = 'better' AND NOT to_jsonb(caveats) @> '[{"code": "islands_missing"}]' THEN 'good'
 			ELSE 'plain' END,

@@ -43,6 +43,16 @@ $$;
 COMMENT ON FUNCTION federated.metric_sign(text, text) IS
 	'1 when more of a metric is better, else -1; by its name when no goal is given';
 
+CREATE OR REPLACE FUNCTION federated.metric_label(metric text) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN coalesce((SELECT c.label FROM federated.metric_catalog c WHERE c.name = metric), metric);
+END
+$$;
+COMMENT ON FUNCTION federated.metric_label(text) IS 'Return the label of a metric, or else its name';
+
 CREATE OR REPLACE FUNCTION federated.non_metrics() RETURNS text[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

@@ -61,9 +61,9 @@ BEGIN
 		'verdict', CASE WHEN federated.is_negligible(change, scale) THEN 'about_the_same'
 						WHEN sign * change > 0 THEN 'better' ELSE 'worse' END,
 		'goal', CASE sign WHEN 1 THEN 'max' ELSE 'min' END, 'median_change', comparison -> 'median_change',
-		'beyond_chance', federated.exceeds_noise(comparison ->> 'metric', sign, scale, scale + change,
-												 (comparison -> 'examples')::numeric),
+		'beyond_chance', false,
 		'examples', comparison -> 'examples', 'unequal_weights', federated.has_unequal_weights(session, base, result))
+		|| federated.test_against_base(session, comparison, base, result)
 		|| CASE WHEN comparison -> 'is_secret' = 'true' THEN '{}'
 				ELSE jsonb_build_object('before', comparison -> 'before', 'after', comparison -> 'after') END;
 END
@@ -84,6 +84,7 @@ DECLARE
 	low CONSTANT numeric := CASE WHEN overall @> '{"reliable": true}' THEN overall #>> '{metrics,skill,low}' END;
 	examples CONSTANT numeric := coalesce(overall ->> 'effective_rows', overall ->> 'rows',
 										  estimate #>> '{comparison,examples}');
+	candidates CONSTANT bigint := coalesce(estimate ->> 'candidates', '1');
 BEGIN
 	IF skill IS NULL THEN
 		RETURN CASE WHEN estimate -> 'first_model' ? 'majority_accuracy'
@@ -92,8 +93,9 @@ BEGIN
 	RETURN jsonb_build_object('against', 'constant', 'certain', skill <= 0.01 OR low > 0 IS TRUE,
 		'verdict', CASE WHEN skill <= 0.01 OR low <= 0 THEN 'no_better' ELSE 'better' END,
 		'beyond_chance', CASE WHEN overall @> '{"reliable": false}' THEN false WHEN skill <= 0.01 THEN true
-							  ELSE coalesce(low > 0, federated.exceeds_noise('loss', -1, 1, 1 - skill, examples)) END,
-		'examples', examples);
+							  ELSE federated.skill_is_clear(skill, low, candidates) IS TRUE END,
+		'test', CASE WHEN low IS NOT NULL THEN 'skill' END, 'few_cases', overall @> '{"reliable": false}',
+		'skill', coalesce(overall #> '{metrics,skill}', jsonb_build_object('value', skill)), 'examples', examples);
 END
 $$;
 COMMENT ON FUNCTION federated.verdict_on_constant(jsonb) IS
@@ -101,20 +103,24 @@ COMMENT ON FUNCTION federated.verdict_on_constant(jsonb) IS
 
 -- Nearly anything beats untrained weights, so a first model must beat a constant prediction. That compares means, which
 -- one Island could set, and needs held-out rows, which a regression lacks.
-CREATE OR REPLACE FUNCTION federated.training_evidence(session federated.sessions, evaluation jsonb) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.training_evidence(session federated.sessions, result federated.rounds)
+RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	is_first CONSTANT boolean := (federated.get_version(session.base_version_id)).kind = 'import'
 		AND NOT federated.uses_median(session) AND NOT federated.is_regression(session.workload_id);
+	frozen CONSTANT federated.round_evidence := (SELECT e FROM federated.round_evidence e WHERE e.round_id = result.id);
 BEGIN
-	RETURN jsonb_build_object('comparison', federated.verdict_on_base(session), 'first_model', CASE WHEN is_first THEN
-		jsonb_build_object('baseline_loss', evaluation -> 'baseline_loss',
-						   'majority_accuracy', evaluation -> 'majority_accuracy') END);
+	RETURN jsonb_build_object(
+		'comparison', CASE WHEN frozen.is_final THEN frozen.comparison ELSE federated.verdict_on_base(session) END,
+		'candidates', CASE WHEN is_first THEN federated.candidate_count(session) END,
+		'first_model', CASE WHEN is_first THEN jsonb_build_object('baseline_loss', result.evaluation -> 'baseline_loss',
+			'majority_accuracy', result.evaluation -> 'majority_accuracy') END);
 END
 $$;
-COMMENT ON FUNCTION federated.training_evidence(federated.sessions, jsonb) IS
+COMMENT ON FUNCTION federated.training_evidence(federated.sessions, federated.rounds) IS
 	'Return the verdict against the base, and the baselines of a first model, for the estimate of a training session';
 
 CREATE OR REPLACE FUNCTION federated.first_model_verdict(estimates jsonb) RETURNS jsonb
@@ -125,7 +131,8 @@ DECLARE
 	own CONSTANT jsonb := jsonb_path_query_first(estimates, '$[*] ? (exists(@.first_model))');
 BEGIN
 	RETURN CASE WHEN own IS NOT NULL
-		THEN coalesce(federated.verdict_on_constant(estimates -> 0), federated.verdict_on_constant(own)) END;
+		THEN coalesce(federated.verdict_on_constant(estimates -> 0),
+					  federated.verdict_on_constant(own) || jsonb_build_object('estimate', own)) END;
 END
 $$;
 COMMENT ON FUNCTION federated.first_model_verdict(jsonb) IS
@@ -151,7 +158,8 @@ BEGIN
 		federated.verdict_without_metrics(version, federated.decision_of(session)),
 		federated.first_model_verdict(estimates),
 		'{"median_change": null}' || federated.own_comparison(estimates), '{}');
-	RETURN (verdict - '{beyond_chance,examples,evaluators,participants,unequal_weights}'::text[])
+	RETURN (verdict - '{beyond_chance,examples,evaluators,participants,unequal_weights}'::text[]
+					- '{test,one_outcome,few_cases,skill,estimate}'::text[])
 		|| jsonb_build_object('judgement', judgement, 'headline', judgement -> 'headline',
 							  'validated', federated.validated_estimate(estimates));
 END
@@ -206,7 +214,9 @@ BEGIN
 	END IF;
 	decision := federated.decision_of(session);
 	outcome := jsonb_build_object('verdict', NULL, 'metric', NULL, 'became_current', decision -> 'current',
-		'code', decision -> 'code', 'reason', federated.shown_message(decision) -> 'text');
+		-- Releases up to 0.7.0 stored a wording that can deny the headline.
+		'code', decision -> 'code', 'reason', replace(federated.shown_message(decision) ->> 'text',
+			'the result is worse than ', 'the result did not reach the score of '));
 	-- Of a change in the mean over two Islands, each could subtract its own.
 	IF federated.caller_island() IS NOT NULL OR session.result_version_id IS NULL AND session.status <> 'completed' THEN
 		RETURN outcome;

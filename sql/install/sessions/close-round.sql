@@ -119,6 +119,7 @@ BEGIN
 	WHERE r.id = round.id AND r.state = 'aggregating'
 	RETURNING * INTO round;
 	DELETE FROM federated.chunks c WHERE c.round_id = round.id;
+	PERFORM federated.freeze_cohort(round) WHERE round.id IS NOT NULL;
 	-- Only the session that made a version sets its metrics. Other evaluations stay with their rounds: see stated_evaluations().
 	UPDATE federated.model_versions v SET metrics = round.evaluation, metrics_screened = false
 	WHERE v.id = round.base_version_id AND round.evaluation <> '{}' AND v.published_at IS NULL

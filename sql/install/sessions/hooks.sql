@@ -205,6 +205,7 @@ AS $$
 BEGIN
 	PERFORM federated.end_attempts(session_id, reason);
 	PERFORM federated.refund_credits(session_id);
+	PERFORM federated.freeze_evidence(s) FROM federated.sessions s WHERE s.id = session_id;
 	PERFORM federated.forget_sums(session_id);
 END
 $$;

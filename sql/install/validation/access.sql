@@ -3,3 +3,4 @@
 ALTER TABLE federated.update_sums ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.round_sums ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.kept_estimates ENABLE ROW LEVEL SECURITY;
+ALTER TABLE federated.round_evidence ENABLE ROW LEVEL SECURITY;

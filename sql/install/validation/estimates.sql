@@ -58,20 +58,18 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE WHEN count(*) > 1 THEN min(total) ELSE 0 END
 	FROM (SELECT sum(l.value::numeric) FILTER (WHERE jsonb_typeof(l.value) = 'number')
-		  FROM (SELECT DISTINCT u.island_id, s.workload_id
-				FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
-				JOIN federated.sessions s ON s.id = r.session_id
-				WHERE r.id = ANY (rounds) AND u.state = 'accepted' AND NOT federated.is_private(s.config)) e
-		  JOIN federated.islands i ON i.id = e.island_id JOIN federated.workloads w ON w.id = e.workload_id,
-			   jsonb_each(jsonb_path_query_first(federated.full_capabilities(i) -> 'data' -> w.name,
-												 '$.labels ? (@.type() == "object")')) l
+		  FROM (SELECT DISTINCT ON (c.key) c.value
+				FROM federated.rounds r JOIN federated.sessions s ON s.id = r.session_id,
+					 jsonb_each(federated.round_cohort(r)) c
+				WHERE r.id = ANY (rounds) AND NOT federated.is_private(s.config) ORDER BY c.key, r.id DESC) site,
+			   jsonb_each(jsonb_path_query_first(site.value, '$.summary.labels ? (@.type() == "object")')) l
 		  GROUP BY l.key) labels (total)
 	HAVING sum(total) = rows
 $$;
 COMMENT ON FUNCTION federated.shared_cases(bigint[], numeric) IS
 	'Return the rows of the rarest label, if the Islands'' shared counts cover exactly the evaluated rows';
 
-CREATE OR REPLACE FUNCTION federated.fitted_cases(round_id bigint, rows numeric) RETURNS numeric
+CREATE OR REPLACE FUNCTION federated.evaluated_fit(round_id bigint) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -87,8 +85,23 @@ BEGIN
 	IF fitted IS NULL THEN
 		RETURN NULL;
 	END IF;
-	RETURN (SELECT f.events FROM federated.fit_state(fitted) f WHERE f.rows = fitted_cases.rows);
+	RETURN (SELECT jsonb_build_object('rows', f.rows, 'events', f.events) FROM federated.fit_state(fitted) f);
+EXCEPTION WHEN data_exception THEN
+	-- Weights that are no fit must not keep a session from ending.
+	RETURN NULL;
 END
+$$;
+COMMENT ON FUNCTION federated.evaluated_fit(bigint) IS
+	'Return the rows and events of the regression that a round has evaluated at the sites that fitted it';
+
+CREATE OR REPLACE FUNCTION federated.fitted_cases(round_id bigint, rows numeric) RETURNS numeric
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT (fit ->> 'events')::numeric
+	FROM coalesce((SELECT e.fit FROM federated.round_evidence e WHERE e.round_id = fitted_cases.round_id),
+				  federated.evaluated_fit(round_id)) fit
+	WHERE fit -> 'rows' = to_jsonb(rows)
 $$;
 COMMENT ON FUNCTION federated.fitted_cases(bigint, numeric) IS
 	'Return the events that a regression has counted, if a round''s estimate is about the rows of that fit';
@@ -107,6 +120,28 @@ $$;
 COMMENT ON FUNCTION federated.with_reliability(jsonb, bigint[]) IS
 	'Judge figures without sums by the counts that are known otherwise. Without any, the key stays absent';
 
+CREATE OR REPLACE FUNCTION federated.with_loss_interval(overall jsonb, sums jsonb) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	loss jsonb;
+BEGIN
+	IF overall ? 'cases' OR (overall -> 'rows' = to_jsonb(round(federated.slot(sums, 91)))) IS NOT TRUE THEN
+		RETURN overall;
+	END IF;
+	loss := federated.positive_ratio(jsonb_strip_nulls(jsonb_build_object(
+		1, sums -> '91', 11, sums -> '92', 2, sums -> '94', 12, sums -> '95', 22, sums -> '96')),
+		'{"loss": 1}', '{"rows": 1}');
+	RETURN CASE WHEN overall #> '{metrics,loss,value}' BETWEEN loss -> 'low' AND loss -> 'high'
+				THEN jsonb_set(overall, '{metrics,loss}', loss || (overall #> '{metrics,loss}')) ELSE overall END;
+EXCEPTION WHEN data_exception THEN
+	RETURN overall;
+END
+$$;
+COMMENT ON FUNCTION federated.with_loss_interval(jsonb, jsonb) IS
+	'Add its interval to a reported loss, if paired sums cover all its rows';
+
 CREATE OR REPLACE FUNCTION federated.estimate(kind text, rounds bigint[], with_sites boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -120,6 +155,7 @@ BEGIN
 	SELECT federated.add_sums(array_agg(s.sums)), federated.mean_evaluation(array_agg((federated.full_round(r)).evaluation)), max(r.closed_at)
 	INTO sums, overall, at FROM federated.rounds r LEFT JOIN federated.round_sums s ON s.round_id = r.id WHERE r.id = ANY (rounds);
 	overall := federated.with_reliability(federated.described_sums(sums, overall), rounds);
+	overall := federated.with_loss_interval(overall, sums);
 	IF kind = 'leave_one_site_out' THEN
 		-- Each site was scored by another model, whose level of risk depends on which site it lacks.
 		overall := (overall - 'roc') #- '{metrics,auc}';
@@ -168,7 +204,7 @@ AS $$
 			'apparent', nullif(federated.is_regression(session.workload_id) AND NOT p.is_external, false),
 			'selected', session.config ->> 'publish' = 'best' OR session.config ?| '{target,patience}')
 		-- This is kept with the estimate, so that the version's judgement outlives the session.
-		|| CASE session.kind WHEN 'training' THEN federated.training_evidence(session, r.evaluation) ELSE '{}' END
+		|| CASE session.kind WHEN 'training' THEN federated.training_evidence(session, r) ELSE '{}' END
 	FROM federated.result_evaluation(session) r,
 		 (SELECT bool_and(p.is_external IS TRUE) FROM federated.participants p
 		  WHERE p.session_id = session.id) p (is_external)
@@ -316,7 +352,7 @@ BEGIN
 			WHERE r.version = subject.version AND run ->> 'status' <> 'completed'),
 		'judgement', federated.judge(subject, estimates),
 		'estimates', ARRAY(
-			SELECT (e - '{comparison,first_model}'::text[])
+			SELECT (e - '{comparison,first_model,candidates}'::text[])
 				|| jsonb_build_object('table', federated.estimate_table(e), 'plots', federated.estimate_plots(e))
 			FROM jsonb_array_elements(estimates) e));
 END

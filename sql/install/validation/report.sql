@@ -77,23 +77,6 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.counts_text(jsonb) IS 'List a site''s counts by name, the largest first; NULL if they are not an object';
 
-CREATE OR REPLACE FUNCTION federated.fitted_counts(version federated.model_versions, site text, reported jsonb)
-RETURNS jsonb
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT CASE WHEN jsonb_path_match(reported, '$.examples - $.left_out != $n', jsonb_build_object('n', n), true)
-					AND n > 1
-				THEN jsonb_build_object('examples', n, 'terms', reported -> 'terms') ELSE reported END
-	FROM (SELECT sum(u.num_samples)
-		  FROM federated.rounds r JOIN federated.updates u ON u.round_id = r.id AND u.state = 'accepted'
-		  JOIN federated.islands i ON i.id = u.island_id
-		  WHERE version.converged IS NOT NULL AND r.session_id = version.session_id AND r.kind = 'train'
-			AND r.round_no = greatest(1, version.round_no - 1) AND coalesce(i.group_name, i.host_id) = site) fitted (n)
-$$;
-COMMENT ON FUNCTION federated.fitted_counts(federated.model_versions, text, jsonb) IS
-	'Return a site''s reported counts, or only its fitted rows if a regression had others';
-
 CREATE OR REPLACE FUNCTION federated.report_cohort(workload federated.workloads, version_id bigint) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -107,24 +90,28 @@ BEGIN
 		RETURN '<p>Only the workload''s owner and administrators can see the cohort.</p>';
 	END IF;
 	RETURN (
-		SELECT '<p>Each site reported these counts when it last agreed or changed its file.</p>'
-			|| CASE WHEN version.converged IS NULL THEN ''
-			   ELSE '<p>Where the fit had other rows than those, only the number of fitted rows is shown.</p>' END
+		SELECT '<p>Sites report these counts when they agree or switch to another file. They are shown only if their'
+			' usable rows equal those with which the site trained or evaluated this version. Otherwise at most the'
+			' training rows are known.</p>'
 			|| federated.html_table(
 			'[["site", "trained this version", "rows", "left out", "outcomes", "missing cells by column"]]'::jsonb || coalesce(jsonb_agg(array_replace(ARRAY[
 				site, CASE WHEN t.site IS NOT NULL THEN federated.site_label('yes', t.members)
 						   WHEN is_known OR i.registered_at > version.created_at THEN 'no' ELSE 'unknown' END,
-				federated.count_text(data -> 'examples'), federated.count_text(data -> 'left_out'),
+				coalesce(federated.count_text(data -> 'examples'), federated.count_text(data -> 'trained')
+						 || CASE WHEN version.converged IS NULL THEN ' in training' ELSE '' END),
+				federated.count_text(data -> 'left_out'),
 				federated.counts_text(data -> 'labels'), federated.counts_text(data -> 'missing')],
-				NULL, CASE WHEN data IS NULL THEN 'not shared' ELSE '-' END)
+				NULL, CASE WHEN terms.is_shared THEN '-' ELSE 'not shared' END)
 				ORDER BY site COLLATE "C"), '[]'), 'text')
 		FROM federated.sites_in(sessions) t
 		FULL JOIN (SELECT DISTINCT coalesce(m.group_name, m.host_id)
 				   FROM federated.consents c JOIN federated.islands m ON m.id = c.island_id
 				   WHERE c.workload_id = workload.id) joined (site) USING (site)
 		LEFT JOIN federated.islands i ON i.host_id = site
-		LEFT JOIN federated.fitted_counts(version, site, federated.full_capabilities(i) -> 'data' -> workload.name) data
-			ON data @> '{"terms": {"share": ["cohort"]}}');
+		CROSS JOIN jsonb_contains(i.capabilities -> 'data' -> workload.name,
+								  '{"terms": {"share": ["cohort"]}}') terms (is_shared)
+		LEFT JOIN federated.version_cohort(version, sessions) frozen (name, data)
+			ON frozen.name = site AND terms.is_shared);
 END
 $$;
 COMMENT ON FUNCTION federated.report_cohort(federated.workloads, bigint) IS

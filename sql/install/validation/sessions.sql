@@ -12,7 +12,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.site_terms(bigint, bigint) IS
-	'Return the terms that an Island or its group has stated for a workload: share, sum_slots, validate_only,'
+	'Return the terms that an Island or its group has stated for a workload: share, sum_slots, pairs, validate_only,'
 	' evaluations_left, epsilon_left and conversations';
 
 CREATE OR REPLACE FUNCTION federated.validates(session federated.sessions) RETURNS boolean

@@ -51,18 +51,34 @@ $$;
 COMMENT ON FUNCTION federated.sums_header(jsonb) IS
 	'Return the number of classes (0 for a regression), the positive class, and whether an Island merged its bins';
 
-CREATE OR REPLACE FUNCTION federated.offered_slots(session federated.sessions, island_id bigint) RETURNS integer
+CREATE OR REPLACE FUNCTION federated.slot_count(session federated.sessions, island_id bigint, with_pairs boolean)
+RETURNS integer
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	terms jsonb;
+	slots integer;
 BEGIN
 	IF federated.is_private(session.config) OR federated.protects_records(session.config) OR session.config ->> 'secagg_metrics' = 'none'
 		OR session.config @> '{"secagg_metrics": "visible", "secagg_weights": "hidden"}' THEN
 		RETURN 0;
 	END IF;
-	RETURN coalesce(jsonb_path_query_first(federated.site_terms(session.workload_id, island_id), '$.sum_slots ? (@ >= 104 && @ <= 16384)')::integer, 0);
+	terms := federated.site_terms(session.workload_id, island_id);
+	slots := coalesce(jsonb_path_query_first(terms, '$.sum_slots ? (@ >= 104 && @ <= 16384)')::integer, 0);
+	IF with_pairs AND terms @> '{"pairs": true}' AND session.kind = 'training' AND slots < 16384 THEN
+		RETURN greatest(slots, 104) + 1;
+	END IF;
+	RETURN slots;
 END
 $$;
+COMMENT ON FUNCTION federated.slot_count(federated.sessions, bigint, boolean) IS
+	'Return the length of an Island''s sums in a session, or 0. One spare slot asks for paired sums';
+
+CREATE OR REPLACE FUNCTION federated.offered_slots(session federated.sessions, island_id bigint) RETURNS integer
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN federated.slot_count(session, island_id, with_pairs => true); END $$;
 COMMENT ON FUNCTION federated.offered_slots(federated.sessions, bigint) IS
 	'Return the length of the sums that an Island sends in a session, or 0';
 
@@ -71,7 +87,8 @@ CREATE OR REPLACE FUNCTION federated.common_slots(session federated.sessions) RE
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT nullif(min(slots), 0) FROM federated.participants p, federated.offered_slots(session, p.island_id) slots
+	SELECT nullif(min(federated.offered_slots(session, p.island_id)), 0)
+	FROM federated.participants p, federated.slot_count(session, p.island_id, with_pairs => false) slots
 	WHERE p.session_id = session.id AND p.left_at IS NULL AND NOT (session.config -> 'allow_join')::boolean
 	HAVING min(slots) = max(slots)
 $$;
@@ -119,7 +136,8 @@ BEGIN
 	END IF;
 	-- Counts cannot be scaled down to an Island's approved cap, and must not give it more weight than that.
 	RETURN federated.add_sums(ARRAY(
-		SELECT CASE WHEN (federated.slot(s.sums, 1) > federated.approved_samples(u.island_id, session.workload_id)) IS NOT TRUE
+		SELECT CASE WHEN (greatest(federated.slot(s.sums, 1), round(federated.slot(s.sums, 91)))
+						  > federated.approved_samples(u.island_id, session.workload_id)) IS NOT TRUE
 						 AND federated.sums_are_consistent(s.sums) THEN s.sums END
 		FROM federated.updates u LEFT JOIN federated.update_sums s ON s.update_id = u.id
 		WHERE u.round_id = round.id AND u.state = 'accepted' AND federated.staleness(u.round_id, u.island_id) = 0));

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
@@ -10,13 +11,17 @@ from ..._text import size_text
 from ..._training import DESCRIPTORS, RECIPE_CONTENTS
 from ...recipes.kinds import ExactFit
 from ..data import SiteData
-from ..gate import Disclosure, Gate
+from ..gate import Disclosure, Gate, has_only_loss_sums
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
     from .dry_run import DryRun
 
 ANSWER_SCORES = ("token_accuracy", "exact_match")
+LOSS_SUMS_NOTE = (
+    "Each evaluation sends sums of your held-out examples' losses and relative lengths, and of the changes in loss"
+    " since the session began. With few examples they can reveal a single one's loss, but no text."
+)
 
 
 def calibration_cells(found: DryRun) -> int:
@@ -58,7 +63,7 @@ def details(data: SiteData, found: DryRun, rules: Mapping[str, Any]) -> dict[str
         "metrics": bool(metric_names(found)),
         "answer_scores": any(name in found.metrics for name in ANSWER_SCORES),
         "evaluated": "num_examples" in found.metrics and evaluated,
-        "counts": recipe._has_sums,
+        "counts": recipe._has_sums or has_only_loss_sums(settings),
         "calibration": calibration_cells(found) > 0,
         "row_counts": "and the number of training examples of each" if settings.tenants else True,
         "labels": "labels" in summary,
@@ -79,6 +84,8 @@ class Sent:
         self.has_tenants = gate.settings.tenants is not None
         keys = {"training_metrics": ["loss"], "metrics": metric_names(found)}
         table = [one for one in gate.table(keys) if self.details.get(one.name, True)]
+        if has_only_loss_sums(gate.settings):
+            table = [replace(one, note=LOSS_SUMS_NOTE) if one.name == "counts" else one for one in table]
         self.contents = [one for one in table if one.is_sent]
         self.withheld = [one for one in table if not one.is_sent]
         # A content reveals label counts if the safeguard that hides them would remove all or part of it.

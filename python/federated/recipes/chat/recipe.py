@@ -68,6 +68,8 @@ class Chat(ChatEncoding, LoraRecipe):
     # Rows up to this length are packed. _try_packing() sets it.
     _max_packed_length: float = 0
     _redactor = Redactor(SiteContext())
+    # The mean loss of each example in the last evaluation. Paired sums need no second pass with it.
+    _evaluated_losses: Sequence[float] = ()
 
     def _bind_context(self, context: SiteContext) -> None:
         super()._bind_context(context)
@@ -141,13 +143,17 @@ class Chat(ChatEncoding, LoraRecipe):
 
     def _answer_metrics(self, net: Any, examples: Sequence[Any]) -> dict[str, float]:
         """Score in one pass. Greedy decoding gives exactly an answer if each of its tokens is the likeliest one."""
-        loss, answers = 0.0, []
+        loss, answers, means = 0.0, [], {}
         for part in micro_batches(self, examples):
             logits, labels = self.logits_and_labels(net, part)
-            loss += torch.nn.functional.cross_entropy(logits, labels, reduction="sum").item()
+            losses = torch.nn.functional.cross_entropy(logits, labels, reduction="none").cpu()
+            loss += losses.sum().item()
+            for talk, scored in zip(part, losses.split([int(self.example_weight(one)) for one in part]), strict=True):
+                means[id(talk)] = scored.sum().item() / max(1, len(scored))
             targets = [Tokens(ids[1:], own[1:]) for talk in part for ids, own in self.sequences(talk)]
             lengths = [len(ids) for tokens in targets for is_learned, ids in stretches(tokens) if is_learned]
             answers += (logits.argmax(1) == labels).cpu().split(lengths)
+        self._evaluated_losses = [means[id(talk)] for talk in examples]
         hits = torch.cat(answers)
         return {
             "loss": loss / len(hits),
