@@ -128,7 +128,7 @@ export const listVersions = (sessionId: string, limit: number, signal: AbortSign
 // A judgement costs the coordinator time, so pages that show none leave it out.
 const WITHOUT_JUDGEMENT = {
   select: 'version_id,workload_id,version,kind,status,current,converged,metrics,parameters,created_at,published_at,'
-    + 'owner,tags,session_id,provenance',
+    + 'owner,tags,session_id,round,provenance',
 };
 
 export async function getVersion(workloadId: number, version: number, signal: AbortSignal) {

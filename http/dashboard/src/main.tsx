@@ -4,5 +4,6 @@ import 'uplot/dist/uPlot.min.css';
 import './styles/base.css';
 import './styles/controls.css';
 import './styles/pages.css';
+import './styles/history.css';
 
 render(<App />, document.getElementById('app')!);

@@ -17,6 +17,7 @@ export interface Curve {
 export interface Curves {
   rounds: number[]; // of training that the model has had; 0 is the base version
   curves: Curve[];
+  published?: number; // the round whose model is the session's result
 }
 
 // These say nothing about the model, so they get no chart.
@@ -111,6 +112,14 @@ export const comparedCurves = (sessions: (Session & { evaluated?: Round | undefi
       .filter(({ points }) => points.size > 0),
   );
 
+// Marks the published round, and lets the legend show it for each curve that has a value there.
+export function withPublished(data: Curves, published: number | undefined): Curves {
+  if (published === undefined) return data;
+  const index = data.rounds.indexOf(published);
+  const curves = data.curves.map((one) => (one.values[index] == null ? one : { ...one, resultRound: published }));
+  return { ...data, curves, published };
+}
+
 export function legendPoint({ values, resultRound }: Curve, rounds: number[], cursor: number | null): { round: number | undefined; value: number | null } {
   const index = cursor ?? (resultRound === undefined ? values.findLastIndex((value) => value !== null) : rounds.indexOf(resultRound));
   return { round: rounds[index], value: values[index] ?? null };
@@ -125,9 +134,10 @@ function describeCurve({ label, values }: Curve, rounds: number[]): string | nul
 }
 
 // What the chart shows, for those who do not see it.
-export function describeChart(name: string, { rounds, curves }: Curves): string {
+export function describeChart(name: string, { rounds, curves, published }: Curves): string {
   const parts = curves.map((curve) => describeCurve(curve, rounds)).filter((part) => part !== null);
-  return `Chart of ${name} by round: ${parts.length ? parts.join('; ') : 'no values yet'}.`;
+  const result = published === undefined ? '' : ` Round ${published} was published.`;
+  return `Chart of ${name} by round: ${parts.length ? parts.join('; ') : 'no values yet'}.${result}`;
 }
 
 const LEAST_STEPS = 20;

@@ -17,6 +17,16 @@ export interface Message {
   causes?: Record<string, string>; // of drop-outs, by Island
 }
 
+// A version's value of the one metric that its workload's history follows.
+export interface TrackedFigure {
+  label: string;
+  goal: 'max' | 'min';
+  value: number;
+  low?: number | null;
+  high?: number | null;
+  short: string;
+}
+
 // The coordinator's one verdict on a version, from its best evidence. Islands get none.
 export interface Judgement {
   headline: string;
@@ -24,6 +34,7 @@ export interface Judgement {
   tone: 'good' | 'plain' | 'warn';
   evidence?: string;
   figure?: { short: string; text: string };
+  tracked?: TrackedFigure;
   caveat?: { code: string; text: string };
   details: string[];
 }
@@ -365,6 +376,7 @@ export interface Version {
   owner: string;
   tags: string[];
   session_id: string | null;
+  round?: number | null;
   provenance: { base_version?: number | null; privacy?: { mode: string } | null };
 }
 

@@ -87,7 +87,7 @@ async function validate(page: Page): Promise<void> {
   await expectGoodLooks(page, 'validated-version');
 
   await page.locator('.crumb').getByRole('link', { name: 'returns' }).click();
-  await expect(page.locator('.lineage-row')).toHaveText([/^Version 1/, /^Version 3/]);
+  await expect(page.locator('.lineage-row')).toHaveText([/^Version 3/, /^Version 1/]);
   await expect(quoted).toHaveText(estimate);
   await expectGoodLooks(page, 'validated-workload');
   await page.getByRole('navigation').getByRole('link', { name: 'Workloads' }).click();

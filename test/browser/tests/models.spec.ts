@@ -28,6 +28,11 @@ test('a version is rolled back, branched from and taken along', async ({ page, r
     await become(page, 'creator');
   });
 
+  await test.step('the chart marks the published round', async () => {
+    const chart = page.getByRole('img', { name: /Round 1 was published/ });
+    await expect(chart.locator('.published-round')).toBeVisible();
+  });
+
   await test.step('a session without a price or contributions says nothing of them', async () => {
     await expect(credits(page)).toHaveCount(0);
     await expect(page.getByRole('region', { name: 'Contribution' })).toHaveCount(0);
@@ -89,6 +94,11 @@ test('a version is rolled back, branched from and taken along', async ({ page, r
     await page.getByRole('link', { name: env.workload, exact: true }).click();
     await expect(page.getByRole('heading', { level: 1 })).toHaveText(env.workload);
     await expect(versionRow(page, newest)).toContainText('accuracy');
+    const first = page.locator('.lineage-row').first();
+    await expect(first).toContainText(new RegExp(`^Version ${newest}.*from version ${base}, .*95% CI`));
+    const chart = page.getByRole('img', { name: /^Chart of accuracy over time/ });
+    await expect(chart.locator('.is-current title')).toContainText(`Version ${newest}: accuracy`);
+    await expect(chart.locator('.is-current .interval')).toHaveCount(1);
     await expect(page.getByText('can take part now')).toBeVisible();
     await expectGoodLooks(page, 'workload');
     expect((await downloaded(page, versionRow(page, newest).getByRole('button', { name: 'Download' }))).name).toBe(`${env.workload}-${newest}.safetensors`);

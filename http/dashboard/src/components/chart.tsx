@@ -27,7 +27,23 @@ const isPositive = ({ curves }: Curves): boolean => curves.every(({ values }) =>
 const linearRange = (_plot: uPlot, low: number | null, high: number | null): uPlot.Range.MinMax =>
   low === null || high === null ? [null, null] : uPlot.rangeNum(...visibleRange(low, high), 0.1, true);
 
-function options({ curves }: Curves, isLogarithmic: boolean, place: HTMLElement, onCursor: (index: number | null) => void): uPlot.Options {
+function markPublished(plot: uPlot, round: number | undefined): void {
+  plot.over.querySelector('.published-round')?.remove();
+  const { min, max } = plot.scales.x!;
+  if (round === undefined || min == null || max == null || round < min || round > max) return;
+  const mark = plot.over.appendChild(document.createElement('div'));
+  const share = (round - min) / (max - min);
+  // The label lies on the side that has room for it.
+  const [side, distance] = share > 0.5 ? (['right', 1 - share] as const) : (['left', share] as const);
+  mark.className = `published-round at-${side}`;
+  mark.style[side] = `${100 * distance}%`;
+  mark.textContent = 'published';
+}
+
+type OnCursor = (index: number | null) => void;
+
+function options(data: Curves, isLogarithmic: boolean, place: HTMLElement, onCursor: OnCursor): uPlot.Options {
+  const { curves, published } = data;
   const axis = { stroke: colour('--muted'), grid: { stroke: colour('--line'), width: 1 }, ticks: { show: false }, font: '12px system-ui, sans-serif' };
   return {
     ...sizeOf(place),
@@ -46,7 +62,10 @@ function options({ curves }: Curves, isLogarithmic: boolean, place: HTMLElement,
         return { stroke: colourOf(look), width: look === 'mean' ? 3.5 : 2, spanGaps: true, points: { size: 6, fill: dash ? colour('--panel') : colourOf(look) }, ...(dash ? { dash } : {}) };
       }),
     ],
-    hooks: { setCursor: [(plot) => onCursor(plot.cursor.idx ?? null)] },
+    hooks: {
+      setCursor: [(plot) => onCursor(plot.cursor.idx ?? null)],
+      draw: [(plot) => markPublished(plot, published)],
+    },
   };
 }
 
@@ -60,7 +79,7 @@ function update(plot: uPlot, data: Curves): void {
 }
 
 // The plot lives as long as its element, and is made anew when colours or curves change.
-function usePlot(data: Curves, isLogarithmic: boolean, onCursor: (index: number | null) => void) {
+function usePlot(data: Curves, isLogarithmic: boolean, onCursor: OnCursor) {
   const element = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
   const latest = useRef(data);
@@ -82,7 +101,7 @@ function usePlot(data: Curves, isLogarithmic: boolean, onCursor: (index: number 
       size.disconnect();
       plot.current?.destroy();
     };
-  }, [isLogarithmic, data.curves.map(({ look }) => look).join()]);
+  }, [isLogarithmic, data.published, data.curves.map(({ look }) => look).join()]);
 
   const text = JSON.stringify(data);
   useEffect(() => {

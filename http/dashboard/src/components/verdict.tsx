@@ -1,5 +1,6 @@
 // The coordinator's judgement of a version: in full, and for a row of a list. No page words a verdict of its own.
 import type { ComponentChildren } from 'preact';
+import { trackedWords } from '../history';
 import { hasNoisyMetrics } from '../record-privacy';
 import type { Judgement, Version } from '../types';
 import { Icon, toneIcon } from './icon';
@@ -27,21 +28,24 @@ export function Verdict({ judgement, children }: { judgement: Judgement; childre
   );
 }
 
-export function BriefVerdict({ judgement: { tone, label, figure } }: { judgement: Judgement }) {
+// A history shows the same metric for all versions, whichever one decided the verdict.
+export function BriefVerdict({ judgement, inHistory = false }: { judgement: Judgement; inHistory?: boolean }) {
+  const { tone, label, figure, tracked } = judgement;
+  const words = inHistory && tracked ? trackedWords(tracked) : figure?.short;
   return (
     <>
       <span class={`metric brief-verdict tone-${tone}`}>
         {tone !== 'plain' && <Icon name={toneIcon[tone]} />}
         {label}
       </span>
-      {figure && <span class="metric">{figure.short}</span>}
+      {words && <span class="metric">{words}</span>}
     </>
   );
 }
 
 // Versions between rounds have only metrics.
-export function VersionResult({ version }: { version: Version }) {
-  if (version.judgement) return <BriefVerdict judgement={version.judgement} />;
+export function VersionResult({ version, inHistory = false }: { version: Version; inHistory?: boolean }) {
+  if (version.judgement) return <BriefVerdict judgement={version.judgement} inHistory={inHistory} />;
   if (Object.keys(version.metrics).length === 0) return <span class="muted">–</span>;
   return <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} isBrief />;
 }

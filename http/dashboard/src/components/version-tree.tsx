@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { account, mayDownload, maySteer } from '../account';
 import { announce } from '../announce';
 import { getWorkload, listPublished, listTagged, rollBack, sessionNames } from '../calls';
+import { currentFirst } from '../history';
 import { lineageOf, originOf, type LineageNode } from '../lineage';
 import { retryNow, SELDOM, useKept, usePoll, useRefreshed } from '../poll';
 import { Link, versionPath } from '../route';
@@ -12,6 +13,7 @@ import { ActionDialog } from './action-dialog';
 import { Alert } from './alert';
 import { BaseOriginNote } from './base-model';
 import { Download } from './download';
+import { HistoryChart } from './history-chart';
 import { Marks } from './marks';
 import { More } from './more';
 import { Panel } from './panel';
@@ -59,6 +61,7 @@ const rowId = (version: number): string => `lineage-${version}`;
 
 function Row({ node, workload, session, names, mayMove, mayFetch, head, ask }: Omit<LineProps, 'line'> & { node: LineageNode }) {
   const { version } = node;
+  const base = version.provenance.base_version;
   const later = head !== undefined && version.version > head;
   return (
     <div class="lineage-row" id={rowId(version.version)} tabIndex={-1}>
@@ -69,7 +72,7 @@ function Row({ node, workload, session, names, mayMove, mayFetch, head, ask }: O
         <Marks version={version} session={session} />
       </span>
       <span class="muted lineage-origin">
-        {originOf(node)}
+        {!session && base != null ? `from version ${base}, ` : originOf(node)}
         <Time at={version.published_at ?? version.created_at} />
         {version.session_id !== session?.id && (
           <>
@@ -80,7 +83,7 @@ function Row({ node, workload, session, names, mayMove, mayFetch, head, ask }: O
       </span>
       {!session && (
         <span class="small-lines">
-          <VersionResult version={version} />
+          <VersionResult version={version} inHistory />
         </span>
       )}
       <span class="lineage-actions">
@@ -112,6 +115,9 @@ function Line({ line, ...rest }: LineProps) {
     </ol>
   );
 }
+
+const asList = (versions: Version[]): LineageNode[] =>
+  currentFirst(versions).map((version) => ({ version, cut: false, branches: [] }));
 
 const canBeCurrent = (version: Version): boolean => !version.current && version.status === 'ready' && version.published_at !== null;
 
@@ -158,9 +164,10 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
   return (
     <Panel id="lineage" title={title} note={`The history of ${workload.name}. A Cargo is a published version`}>
       <BaseOriginNote origin={data.origin} />
-      {lineageOf(data.versions).map((line) => (
+      {!session && <HistoryChart versions={data.versions} />}
+      {(session ? lineageOf(data.versions) : [asList(data.versions)]).map((line, index) => (
         <Line
-          key={line[0]!.version.version}
+          key={index}
           line={line}
           names={data.names}
           workload={workload}

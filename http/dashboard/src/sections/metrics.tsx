@@ -1,12 +1,15 @@
 // The metrics that Islands report: the mean, or each Island beside it.
 import { useState } from 'preact/hooks';
-import { getWorkload, listIslandMetrics } from '../calls';
+import { getVersion, getWorkload, listIslandMetrics } from '../calls';
 import { MetricChart } from '../components/metric-chart';
 import { Panel } from '../components/panel';
 import { listsAll } from '../counts';
 import { curveBasis } from '../evaluation';
 import { formatScore } from '../format';
-import { fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands, withoutMetrics } from '../metrics';
+import {
+  fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands, withoutMetrics,
+  withPublished,
+} from '../metrics';
 import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
 import { roundsDone } from '../phase';
 import { isRecordLevel } from '../record-privacy';
@@ -30,6 +33,12 @@ function NoisyAccuracy({ accuracy }: { accuracy: number }) {
   );
 }
 
+function usePublishedRound({ kind, workload_id, result_version }: SectionProps['session']): number | undefined {
+  const load = async (signal: AbortSignal) =>
+    kind === 'training' && result_version !== null ? getVersion(workload_id, result_version, signal) : null;
+  return usePoll(`round of ${workload_id} ${result_version}`, load, () => SELDOM).data?.round ?? undefined;
+}
+
 function Curves({ session }: SectionProps) {
   const [isSplit, setSplit] = useState(false);
   const names = metricNames(session.rounds);
@@ -43,6 +52,7 @@ function Curves({ session }: SectionProps) {
   // A regression holds out no rows, and reports only its loss in every round.
   const isRegression = workload?.training?.recipe === 'regression';
   const evaluatedOn = workload ? `. Evaluation uses ${isRegression ? 'the fitted rows' : 'held-out data'}` : '';
+  const published = usePublishedRound(session);
   const rows = useKept(data, isSplit);
   useRefreshed(String(roundsDone(session)), refresh);
   const curvesOf = (name: string) => (isSplit && rows ? islandCurves(session.rounds, [...rows, ...finalEvaluations(session)], hosts, name) : metricCurves(session.rounds, name));
@@ -51,7 +61,8 @@ function Curves({ session }: SectionProps) {
       {names.length === 0 ? (
         <p class="empty no-chart">{withoutMetrics(session)}</p>
       ) : (
-        <MetricChart names={names} initial={isRegression ? 'loss' : 'accuracy'} curvesOf={curvesOf}
+        <MetricChart names={names} initial={isRegression ? 'loss' : 'accuracy'}
+          curvesOf={(name) => withPublished(curvesOf(name), published)}
           noteOf={(name) => (listsAll(session) ? fewerReportsWords(session.participants, name) : '')}>
           {hosts.length > 1 && (
             <label class="turn">
