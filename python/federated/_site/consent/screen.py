@@ -15,6 +15,7 @@ from ..._comparison.training import MAX_TUNING_ROUNDS
 from ..._data.sheet import WARNING
 from ..._text import one_line, say, size_text
 from ..._training import RECIPE_CONTENTS, TrainingSpec
+from ...errors import FederatedError
 from ..data import SiteData
 from ..dataset import Reading, account
 from ..gate import Gate
@@ -58,12 +59,12 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     settings, recipe, reading = data.site.settings, data.recipe, data.largest.reading
     # One member's consent does not change the site's.
     gate = Gate(settings, is_proposal=only is None)
-    file, *about_file = account(reading.sheet, reading.examples)
+    file, *about_file = training_data(data, gate)
     say(*([] if only else data.screen_header()), file)
     found = data.dry_run()
     sent = Sent(data, found, gate)
     sections = {
-        "Your data:": [*about_file, *example(recipe, reading)],
+        "Your data:": about_file,
         "Public examples:": list(map(screen_line, public.describe(settings, recipe, reading.examples))),
         "Tenants:": [] if only else list(data.screen_footer()),
         "What the things that you send can reveal:": [
@@ -99,6 +100,25 @@ def audience(sent: Sent) -> Iterator[str]:
     else:
         yield "Your rows are not sent. The coordinator can see your updates, and the other sites get the model."
     yield "A session's creator and the coordinator's administrators and viewers can see what you report, and when."
+
+
+def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
+    """Describe the file as the site's sessions read it. Those with record-level noise redact much less."""
+    settings, shown, private = data.site.settings, data.largest, None
+    notes = []
+    if settings.redacts and gate.dp_sgd_unit:
+        try:
+            # The copy keeps this reading out of the cache, because the settings are not final yet.
+            private = replace(shown).private
+        except FederatedError as error:
+            notes.append(one_line(f"{WARNING}your data cannot be used in sessions with dp_mode record: {error}"))
+    if private and settings.requires_record_noise:
+        shown = private
+    elif private:
+        notes.append("Sessions with dp_mode record replace only identifiers, not names. There the model will see:")
+        notes += indented(private.recipe.show(private.reading.examples.trained[0]).split("\n"))
+    yield from account(data.largest.reading.sheet, shown.reading.examples)
+    yield from (*example(shown.recipe, shown.reading), *notes)
 
 
 def example(recipe: Recipe, reading: Reading) -> Iterator[str]:

@@ -50,7 +50,7 @@ def given_up(settings: Settings, demands_noise: bool) -> str:
     """Name the safeguards that record-level noise replaces at a site. The text is empty if there are none."""
     lost = ["the noise for your site as a whole"] if demands_noise else []
     if settings.redacts:
-        lost.append("the redaction of rare phrases and of your agents' names")
+        lost.append("the redaction of rare phrases and of your customers' and agents' names")
     if settings.masks:
         lost.append("the removal of memorised strings")
     return ", and ".join(lost)
@@ -64,7 +64,7 @@ def warnings(settings: Settings, epsilon: float, demands_noise: bool = False) ->
             f" your data change by a factor of over {math.floor(math.exp(WEAK_EPSILON)):,}."
         )
     if lost := given_up(settings, demands_noise):
-        kept = " Identifiers are still replaced." if settings.masks else ""
+        kept = " Identifiers such as e-mail addresses are still replaced." if settings.masks else ""
         yield f"Warning: record-level noise replaces {lost}. It does not hide what many {unit}s have in common.{kept}"
     if unit == "row" and GROUP in settings.answers:
         yield (

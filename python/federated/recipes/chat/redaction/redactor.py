@@ -63,7 +63,7 @@ class Redactor:
         """Give the examples the counts of their training rows, and return the consent screen's lines on them."""
         context, talks = self.context, examples.trained
         if not self.drops_rare_phrases:
-            return ["Rare phrases are learned too, because the noise protects them."] if context.redacts else []
+            return ["Names and rare phrases are learned too. Only the noise protects them."] if context.redacts else []
         sources, column = origins(sheet, [talk.original for talk in (*talks, *examples.held_out)], lines)
         sources += [list(examples.groups)] if examples.groups else []
         sources += examples.sources.of(lines)
