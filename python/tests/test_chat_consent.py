@@ -56,3 +56,17 @@ def test_each_kind_of_session_has_its_example(screen_of, options, has_name):
 def test_data_that_are_unfit_for_noise_get_a_warning(screen_of):
     turns = [{"role": role, "content": f"It is {n}"} for n in range(30) for role in ("user", "assistant")]
     assert "cannot be used in sessions with dp_mode record" in screen_of(turns, APPROVED)
+
+
+@pytest.mark.parametrize(
+    ("cells_of", "answers", "column"),
+    [
+        (lambda n: {"Kundennr": f"K{300 + n // 6}"}, {}, "Kundennr"),
+        (lambda n: {"Wer": name_of(n // 6)}, {"person": "Wer"}, "Wer"),
+        (lambda n: {"meta": {"von": f"c{n // 6}@example.org"}}, {}, "meta.von"),
+    ],
+)
+def test_customers_with_several_tickets_get_a_warning(screen_of, cells_of, answers, column):
+    text = screen_of(tickets(cells_of), REQUIRED, **answers)
+    assert f'"{column}" repeats, up to 6 times' in text and text.count("only single conversations") == 1
+    assert "can learn about one conversation" in text

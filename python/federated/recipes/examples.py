@@ -38,6 +38,8 @@ class RowSources:
     # The values of each further column by which redaction counts.
     counted: Sequence[Mapping[int, Hashable]] = ()
     customer_columns: Sequence[str] = ()
+    # The most rows of one value, for each repeating column or field that may identify people.
+    rows_per_person: Mapping[str, int] = field(default_factory=dict)
 
     def of(self, lines: Sequence[int]) -> list[list[Hashable]]:
         """Return a list for each kind of source, with the sources of these rows."""

@@ -39,16 +39,21 @@ def repeated_people(recipe: Recipe, reading: Reading, protects_rows: bool = Fals
     unused += [name for name in reading.examples.sources.customer_columns if name not in unused]
     if PERSON_SPLIT in sheet.layout and not recipe.privacy and not protects_rows:
         return
+    sources, has_epsilon = reading.examples.sources, recipe.privacy or protects_rows
+    most_rows = dict(sources.rows_per_person) if has_epsilon and not group else {}
     for name in [group] if group else unused:
         cells = sheet.cells(name).factors(np.arange(sheet.row_count) < INSPECTED_ROWS)
         counts = [count for value, count in cells.counted() if not is_missing(value)]
         if MANY_VALUES < len(counts) < sum(counts):
-            found = f'Warning: "{name}" repeats, up to {max(counts):,} times. If it identifies people,'
-            yield (
-                f"{found} epsilon does not protect them, only single rows. Ask the owner for a workload with --group."
-                if recipe.privacy or protects_rows
-                else f"{found} add --group {shell_words(name)}, or the model is evaluated on people it was trained on."
-            )
+            most_rows[name] = max(counts)
+    units = "conversations" if sources.conversation_key else "rows"
+    for name, count in most_rows.items():
+        found = f'Warning: "{name}" repeats, up to {count:,} times. If it identifies people,'
+        yield (
+            f"{found} epsilon does not protect them, only single {units}. Ask the owner for a workload with --group."
+            if has_epsilon
+            else f"{found} add --group {shell_words(name)}, or the model is evaluated on people it was trained on."
+        )
 
 
 def has_same_data(site: Site, reading: Reading) -> bool:

@@ -23,6 +23,7 @@ from ..members import Member
 from ..settings import Settings
 from . import budget, gaps, policy, public, session_budget, wording
 from .sent import Sent
+from .units import unit_word
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
@@ -231,7 +232,7 @@ def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
             yield "You may be the only site in a session. In that case, the session's model reveals your update."
     yield "The model is shared with the workload's owner, a session's creator, the administrators and the other sites."
     if settings.is_always_noisy:
-        yield f"Models can memorise. The noise limits what anybody can learn about one {settings.spec.privacy_unit}."
+        yield f"Models can memorise. The noise limits what anybody can learn about one {unit_word(settings)}."
     else:
         yield "Models can memorise: anyone who has the model may be able to extract training examples from it."
 

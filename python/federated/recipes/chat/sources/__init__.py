@@ -12,7 +12,7 @@ from ...._data.conversations.units import PERSON, stored_unit
 from ...examples import RowSources
 from ...recipe import Recipe
 from .conversations import ConversationFinder
-from .customers import counted_columns, split_by_person
+from .customers import counted_columns, rows_per_person, split_by_person
 
 
 def find_sources(recipe: Recipe, sheet: Sheet, talks: Mapping[int, Talk]) -> RowSources:
@@ -36,4 +36,5 @@ def find_sources(recipe: Recipe, sheet: Sheet, talks: Mapping[int, Talk]) -> Row
         sources,
         counted=counted_columns(sheet, columns, others, context.layout) if context.redacts else [],
         customer_columns=[one.name for one in others if one.names_customers and one.repeats],
+        rows_per_person=rows_per_person(sheet, columns, others),
     )

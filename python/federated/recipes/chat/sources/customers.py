@@ -55,6 +55,15 @@ def counted_columns(
     return [values_of(one, one in named or one.is_filled or one.names_customers) for one in (*named, *inferred)]
 
 
+def rows_per_person(sheet: Sheet, columns: Mapping[str, IdColumn], unused: Sequence[IdColumn]) -> dict[str, int]:
+    """Return the most rows of one value in the column that the site has named, or else in each likely one."""
+    if PERSON in sheet.answers:
+        likely = [column_named(sheet, columns, sheet.answers[PERSON])]
+    else:
+        likely = [one for one in unused if one.repeats_like_ids and not one.names_tickets]
+    return {one.name: max(one.counts.values()) for one in likely if one and one.repeats}
+
+
 def values_of(column: IdColumn, joins_missing: bool) -> dict[int, Hashable]:
     """Return each row's person. Rows that lack one may all be the same person's, unlike those without an order."""
     return {line: person_key(cell) or ("" if joins_missing else line) for line, cell in column.cells.items()}
