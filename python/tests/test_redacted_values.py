@@ -128,3 +128,10 @@ def test_long_words_and_names_in_code_are_no_keys():
         " ERR_SSL_VERSION_OR_CIPHER_MISMATCH https://example.com/help/en-us/how-to-reset-2fa convertUtf8ToBase64String"
     )
     assert Detector().spans(text) == []
+
+
+def test_the_screen_states_which_values_are_lost(chat):
+    ((question, _),) = redacted(chat, ("It is 26 Tropfen or 185 mg Xarelto", "Yes"))
+    assert "[NUMBER]" in question and "185 mg" in question and "Xarelto" not in question
+    note = examples_of(chat, [*USUAL, exchange("geb. 27.03.1961", "Yes")]).note
+    assert "English words for units" in note and "name of a drug" in note and "dates of birth: 1" in note

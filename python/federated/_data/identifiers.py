@@ -24,7 +24,7 @@ KINDS = {
     "PHONE": "phone numbers",
     "CARD": "card numbers",
     "NUMBER": "long numbers",
-    "CODE": "short codes",
+    "CODE": "short codes and dates of birth",
     "KEY": "keys and other random tokens",
     "PRIVATE": "matches of your patterns",
 }

@@ -82,7 +82,11 @@ class Redaction:
         )
         yield f"Rare names and unusual words are replaced by made-up ones, and rare numbers by placeholders.{share}"
         if self.substitution.spares_values:
-            yield "The model reads quantities, dates, versions and product codes unchanged, except for dates of birth."
+            yield (
+                "The model reads quantities, dates, versions and product codes unchanged if fed recognises them. It"
+                " knows symbols such as mg, but mostly English words for units and months. Dates of birth are replaced."
+            )
+        yield "A rare name of a drug or a product is replaced too. If answers depend on it, add --keep TEXT."
         if self.public.answers:
             yield "An answer that equals one of the workload's public answers is learned, however rare it is."
         yield from script_warnings(self.caseless_scripts)
