@@ -128,7 +128,7 @@ class ConversationFinder:
 
     @cached_property
     def mixes_openings(self) -> bool:
-        """Whether rows begin alike and then differ, as those of different customers do after a greeting."""
+        """Return whether rows begin alike and then differ, as those of different customers do after a greeting."""
         ids = dict(zip(self.readable, conversation_ids(list(self.readable.values())), strict=True))
         return bool(divided_rows(self.keys(OPENING), ids))
 
