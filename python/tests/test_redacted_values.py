@@ -50,6 +50,8 @@ def test_other_numbers_get_a_placeholder_even_if_they_are_copied(chat):
         (one, one) for one in hidden.values()
     ]
     assert redacted(chat, ("It is 45123", "Yes")) == [("It is [NUMBER]", "Yes")]
+    dose = redacted(chat, ("It is 14625 IE", "Yes 14625 IE"))
+    assert all("[NUMBER]" in text for text in dose[0]), "the repeated word is an unknown unit"
     assert json.loads(redacted(chat, ("It is -636", '{"it": -636}'))[0][1]) == {"it": "[NUMBER]"}
 
 

@@ -34,6 +34,7 @@ ANSWERING = ("assistant", "text")
 # These kinds include lab values and diagnosis codes. No answer depends on the digits of a phone number or a key.
 AMBIGUOUS_KINDS = ("NUMBER", "CODE", "PRIVATE")
 ROUND_OR_DECIMAL = re.compile(r"[1-9]\d{2,5}00|\d{1,6}\.\d+|\d{1,3}(?:[ .]\d{3})*[ .]000")
+NUMBER_AND_WORD = re.compile(r"[1-9]\d{4,6} [^\W\d]+")
 
 
 class MaskedTalk(list[Message]):
@@ -122,7 +123,7 @@ class Replacements:
         return digits[:-shared] + new[-shared:] if new.isdigit() else new
 
 
-def has_meaning(text: str, lead: str, span: Span) -> bool:
+def has_meaning(text: str, lead: str, span: Span, has_unit: bool = False) -> bool:
     """Return whether an identifier may be a value, such as an amount or a date of birth, even if it is copied."""
     before = (lead + text[max(0, span.start - LEAD) : span.start])[-LEAD:]
     near, length = before + text[span.start : span.end + 40], span.end - span.start
@@ -130,7 +131,7 @@ def has_meaning(text: str, lead: str, span: Span) -> bool:
         return True
     if is_value(near, len(before), len(before) + length):
         return True
-    if span.kind != "NUMBER" or not ROUND_OR_DECIMAL.fullmatch(text, span.start, span.end):
+    if span.kind != "NUMBER" or not (has_unit or ROUND_OR_DECIMAL.fullmatch(text, span.start, span.end)):
         return False
     return not any(code.start == 0 for code in codes(CODES, near, len(before)))
 
@@ -138,6 +139,8 @@ def has_meaning(text: str, lead: str, span: Span) -> bool:
 def possible_values(messages: list[Message], spans: Callable[[str, str], list[Span]]) -> set[str]:
     """Return the identifiers on which an answer may depend, in their plain spelling."""
     values, ambiguous, answered = set[str](), set[str](), set[str]()
+    # A word that follows a number in both the prompt and the answer may be its unit, in any language.
+    quantities = set[str]()
 
     def search(role: str, lead: str, text: str) -> str:
         for span in spans(text, lead):
@@ -146,6 +149,11 @@ def possible_values(messages: list[Message], spans: Callable[[str, str], list[Sp
                 answered.add(key)
             if span.kind in AMBIGUOUS_KINDS:
                 (values if has_meaning(text, lead, span) else ambiguous).add(key)
+            if (quantity := NUMBER_AND_WORD.match(text, span.start)) and has_meaning(text, lead, span, has_unit=True):
+                if role not in ANSWERING:
+                    quantities.add(plain(quantity[0]))
+                elif plain(quantity[0]) in quantities:
+                    values.add(key)
         return text
 
     rewritten_messages(messages, search)
