@@ -15,7 +15,7 @@ from waiting import until
 
 from federated import FederatedError, _program
 from federated._data.sheet import GROUP
-from federated._site.consent import budget, guarantees, ledger, session_budget, shared_budget
+from federated._site.consent import budget, gaps, guarantees, ledger, session_budget, shared_budget
 from federated._site.folder import root, write_json
 from federated._site.gate import Gate
 from federated._site.options import apply_options
@@ -218,3 +218,10 @@ def test_neighbours_decline_before_any_charge(machine, island):  # noqa: F811
     island("b", first.name)
     assert "--dataset" in next(session_budget.neighbours(first))
     assert "--dataset" in ended(machine.session(first.name, 2, **RECORD))["reason"] and total(first) == 0
+
+
+def test_two_islands_of_one_workload_are_told_that_they_share_the_cap():
+    north, _ = (joined(name, 3, workload="w") for name in ("north", "south"))
+    assert "share one --max-epsilon" in next(gaps.shared_budget(north))
+    east, _ = (joined(name, 3, name, workload="other") for name in ("east", "west"))
+    assert not list(gaps.shared_budget(east))

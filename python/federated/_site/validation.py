@@ -136,7 +136,7 @@ class Turn:
 
     @property
     def wants_pairs(self) -> bool:
-        """Whether the task asks for paired sums, by one spare slot. A masked task does so only if all sites pair."""
+        """Return whether the task has a spare slot for paired sums. A masked task has one only if all sites pair."""
         from ..recipes.sums import FIRST_COUNT
 
         is_asked = self.document.get("sum_slots") == self.settings.summary.get("sum_slots", FIRST_COUNT) + 1

@@ -80,15 +80,17 @@ def voided_guarantees(site: Site, reading: Reading) -> Iterator[str]:
 
 
 def shared_budget(site: Site) -> Iterator[str]:
-    """Warn if another Island of this user draws on the same workload's epsilon."""
+    """Warn if another Island of this user draws on the same epsilon in the same sessions."""
     own = site.settings
-    for other in all_sites(own.workload) if own.has_record_privacy and not own.tenants else ():
+    has_budget = own.has_record_privacy or own.budget.max_epsilon or own.budget.session_epsilon
+    epsilon = "the workload's epsilon" if own.has_record_privacy else "one --max-epsilon"
+    for other in all_sites(own.workload) if has_budget and not own.tenants else ():
         if other.name == site.name or other.status.state is State.LEFT:
             continue
         datasets = {own.budget.dataset, other.settings.budget.dataset}
         if len(datasets) == 1 or "" in datasets:
             yield (
-                f"Warning: {site.name} and {other.name} share the workload's epsilon, and both decline a session that"
+                f"Warning: {site.name} and {other.name} share {epsilon}, and both decline a session that"
                 " it does not cover twice. If no person is in the data of both, stop each and name its data before"
                 " they train: fed join --resume ISLAND --dataset NAME"
             )

@@ -197,7 +197,7 @@ class TenantData(SiteData):
     def screen_footer(self) -> Iterator[str]:
         errors = {true_id(tenant): error for tenant, error in self.errors.items()}
         yield from (*screen.listed(errors), *self.notes, *screen.terms(self.tenants))
-        if self.site.settings.redacts and not self.recipe.privacy:
+        if self.site.settings.redacts and not self.recipe.privacy and not self.site.settings.requires_record_noise:
             talks = [data.reading.examples.trained[0] for data in self.members.values()]
             yield screen.redaction([talk.redaction.learned_share for talk in talks])
             yield from talks[0].redaction.tenant_notes([talk.redaction for talk in talks])
