@@ -243,3 +243,8 @@ def test_the_received_weights_are_the_ones_trained(desk: Callable[..., Any], tmp
     assert own.model.dtype == torch.float32
     with pytest.warns(UserWarning, match="model= instead of model_init="):
         at.do(model, lambda given, task: {"loss": given.train().training_loss})
+
+
+def test_several_evaluation_sets_report_no_timings(tmp_path: Path) -> None:
+    own = trainer(tmp_path, eval_dataset={"notes": ROWS, "letters": ROWS})
+    assert set(adapt(own).evaluate(own)) == {"notes_loss", "letters_loss"}

@@ -22,7 +22,7 @@ from .schedules import continued_schedule
 from .task import Task
 
 # The metrics of Trainer.evaluate() that describe its own speed rather than the model.
-CLOCKS = {"runtime", "samples_per_second", "steps_per_second", "model_preparation_time"}
+CLOCKS = ("runtime", "samples_per_second", "steps_per_second", "model_preparation_time")
 
 
 class BeforeStep(TrainerCallback):
@@ -137,7 +137,9 @@ class TrainerModel(Model):
         # These options convert the model permanently, so the round would then train rounded weights.
         with overridden(trainer.args, fp16_full_eval=False, bf16_full_eval=False):
             metrics = {name.removeprefix("eval_"): value for name, value in trainer.evaluate().items()}
-        return {name: value for name, value in metrics.items() if name not in CLOCKS | {"epoch"}}
+        datasets = trainer.eval_dataset if isinstance(trainer.eval_dataset, dict) else ()
+        omitted = {"epoch", *CLOCKS, *(f"{dataset}_{clock}" for dataset in datasets for clock in CLOCKS)}
+        return {name: value for name, value in metrics.items() if name not in omitted}
 
 
 def total_batch_size(trainer: Any) -> int:
