@@ -192,3 +192,10 @@ def test_an_earlier_version_gets_the_corrected_settings_of_its_base() -> None:
     assert training_at(workload, 2) == new
     new["base"]["files"] = {"a": "2"}
     assert training_at(workload, 2) == old
+
+
+@pytest.mark.parametrize("name", [GENERATION, "config.json", "tokenizer.json"])
+def test_a_damaged_setting_is_named(name: str, server: Server, tmp_path: Path) -> None:
+    base = write(write_base(tmp_path / "tiny", TEMPLATES["turns"][0]), {name: '{"eos_token_id": 1,}'})
+    with pytest.raises(FederatedError, match=f": {name} is not valid JSON"):
+        server.create("damaged", "chat", base=str(base))

@@ -100,3 +100,18 @@ def file_defect(path: Path) -> str | None:
     with path.open("rb") as file:
         is_pointer = file.read(len(LFS_POINTER)) == LFS_POINTER
     return 'is a Git LFS pointer; run "git lfs pull" in the folder' if is_pointer else None
+
+
+def settings_defect(folder: Path) -> str | None:
+    """Name a missing config or a damaged JSON file. transformers names neither, and ignores some damaged files."""
+    if not (folder / "config.json").exists():
+        return "config.json is missing; save the model with save_pretrained()"
+    names = model_files(folder)
+    if "tokenizer.json" in names:
+        names -= set(VOCABULARIES) - {"tokenizer.json"}
+    for name in sorted(name for name in names if name.endswith(".json")):
+        try:
+            json.loads((folder / name).read_text("utf-8"))
+        except ValueError as error:
+            return f"{name} is not valid JSON ({error}); correct it, or copy it again"
+    return None

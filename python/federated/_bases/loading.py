@@ -17,7 +17,7 @@ from safetensors import SafetensorError, safe_open
 
 from .._text import one_line, pip_command
 from ..errors import FederatedError
-from .contents import INDEX, PREPROCESSING, WEIGHTS, defect_of, matches, weights_of
+from .contents import INDEX, PREPROCESSING, WEIGHTS, defect_of, matches, settings_defect, weights_of
 
 # Attention implementations that need only PyTorch. A base's config could otherwise name a kernel on the Hub.
 BUILT_IN_ATTENTION = (None, "eager", "sdpa")
@@ -146,7 +146,7 @@ def from_files(kind: Any, folder: Path, **options: Any) -> Any:
         reason = (
             "it requires custom code (trust_remote_code), which is never run"
             if "trust_remote_code" in str(error)
-            else defect_of(folder) or str(error)
+            else defect_of(folder) or settings_defect(folder) or str(error)
         )
         raise FederatedError(
             f"the model in {folder} cannot be loaded by {kind.__name__}: {one_line(reason.strip().splitlines()[0])}"

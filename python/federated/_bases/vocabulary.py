@@ -7,7 +7,7 @@ from typing import Any
 
 from .._training import Input, descriptor_of
 from ..errors import FederatedError
-from .contents import VOCABULARIES
+from .contents import VOCABULARIES, settings_defect
 from .files import fetch
 from .loading import load_tokenizer
 
@@ -16,10 +16,12 @@ ADVICE = "Save the model's tokenizer into that folder with tokenizer.save_pretra
 
 
 def require_tokenizer(training: Mapping[str, Any]) -> None:
-    """Refuse the base of a built-in recipe for text if its tokenizer cannot tell words apart."""
+    """Refuse the base of a built-in recipe for text if a setting is damaged, or it cannot tell words apart."""
     if descriptor_of(training).input not in (Input.TEXTS, Input.CONVERSATIONS):
         return
     folder = fetch(training["base"])
+    if defect := settings_defect(folder):
+        raise FederatedError(f"the base model in {folder} cannot be used: {defect}")
     has_vocabulary = any(any(folder.glob(pattern)) for pattern in VOCABULARIES)
     try:
         if tells_words_apart(load_tokenizer(folder)):
