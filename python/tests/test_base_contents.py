@@ -199,3 +199,11 @@ def test_a_damaged_setting_is_named(name: str, server: Server, tmp_path: Path) -
     base = write(write_base(tmp_path / "tiny", TEMPLATES["turns"][0]), {name: '{"eos_token_id": 1,}'})
     with pytest.raises(FederatedError, match=f": {name} is not valid JSON"):
         server.create("damaged", "chat", base=str(base))
+
+
+def test_the_config_of_another_model_is_named(server: Server, tmp_path: Path) -> None:
+    base = write_base(tmp_path / "tiny", TEMPLATES["turns"][0])
+    config = json.loads((base / "config.json").read_text()) | {"intermediate_size": 7}
+    write(base, {"config.json": json.dumps(config)})
+    with pytest.raises(FederatedError, match=r"down_proj.weight has the shape .* instead of \[\d+, 7\]"):
+        server.create("misshapen", "chat", base=str(base))

@@ -196,9 +196,17 @@ def load(
         options["quantization_config"] = unpacking
     elif load_in_4bit:
         options.update(quantization_config=four_bits(options["dtype"], unquantized), device_map={"": device()})
+    # The error that transformers raises for a wrong shape refers to a log that quiet() suppresses.
+    may_resize = options.pop("ignore_mismatched_sizes", False)
     with torch.random.fork_rng([]):
         torch.default_generator.manual_seed(0)
-        net, report = from_files(kind, folder, output_loading_info=True, **options)
+        net, report = from_files(kind, folder, output_loading_info=True, ignore_mismatched_sizes=True, **options)
+    if report["mismatched_keys"] and not may_resize:
+        name, stored, needed = min(report["mismatched_keys"])
+        raise FederatedError(
+            f"the weights in {folder} do not match the model's config: {name} has the shape {list(stored)}"
+            f" instead of {list(needed)}; use the config.json that was saved with them"
+        )
     initialized = [*report["missing_keys"], *(name for name, *_ in report["mismatched_keys"])]
     missing = sorted(name for name in initialized if may_lack and not may_lack(name))
     if missing:
