@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -11,6 +14,7 @@ from torch import nn
 
 import federated
 from federated import Task
+from federated._models import adapt
 
 RATE, STEPS, ROUNDS, ALPHA = 0.1, 10, 6, 0.5
 # Where a site is sure of itself its data pull harder, so that the mean of what each finds is not what all data say.
@@ -89,3 +93,49 @@ def test_is_the_algorithm_of_the_paper(expected: Any, config: dict[str, Any]) ->
     assert found == pytest.approx(expected(), abs=1e-5)
     # The plain mean would end at 1.25, however many rounds there are.
     assert found == pytest.approx(OPTIMUM, abs=0.1)
+
+
+class Parabola(nn.Module):
+    def __init__(self) -> None:
+        super().__init__()
+        self.weight = nn.Parameter(torch.zeros(1))
+
+    def forward(self, site: torch.Tensor) -> dict[str, torch.Tensor]:
+        return {"loss": (site[:, 0] / 2 * (self.weight - site[:, 1]) ** 2).mean()}
+
+
+def trainer(folder: Path, **options: Any) -> Any:
+    transformers = pytest.importorskip("transformers")
+    arguments = transformers.TrainingArguments(
+        str(folder), max_grad_norm=0, save_strategy="no", disable_tqdm=True, use_cpu=True, **options
+    )
+    return transformers.Trainer(Parabola(), arguments, train_dataset=[{"site": SITES["north"]}])
+
+
+@pytest.mark.filterwarnings("error:SCAFFOLD")
+def test_a_trainers_schedule_does_not_distort_scaffold(tmp_path: Path) -> None:
+    own = trainer(tmp_path, optim="sgd", warmup_steps=5)
+    sites = {name: [{"site": site}] for name, site in SITES.items()}
+    config = {"algorithm": "scaffold", "learning_rate": RATE, "local_epochs": STEPS}
+    run = federated.simulate("pull", own, sites=sites, rounds=ROUNDS, show=False, **config)
+    assert run.last().load(Parabola()).weight.item() == pytest.approx(scaffold(), abs=1e-5)
+
+
+@pytest.mark.parametrize(
+    ("optim", "own_optimizer", "used"),
+    [
+        ("adamw_torch", None, "AdamW"),
+        ("sgd", None, "the rate 5e-05"),
+        ("sgd", partial(torch.optim.SGD, lr=0.01, momentum=0.9), "SGD with momentum"),
+    ],
+)
+def test_scaffold_warns_of_other_steps(
+    desk: Callable[..., Any], tmp_path: Path, optim: str, own_optimizer: Any, used: str
+) -> None:
+    own = trainer(tmp_path, optim=optim)
+    if own_optimizer:
+        own.optimizer = own_optimizer(own.model.parameters())
+    at, model = desk({"weight": np.zeros(1)}, server_optimizer="scaffold", learning_rate=0.01), adapt(own)
+    at.files["FED_CORRECTION"] = at.files["FED_MODEL"]
+    with pytest.warns(UserWarning, match=f"SCAFFOLD needs plain SGD .* 0.01, but this round used {used}"):
+        at.do(model, model.train)

@@ -129,6 +129,7 @@ class Worker:
             with self.model.counting_steps() as steps:
                 metrics = self.train(self.model.target, task)
             task._check_term()
+            task._check_steps()
             # Some return the model itself, as they are used to.
             returned = {} if metrics is self.model.target else numbers(metrics, self.train)
             # FedNova and SCAFFOLD ask for them.

@@ -71,6 +71,10 @@ class Model(ABC):
         """Return a context whose list gains an item per optimizer step, if the model can observe its steps."""
         return nullcontext([])
 
+    def deviation_from_sgd(self, rate: float) -> str | None:
+        """Describe how the last round's observed steps differed from plain SGD at this rate, if they did."""
+        return None
+
     def why_unchanged(self, received: Arrays, trained: Arrays) -> str | None:
         """Return why the last round changed no weight, or None if it changed one."""
         if all(np.array_equal(value, received[name]) for name, value in trained.items()):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
+import math
 import warnings
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -20,13 +21,13 @@ from .._training import ADJUSTED_TENSOR
 from ..errors import ModelError
 from .model import Arrays, Model, is_a, require, some
 
-step_counters: list[Callable[[list[torch.Tensor], float | None], None]] = []
+step_counters: list[Callable[[list[torch.Tensor], torch.optim.Optimizer | None], None]] = []
 
 
-def report_step(parameters: list[torch.Tensor], rate: float | None = None) -> None:
+def report_step(parameters: list[torch.Tensor], optimizer: torch.optim.Optimizer | None = None) -> None:
     """Count a step on these parameters. FedNova and SCAFFOLD need the number of local steps."""
     for count in step_counters.copy():
-        count(parameters, rate)
+        count(parameters, optimizer)
 
 
 def highest_rate(optimizer: torch.optim.Optimizer) -> float | None:
@@ -35,10 +36,16 @@ def highest_rate(optimizer: torch.optim.Optimizer) -> float | None:
     return max((float(rate) for rate in rates if hasattr(rate, "__float__")), default=None)
 
 
+def kind_of(optimizer: torch.optim.Optimizer) -> str:
+    if not isinstance(optimizer, torch.optim.SGD):
+        return type(optimizer).__name__
+    return "SGD with momentum" if any(group["momentum"] for group in optimizer.param_groups) else "SGD"
+
+
 def count_step(optimizer: torch.optim.Optimizer, *_: Any) -> None:
     if step_counters:
         parameters = [parameter for group in optimizer.param_groups for parameter in group["params"]]
-        report_step(parameters, highest_rate(optimizer))
+        report_step(parameters, optimizer)
 
 
 # Register once: PyTorch's hooks are global, and adding or removing one breaks an optimizer step in another thread.
@@ -90,6 +97,7 @@ class ModuleModel(Model):
         self.resting: list[torch.nn.Parameter] = []
         # The learning rates of the last round's steps, and whether any step had a gradient.
         self.step_rates: set[float | None] = set()
+        self.optimizers: set[str] = set()
         self.had_gradient = False
 
     @property
@@ -235,6 +243,13 @@ class ModuleModel(Model):
         tensors, pointers = self.tensors(), {buffer.data_ptr() for buffer in self.module.buffers()}
         return {name for name in names if tensors[self.own_name(name)].data_ptr() in pointers}
 
+    def deviation_from_sgd(self, rate: float) -> str | None:
+        if others := self.optimizers - {"SGD"}:
+            return min(others)
+        rates = [used for used in self.step_rates if used is not None]
+        farthest = max(rates, key=lambda used: abs(used - rate), default=rate)
+        return None if math.isclose(farthest, rate, rel_tol=0.01) else f"the rate {farthest:g}"
+
     def why_unchanged(self, received: Arrays, trained: Arrays) -> str | None:
         tensors = self.tensors()
         # Running statistics change without an optimizer, and loading rounds the weights to the model's dtype.
@@ -256,16 +271,18 @@ class ModuleModel(Model):
         ids = {id(parameter) for parameter in self.target.parameters()}
         steps: list[int] = []
         updates: Counter[int] = Counter()
-        self.step_rates, self.had_gradient = set(), False
+        self.step_rates, self.optimizers, self.had_gradient = set(), set(), False
 
-        def count(parameters: list[torch.Tensor], rate: float | None) -> None:
+        def count(parameters: list[torch.Tensor], optimizer: torch.optim.Optimizer | None) -> None:
             own = [parameter for parameter in parameters if id(parameter) in ids]
             if not own:
                 return
             updates.update(set(map(id, own)))
             if max(updates.values()) > len(steps):
                 steps.append(1)
-            self.step_rates.add(rate)
+            self.step_rates.add(None if optimizer is None else highest_rate(optimizer))
+            if optimizer is not None:
+                self.optimizers.add(kind_of(optimizer))
             self.had_gradient = self.had_gradient or any(parameter.grad is not None for parameter in own)
 
         step_counters.append(count)

@@ -59,6 +59,9 @@ def session_arguments(trainer: Any, task: Task) -> dict[str, Any]:
         arguments["warmup_steps"] = 0
     if "learning_rate_schedule" in task.config and trainer.args.lr_scheduler_type != SchedulerType.CONSTANT:
         arguments.update(lr_scheduler_type=SchedulerType.CONSTANT_WITH_WARMUP, lr_scheduler_kwargs={})
+    if task._has_term and task._is_scaffold and trainer.args.optim == "sgd":
+        # The coordinator and fed both assume one rate for all steps when they derive gradients from the update.
+        arguments.update(lr_scheduler_type=SchedulerType.CONSTANT, lr_scheduler_kwargs={}, warmup_steps=0)
     return arguments
 
 

@@ -67,6 +67,7 @@ class Task(Aliased):
         self._report = report
         self._correction: Arrays = load_file(files["FED_CORRECTION"]) if "FED_CORRECTION" in files else {}
         self._has_term = self.trains and (self.config.get("proximal_mu", 0) > 0 or bool(self._correction))
+        self._is_scaffold = bool(self._correction) and self.config.get("server_optimizer") == "scaffold"
         # Whether train() has requested the proximal term or one of its inputs.
         self._heeds_term = False
         if self._has_term:
@@ -113,6 +114,16 @@ class Task(Aliased):
             warnings.warn(
                 "the session's algorithm needs a proximal term, but train() did not use it;"
                 " add task.proximal() to the loss",
+                stacklevel=2,
+            )
+
+    def _check_steps(self) -> None:
+        """Warn if SCAFFOLD cannot recover the mean gradient, which it takes to be -update / (steps * rate)."""
+        if self._is_scaffold and (used := self._model.deviation_from_sgd(self.learning_rate)):
+            warnings.warn(
+                f"SCAFFOLD needs plain SGD at the session's learning rate, {self.learning_rate:g}, but this round used"
+                f" {used}. Its corrections have the wrong size, so they may do nothing or make training diverge."
+                ' Use SGD at that rate (for a Trainer, set optim="sgd" and learning_rate), or the algorithm fed_prox',
                 stacklevel=2,
             )
 

@@ -86,6 +86,9 @@ class TrainerModel(Model):
     def counting_steps(self) -> AbstractContextManager[list[int]]:
         return self.model.counting_steps()
 
+    def deviation_from_sgd(self, rate: float) -> str | None:
+        return self.model.deviation_from_sgd(rate)
+
     def why_unchanged(self, received: Arrays, trained: Arrays) -> str | None:
         reason = self.model.why_unchanged(received, trained)
         if reason and self.target.model is not self.model.target:
