@@ -41,6 +41,7 @@ def test_both_know_all_commands(programs: Path) -> None:
     assert re.findall(r"^  workload (\S+)", fed("workload", "-h").stdout, re.MULTILINE) == [
         "create",
         "upload-base",
+        "cancel-upload",
         "invite",
         "revoke",
         "list",
