@@ -132,6 +132,8 @@ INSERT INTO test.rules (entries, for_group, for_member, probe) VALUES
 	'allowed, because the caller is its group', $$ SELECT test.call($who, $quoted) $$),
 (ARRAY['island_states()', 'islands'], 'listed', 'listed, with its group''s suspension', $$ SELECT count(*) FROM $relation WHERE host_id = $who $$),
 (ARRAY['balances', 'accounts'], 'listed with its own account', 'listed with its own account', $$ SELECT count(*) FROM $relation WHERE holder = $who $$),
+('{version_islands}', 'listed only in place of members that were not recorded', NULL, $$
+	SELECT test.train('open'); SELECT count(*) > 0 FROM $relation WHERE host_id = $who $$),
 ('{tokens}', 'listed', 'listed if it has a token of its own', $$
 	SELECT federated_issue_token($who, 'island'); SELECT count(*) FROM $relation WHERE host_id = $who $$),
 (ARRAY['eligible_islands(federated_find_workload(''w''))', 'site_data(federated_find_workload(''w''))', 'update_pages(test.sid(''open''), 1)',
@@ -182,7 +184,7 @@ WITH exposed AS (
 	SELECT name FROM test.entries
 	-- These name a region at its parent coordinator, or serve the views above.
 	UNION SELECT unnest('{region_round,audit_ledger,audit_since,caller_island,participant_cap,sees_account,spent_by_participant,spent_by_workload}'::text[])
-	UNION SELECT 'deleted_record_sessions'
+	UNION VALUES ('deleted_record_sessions'), ('read_version_islands')
 )
 SELECT exposed.name AS without_rule, known.name AS not_in_the_catalogs FROM exposed FULL JOIN known USING (name)
 WHERE exposed.name IS NULL OR known.name IS NULL ORDER BY 1, 2;

@@ -90,7 +90,7 @@ SELECT federated_suspend_island('app', 'gone');
 SELECT test.sources(2);
 ROLLBACK;
 
--- A fleet is named as its group. A start does not read it, and a deleted session does not keep it
+-- A fleet is named as its group, and a start does not read it
 BEGIN;
 WITH a AS (INSERT INTO federated.accounts (kind, holder)
 		   SELECT 'island', 'app.' || generate_series(1, 300) RETURNING *),
@@ -108,15 +108,13 @@ SELECT count(*) FROM federated.version_islands WHERE version = 4 AND departed;
 ROLLBACK TO grouped;
 UPDATE federated.islands SET group_name = NULL;
 SELECT test.notices(:'second'), json_array_length(federated.departures(:w) -> 'sites');
-ROLLBACK TO grouped;
-UPDATE federated.sessions SET config = config || '{"intermittent": true}' WHERE id = :'second';
-SELECT federated_delete_session(:'second') IS NOT NULL;
-SELECT test.sources(4), (SELECT count(*) FROM federated.kept_islands);
 ROLLBACK;
 
--- The answer survives the deletion of sessions, and the trash
-CREATE TABLE test.before AS TABLE federated.version_islands;
+-- Deleted sessions keep their sites but not a group's members, also through the trash
+SELECT test.sources(4);
 SELECT count(federated_delete_session(id)) FROM federated.sessions;
+SELECT test.sources(4);
+CREATE TABLE test.before AS TABLE federated.version_islands;
 SET federated.trash_retention = '1d';
 SELECT federated_delete_workload(:w, true) IS NOT NULL;
 SELECT federated_undelete('weekly') IS NOT NULL;
@@ -129,9 +127,7 @@ SELECT federated_remove_island('island-c');
 SELECT federated_register_island('island-c', '{}', 'regress_c') > 0, test.accept(:w, 'c');
 SELECT test.sources(4);
 
--- Releases 0.6.0 and 0.7.0 kept only the sites of a deleted session, and earlier ones kept nothing
-TRUNCATE federated.kept_islands;
-SELECT test.sources(4);
+-- Such a group has left once all its members have. Releases before 0.6.0 kept nothing of a deleted session
 SELECT test.run_as('regress_' || x, format('SELECT federated_refuse_workload(%s)', :w)) FROM unnest('{a,b}'::text[]) x;
 SELECT test.sources(4);
 TRUNCATE federated.kept_trainers;

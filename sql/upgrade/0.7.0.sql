@@ -14,16 +14,6 @@ UPDATE federated.tokens t SET revoked_at = now()
 WHERE t.role = 'federated_invited' AND t.workload_id IS NOT NULL AND t.revoked_at IS NULL AND t.expires_at > now()
   AND NOT EXISTS (SELECT FROM federated.invitations i WHERE i.jti = t.jti);
 
-CREATE TABLE federated.kept_islands (
-	session_id	uuid,
-	host_id		text,
-	group_name	text,
-	first_round	integer NOT NULL,
-	workload_id	bigint NOT NULL REFERENCES federated.workloads ON DELETE CASCADE,
-	PRIMARY KEY (session_id, host_id)
-);
-CREATE INDEX ON federated.kept_islands (workload_id);
-
 CREATE TABLE federated.round_evidence (
 	round_id	bigint PRIMARY KEY REFERENCES federated.rounds ON DELETE CASCADE,
 	cohort		jsonb NOT NULL,

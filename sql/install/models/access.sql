@@ -50,7 +50,6 @@ LEFT JOIN federated.workload_heads h ON h.version_id = v.id;
 COMMENT ON VIEW federated.lineage IS
 	'Every version with its parent and the import that it descends from. depth is the number of rounds since the import';
 
-ALTER TABLE federated.kept_islands ENABLE ROW LEVEL SECURITY;
 
 CREATE OR REPLACE VIEW federated.version_islands WITH (security_invoker = true) AS
 SELECT v.id AS version_id, v.workload_id, w.name AS workload, v.version,

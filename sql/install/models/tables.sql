@@ -172,16 +172,3 @@ COMMENT ON TABLE federated.trash IS 'Deleted workloads and weights, kept for fed
 COMMENT ON COLUMN federated.trash.version IS 'Version whose weights were deleted; NULL: the whole workload';
 COMMENT ON COLUMN federated.trash.content IS 'What federated_undelete() puts back';
 COMMENT ON COLUMN federated.trash.vectors IS 'Vectors whose pages wait here';
-
-CREATE TABLE federated.kept_islands (
-	session_id	uuid,
-	host_id		text,
-	group_name	text,
-	first_round	integer NOT NULL,
-	workload_id	bigint NOT NULL REFERENCES federated.workloads ON DELETE CASCADE,
-	PRIMARY KEY (session_id, host_id)
-);
-CREATE INDEX ON federated.kept_islands (workload_id);
-COMMENT ON TABLE federated.kept_islands IS 'Islands that trained in a deleted session. Read federated.version_islands';
-COMMENT ON COLUMN federated.kept_islands.host_id IS 'Name of the Island, which may have been removed since';
-COMMENT ON COLUMN federated.kept_islands.first_round IS 'First round whose result contains an update of the Island';

@@ -42,8 +42,7 @@ BEGIN
 	-- A consent that is being withdrawn must not end up in the trash.
 	PERFORM FROM federated.consents c WHERE c.workload_id = workload.id ORDER BY c.island_id FOR UPDATE;
 	FOREACH relation IN ARRAY '{workloads,tensors,model_versions,workload_heads,head_moves,
-								consents,sample_ceilings,kept_trainers,kept_islands,kept_estimates,
-								public_answers}'::name[] LOOP
+								consents,sample_ceilings,kept_trainers,kept_estimates,public_answers}'::name[] LOOP
 		EXECUTE format('SELECT jsonb_agg(to_jsonb(t) ORDER BY t) FROM federated.%I t WHERE t.%I = $1%s', relation,
 					   CASE relation WHEN 'workloads' THEN 'id' ELSE 'workload_id' END,
 					   CASE relation WHEN 'model_versions' THEN ' AND t.status IN (''ready'', ''retired'')' ELSE '' END)
@@ -179,8 +178,7 @@ BEGIN
 			DETAIL = 'The deleted workload cannot be restored, because a newer workload uses its name.';
 	END IF;
 	FOREACH relation IN ARRAY '{workloads,tensors,model_versions,version_details,workload_heads,head_moves,
-								consents,sample_ceilings,kept_trainers,kept_islands,kept_estimates,
-								public_answers}'::name[] LOOP
+								consents,sample_ceilings,kept_trainers,kept_estimates,public_answers}'::name[] LOOP
 		rows := entry.content -> relation;
 		IF relation IN ('consents', 'sample_ceilings') THEN
 			rows := (SELECT jsonb_agg(c) FROM jsonb_array_elements(nullif(rows, 'null')) c WHERE (c ->> 'island_id')::bigint IN (SELECT i.id FROM federated.islands i));

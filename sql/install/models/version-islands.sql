@@ -61,21 +61,6 @@ $$;
 COMMENT ON FUNCTION federated.first_updates(uuid) IS
 	'List the Islands that trained in an existing session, each with its first round';
 
--- Deleting a fleet's session must free its rows, so kept_trainers alone stands for the groups of such a session.
-CREATE OR REPLACE FUNCTION federated.keep_islands(session federated.sessions) RETURNS void
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	INSERT INTO federated.kept_islands
-	SELECT session.id, f.host_id, f.group_name, f.first_round, session.workload_id
-	FROM federated.first_updates(session.id) f
-	WHERE f.group_name IS NULL OR NOT federated.is_intermittent(session.config);
-END
-$$;
-COMMENT ON FUNCTION federated.keep_islands(federated.sessions) IS
-	'Keep the Islands that trained in a session that is about to be deleted';
-
 CREATE OR REPLACE FUNCTION federated.stage_sources(stage federated.model_versions, secret_sessions uuid[],
 												   is_too_large boolean)
 RETURNS TABLE (host_id text, group_name text, gap text)
@@ -94,13 +79,11 @@ BEGIN
 		RETURN;
 	END IF;
 	RETURN QUERY
-	WITH kept AS (SELECT * FROM federated.kept_islands k WHERE k.session_id = made_by)
 	SELECT f.host_id, f.group_name, NULL FROM federated.first_updates(made_by) f WHERE f.first_round <= stage.round_no
 	UNION ALL
-	SELECT k.host_id, k.group_name, NULL FROM kept k WHERE k.first_round <= stage.round_no
-	UNION ALL
+	-- A deleted session keeps its sites, but no name of a group's member.
 	SELECT t.site, NULL, CASE WHEN t.members IS NOT NULL THEN 'not_recorded' END FROM federated.kept_trainers t
-	WHERE t.session_id = made_by AND t.site NOT IN (SELECT coalesce(k.group_name, k.host_id) FROM kept k)
+	WHERE t.session_id = made_by
 	UNION ALL
 	SELECT NULL, NULL, 'parent_coordinator'
 	WHERE EXISTS (SELECT FROM federated.sessions s WHERE s.id = made_by AND s.upper_session IS NOT NULL)

@@ -219,7 +219,6 @@ AS $$
 BEGIN
 	PERFORM federated.backfill_versions();
 	PERFORM federated.keep_trainers(s), federated.keep_estimate(s) FROM federated.sessions s WHERE s.id = session_id;
-	PERFORM federated.keep_islands(s) FROM federated.sessions s WHERE s.id = session_id;
 	PERFORM federated.charge_reserved(session_id);
 	PERFORM federated.delete_attempts(session_id);
 	INSERT INTO federated.deleted_totals (name, labels, value)
