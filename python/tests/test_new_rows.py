@@ -50,6 +50,7 @@ class Member:
         ({"sex": "woman"}, "treated as missing", 'sex is "woman"', "--map"),
         ({"sex": ""}, "missing", "sex is missing", "export"),
         ({"age": 150}, "clamped or out of range", "age is 150", "unit"),
+        ({"age": 900}, "left out", "age is 900", "unit"),
         ({"age": "old"}, "left out", "age: ", "Correct"),
         ({"ill": "transferred"}, "left out", 'ill is "transferred"', "new workload"),
         ({"surplus": "cell"}, "left out", "cells", "Correct"),
@@ -63,6 +64,7 @@ def test_old_rows_do_not_dilute_a_loss_in_any_order(fault, kind, cause, remedy):
         (alert,) = member.read(rows).alerts
         assert f"New rows, {kind}: 20 of 50 (40%, compared with 0% when you agreed)" in alert
         assert cause in alert and remedy in alert
+        assert ("new label" in alert) == ("ill" in fault)
     assert not member.read(old).lines
 
 
@@ -96,7 +98,7 @@ def test_texts_with_a_new_label_are_named():
     old = texts(range(100), "card") + texts(range(100, 200), "loan")
     member = Member(old, new_training("text", labels=["card", "loan"]))
     (alert,) = member.read(texts(range(200, 210), "crypto") + old).alerts
-    assert "left out: 10 of 10" in alert and "crypto" in alert
+    assert "left out: 10 of 10" in alert and "crypto" in alert and "new workload" in alert
 
 
 @pytest.mark.parametrize("counts", [(20, 50, 0, 3000), (3, 3, 1, 12), (40, 200, 31, 313)])

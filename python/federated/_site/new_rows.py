@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import math
+import re
 import shutil
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
@@ -32,10 +33,15 @@ ENOUGH_TO_PASS = 200
 MAX_LOSSES, MAX_CAUSES = 10, 3
 
 REMEDIES = {
-    Kind.LEFT_OUT: "Correct these rows, or translate a spelling with --map. A new label needs a new workload.",
+    Kind.LEFT_OUT: "Correct these rows.",
     Kind.UNKNOWN: "Correct these values, or translate them with --map COLUMN:VALUE=KNOWN.",
     Kind.OUTSIDE: "Check the column's unit. If the values are right, ask the workload's creator for a wider range.",
     Kind.MISSING: "Check that your export still fills this column.",
+}
+# Recipes give the reason for leaving out a row only as text.
+REMEDIES_BY_CAUSE = {
+    "must be one of|label": "Translate another spelling of a label with --map. A new label needs a new workload.",
+    "outside the range": REMEDIES[Kind.OUTSIDE],
 }
 
 
@@ -128,6 +134,11 @@ def g_statistic(lost: int, rows: int, lost_before: int, rows_before: int) -> flo
     return 2 * (apart - log_likelihood(lost + lost_before, rows + rows_before))
 
 
+def remedy(kind: Kind, causes: str) -> str:
+    specific = [text for cause, text in REMEDIES_BY_CAUSE.items() if kind is Kind.LEFT_OUT and re.search(cause, causes)]
+    return " ".join([REMEDIES[kind], *specific])
+
+
 def compare(rows: CheckedRows, is_new: Array, known: KnownRows) -> Findings:
     alerts, notes, total = [], [], int(is_new.sum())
     for loss in rows.losses:
@@ -137,9 +148,10 @@ def compare(rows: CheckedRows, is_new: Array, known: KnownRows) -> Findings:
             continue
         before = known.lost.get(loss.key, 0)
         share, share_before = lost / total, before / max(1, known.rows)
+        causes = "; ".join(rows.causes(loss, affected)[:MAX_CAUSES])
         line = one_line(
             f"New rows, {loss.kind.value}: {lost:,} of {total:,} ({share:.0%}, compared with {share_before:.0%} when"
-            f" you agreed). {'; '.join(rows.causes(loss, affected)[:MAX_CAUSES])}. {REMEDIES[loss.kind]}"
+            f" you agreed): {causes}. {remedy(loss.kind, causes)}"
         )
         is_large = lost >= MIN_ROWS and share - share_before >= rows.min_rise
         if is_large and g_statistic(lost, total, before, known.rows) >= MIN_G:
