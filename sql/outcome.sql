@@ -84,6 +84,10 @@ SELECT test.box(test.run(format('[[{%1$s: %2$s}, {%1$s: %2$s}], [%3$s, %3$s]]', 
 FROM (VALUES ('accuracy', 0.90, 0.97, 72), ('accuracy', 0.92, 0.97, 72), ('accuracy', 0.97, 0.96, 72),
 			 ('accuracy', 0.1, 1, 14), ('loss', 7.087, 7.050, 500), ('loss', 7.087, 6.34, 500)) c (metric, before, after, n);
 
+-- The held-out rows can choose only among several rounds
+SELECT test.doc(test.run(curve, '{"publish": "best"}'))::text LIKE '%rows chose the published round%'
+FROM jsonb_array_elements('[[[3, 3], [2, 2]], [[3, 3], [2, 2], [1, 1]]]') curve;
+
 -- A score between 0 and 1 need not be a share of the examples
 SELECT test.box(test.run('[[{"hits": 0.01}, {"hits": 0.01}], [{"hits": 0.02}, {"hits": 0.02}]]', '{"best_metric": "hits"}'));
 -- Masked means cannot be reweighted. No Island's loss changes here, but the weights or the Islands do

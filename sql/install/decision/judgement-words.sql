@@ -256,7 +256,7 @@ BEGIN
 		 'The model was fitted on these rows, so the figure tends to be too good.'),
 		('selected_round', false, is_own AND best @> '{"selected": true}',
 		 'The same rows chose the published round, so the figure tends to be too good.'),
-		('selected_round', false, best ->> 'kind' = 'evaluation'
+		('selected_round', false, best ->> 'kind' = 'evaluation' AND session.total_rounds > 1
 			AND (session.config ->> 'publish' = 'best' OR session.config ?| '{target,patience}'),
 		 'These rows may have chosen the published round, so the figure can be too good.')
 	) c (code, warns, applies, text) WHERE c.applies;

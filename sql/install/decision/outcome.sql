@@ -117,7 +117,9 @@ BEGIN
 		'comparison', CASE WHEN frozen.is_final THEN frozen.comparison ELSE federated.verdict_on_base(session) END,
 		'candidates', CASE WHEN is_first THEN federated.candidate_count(session) END,
 		'first_model', CASE WHEN is_first THEN jsonb_build_object('baseline_loss', result.evaluation -> 'baseline_loss',
-			'majority_accuracy', result.evaluation -> 'majority_accuracy') END);
+			'majority_accuracy', result.evaluation -> 'majority_accuracy') END)
+		-- A single round leaves nothing to choose, whatever the config says.
+		|| CASE session.total_rounds WHEN 1 THEN '{"selected": false}'::jsonb ELSE '{}' END;
 END
 $$;
 COMMENT ON FUNCTION federated.training_evidence(federated.sessions, federated.rounds) IS
