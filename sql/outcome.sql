@@ -88,6 +88,12 @@ FROM (VALUES ('accuracy', 0.90, 0.97, 72), ('accuracy', 0.92, 0.97, 72), ('accur
 SELECT test.doc(test.run(curve, '{"publish": "best"}'))::text LIKE '%rows chose the published round%'
 FROM jsonb_array_elements('[[[3, 3], [2, 2]], [[3, 3], [2, 2], [1, 1]]]') curve;
 
+-- If the verdict is missing because a site has not paired its losses, the caveat says so
+SELECT paired, c ->> 'text' FROM generate_series(0, 2) paired,
+	 federated.change_test('{"metric": "loss", "before": 2, "after": 1, "common": 3}',
+						   jsonb_build_object(97, paired, 100, 3), '{1, -1, -3}', '{50, 50, 50}', 1) verdict,
+	 federated.evidence_caveats(NULL, '{}', verdict || '{"code": "not_judged"}', '{}') c;
+
 -- A score between 0 and 1 need not be a share of the examples
 SELECT test.box(test.run('[[{"hits": 0.01}, {"hits": 0.01}], [{"hits": 0.02}, {"hits": 0.02}]]', '{"best_metric": "hits"}'));
 -- Masked means cannot be reweighted. No Island's loss changes here, but the weights or the Islands do

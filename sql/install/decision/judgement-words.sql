@@ -237,7 +237,9 @@ BEGIN
 		('few_cases', false, best @> '{"overall": {"reliable": false}}',
 		 'The figure is unreliable: an outcome has fewer than ten cases.'),
 		('no_variance', false, verdict ->> 'code' = 'not_judged',
-		 'The sites'' reports cannot show whether this difference is more than chance.'),
+		 concat('The sites'' reports cannot show whether this difference is more than chance.',
+				' Of the sites, ' || (verdict ->> 'unpaired') || ' did not compare the two versions row by row. That'
+				' needs fed 0.8.0 or later, consent to share counts, and the same data throughout the session.')),
 		('skill_decides', false, verdict ? 'skill' AND verdict ->> 'code' <> 'not_judged' AND CASE figure ->> 'metric'
 			WHEN 'auc' THEN (coalesce(figure -> 'low', figure -> 'value') > '0.5') <> (verdict ->> 'code' = 'better')
 			WHEN 'accuracy' THEN verdict ->> 'code' <> 'better' END,

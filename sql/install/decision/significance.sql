@@ -153,6 +153,10 @@ BEGIN
 	-- So few Islands that even their unanimity could be chance cannot show that a change is small.
 	IF p_value IS NULL OR p_value >= level AND test IN ('sites', 'signs')
 		AND 0.5::float8 ^ least(cardinality(changes) - 1, 100) >= level THEN
+		IF comparison ->> 'metric' = 'loss' AND NOT comparison ? 'median_change'
+			AND federated.slot(sums, 97) BETWEEN 1 AND islands - 1 THEN
+			RETURN jsonb_build_object('unpaired', round(islands - federated.slot(sums, 97)));
+		END IF;
 		RETURN '{}';
 	END IF;
 	RETURN jsonb_build_object('test', test, 'beyond_chance', p_value < level)
