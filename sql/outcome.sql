@@ -94,6 +94,11 @@ SELECT paired, c ->> 'text' FROM generate_series(0, 2) paired,
 						   jsonb_build_object(97, paired, 100, 3), '{1, -1, -3}', '{50, 50, 50}', 1) verdict,
 	 federated.evidence_caveats(NULL, '{}', verdict || '{"code": "not_judged"}', '{}') c;
 
+-- Sites follow a rollback even to a recipe's untrained model
+SELECT test.doc(test.run('[[2, 2], [1, 1]]')) ->> 'workload_id' AS untrained \gset
+SELECT federated_set_training(:untrained, '{"recipe": "table"}') \gset
+SELECT federated_rollback(:untrained, 1) AS back, federated_rollback(:untrained, 2) AS forth \gset
+
 -- A score between 0 and 1 need not be a share of the examples
 SELECT test.box(test.run('[[{"hits": 0.01}, {"hits": 0.01}], [{"hits": 0.02}, {"hits": 0.02}]]', '{"best_metric": "hits"}'));
 -- Masked means cannot be reweighted. No Island's loss changes here, but the weights or the Islands do

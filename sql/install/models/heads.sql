@@ -53,6 +53,12 @@ BEGIN
 		'from', (SELECT v.version FROM federated.model_versions v WHERE v.id = old_id), 'to', target.version,
 		'from_version_id', old_id, 'to_version_id', target.id));
 	PERFORM federated.warn_of_departed(target);
+	IF target.version = 1 AND (federated.get_version(old_id)).parent_id IS NOT NULL
+		AND (federated.get_workload(target.workload_id)).training ? 'recipe' THEN
+		PERFORM federated.warn('no site has trained version 1, and it now replaces the sites'' trained model',
+			hint => 'To keep a trained model in use while you train from scratch, make it current again, and start a'
+					' session with {"base_version": "1", "make_current": "always"}.');
+	END IF;
 	PERFORM federated.make_durable();
 END
 $$;
