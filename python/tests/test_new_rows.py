@@ -144,7 +144,9 @@ def test_the_check_fails_until_the_loss_is_fixed_or_accepted(clinic):
     assert "sick" not in clinic.sql("SELECT jsonb_agg(federated.full_capabilities(i))::text FROM federated.islands i")
     restart("--map", "ill:sick=yes", "--yes")
     said = clinic.fed("status", "--check", status=1)
-    assert "sick" not in said and "dose is 15" in said
+    assert "sick" not in said and "dose is 15" in said and "dose is 15" in clinic.log.read_text()
+    said = clinic.fed("join", "--resume", clinic.name, "--dry-run")
+    assert "New rows, clamped" in said and "needs new consent" not in said
     restart("--accept-changes")
     assert "OK" in clinic.fed("status", "--check") and "new rows lose" in clinic.events("agreed")[-1]["changes"][0]
     clinic.stop()

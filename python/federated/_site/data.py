@@ -124,6 +124,7 @@ class SiteData:
         # The members whose data could be read, by host id.
         self.members: dict[str, MemberData] = {}
         self.last_announced: object = None
+        self.last_losses: set[str] = set()
         # The state of the file and the answers at the last reading.
         self.last_source: object = None
         self.declared_samples: int | None = None
@@ -272,16 +273,17 @@ class SiteData:
 
     def record_new_rows(self) -> None:
         """Judge each member's new rows, and tell the owner what has been found since the last reading."""
-        has_alerts = False
+        lines, has_alerts = list[str](), False
         for data in self.members.values():
-            folder, tenant = data.member.folder, data.member.tenant
+            prefix = "" if data.member.tenant is None else f'Tenant "{true_id(data.member.tenant)}": '
             with contextlib.suppress(OSError):
-                if lines := new_rows.record(folder, data.reading):
-                    prefix = "" if tenant is None else one_line(f'Tenant "{true_id(tenant)}":') + " "
-                    say(*(prefix + line for line in lines))
-                    has_alerts |= bool(new_rows.last_findings(folder).alerts)
-        if has_alerts:
+                findings = new_rows.record(data.member.folder, data.reading)
+                lines += [prefix + line for line in findings.lines]
+                has_alerts |= bool(findings.alerts)
+        say(*(news := [line for line in lines if line not in self.last_losses]))
+        if news and has_alerts:
             say(new_rows.advice(self.site.name))
+        self.last_losses = set(lines)
 
     def announcement(self) -> tuple[object, str]:
         """Return what identifies the last reading for the owner, and a description of it."""

@@ -250,7 +250,7 @@ def new_losses(data: SiteData, request: Request) -> list[str]:
         line for one in data.members.values() for line in new_rows.judge(one.member.folder, one.reading)[0].alerts
     ]
     say(*new_rows.shortened(alerts))
-    return ["its new rows lose more than the rows that you agreed to"] if alerts else []
+    return ["its new rows lose more than the rows that you agreed to"] if alerts and not request.dry_run else []
 
 
 def newer_unit(data: SiteData, request: Request) -> list[str]:

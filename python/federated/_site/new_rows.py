@@ -183,14 +183,13 @@ def judge(folder: Folder, reading: Reading) -> tuple[Findings, KnownRows]:
     return findings, known
 
 
-def record(folder: Folder, reading: Reading) -> list[str]:
-    """Judge a reading, and keep the findings for fed status. Return the lines that the last reading did not have."""
-    before = last_findings(folder).lines
+def record(folder: Folder, reading: Reading) -> Findings:
+    """Judge a reading, and keep the findings for fed status."""
     findings, known = judge(folder, reading)
     folder.new_rows.mkdir(exist_ok=True)
     write_json(folder.new_rows / "known.json", asdict(known))
     write_json(folder.new_rows / "findings.json", asdict(findings))
-    return [line for line in findings.lines if line not in before]
+    return findings
 
 
 def accept(folder: Folder, reading: Reading) -> None:
