@@ -1,6 +1,7 @@
 -- Validation: sessions of zero rounds, sums, consent, experiments and the report.
 \pset format unaligned
 \pset footer off
+SET federated.island_timeout = '1h';
 SELECT test.workload('heart <script>', 0) AS w \gset
 SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, %L)', :w, '{"recipe": "table", "options": {"target": "<script>"}}')),
 	   test.accept(:w, 'abcd');
