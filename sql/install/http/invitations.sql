@@ -356,8 +356,10 @@ DECLARE
 	document json;
 BEGIN
 	SELECT json_build_object('host_id', t.host_id, 'invite', federated.token_text(t), 'expires_at', t.expires_at,
-							 'workload', w.name, 'training', w.training, 'owner', w.owner_role, 'max_islands', s.max_islands,
-							 'public_answers', (SELECT p.answers FROM federated.public_answers p WHERE p.workload_id = w.id))
+							 'workload', w.name, 'training', w.training, 'owner', w.owner_role,
+							 'max_islands', s.max_islands,
+							 'public_answers',
+							 (SELECT p.answers FROM federated.public_answers p WHERE p.workload_id = w.id))
 	INTO document
 	FROM federated.invitations i JOIN federated.tokens t ON t.jti = i.jti JOIN federated.workloads w ON w.id = i.workload_id
 	JOIN federated.islands s ON s.host_id = t.host_id AND s.suspended_at IS NULL

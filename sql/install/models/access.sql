@@ -39,7 +39,8 @@ SELECT v.id AS version_id, v.workload_id, w.name AS workload, v.version, v.statu
 	   federated.tag_list(v.id) AS tags,
 	   encode(v.digest, 'hex') AS digest, v.created_at, v.published_at,
 	   federated.training_of(w, v.version) #> '{base,origin}' AS base_origin,
-	   CASE WHEN w.training #> '{public_examples,version}' = to_jsonb(r.version) THEN w.training -> 'public_examples' END AS public_examples
+	   CASE WHEN w.training #> '{public_examples,version}' = to_jsonb(r.version)
+	       THEN w.training -> 'public_examples' END AS public_examples
 FROM federated.version_depths() t
 JOIN federated.model_versions v ON v.id = t.id
 LEFT JOIN federated.model_versions r ON r.id = t.root_id

@@ -116,7 +116,8 @@ AS $$
 			|| (facts #>> '{base,origin,version}') || ' of ' || federated.markdown(facts #>> '{base,origin,workload}')
 			|| ', whose digest is `' || (facts #>> '{base,origin,digest}') || E'`.\n\n', '')
 		|| string_agg(format('%s. Version %s: %s', place, made ->> 'version', CASE
-			WHEN made ? 'public_examples' THEN 'trained by its owner on ' || federated.public_examples_text(made -> 'public_examples')
+			WHEN made ? 'public_examples'
+				THEN 'trained by its owner on ' || federated.public_examples_text(made -> 'public_examples')
 			WHEN made ? 'imported_at' THEN format('imported %s', federated.card_time(made ->> 'imported_at'))
 			WHEN made ? 'upper_session' THEN format('received from the parent coordinator, in whose session %s this'
 													' region took part; rounds: %s, regional participants: %s',
@@ -230,7 +231,8 @@ AS $$
 	SELECT CASE
 		WHEN federated.is_simulation() THEN 'This training was simulated: no privacy guarantee. One machine had all the'
 			' data, and no privacy ledger was charged.'
-		WHEN facts #> '{lineage,-1}' ? 'public_examples' THEN 'Its owner has trained this version on public examples, without noise.'
+		WHEN facts #> '{lineage,-1}' ? 'public_examples'
+			THEN 'Its owner has trained this version on public examples, without noise.'
 		WHEN (facts -> 'imported')::boolean THEN 'This version was imported, so nothing is known here about its training data.'
 		WHEN jsonb_typeof(facts -> 'privacy') = 'object' THEN concat_ws(' ', facts #>> '{privacy,statement}',
 			(SELECT 'Outside the guarantee: ' || string_agg(format('(%s) %s.', e.place, e.item), ' ')

@@ -15,7 +15,8 @@ AS $$
 			'"file" of "public_examples" must be a string of at most 255 characters.'
 		WHEN (facts -> 'sha256')::text !~ '^"[0-9a-f]{64}"$' THEN
 			'"sha256" of "public_examples" must be a SHA-256 digest in hexadecimal.'
-		WHEN (facts -> 'examples')::text !~ '^[1-9][0-9]{0,8}$' OR (facts -> 'version')::text !~ '^[1-9][0-9]{0,8}$' THEN
+		WHEN (facts -> 'examples')::text !~ '^[1-9][0-9]{0,8}$'
+			OR (facts -> 'version')::text !~ '^[1-9][0-9]{0,8}$' THEN
 			'"examples" and "version" of "public_examples" must be integers of at least 1.'
 		WHEN jsonb_typeof(facts -> 'answers') <> 'array' OR facts @? 'strict $.answers[*] ? (@.type() != "string")' THEN
 			'"answers" of "public_examples" must be a list of strings.'
@@ -53,6 +54,7 @@ LANGUAGE sql IMMUTABLE STRICT
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT format('%s public examples from `%s` (SHA-256 `%s`), which get no privacy protection',
-				  facts ->> 'examples', regexp_replace(facts ->> 'file', '[`<>[:cntrl:]]', '?', 'g'), facts ->> 'sha256')
+				  facts ->> 'examples', regexp_replace(facts ->> 'file', '[`<>[:cntrl:]]', '?', 'g'),
+				  facts ->> 'sha256')
 $$;
 COMMENT ON FUNCTION federated.public_examples_text(jsonb) IS 'Name public examples in Markdown; NULL if there are none';

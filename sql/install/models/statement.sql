@@ -15,7 +15,8 @@ AS $$
 	SELECT jsonb_agg(jsonb_strip_nulls(jsonb_build_object('version', v.version,
 				'imported_at', CASE WHEN v.source_id IS NULL THEN v.created_at END,
 				'public_examples', (SELECT w.training -> 'public_examples' FROM federated.workloads w
-									WHERE w.id = v.workload_id AND w.training #> '{public_examples,version}' = to_jsonb(v.version)),
+									WHERE w.id = v.workload_id
+									  AND w.training #> '{public_examples,version}' = to_jsonb(v.version)),
 				'base_version', v.provenance -> 'base_version', 'session_id', coalesce(v.session_id, federated.private_session_of(v.id)),
 				'upper_session', v.provenance -> 'upper_session', 'rounds', v.round_no,
 				'participants', v.provenance -> 'participants')) ORDER BY v.id)

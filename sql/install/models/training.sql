@@ -42,7 +42,8 @@ DECLARE
 		WHEN training IS NULL THEN NULL
 		WHEN jsonb_typeof(training) <> 'object' THEN 'It must be a JSON object.'
 		WHEN unknown IS NOT NULL THEN format('"%s" is not known. The allowed keys are recipe, recipe_revision,'
-			' requires_fed, base, options, config, metric_bounds, privacy, adapter, adjusted and public_examples.', unknown)
+			' requires_fed, base, options, config, metric_bounds, privacy, adapter, adjusted'
+			' and public_examples.', unknown)
 		WHEN coalesce(jsonb_typeof(training -> 'recipe'), '') <> 'string'
 			OR training ->> 'recipe' !~ '^[A-Za-z_][A-Za-z0-9_]*(([.][A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*)?$' THEN
 			'"recipe" must be the name of a recipe, such as "chat", or "module:class".'
