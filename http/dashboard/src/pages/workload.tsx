@@ -150,7 +150,7 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
         <div class="main-column">
           <Facts model={model} />
           {model.workload.training?.base && <BaseModel workload={model.workload} who={who} />}
-          <DepartedSites workloadId={id} current={model.version?.version} />
+          {who.role !== 'island' && <DepartedSites workloadId={id} current={model.version?.version} />}
           <Validations workloadId={id} />
           <WorkloadIslands workload={model.workload} who={who} />
           <VersionTree title="Model versions" workload={model.workload} mark={String(model.version?.version)} />
