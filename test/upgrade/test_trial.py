@@ -641,7 +641,9 @@ def test_a_report_keeps_its_words_and_figures(trial: Trial, before: Observed, af
         # This note was untrue beside other results by site, and has been corrected.
         note = "There are no results by site: privacy protections hid them, or the sites have not agreed to them."
         assert note not in old or "This estimate is not broken down by site." in new
-        assert_words_kept(old.replace(note, ""), new)
+        # The cohort's caption was untrue once a file had grown. The counts below it must stay.
+        caption = r"Each site reported these counts[^.]*\.(\s*Where the fit had[^.]*\.)?"
+        assert_words_kept(re.sub(caption, "", old.replace(note, "")), new)
 
 
 @pytest.mark.since("0.5.0")
