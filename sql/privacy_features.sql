@@ -17,6 +17,15 @@ SELECT federated_import_model(
 FROM unnest('{statistics,record statistics}'::text[]) name;
 SELECT federated_set_training(federated_find_workload('record statistics'),
 							  ('{"recipe": "table", ' || :'privacy' || '}')::jsonb);
+SELECT federated_import_model(
+	test.run_as('regress_creator', 'SELECT federated_create_workload(''corrected'')')::bigint,
+	test.safetensors('{"q.lora_A.weight":{"dtype":"F32","shape":[8,1],"data_offsets":[0,32]},'
+					 '"q.lora_B.weight":{"dtype":"F32","shape":[1,8],"data_offsets":[32,64]},'
+					 '"head.federated_correction.weight":{"dtype":"F32","shape":[1,1],"data_offsets":[64,68]}}',
+					 decode(repeat('00', 68), 'hex'))) > 0;
+SELECT federated_set_training(federated_find_workload('corrected'), jsonb_build_object(
+	'recipe', 'chat', 'public_examples',
+	jsonb_build_object('file', 'faq.csv', 'examples', 1, 'sha256', repeat('0', 64), 'version', 1, 'tokens', 1)));
 
 -- Returns "ok", or the SQLSTATE and the first name in the error.
 CREATE FUNCTION test.verdict(workload text, config jsonb, rounds integer DEFAULT 1) RETURNS text
@@ -55,6 +64,9 @@ FROM (VALUES
 		{"secure_aggregation": true, "secagg_metric_bounds": {"evaluation": {"loss": 1}}},
 		{"make_current": "unless_worse"}, {"algorithm": "q_fed_avg"}, {"aggregation": "q_fed_avg"},
 		{"price": {"per_thousand_samples": 1, "max_samples": 9}, "budget": 9, "max_participants": 2}]'),
+	('correction', 'corrected', '{"dp_mode": "record", "dp_sigma": 9}', '[{}, {"algorithm": "fed_prox"},
+		{"lora": "zero_factor"}, {"train_turns": ["lora_B"]}, {"aggregation": "product_mean"},
+		{"algorithm": "fed_adam"}]'),
 	('regression', 'regression', '{}', '[{}, {"dp_sigma": 9}]'),
 	('selecting', 'selecting', '{}', '[{"dp_sigma": 9}]'),
 	('statistics', 'statistics', '{}', '[{}, {"dp_sigma": 9}]'),
@@ -76,6 +88,13 @@ RETURN NOT EXISTS (
 		e.config, e.workload)), split_part(rule.allowed, '{', 1)) > 0);
 SELECT stage, key FROM federated.config_conflicts c
 WHERE (private OR condition::text ~ 'dp_') AND test.lacks_example(c) ORDER BY id;
+
+-- Record-level sessions train only the correction of an output layer, and others only the adapter
+SELECT given, ARRAY(SELECT r.name FROM federated.resting_tensors(w.id, s.config, 1) r ORDER BY r.name COLLATE "C")
+FROM federated.workloads w,
+	 jsonb_array_elements('[{}, {"dp_sigma": 9}, {"lora": "zero_factor"}, {"dp_mode": "record", "dp_sigma": 9}]') given,
+	 federated.planned_session(w, 1, given) s
+WHERE w.name = 'corrected';
 
 -- An evaluation on all rows is outside every epsilon
 SELECT workload, config, test.outcome(current_user, format(

@@ -180,6 +180,12 @@ check_tensors(const FedModel *model, const json_t *config, const Workload *workl
 	if (i == model->n_tensors && i == wanted->n_tensors)
 		return true;
 	is_missing = i < wanted->n_tensors && fed_model_find(model, wanted->tensors[i].spec.name) == NULL;
+	if (is_missing && strstr(wanted->tensors[i].spec.name, ".federated_correction.") != NULL)
+	{
+		fed_error_set(err, FED_ERR_LOCAL, MISMATCH "it lacks the correction that was fitted on the public examples");
+		fed_error_hint(err, "import a version that was exported as NAME.safetensors, or " MERGE_HINT);
+		return false;
+	}
 	fed_error_set(err, FED_ERR_LOCAL, MISMATCH "it %s tensor \"%.300s\", so its setting \"%s\" or its base differs",
 				  is_missing ? "lacks the" : "has the additional",
 				  is_missing ? wanted->tensors[i].spec.name : model->tensors[i].name,

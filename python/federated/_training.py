@@ -16,6 +16,9 @@ ADJUSTED_CONTENTS = ("adjusted_sums", "residual_sums")
 # The tensor for them. Version 0.5.0 refuses an unknown tensor, but strips this prefix, which is torch.compile()'s. Its
 # sites thus take it for the tensor "running_mean", which sorts later and wins, and return a copy of that.
 ADJUSTED_TENSOR = "_orig_mod._orig_mod.running_mean"
+# Record-level sessions train this submodule of a chat model's output layer, if the workload has public examples.
+CORRECTION = "federated_correction"
+CORRECTION_WEIGHT = f".{CORRECTION}.weight"
 
 
 class Input(Enum):
@@ -60,6 +63,8 @@ class Descriptor:
     takes_public_examples: bool = False
     # The variant that a workload without a base gets.
     without_base: Descriptor | None = None
+    # The trainer of a workload whose public examples have fixed the tokens of a correction.
+    correcting_trainer: str = ""
 
     @property
     def is_tabular(self) -> bool:
@@ -89,7 +94,12 @@ class Descriptor:
 
 CHAT_1 = Descriptor(trainer=".chat:Chat", input=Input.CONVERSATIONS, record="conversation", can_stay_unmerged=True)
 CHAT_2 = replace(
-    CHAT_1, release="0.4.0", trainer=".chat:ChatRevision2", adapts_chat_template=True, takes_public_examples=True
+    CHAT_1,
+    release="0.4.0",
+    trainer=".chat:ChatRevision2",
+    correcting_trainer=".chat.corrected:CorrectedChat",
+    adapts_chat_template=True,
+    takes_public_examples=True,
 )
 
 IMAGE_1 = Descriptor(
@@ -190,6 +200,15 @@ class TrainingSpec:
     def descriptor(self) -> Descriptor:
         found = descriptor_named(self.recipe, self.revision)
         return found if self.base else found.without_base or found
+
+    @property
+    def correction_tokens(self) -> int:
+        """Count the tokens whose logits record-level sessions correct. With 0, they train what other sessions do."""
+        return (self.public_examples or {}).get("tokens", 0) if self.descriptor.correcting_trainer else 0
+
+    @property
+    def trainer(self) -> str:
+        return self.descriptor.correcting_trainer if self.correction_tokens else self.descriptor.trainer
 
     @property
     def leaves_privacy_to_sessions(self) -> bool:

@@ -21,11 +21,12 @@ from federated._data.conversations.rules import DEFAULT_RULES, NEW_SITE_RULES  #
 from federated._data.sheet import GROUP  # noqa: E402
 from federated._island.worker import Declined  # noqa: E402
 from federated._site import dataset  # noqa: E402
+from federated._site.consent.dry_run import DryRunTask  # noqa: E402
 from federated._site.data import MemberData  # noqa: E402
 from federated._site.folder import Folder  # noqa: E402
 from federated._site.members import Member  # noqa: E402
 from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E402
-from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
+from federated.recipes.clipping import trainable  # noqa: E402
 from federated.recipes.context import rebind  # noqa: E402
 from federated.recipes.privacy import units_of  # noqa: E402
 from federated.recipes.public import PublicExamples  # noqa: E402
@@ -84,17 +85,21 @@ def redacted_chat(folder, **options):
 
 def public_text(folder, **options):
     training, values = text(folder, **options)
-    return {**training, "public_examples": {"file": "public.csv"}}, values
+    return with_public_examples(training, values, folder), values
 
 
 def public_chat(folder, **options):
     training, values = redacted_chat(folder, **options)
-    return {**training, "public_examples": {"file": "public.csv"}}, values
+    return with_public_examples(training, values, folder), values
 
 
-def start_from_public_examples(recipe, net, values, path):
-    with path.open("w", newline="") as file:
+def with_public_examples(training, values, folder):
+    with (path := folder / "public.csv").open("w", newline="") as file:
         csv.writer(file).writerows([values, *zip(*values.values(), strict=False)])
+    return {**training, "public_examples": PublicExamples(training, path, {}).description}
+
+
+def start_from_public_examples(recipe, net, path):
     (examples := PublicExamples(recipe.training, path, {})).train(net)
     rebind(recipe, public_answers=examples.public_answers)
 
@@ -126,7 +131,8 @@ def counted(sides):
 
 def gradient_sum(recipe, net, units):
     recipe.prepare(net, [example for unit in units for example in unit])
-    return flat(clipped_sum(recipe, net, units, CLIP_NORM, recipe.is_rowwise))
+    mechanism = {"clip_norm": CLIP_NORM, "learning_rate": 1, "noise_multiplier": 1, "steps": 1}
+    return flat(recipe._descent(net, DryRunTask(None, {}), mechanism).clipped_sum(units))
 
 
 WORKLOADS = [table, table_of_0_4_0, text, label_lists, image, chat]
@@ -152,7 +158,7 @@ def test_one_unit_changes_one_unit(workload, scope, unit, tmp_path):
     for parameter in trainable(net):
         torch.nn.init.normal_(parameter, std=0.01)
     if "public_examples" in training:
-        start_from_public_examples(recipe, net, values, tmp_path / "public.csv")
+        start_from_public_examples(recipe, net, tmp_path / "public.csv")
 
     def new_row(patient=None):
         return [patient or draw.choice(["", *[f"p{draw.randrange(25)}"] * 2]), *map(draw.choice, values.values())]

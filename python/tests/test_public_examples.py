@@ -52,6 +52,10 @@ def write(name, rows, columns=("question", "answer")):
     return file
 
 
+def conversations(rows):
+    return [[{"role": "user", "content": asked}, {"role": "assistant", "content": said}] for asked, said in rows]
+
+
 def labelled(name, rows):
     return write(name, rows, ("text", "label"))
 
@@ -74,12 +78,12 @@ def test_the_command_asks_trains_and_names_the_examples(server, llama, capsys, m
     assert commands.run([*words, "--yes"]) == 0
     version, digest = server.version("faq"), hashlib.sha256(file.read_bytes()).hexdigest()
     facts, training = {"file": "faq.jsonl", "examples": 10, "sha256": digest, "version": 1}, version.training
+    facts["tokens"] = len(recipe_of(training)._answer_tokens(talks := conversations(FAQ)))
     assert training["public_examples"] == facts and training["requires_fed"] == "0.8.0"
     assert server._way.rows("lineage", workload="faq")[0]["public_examples"] == facts
     card = server._way.ask("model_card", version_id=version.facts["version_id"])
     assert "10 public examples from `faq.jsonl`" in card and "nothing is known" not in card
     recipe = recipe_of(training)
-    talks = [[{"role": "user", "content": asked}, {"role": "assistant", "content": said}] for asked, said in FAQ]
     assert mean_loss(recipe, version.load(recipe.build()), talks) < 0.6 * mean_loss(recipe, recipe.build(), talks)
 
 
@@ -122,7 +126,7 @@ def test_public_answers_never_change(server, cluster):
     ):
         with pytest.raises(FederatedError, match="cannot be added"):
             change()
-    for key in (*facts, "answers", "rows"):
+    for key in (*facts, "tokens", "answers", "rows"):
         with pytest.raises(FederatedError, match='"public_examples" must be'):
             define(**{key: [1]})
     server.query("SELECT federated_delete_workload(%s::bigint, with_models => true)", number)

@@ -145,14 +145,14 @@ def steps(monkeypatch):
     """The sample and the noisy gradient of each step. The data contribute no gradient."""
     seen = SimpleNamespace(samples=[], gradients=[])
 
-    def zeros(recipe, net, units, *_):
+    def zeros(recipe, net, units, **_):
         seen.samples.append(units)
         return [torch.zeros_like(parameter) for parameter in trainable(net)]
 
     def optimizer(self, net, _):
         return SimpleNamespace(step=lambda: seen.gradients.append(flat(one.grad for one in trainable(net))))
 
-    monkeypatch.setattr(privacy, "clipped_sum", zeros)
+    monkeypatch.setattr("federated.recipes.recipe.clipped_sum", zeros)
     monkeypatch.setattr(Recipe, "make_private_optimizer", optimizer)
     return seen
 

@@ -17,6 +17,7 @@ from .._connections.coordinator import Coordinator
 from .._models import adapt
 from .._moved import Aliased
 from .._results.cards import card_of, libraries
+from .._results.correction import NO_ADAPTER, is_corrected
 from .._results.forms import FORMS, open_model, unpack
 from .._results.origins import FACTS, refuse_strangers, replace_export, write_origin
 from .._results.predictor import RECIPE, table_predictor, write_training
@@ -131,8 +132,14 @@ class Version(Aliased):
         if path.suffix == ".safetensors":
             self._export(path)
             return path
+        return self._save_folder(path, is_for_user=True)
+
+    def _save_folder(self, path: Path, is_for_user: bool = False) -> Path:
         path.mkdir(parents=True, exist_ok=True)
-        self._export(path / "model.safetensors")
+        self._export(file := path / "model.safetensors")
+        if is_for_user and is_corrected(file):
+            file.unlink()
+            raise FederatedError(NO_ADAPTER)
         unpack(path, self.training)
         write_training(path, self.training)
         self._write_card(path)
@@ -156,7 +163,7 @@ class Version(Aliased):
         (folder / "README.md").write_text(card_of(folder, self.card, statement))
 
     def _base(self, given: str | None, source: Path) -> Base:
-        """What was tuned. `source` is a folder that save() has written."""
+        """What was tuned. `source` is a folder that _save_folder() has written."""
         if not any((source / name).exists() for name in ("adapter_config.json", "config.json", RECIPE)):
             raise FederatedError(
                 f'workload "{self.workload}" is not a transformers or PEFT model; save it without an export format'
@@ -185,7 +192,7 @@ class Version(Aliased):
                 )
             return self.save(path)
         with tempfile.TemporaryDirectory() as folder:
-            source = self.save(folder)
+            source = self._save_folder(Path(folder))
             tuned = self._base(base, source)
             path.mkdir(parents=True, exist_ok=True)
             with tempfile.TemporaryDirectory(dir=path) as new:
@@ -208,7 +215,7 @@ class Version(Aliased):
             trained: Pass False to load the base model instead, for comparison.
         """
         with tempfile.TemporaryDirectory() as folder:
-            source = self.save(folder)
+            source = self._save_folder(Path(folder))
             return open_model(source, self._base(base, source), trained)
 
     def _note_held_out(self, metrics: Mapping[str, float]) -> None:

@@ -17,6 +17,7 @@ from safetensors import safe_open
 
 from .._bases.checksums import digest
 from .._bases.files import weights_of
+from .._training import CORRECTION
 from ..errors import ModelError
 from .model import Arrays, Model, is_a, some
 from .modules import ModuleModel, bare, is_statistic, plain_name
@@ -173,7 +174,9 @@ class AdapterModel(ModuleModel):
     def kept(self) -> dict[str, torch.Tensor]:
         trained = self.trained() | self.new_vocabulary()
         extra = {
-            name: tensor for name, tensor in self.below().items() if tensor.data_ptr() in trained or is_statistic(name)
+            name: tensor
+            for name, tensor in self.below().items()
+            if tensor.data_ptr() in trained or is_statistic(name) or f".{CORRECTION}." in name
         }
         return {**self.adapter_tensors(), **extra}
 

@@ -19,6 +19,7 @@ from .._bases.workload_template import workload_template
 from ..errors import FederatedError
 from .adapter_files import recipe_adapter_config
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
+from .correction import CORRECTION_FILE, NO_ADAPTER, merge_correction, separate_correction
 from .layout import add_multimodal_names, add_unloaded_tensors, merged_config
 from .ollama import write_modelfile
 from .unmerged import UNMERGED, open_unmerged
@@ -49,12 +50,13 @@ def unpack(folder: Path, training: Mapping[str, Any] | None = None) -> None:
         metadata = file.metadata() or {}
     if "adapter_config" in metadata:
         model.rename(folder / "adapter_model.safetensors")
+        separate_correction(folder / "adapter_model.safetensors")
         (folder / ADAPTER).write_text(metadata["adapter_config"])
     elif "transformers_config" in metadata:
         (folder / CONFIG).write_text(metadata["transformers_config"])
     elif config := recipe_adapter_config(model, training) or json.loads(metadata.get("imported_adapter_config", "{}")):
         # Programs written for 0.7.0 expect model.safetensors in the folder of an imported adapter.
-        shutil.copy(model, folder / "adapter_model.safetensors")
+        separate_correction(Path(shutil.copy(model, folder / "adapter_model.safetensors")))
         (folder / ADAPTER).write_text(json.dumps(config, indent=2))
 
 
@@ -64,6 +66,8 @@ def write_adapter(source: Path, folder: Path, base: Base) -> None:
         return write_classifier_adapter(source, folder, base)
     if not (source / ADAPTER).exists():
         raise FederatedError('the workload is a full model, not an adapter; export it in the format "merged"')
+    if (source / CORRECTION_FILE).exists():
+        raise FederatedError(NO_ADAPTER)
     config = json.loads((source / ADAPTER).read_text())
     config.update(base_model_name_or_path=base.place, revision=base.revision)
     folder.mkdir(parents=True, exist_ok=True)
@@ -194,6 +198,7 @@ def merge(adapter: Path, base: Base) -> Any:
             f'an adapter of type {kind} cannot be merged into its base model; export it in the format "peft"'
         )
     net = net.merge_and_unload()
+    merge_correction(adapter, net)
     for name, tensor in (*net.named_parameters(), *net.named_buffers()):
         tensor.data = tensor.data.to(dtypes.get(name, usual))
     return net

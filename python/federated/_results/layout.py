@@ -10,6 +10,7 @@ from typing import Any
 from safetensors import safe_open
 
 from .._bases.files import weights_of
+from .correction import UNTIED
 
 INDEX = "model.safetensors.index.json"
 
@@ -54,7 +55,8 @@ def merged_config(base: dict[str, Any], saved: dict[str, Any]) -> dict[str, Any]
     """Combine the base's config with the one that transformers has saved, which may cover only the language model."""
     kept = {key: value for key, value in base.items() if key != "quantization_config"}
     if "text_config" in base and "text_config" not in saved:
-        return kept | {"text_config": base["text_config"] | {"vocab_size": saved["vocab_size"]}}
+        untied = {UNTIED: True, "tie_word_embeddings": False} if saved.get(UNTIED) else {}
+        return kept | untied | {"text_config": base["text_config"] | untied | {"vocab_size": saved["vocab_size"]}}
     return kept | saved
 
 

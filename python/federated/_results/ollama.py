@@ -17,6 +17,7 @@ from .._bases import load_tokenizer
 from .._bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION, end_token, render, takes_system
 from .._bases.workload_template import split_system
 from ..errors import FederatedError
+from .correction import require_own_head
 
 # A placeholder for the text of a follow-up question.
 FOLLOW_UP = "\ue003"
@@ -69,6 +70,7 @@ def said(*command: str | Path) -> str:
 
 def write_modelfile(folder: Path) -> None:
     """Write the Modelfile into a folder that contains a merged model."""
+    require_own_head(folder)
     tokenizer = load_tokenizer(folder)
     lines = []
     if tokenizer.chat_template:

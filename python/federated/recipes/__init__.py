@@ -97,7 +97,7 @@ def recipe_of(training: Mapping[str, Any], split_salt: str | None = None) -> Rec
     spec = TrainingSpec.parse(training)
     # This refuses an unknown recipe or revision. The descriptor may name a variant.
     kind = recipe_class(spec.recipe, spec.revision)
-    recipe = (kind if spec.is_custom else recipe_class(spec.descriptor.trainer))(training)
+    recipe = (kind if spec.is_custom else recipe_class(spec.trainer))(training)
     recipe.split_salt = split_salt
     return recipe
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor, nn
@@ -17,6 +17,15 @@ ROWS_AT_ONCE = 256
 WITHOUT_FLOAT64 = ("mps",)
 # Norms in float32 are raised by this factor, so that rounding does not understate them.
 ROUNDING_MARGIN = 1.001
+
+
+class Descent(NamedTuple):
+    """Holds a recipe's part in a round of DP-SGD. Sampling and noise are the same for all recipes."""
+
+    parameters: list[Tensor]
+    optimizer: torch.optim.Optimizer
+    # Sums the clipped gradients of some units, for each of the parameters.
+    clipped_sum: Callable[[Sequence[Unit]], list[Tensor]]
 
 
 def clipped_sum(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: float, is_rowwise: bool) -> list[Tensor]:

@@ -18,7 +18,7 @@ from tqdm.auto import tqdm
 
 from .._models.task import Task, declare_content
 from ..errors import FederatedError
-from .clipping import ROWS_AT_ONCE, Unit, clip_factors, clipped_sum, parts, trainable
+from .clipping import ROWS_AT_ONCE, Unit, clip_factors, parts
 from .kinds import ExactFit, TableRecipe
 from .loop import micro_batches
 from .recipe import Recipe, Statistic
@@ -174,13 +174,11 @@ class PrivateTrainer:
 
     def descend(self, net: Any, task: Task, units: Sequence[Unit], mechanism: Mapping[str, Any]) -> None:
         recipe, clip_norm = self.recipe, mechanism["clip_norm"]
-        optimizer = recipe.make_private_optimizer(net, mechanism["learning_rate"])
+        parameters, optimizer, clipped_sum = recipe._descent(net, task, mechanism)
         for _ in tqdm(range(mechanism["steps"]), f"round {task.round}/{task.total_rounds}", disable=None, leave=False):
             sample = [units[index] for index in poisson_sample(len(units), mechanism["sampling_rate"]).tolist()]
-            sums = clipped_sum(
-                recipe, net, [list(recipe._redrawn(unit)) for unit in sample], clip_norm, recipe.is_rowwise
-            )
-            for parameter, summed in zip(trainable(net), sums, strict=True):
+            sums = clipped_sum([list(recipe._redrawn(unit)) for unit in sample])
+            for parameter, summed in zip(parameters, sums, strict=True):
                 noise = gaussian(summed.shape or (1,), mechanism["noise_multiplier"] * clip_norm).view_as(summed)
                 parameter.grad = ((summed.cpu() + noise) / DIVISOR).to(parameter)
             if isinstance(proximal := task.proximal(net), Tensor):

@@ -25,6 +25,7 @@ RELEASE = "0.8.0"
 MAX_EXAMPLES, MAX_FILE_BYTES = 10_000, 20_000_000
 # The answers are sent to the coordinator with the workload's definition, and each site stores them.
 MAX_ANSWER_BYTES = 800_000
+MAX_CORRECTED_TOKENS = 2048
 LIMITS = f"between 1 and {MAX_EXAMPLES:,} examples, in at most {size_text(MAX_FILE_BYTES)}"
 # These options protect the sites' rows.
 SITE_OPTIONS = ("group", "mask", "redact")
@@ -90,7 +91,10 @@ class PublicExamples:
         is_plain_file = self.file.is_file() and self.file.suffix.lower() != ".sql" and not self.sheet.digest
         content = self.file.read_bytes() if is_plain_file else json.dumps(self.examples.trained, default=str).encode()
         name = one_line(self.file.absolute().name.encode(errors="replace").decode())
-        return {"file": name, "examples": len(self.examples), "sha256": hashlib.sha256(content).hexdigest()}
+        facts = {"file": name, "examples": len(self.examples), "sha256": hashlib.sha256(content).hexdigest()}
+        if self.recipe._spec.descriptor.correcting_trainer:
+            facts["tokens"] = len(self.recipe._answer_tokens(self.examples.trained))
+        return facts
 
     def problems(self) -> Iterator[str]:
         """Yield the warnings for the creator. They may end up in a log, so they quote no identifier."""
@@ -98,6 +102,8 @@ class PublicExamples:
         yield from (warning.removeprefix(WARNING) for warning in self.sheet.warnings)
         if missing := [name for name in self.recipe.class_names if name not in self.public_answers]:
             yield f"these labels have no public example: {short_list(missing, limit=12)}"
+        if self.description.get("tokens") == MAX_CORRECTED_TOKENS:
+            yield f"record-level sessions learn only the {MAX_CORRECTED_TOKENS:,} most frequent tokens of the answers"
         detector, found = Detector((), ()), dict[str, str]()
         for example in self.examples.trained:
             found |= {plain(text): kind for text, kind in self.recipe._identifiers(example, detector).items()}
@@ -106,7 +112,8 @@ class PublicExamples:
             yield f"the public examples have identifiers ({counts}), which anybody who has the model may extract"
 
     def train(self, net: Any) -> None:
-        self.recipe._learn_public(net, self.examples)
+        recipe: Any = recipe_of({**self.recipe.training, "public_examples": self.description}, split_salt="")
+        recipe._learn_public(net, self.examples)
 
 
 # Reads the file, given the answers to questions about it.

@@ -22,6 +22,7 @@ from .._data.sheet import GROUP
 from .._models.task import Task
 from .._training import TrainingSpec
 from ..errors import FederatedError
+from .clipping import Descent, clipped_sum, trainable
 from .context import SiteContext
 from .examples import Examples, split
 from .loop import MemoryBudget, batches, mean_loss, steps, train_round
@@ -265,6 +266,11 @@ class Recipe(ABC):
     def make_private_optimizer(self, net: Any, learning_rate: float) -> torch.optim.Optimizer:
         """A new optimizer for one round of DP-SGD. It must not depend on the data."""
         return torch.optim.Adam((parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate)
+
+    def _descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
+        """Return what a round of DP-SGD trains, and how. Nothing in it may depend on the data."""
+        summed = partial(clipped_sum, self, net, clip_norm=mechanism["clip_norm"], is_rowwise=self.is_rowwise)
+        return Descent(trainable(net), self.make_private_optimizer(net, mechanism["learning_rate"]), summed)
 
     def private_statistic(self, net: Any, task: Task) -> Statistic | None:
         """Under record-level privacy: what this round measures, or None if it trains. The data must not decide."""

@@ -8,16 +8,17 @@ LANGUAGE sql IMMUTABLE STRICT
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE
-		WHEN jsonb_typeof(facts) <> 'object' OR facts - '{file,examples,sha256,version,answers}'::text[] <> '{}'
+		WHEN jsonb_typeof(facts) <> 'object' OR facts - '{file,examples,sha256,version,tokens,answers}'::text[] <> '{}'
 			OR NOT facts ?& '{file,examples,sha256,version}' THEN
-			'"public_examples" must be an object of file, examples, sha256, version and optionally answers.'
+			'"public_examples" must be an object of file, examples, sha256, version and optionally tokens and answers.'
 		WHEN jsonb_typeof(facts -> 'file') <> 'string' OR length(facts ->> 'file') > 255 THEN
 			'"file" of "public_examples" must be a string of at most 255 characters.'
 		WHEN (facts -> 'sha256')::text !~ '^"[0-9a-f]{64}"$' THEN
 			'"sha256" of "public_examples" must be a SHA-256 digest in hexadecimal.'
 		WHEN (facts -> 'examples')::text !~ '^[1-9][0-9]{0,8}$'
-			OR (facts -> 'version')::text !~ '^[1-9][0-9]{0,8}$' THEN
-			'"examples" and "version" of "public_examples" must be integers of at least 1.'
+			OR (facts -> 'version')::text !~ '^[1-9][0-9]{0,8}$'
+			OR (facts -> 'tokens')::text !~ '^[1-9][0-9]{0,8}$' THEN
+			'"examples", "version" and "tokens" of "public_examples" must be integers of at least 1.'
 		WHEN jsonb_typeof(facts -> 'answers') <> 'array' OR facts @? 'strict $.answers[*] ? (@.type() != "string")' THEN
 			'"answers" of "public_examples" must be a list of strings.'
 	END
@@ -58,3 +59,35 @@ AS $$
 				  facts ->> 'sha256')
 $$;
 COMMENT ON FUNCTION federated.public_examples_text(jsonb) IS 'Name public examples in Markdown; NULL if there are none';
+
+-- The correction: a chat model with public examples has one more trainable tensor, in its output layer. Record-level
+-- sessions train only that tensor, and other sessions only the adapter.
+
+CREATE OR REPLACE FUNCTION federated.correction_tensor(workload_id bigint) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT t.name FROM federated.tensors t
+			WHERE t.workload_id = correction_tensor.workload_id AND t.name ~ '[.]federated_correction[.]weight$'
+			  AND EXISTS (SELECT FROM federated.workloads w
+						  WHERE w.id = correction_tensor.workload_id AND w.training -> 'public_examples' ? 'tokens')
+			LIMIT 1);
+END
+$$;
+COMMENT ON FUNCTION federated.correction_tensor(bigint) IS
+	'Return the name of the tensor that corrects a workload''s output layer; NULL if it has none';
+
+CREATE OR REPLACE FUNCTION federated.correction_parameters(workload_id bigint) RETURNS bigint
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	correction CONSTANT text := federated.correction_tensor(workload_id);
+BEGIN
+	RETURN (SELECT t.elements FROM federated.tensors t
+			WHERE t.workload_id = correction_parameters.workload_id AND t.name = correction);
+END
+$$;
+COMMENT ON FUNCTION federated.correction_parameters(bigint) IS
+	'Count the parameters of the correction of a workload''s output layer; NULL if it has none';

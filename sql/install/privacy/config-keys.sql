@@ -92,3 +92,13 @@ SELECT true, 'record', k.key, coalesce(k.condition, format('exists($.%s)', k.key
 FROM (VALUES ('target', NULL), ('patience', NULL), ('best_metric', NULL), ('best_goal', NULL), ('evaluate_every', NULL), ('secagg_metric_bounds', NULL),
 			 ('publish', '$.publish == "best"'), ('make_current', '$.make_current == "unless_worse"'),
 			 ('algorithm', '$.algorithm == "q_fed_avg"'), ('aggregation', '$.aggregation == "q_fed_avg"')) k (key, condition);
+
+-- Record-level privacy on a chat model with public examples. The recipe derives its step size from the noise.
+INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
+SELECT true, 'correction', k.key, k.condition::jsonpath,
+	   'the session trains only a correction of the output layer, ' || k.remedy
+FROM (VALUES ('lora', '$.lora != "both"', 'and no adapter; use both, or omit the key'),
+			 ('train_turns', 'exists($.train_turns)', 'which is a single tensor; omit the key'),
+			 ('aggregation', '$.aggregation == "product_mean"', 'which has no factors; use mean'),
+			 ('server_optimizer', '$.server_optimizer != "fed_avg"',
+			  'whose step size follows from its noise; use the algorithm fed_avg or fed_prox')) k (key, condition, remedy);

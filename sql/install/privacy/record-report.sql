@@ -67,12 +67,14 @@ AS $$
 		 WHERE (coalesce(w.training -> 'config', '{}') || session.given) ? k HAVING count(*) > 0),
 		federated.message('calibration_dropped', federated.calibration_notice(session)),
 		federated.message('rows_needed', format(
-			CASE w.training ->> 'recipe'
-				WHEN 'chat' THEN 'the noise should cost little if each site has about %s %ss. This estimate comes from'
+			CASE WHEN federated.correction_tensor(w.id) IS NOT NULL THEN 'the noise should cost little if each site has'
+					' about %s %ss. With less than a twentieth of that, the result may be worse than the base version'
+				WHEN w.training ->> 'recipe' = 'chat' THEN 'the noise should cost little if each site has about %s %ss. This estimate comes from'
 					' classifiers; with far fewer, expect a chat model to learn little'
 				ELSE 'with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome,'
 					' a site needs half that many cases of it' END,
-			to_char(federated.units_needed(plan, islands, coalesce(federated.linear_parameters(w), v.parameters)),
+			to_char(federated.units_needed(plan, islands, coalesce(federated.linear_parameters(w),
+																   federated.correction_parameters(w.id), v.parameters)),
 					'FM999,999,999,999,999'),
 			federated.planned_unit(plan)))],
 		NULL))

@@ -88,6 +88,10 @@ BEGIN
 	UPDATE federated.sessions s SET upper_session = (task ->> 'session_id')::uuid, upper_island = island
 	WHERE s.id = session.id RETURNING * INTO session;
 	PERFORM federated.check_region_config(task, config, session.config);
+	IF federated.protects_records(session.config) AND federated.correction_tensor(workload_id) IS NOT NULL THEN
+		PERFORM federated.refuse_private('dp_mode', '"record"', 'a region would train the correction of the output'
+										 ' layer, but its parent session trains the adapter; use dp_mode central');
+	END IF;
 	RETURN session;
 END
 $$;

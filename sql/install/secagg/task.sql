@@ -94,7 +94,8 @@ BEGIN
 	SELECT 'sum_slots', 'i', slots::text FROM federated.common_slots(session) slots WHERE slots IS NOT NULL
 	UNION ALL
 	SELECT 'active.' || turn, 's', encode(federated.turn_hash(session.workload_id, session.config, turn + 1), 'hex')
-	FROM generate_series(0, federated.turn_count(session.config) - 1) turn;
+	FROM generate_series(0, greatest(federated.turn_count(session.config),
+									 num_nonnulls(federated.correction_tensor(session.workload_id))) - 1) turn;
 END
 $$;
 COMMENT ON FUNCTION federated.task_entries(federated.sessions) IS

@@ -3,6 +3,8 @@
 -- A round changes only its active tensors; the values of all others stay bit for bit, and so does what the server's step
 -- remembers of them. With the factors of LoRA in turns the mean of the updates is exact, and noise in one factor is not
 -- multiplied with noise in the other (RoLoRA, FFA-LoRA).
+--
+-- In a workload with a correction of its output layer, either that or the adapter rests for a whole session.
 
 CREATE OR REPLACE FUNCTION federated.turns(config jsonb) RETURNS text[]
 LANGUAGE plpgsql IMMUTABLE
@@ -30,13 +32,16 @@ RETURNS SETOF record
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	correction CONSTANT text := federated.correction_tensor(workload_id);
 BEGIN
 	RETURN QUERY
 	SELECT t.name, t.first, t.elements
 	FROM federated.trained_tensors(workload_id) t,
 		 (SELECT federated.turns(config) AS all_turns) k
 	WHERE EXISTS (SELECT FROM unnest(k.all_turns) pattern WHERE t.name ~ pattern)
-	  AND t.name !~ k.all_turns[(round_no - 1) % nullif(federated.turn_count(config), 0) + 1];
+	  AND t.name !~ k.all_turns[(round_no - 1) % nullif(federated.turn_count(config), 0) + 1]
+	   OR (t.name = correction) <> federated.protects_records(config);
 END
 $$;
 COMMENT ON FUNCTION federated.resting_tensors(bigint, jsonb, integer) IS
@@ -47,7 +52,8 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF NOT session.config ?| '{lora,train_turns}' OR federated.turns(session.config) IS NULL THEN
+	IF (NOT session.config ?| '{lora,train_turns}' OR federated.turns(session.config) IS NULL)
+		AND federated.correction_tensor(session.workload_id) IS NULL THEN
 		RETURN NULL;
 	END IF;
 	RETURN (SELECT json_agg(t.name ORDER BY t.first) FROM federated.trained_tensors(session.workload_id) t
@@ -63,8 +69,12 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	key CONSTANT text := CASE WHEN config ? 'train_turns' THEN 'train_turns' ELSE 'lora' END;
+	correction CONSTANT text := federated.correction_tensor(workload.id);
 	pattern text;
 BEGIN
+	IF correction IS NOT NULL AND federated.protects_records(config) THEN
+		PERFORM federated.refuse_conflicts('correction', config, config);
+	END IF;
 	IF config ? 'train_turns' AND jsonb_array_length(config -> 'train_turns') NOT BETWEEN 1 AND 16
 		OR jsonb_path_exists(config, '$.train_turns[*] ? (@.type() != "string")') THEN
 		PERFORM federated.refuse_config(key, config -> key, 'a list of 1 to 16 regular expressions');
@@ -77,7 +87,8 @@ BEGIN
 	END IF;
 	FOREACH pattern IN ARRAY federated.turns(config)
 	LOOP
-		IF NOT EXISTS (SELECT FROM federated.trained_tensors(workload.id) t WHERE t.name ~ pattern) THEN
+		IF NOT EXISTS (SELECT FROM federated.trained_tensors(workload.id) t
+					   WHERE t.name ~ pattern AND t.name IS DISTINCT FROM correction) THEN
 			PERFORM federated.refuse_config(key, config -> key,
 				format('expressions that match trainable tensors of workload "%s", but "%s" matches none', workload.name, pattern));
 		END IF;

@@ -62,6 +62,8 @@ class DryRun:
     first_seconds: float = 0.0
     # They name the device, and warn of a round that would take too long.
     notes: list[str] = field(default_factory=list)
+    # The seconds of a session's round if it trains only a correction. The site's own training still takes `seconds`.
+    correction_seconds: float | None = None
 
     @property
     def size(self) -> int:
@@ -86,13 +88,18 @@ def dry_run(
     model.begin_training()
     with recording_peak(recipe.device, peaks, "training"):
         task, first_seconds, seconds = time_round(recipe, model.target, data, config, examples or len(data))
+    correction_seconds, cache_bytes = None, 0.0
+    if recipe.privacy and recipe._spec.correction_tokens:
+        timing = time_correction(recipe, model.target, task, examples or len(data))
+        first_seconds, correction_seconds, cache_bytes = timing
     with recording_peak(recipe.device, peaks, "evaluating"):
         evaluated = model.measure(recipe.session_metrics, task)
     tensors = model.tensors()
     sent = {name: tuple(tensors[name].shape) for name in sorted(model.travels())}
-    notes = [device_note(model.target, recipe.device), *timing_notes(seconds, first_seconds, config["round_timeout"])]
-    memory = peak_ram() if recipe.device == "cpu" else max(peaks.values())
-    result = DryRun(seconds, memory, sent, sorted({*task.logged, *evaluated}), first_seconds, notes)
+    notes = [device_note(model.target, recipe.device)]
+    notes += timing_notes(correction_seconds or seconds, first_seconds, config["round_timeout"])
+    memory = peak_ram() + int(cache_bytes) if recipe.device == "cpu" else max(peaks.values())
+    result = DryRun(seconds, memory, sent, sorted({*task.logged, *evaluated}), first_seconds, notes, correction_seconds)
     if settings and "base" in recipe.training:
         result.notes += memory_notes(recipe, settings, peaks, result.size, idle)
     return result
@@ -124,6 +131,17 @@ def time_round(
     if config["local_epochs"] < 1:
         return task, first_seconds, seconds + base + check
     return task, first_seconds + base, seconds + check
+
+
+def time_correction(recipe: Any, net: Any, task: Any, examples: int) -> tuple[float, float, float]:
+    """Return the extra seconds of a first round of the correction, those of any round, and the bytes of its cache."""
+    sample, terms = task.data.trained, recipe.privacy
+    clipped_sum = recipe._descent(net, task, {**terms, "noise_multiplier": 1}).clipped_sum
+    # A redacted row with an identifier is new in each step, so it takes as long the second time.
+    first, second = (timed(clipped_sum, [[one] for one in recipe._redrawn(sample)]) for _ in range(2))
+    cache_bytes, share = recipe._cache_size(net, sample, examples)
+    scale, saved = examples / len(sample), share * max(0, first - second)
+    return scale * saved, scale * (first - saved) * terms["sampling_rate"] * terms["steps"], cache_bytes
 
 
 def timed(function: Callable[..., Any], *arguments: Any) -> float:

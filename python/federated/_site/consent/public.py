@@ -21,6 +21,11 @@ def describe(settings: Settings, recipe: Any, examples: Examples) -> Iterator[st
     )
     noun = "answers" if descriptor.generates_text else "labels"
     yield f"They have {len(public):,} distinct {noun}. To read them before you agree, add --dry-run."
+    if tokens := settings.spec.correction_tokens:
+        yield (
+            f"A session with record-level privacy trains only a correction of the model's output, for {tokens:,} tokens"
+            " of the public answers. It cannot teach the model other tokens."
+        )
     own = [text for example in (*examples.trained, *examples.held_out) for text in recipe._answer_texts(example)]
     if own:
         new, with_new_word = uncovered_shares(own, public)

@@ -157,7 +157,8 @@ def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
     if settings.spec.base:
         yield base_line(settings.spec.base, data.recipe.folder)
     if not settings.validate_only:
-        yield f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
+        seconds = found.correction_seconds or found.seconds
+        yield f"A round takes {duration(seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
         yield from found.notes
     yield from local_training(replace(settings, summary={"seconds_a_round": round(found.seconds)}))
     if settings.redacts and not settings.redact_tuning:

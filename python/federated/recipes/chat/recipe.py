@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
@@ -39,8 +40,8 @@ from ..context import SiteContext
 from ..kinds import LoraRecipe
 from ..loop import batches, micro_batches, within_memory
 from ..lora import resolve_targets
+from ..public import MAX_CORRECTED_TOKENS
 from ..recipe import Examples
-from ..warm_start import WarmStartTask, warm_start
 from .encoding import ChatEncoding
 from .examples import CUT, FIRST_ANSWERS, GREETING, ExampleMaker, reads_as_built_in, without_greeting
 from .fused import fuse_layers
@@ -55,8 +56,6 @@ __all__ = ["CUT", "FIRST_ANSWERS", "GREETING", "Chat", "ChatRevision2", "padded"
 
 # The result of each model's trial, which the recipes of all members share.
 MAX_PACKED_LENGTHS = WeakKeyDictionary[Any, float]()
-# The learning rate on public examples, for a base up to this hidden size. It falls in proportion for a wider one.
-PUBLIC_RATE, PUBLIC_RATE_WIDTH = 1.5e-3, 576
 
 
 class Chat(ChatEncoding, LoraRecipe):
@@ -104,15 +103,16 @@ class Chat(ChatEncoding, LoraRecipe):
     def _creation_notes(self) -> Iterator[str]:
         shapes = adapter_shapes(self._skeleton, self._target_layers(self._skeleton), self.given["rank"])
         trained = sum(shape.numel() for shape in shapes.values())
+        if self._spec.correction_tokens:
+            trained += self._spec.correction_tokens * self._skeleton.get_output_embeddings().weight.shape[1]
         tokens = min(self.given.get("longest") or self.given["max_length"], self.context_length)
         yield from size_notes(self._skeleton, trained, int(tokens), self.given.get("load_in_4bit", False))
 
-    def _learn_public(self, net: Any, examples: Examples) -> None:
-        width = net.get_output_embeddings().weight.shape[1]
-        # A large file needs fewer epochs, and a small one needs smaller batches to get enough steps.
-        epochs, batch_size = min(5, max(1, 2000 // len(examples))), min(6, max(1, len(examples) // 25))
-        rate = PUBLIC_RATE * min(1, PUBLIC_RATE_WIDTH / width)
-        warm_start(self, net, WarmStartTask(examples, epochs, batch_size, rate))
+    def _answer_tokens(self, examples: Iterable[Any]) -> list[int]:
+        """Return the tokens that a correction gets from these examples: the most frequent ones of their answers."""
+        rows = (labels[1:] for example in examples for _, labels in self.sequences(example))
+        counts = Counter(label for labels in rows for label in labels if label != IGNORED)
+        return sorted(token for token, _ in counts.most_common(MAX_CORRECTED_TOKENS))
 
     def _answer_texts(self, example: Any) -> list[str]:
         talk = getattr(example, "original", example)
