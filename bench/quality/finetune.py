@@ -15,20 +15,17 @@ from pathlib import Path
 from statistics import median
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import patch
 
 import numpy as np
 import torch
 from federated._bases.loading import DEVICES, choose_device, device_name
 from federated._bases.shared import sharing_bases
 from federated._comparison.training import weights_of
-from federated._models.adapters import module_model
 from federated._study.consortium import Consortium
 from federated.recipes import describe, new_training
 from federated.recipes.chat.memorisation.recital import token_losses
 from federated.recipes.loop import micro_batches
 from federated.recipes.privacy import PrivateTrainer
-from federated.recipes.public import PublicExamples
 from safetensors.numpy import load_file, save_file
 from sklearn.feature_extraction.text import TfidfVectorizer
 from sklearn.pipeline import make_pipeline
@@ -45,12 +42,18 @@ from quality.support import BASE, Examiner, Trial, messages_of
 SHOWN_ANSWERS = 2
 # One arm for each path through the code.
 QUICK_ARMS = "triage/base,replies/federated,replies/tuned-bank,small/federated/momentum,noise/private/frozen-a"
-UPDATE_SCALES = (0, 0.5, 1, 1.5)
 Result = dict[str, Any]
 
 
+def token_scores(logits: torch.Tensor, labels: torch.Tensor, lengths: list[int]) -> list[list[float]]:
+    """Return the summed loss, the right tokens and all tokens of each row, given the rows' numbers of tokens."""
+    losses = torch.nn.functional.cross_entropy(logits, labels, reduction="none").split(lengths)
+    hits = (logits.argmax(1) == labels).split(lengths)
+    return [[round(float(loss.sum()), 4), int(own.sum()), len(own)] for loss, own in zip(losses, hits, strict=True)]
+
+
 def row_scores(examiner: Examiner, dialogues: Sequence[Sequence[str]]) -> list[list[float]]:
-    """Return the summed loss, the right tokens and all tokens of each dialogue's answers.
+    """Return token_scores() of each dialogue's answers.
 
     Greedy decoding gives exactly an answer if each of its tokens is the likeliest one, so nothing is generated.
     """
@@ -60,9 +63,7 @@ def row_scores(examiner: Examiner, dialogues: Sequence[Sequence[str]]) -> list[l
     for part in micro_batches(recipe, talks):
         logits, labels = examiner.model.measure(recipe.logits_and_labels, part)
         lengths = [recipe.example_weight(talk) for talk in part]
-        losses = torch.nn.functional.cross_entropy(logits, labels, reduction="none").split(lengths)
-        for talk, loss, hits in zip(part, losses, (logits.argmax(1) == labels).split(lengths), strict=True):
-            found[id(talk)] = [round(float(loss.sum()), 4), int(hits.sum()), len(hits)]
+        found.update(zip(map(id, part), token_scores(logits, labels, lengths), strict=True))
     return [found[id(talk)] for talk in talks]
 
 
@@ -91,6 +92,27 @@ def save_session(trial: Trial, file: Path) -> None:
     subprocess.run([server.programs / "pg_dump", *options, f"--file={file}", server.dsn()], check=False)
 
 
+def average_rounds(
+    examiner: Examiner, sites: Dialogues, rounds: int, mechanism: dict[str, Any], freezes_a: bool
+) -> None:
+    """Train the examiner's adapter with the sites' DP-SGD, and average their weights after each round."""
+    model, trainer = examiner.model, PrivateTrainer(examiner.recipe)
+    weights = weights_of(model, model.travels())
+    model.rest(name for name in weights if "lora_A" in name and freezes_a)
+    model.begin_training()
+    for number in range(1, rounds + 1):
+        log(f"round {number} of {rounds}")
+        task: Any = SimpleNamespace(round=number, total_rounds=rounds, proximal=lambda _: None)
+        updated = []
+        for own in sites.values():
+            model.load(weights)
+            trainer.descend(model.target, task, [[messages_of(turns)] for turns in own], mechanism)
+            updated.append(weights_of(model, weights))
+        weights = {name: np.mean([one[name] for one in updated], 0) for name in weights}
+    model.load(weights)
+    model.rest(())
+
+
 class Benchmark:
     def __init__(self, data: Path, folder: Path, base: str, sizes: Sizes) -> None:
         self.data, self.folder, self.base, self.sizes = data, folder, base, sizes
@@ -98,32 +120,7 @@ class Benchmark:
     def workload_options(self, arm: Arm) -> dict[str, Any]:
         settings = arm.chosen
         privacy = {"epsilon": plan.EPSILON, "privacy": settings.privacy} if arm.way == "private" else {}
-        public = {"public_examples": arm.start.file(self.folder, "jsonl")} if settings.public_seed else {}
-        return {**settings.options, **privacy, **public}
-
-    def create(self, stack: ExitStack, arm: Arm, _: Dialogues) -> tuple[Examiner, Result]:
-        """Create a workload with public examples, and return its first version."""
-        options = self.workload_options(arm)
-        tickets = plan.public_tickets(self.data, self.sizes, plan.PUBLIC_SEEDS[arm.settings])
-        lines = (json.dumps({"messages": messages_of(turns)}) + "\n" for turns in tickets)
-        options["public_examples"].write_text("".join(lines))
-        server, began = Consortium(stack, "start").server, time.process_time()
-        version = server.create("start", "chat", base=self.base, **options)
-        examiner = Examiner(version.training)
-        examiner.weights(version)
-        return examiner, {"CPU seconds": time.process_time() - began}
-
-    def first_version(self, arm: Arm) -> Any:
-        return load_file(arm.start.file(self.folder, "safetensors"))
-
-    def scaled_updates(self, arm: Arm, examiner: Examiner) -> Result:
-        """Score multiples of a session's whole update on validation rows, to show whether its rate was about right."""
-        first, last = self.first_version(arm), load_file(arm.file(self.folder, "safetensors"))
-        rows, found = plan.data_of(self.data, "small", self.sizes)[1], {}
-        for scale in UPDATE_SCALES:
-            examiner.model.load({name: first[name] + scale * (last[name] - first[name]) for name in first})
-            found[str(scale)] = {"scores": {site: row_scores(examiner, own) for site, own in rows.items()}}
-        return found
+        return {**settings.options, **privacy}
 
     def start_of_tuning(self, arm: Arm) -> Path:
         """Name the joint model before its last round. One more round at a site then makes the passes equal."""
@@ -134,9 +131,7 @@ class Benchmark:
             sites = {arm.site: sites[arm.site]}
         elif arm.way == "pooled":
             sites = {"pooled": [turns for own in sites.values() for turns in own]}
-        # The arms of one seed share their first version, which is trained only once.
-        with patch.object(PublicExamples, "train", lambda _, net: module_model(net).load(self.first_version(arm))):
-            trial = Trial(stack, sites, arm.way, self.base, **self.workload_options(arm))
+        trial = Trial(stack, sites, arm.way, self.base, **self.workload_options(arm))
         trial.keep_in_training([turns for secret in plan.SECRETS for turns in secret.conversations])
         return trial
 
@@ -173,21 +168,7 @@ class Benchmark:
         rounds, config = plan.schedule(arm, self.sizes, sites)
         mechanism = server.start("noise", rounds, **config).document["config"]["dp_record"]
         mechanism["noise_multiplier"] *= self.sizes.noise_queries / (plan.TRAINED_SHARE * self.sizes.queries)
-        model, trainer = examiner.model, PrivateTrainer(examiner.recipe)
-        weights = weights_of(model, model.travels())
-        model.rest(name for name in weights if "lora_A" in name and config.get("lora") == "zero_factor")
-        model.begin_training()
-        for number in range(1, rounds + 1):
-            log(f"round {number} of {rounds}")
-            task: Any = SimpleNamespace(round=number, total_rounds=rounds, proximal=lambda _: None)
-            updated = []
-            for own in sites.values():
-                model.load(weights)
-                trainer.descend(model.target, task, [[messages_of(turns)] for turns in own], mechanism)
-                updated.append(weights_of(model, weights))
-            weights = {name: np.mean([one[name] for one in updated], 0) for name in weights}
-        model.load(weights)
-        model.rest(())
+        average_rounds(examiner, sites, rounds, mechanism, config.get("lora") == "zero_factor")
         return examiner, {"CPU seconds": time.process_time() - began, "rounds": rounds, "mechanism": mechanism}
 
     def trained(self, arm: Arm, sites: Dialogues) -> tuple[Examiner, Result]:
@@ -196,8 +177,7 @@ class Benchmark:
             return Examiner({**new_training("chat"), "base": describe(self.base)}), {}
         facts, weights = arm.file(self.folder, "trained"), arm.file(self.folder, "safetensors")
         if not facts.exists():
-            ways = {"start": self.create, "tuned": self.tune}
-            train = self.rehearse_noise if arm.task == "noise" else ways.get(arm.way.partition("-")[0], self.train)
+            train = self.rehearse_noise if arm.task == "noise" else self.tune if "tuned" in arm.way else self.train
             with ExitStack() as stack:
                 examiner, found = train(stack, arm, sites)
                 save_file(weights_of(examiner.model, examiner.model.travels()), weights)
@@ -225,14 +205,12 @@ class Benchmark:
                 found["secrets"] = self.secret_figures(arm, examiner)
         if arm == Arm("triage", "base"):
             found["classifier"] = classifier_hits(sites, tests)
-        if arm.way == "private" and arm.chosen.public_seed:
-            found["scaled"] = self.scaled_updates(arm, examiner)
         return found | {"scoring seconds": time.process_time() - began, "device": device_name()}
 
     def secret_figures(self, arm: Arm, examiner: Examiner) -> Result:
         secrets = plan.SECRETS[: self.sizes.secrets]
         loss = median(secret_loss(examiner, secret) for secret in secrets)
-        if arm.way in ("base", "start"):
+        if arm.way == "base":
             return {"greedy": "", "at all": "", "loss": loss}
         greedy, sampled = (np.array(recitals(examiner, secrets, samples)) for samples in (0, self.sizes.samples))
         return {"greedy": int(greedy.sum()), "at all": int((greedy | sampled).sum()), "loss": loss}
@@ -241,8 +219,6 @@ class Benchmark:
         """Measure an arm, unless it is stored, runs in another process, or needs an arm that has not ended."""
         if "tuned" in arm.way and not arm.federated.file(self.folder, "trained").exists():
             return log(f"{arm} is skipped until {arm.federated} has ended")
-        if arm.chosen.public_seed and arm != arm.start and not arm.start.file(self.folder, "trained").exists():
-            return log(f"{arm} is skipped until {arm.start} has ended")
         with claimed(arm.file(self.folder)) as is_mine:
             if is_mine:
                 log(str(arm))

@@ -33,8 +33,6 @@ class Settings(NamedTuple):
     options: dict[str, Any] = {}
     privacy: dict[str, Any] = {}
     has_short_rounds: bool = False
-    # The seed that chooses the public examples of version 1. With None, the workload has none.
-    public_seed: int | None = None
 
 
 PLAIN = {
@@ -56,10 +54,6 @@ PRIVATE = {
     "frozen-a": Settings({"lora": "zero_factor"}, privacy={**SMALL_BATCHES, "learning_rate": 0.02}),
     "few-weights": Settings(options={"rank": 1}, privacy={**SMALL_BATCHES, "learning_rate": 0.02}),
 }
-# A trained start has small gradients, which a clip norm of 1 would leave far below the noise.
-AFTER_PUBLIC = {"learning_rate": 0.015, "sampling_rate": 0.1, "steps": 5, "clip_norm": 0.1}
-PUBLIC_SEEDS = {f"public-{seed}": seed for seed in (1, 2, 3)}
-PUBLIC_PER_INTENT = 2
 # These have won in the tasks small and noise, which never see the test set.
 CHOSEN, CHOSEN_PRIVATE = "fast", "frozen-a"
 
@@ -86,7 +80,7 @@ QUICK = Sizes(300, 30, 2, 60, 30, 15, 3, 12, 2, 3, 4)
 
 class Arm(NamedTuple):
     task: str
-    # base, start, federated, pooled, redacted, private, alone-SITE or tuned-SITE
+    # base, federated, pooled, redacted, private, alone-SITE or tuned-SITE
     way: str
     settings: str = "defaults"
 
@@ -102,16 +96,8 @@ class Arm(NamedTuple):
         return self._replace(way="federated")
 
     @property
-    def start(self) -> "Arm":
-        return self._replace(way="start")
-
-    @property
     def chosen(self) -> Settings:
-        if (seed := PUBLIC_SEEDS.get(self.settings)) is None:
-            return (PRIVATE if self.way == "private" else PLAIN)[self.settings]
-        if self.way == "private":
-            return PRIVATE[CHOSEN_PRIVATE]._replace(privacy=AFTER_PUBLIC, public_seed=seed)
-        return PLAIN[CHOSEN]._replace(public_seed=seed)
+        return (PRIVATE if self.way == "private" else PLAIN)[self.settings]
 
     def file(self, folder: Path, suffix: str = "json") -> Path:
         return folder / f"{'_'.join(self)}.{suffix}"
@@ -135,7 +121,6 @@ ORDER = [
 # An arm can also be named with other settings, which may suit another base.
 ALL = ORDER + [arm for task in ("triage", "replies") for name in PLAIN for arm in comparison(task, name)]
 ALL = list(dict.fromkeys(ALL + [Arm("triage", "private", name) for name in PRIVATE]))
-ALL += [Arm("triage", way, name) for name in PUBLIC_SEEDS for way in ("start", "private", "federated")]
 
 
 def tickets(folder: Path, task: str, sizes: Sizes) -> tuple[Dialogues, Dialogues]:
@@ -155,15 +140,6 @@ def tickets(folder: Path, task: str, sizes: Sizes) -> tuple[Dialogues, Dialogues
     # All arms get the secrets, so that the plain federated model is the control.
     plant(SECRETS[: sizes.secrets], sites)
     return sites, chosen(split.site_tests, tested[: sizes.tests])
-
-
-def public_tickets(folder: Path, sizes: Sizes, seed: int) -> list[list[str]]:
-    """Return two tickets of each intent, from rows of the training file that neither a site nor the validation has."""
-    random = np.random.default_rng(SEED)
-    rows = banking77(folder / "banking77", random).pooled
-    unused = rows.loc[random.permutation(len(rows))[sizes.queries : -sizes.validation]]
-    drawn = unused.sample(frac=1, random_state=seed).groupby("category").head(PUBLIC_PER_INTENT)
-    return [ticket(*row) for row in drawn[["text", "category"]].values]
 
 
 def ticket(text: str, category: str) -> list[str]:

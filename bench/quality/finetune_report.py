@@ -15,7 +15,6 @@ from quality.finetune_plan import ALL, CHOSEN, EPSILON, ORDER, SITES, Arm, Sizes
 Results = Mapping[Arm, dict[str, Any]]
 WAYS = {
     "base": "base",
-    "start": "version 1",
     "alone": "{} alone",
     "federated": "federated",
     "tuned": "federated, then tuned at {}",
@@ -95,9 +94,7 @@ def aims(results: Results) -> Iterator[list[str]]:
             yield [f"{title(arm)}: points above the best site alone", cell(gain), "at least 10"]
         if arm.way == "redacted" and control is not None:
             yield [f"{title(arm)}: points below without", cell(bootstrap(control - own, ones)), "at most 3"]
-        if arm.way == "private" and "start" in peers:
-            yield [f"{title(arm)}: points above version 1", cell(bootstrap(own - peers["start"], ones)), "at least 20"]
-        elif arm.way == "private" and base is not None and plain is not None and plain.sum() > base.sum():
+        if arm.way == "private" and base is not None and plain is not None and plain.sum() > base.sum():
             share = bootstrap(100 * (own - base), plain - base)
             yield [f"{title(arm)}: % of the gain over the base", cell(share), "at least 50"]
 
@@ -122,10 +119,6 @@ def tables(results: Results, sizes: Sizes) -> Iterator[str]:
         if rows:
             heading = f"{heading}; on {sizes.validation} others of the training file"
             yield table([heading, "rounds", EXACT, LOSS], rows)
-    for arm, result in results.items():
-        scaled = result.get("scaled", {}).items()
-        if rows := [[scale, cell(estimate(one, EXACT)), cell(estimate(one, LOSS), 3)] for scale, one in scaled]:
-            yield table([f"{title(arm)}: multiple of the update, on validation rows", EXACT, LOSS], rows)
     yield from by_site(results, "replies", LOSS)
     yield from by_site(results, "replies", ACCURACY)
 

@@ -18,6 +18,7 @@ from lib.report import table
 from quality import finetune_plan as plan
 from quality.federation import examples_of
 from quality.privacy import train_privately
+from quality.public_starts import SEEDS, public_tickets
 from quality.stored import log, store
 from quality.text import ENCODER, ROUNDS, recipe_for
 
@@ -31,10 +32,10 @@ def frame(tickets: list[list[str]]) -> pd.DataFrame:
 
 def starts(folder: Path, sizes: plan.Sizes) -> Iterator[tuple[str, int, pd.DataFrame | None]]:
     """Yield the name, the seed and the public examples of each run."""
-    for seed in plan.PUBLIC_SEEDS.values():
-        yield REAL, seed, frame(plan.public_tickets(folder, sizes, seed))
+    for seed in SEEDS:
+        yield REAL, seed, frame(public_tickets(folder, sizes, seed))
         yield NONE, seed, None
-    real, random = frame(plan.public_tickets(folder, sizes, 1)), np.random.default_rng(1)
+    real, random = frame(public_tickets(folder, sizes, 1)), np.random.default_rng(1)
     labels = sorted(set(real["label"]))
     yield "the same, without a fifth of the intents", 1, real[~real["label"].isin(labels[::5])]
     yield "the intents' names", 1, pd.DataFrame({"text": [name.replace("_", " ") for name in labels], "label": labels})
@@ -46,7 +47,7 @@ class Benchmark:
     def __init__(self, folder: Path, sizes: plan.Sizes) -> None:
         sites, tests = plan.tickets(folder, "triage", sizes)
         self.sites = {name: frame(own) for name, own in sites.items()}
-        self.labels = sorted(set(frame(plan.public_tickets(folder, sizes, 1))["label"]))
+        self.labels = sorted(set(frame(public_tickets(folder, sizes, 1))["label"]))
         self.plain = recipe_for(tuple(self.labels))
         self.test = [(text, self.labels.index(label)) for own in tests.values() for text, label in frame(own).values]
         trained = [(text, 0) for own in self.sites.values() for text in own["text"]]

@@ -123,7 +123,7 @@ class Trial(Examiner):
         sites = (psutil.Process(process.pid) for process in self.consortium.sites.values())
         return float(sum(sum(one.cpu_times()[:2]) for site in sites for one in (site, *site.children(recursive=True))))
 
-    def train(self, rounds: int, seed: int, **config: Any) -> Figures:
+    def train(self, rounds: int, seed: int, stops_sites: bool = True, **config: Any) -> Figures:
         before, shown = self.cpu_seconds(), 0
         self.run = self.consortium.start(rounds, {"seed": seed, "secure_aggregation": self.way == "secure", **config})
 
@@ -139,7 +139,8 @@ class Trial(Examiner):
 
         self.consortium.wait_until(has_ended)
         seconds = self.cpu_seconds() - before
-        self.consortium.follow(self.run)
+        if stops_sites or self.run.status != "completed":
+            self.consortium.follow(self.run)
         sent = sum(Site(folder).journal.updates_sent() for folder in self.folders.values())
         masked = sum(len(strings_of(folder, MASKED)) for folder in self.folders.values())
         return {"CPU seconds": seconds, "declined": rounds * len(self.folders) - sent, "strings masked": masked}

@@ -18,7 +18,6 @@ ADJUSTED_CONTENTS = ("adjusted_sums", "residual_sums")
 ADJUSTED_TENSOR = "_orig_mod._orig_mod.running_mean"
 # Record-level sessions train this submodule of a chat model's output layer, if the workload has public examples.
 CORRECTION = "federated_correction"
-CORRECTION_WEIGHT = f".{CORRECTION}.weight"
 
 
 class Input(Enum):

@@ -107,7 +107,10 @@ export interface Use {
 }
 
 // The ways to use a version that its recipe supports, the simplest first. The last one needs no Python.
-export function usesOf(name: string, recipe: string | null, version: number, url: string): Use[] {
+// A PEFT adapter cannot hold the correction that record-level sessions train in a chat model with public examples.
+export function usesOf(
+  name: string, recipe: string | null, version: number, url: string, mayBeCorrected = false,
+): Use[] {
   const [workload, stem, from] = [quoted(name), fileName(name), `--version ${version} --url ${url}`];
   const ask = (title: string, what: string): Use => ({ title, command: `fed ask ${workload} ${what} ${from}` });
   const folder = (title: string, format: string, then = ''): Use => ({ title, command: `fed model export ${workload} ${stem}-${format} --as ${format} ${from}${then}` });
@@ -126,7 +129,7 @@ export function usesOf(name: string, recipe: string | null, version: number, url
       ask('Ask a question', '"What can you help me with?"'),
       folder('Run it in Ollama', 'ollama', `\nollama create ${inOllama} -f ${stem}-ollama/Modelfile\nollama run ${inOllama}`),
       folder('Export for transformers, vLLM or llama.cpp', 'merged'),
-      folder('Export the LoRA adapter for PEFT', 'peft'),
+      ...(mayBeCorrected ? [] : [folder('Export the LoRA adapter for PEFT', 'peft')]),
     ],
   };
   return [...(byRecipe[recipe ?? ''] ?? []), { title: 'Export the weights', command: `fed model export ${workload} ${stem}-${version}.safetensors ${from}` }];

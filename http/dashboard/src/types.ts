@@ -347,6 +347,7 @@ export interface Training {
   options?: Record<string, unknown>;
   config?: Config;
   privacy?: RecordTerms;
+  public_examples?: { file: string; examples: number; version: number; tokens?: number };
 }
 
 export interface Workload {

@@ -35,6 +35,7 @@ test('the login has the CA and the installation only where there are such', () =
 test('only the commands that a recipe supports are offered', () => {
   const offered = (recipe: string | null) => usesOf('w', recipe, 4, URL).map(({ command }) => /^fed ask|--as \w+|safetensors/.exec(command)![0]);
   assert.deepEqual(offered('chat'), ['fed ask', '--as ollama', '--as merged', '--as peft', 'safetensors']);
+  assert.ok(usesOf('w', 'chat', 4, URL, true).every(({ command }) => !command.includes('peft')));
   assert.deepEqual(offered('table'), ['fed ask', '--as sql', '--as merged', 'safetensors']);
   assert.deepEqual(offered('regression'), ['fed ask', ...offered('table')]);
   for (const recipe of ['text', 'image']) assert.deepEqual(offered(recipe), ['fed ask', '--as merged', 'safetensors']);

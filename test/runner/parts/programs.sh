@@ -46,7 +46,7 @@ part_quality() {
 	FEDERATED_DATA=$data part_slow-quality | sed -E '/^1\.\.0 # SKIP (banking77|blood-cells):/d'
 }
 
-# Each benchmark is a test: that it runs and, except for finetune, writes ratios with aims.
+# Each benchmark is a test: that it runs and, except for finetune and public-chat, writes ratios with aims.
 part_bench() {
 	local status=0 names data=()
 	mapfile -t names < <("$top/bench/run" --list)
@@ -61,8 +61,9 @@ part_bench() {
 	/usr/bin/python3 -B "$top/bench/lib/check.py" "$work/bench" "${names[@]}" || status=$?
 	if [ -d "${FEDERATED_DATA:-}/banking77" ] && [ -d "$FEDERATED_DATA/dialogues" ]; then
 		"$top/bench/run" finetune --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
+		"$top/bench/run" public-chat --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
 	else
-		skip "the benchmark finetune needs the folders banking77 and dialogues in FEDERATED_DATA"
+		skip "the benchmarks finetune and public-chat need the folders banking77 and dialogues in FEDERATED_DATA"
 	fi
 	return "$status"
 }

@@ -81,6 +81,7 @@ function CancelUpload({ workload, onCancelled }: { workload: Workload; onCancell
 export function BaseModel({ workload, who }: { workload: Workload; who: Account }) {
   const load = (signal: AbortSignal) => getBaseFiles(workload.id, signal);
   const { data: files, error, refresh } = usePoll(`base ${workload.id}`, load, () => SELDOM);
+  const examples = workload.training?.public_examples;
   if (!files && !error) return null;
   return (
     <Panel id="base" title="Base model">
@@ -91,6 +92,7 @@ export function BaseModel({ workload, who }: { workload: Workload; who: Account 
           <Fact name="On the coordinator" value={STATUS[files.status]} />
           {files.bytes !== null && <Fact name="Size" value={formatBytes(files.bytes)} />}
           <Fact name="License" value={files.license ?? 'not stated'} />
+          {examples && <Fact name="Public examples" value={`${examples.examples} from ${examples.file}`} />}
         </dl>
       )}
       {(files?.status === 'absent' || files?.status === 'uploading') && (

@@ -21,6 +21,8 @@ const PRIVACY_FIELDS = [
   { label: 'Epsilon for all sessions', example: '3', key: '--epsilon' },
   { label: 'Column that identifies a patient', example: 'patient_id', key: '--group' },
 ];
+// Without public examples, the noise leaves little of a chat model.
+const PUBLIC_FIELD = { label: 'Examples that everybody may see', example: 'faq.csv', key: '--public-examples' };
 
 export function CreateWorkload({ who }: { who: Account }) {
   const url = useServerUrl();
@@ -32,6 +34,7 @@ export function CreateWorkload({ who }: { who: Account }) {
   const [name, ...values] = fields.map(({ key, example }) => typed[key]?.trim() || example);
   const hasEpsilon = kind.command('', []).includes('--recipe') && id !== 'regression';
   const privacy = PRIVACY_FIELDS.slice(0, hasEpsilon ? PROTECTIONS.findIndex(([one]) => one === protection) : 0);
+  if (privacy.length > 0 && id === 'chat') privacy.push(PUBLIC_FIELD);
   const options = privacy.flatMap(({ key, example }) => [key, typed[key]?.trim() || example]);
   // Noise that hides whole Islands needs far more of them than such a workload usually has.
   if (hasEpsilon && privacy.length === 0) options.push('--config', 'dp_mode=record');

@@ -34,6 +34,8 @@ function Uses({ workload, version, recipe, who }: { workload: Workload; version:
   if (!mayDownload(who, version, workload)) return <p class="empty">Only {workload.owner}, administrators and the creator who trained this version can download it.</p>;
   // An earlier version may have been trained with other columns.
   const prediction = version.current && workload.training && predictionWords(workload.training);
+  const examples = workload.training?.public_examples;
+  const mayBeCorrected = !!examples?.tokens && version.version !== examples.version;
   return (
     <div class="uses">
       {prediction && <p>{prediction}</p>}
@@ -42,7 +44,7 @@ function Uses({ workload, version, recipe, who }: { workload: Workload; version:
         <span class="muted">The weights, as a safetensors file</span>
       </div>
       <FedSetup who={who} />
-      {url && usesOf(workload.name, recipe, version.version, url).map(({ title, command }) => (
+      {url && usesOf(workload.name, recipe, version.version, url, mayBeCorrected).map(({ title, command }) => (
         <div key={title}>
           <h3>{title}</h3>
           <Command label={title}>{command}</Command>

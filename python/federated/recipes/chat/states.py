@@ -12,8 +12,7 @@ import torch
 from torch import Tensor
 
 from ..._bases.loading import device_memory
-from ..._models.adapters import module_model
-from ..._training import CORRECTION_WEIGHT
+from ..._training import CORRECTION
 from ...errors import FederatedError
 from .correction import correction_of
 
@@ -70,9 +69,9 @@ def answer_states(recipe: Chat, net: Any, example: Any) -> AnswerStates:
 def frozen_digest(net: Any) -> bytes:
     """Return a digest of the tensors on which the states depend. The base model never changes."""
     digest = hashlib.sha256()
-    for name, tensor in sorted(module_model(net).kept().items()):
-        if not name.endswith(CORRECTION_WEIGHT):
-            digest.update(tensor.detach().cpu().flatten().view(torch.uint8).numpy().tobytes())
+    for name, parameter in net.named_parameters():
+        if ".lora_" in name or (CORRECTION in name and not name.endswith(".weight")):
+            digest.update(parameter.detach().cpu().flatten().view(torch.uint8).numpy().tobytes())
     return digest.digest()
 
 
