@@ -123,8 +123,11 @@ class Trial(Examiner):
         sites = (psutil.Process(process.pid) for process in self.consortium.sites.values())
         return float(sum(sum(one.cpu_times()[:2]) for site in sites for one in (site, *site.children(recursive=True))))
 
+    def updates_sent(self) -> int:
+        return sum(Site(folder).journal.updates_sent() for folder in self.folders.values())
+
     def train(self, rounds: int, seed: int, stops_sites: bool = True, **config: Any) -> Figures:
-        before, shown = self.cpu_seconds(), 0
+        before, shown, sent_before = self.cpu_seconds(), 0, self.updates_sent()
         self.run = self.consortium.start(rounds, {"seed": seed, "secure_aggregation": self.way == "secure", **config})
 
         def has_ended() -> bool:
@@ -141,7 +144,7 @@ class Trial(Examiner):
         seconds = self.cpu_seconds() - before
         if stops_sites or self.run.status != "completed":
             self.consortium.follow(self.run)
-        sent = sum(Site(folder).journal.updates_sent() for folder in self.folders.values())
+        sent = self.updates_sent() - sent_before
         masked = sum(len(strings_of(folder, MASKED)) for folder in self.folders.values())
         return {"CPU seconds": seconds, "declined": rounds * len(self.folders) - sent, "strings masked": masked}
 
