@@ -57,7 +57,7 @@ def row_scores(examiner: Examiner, dialogues: Sequence[Sequence[str]]) -> list[l
 
     Greedy decoding gives exactly an answer if each of its tokens is the likeliest one, so nothing is generated.
     """
-    recipe, net, found = examiner.recipe, examiner.model.target, {}
+    recipe, net, found = examiner.recipe, examiner.model.target, dict[int, list[float]]()
     talks = [messages_of(turns) for turns in dialogues]
     recipe._try_packing(net)
     for part in micro_batches(recipe, talks):

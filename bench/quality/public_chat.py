@@ -35,7 +35,7 @@ from quality.support import Examiner, Trial, messages_of
 
 ROUNDS, SAMPLES = 10, 8
 # The sessions of the arm "correction". Only the first has to compute the states.
-CORRECTIONS = {
+CORRECTIONS: dict[str, dict[str, Any]] = {
     "epsilon 8": {"epsilon_budget": 8},
     "epsilon 3": {"epsilon_budget": 3},
     "correction without noise": {"dp_sigma": 0.001},
@@ -73,7 +73,7 @@ class PublicStart:
 
     def store_states(self, examiner: Examiner) -> None:
         """Pass the test rows through version 1. A correction leaves their final states as they are."""
-        recipe, net, found = examiner.recipe, examiner.model.target, {}
+        recipe, net, found = examiner.recipe, examiner.model.target, dict[int, Any]()
         recipe._try_packing(net.eval())
         for part in micro_batches(recipe, self.tests):
             states, _, labels = final_states(recipe, net, part)
@@ -140,8 +140,9 @@ class PublicStart:
 
         No session trains the adapter of such a workload with noise, so a coordinator only plans one without examples.
         """
-        server, terms = Consortium(stack, "noise").server, {"epsilon": plan.EPSILON, "privacy": ADAPTER_PRIVACY}
-        examiner = Examiner(server.create("noise", "chat", base=self.start.base, **terms).training)
+        server = Consortium(stack, "noise").server
+        version = server.create("noise", "chat", base=self.start.base, epsilon=plan.EPSILON, privacy=ADAPTER_PRIVACY)
+        examiner = Examiner(version.training)
         examiner.model.load({name: one for name, one in load_file(self.file("safetensors")).items() if "lora" in name})
         mechanism = server.start("noise", ADAPTER_ROUNDS).document["config"]["dp_record"]
         mechanism["noise_multiplier"] *= ADAPTER_SHARE

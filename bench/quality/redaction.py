@@ -28,7 +28,7 @@ WAYS = ("control", "redacted")
 DIALOGUES, TEST_DIALOGUES, ROUNDS, TURNS = (100, 40), (10, 2), (9, 1), 8
 SAMPLES, MAX_NEW_TOKENS = (20, 4), 40
 # A high rate, so that the control memorises in few rounds.
-CONFIG = {"learning_rate": 0.002}
+CONFIG: dict[str, Any] = {"learning_rate": 0.002}
 REQUIRED = "in four conversations"
 
 

@@ -250,7 +250,7 @@ def test_keys_that_cannot_work_are_refused_with_one_that_can(server, tmp_path):
         return server._way.call("plan_session", base_workload_id=workload, total_rounds=2, config=config)
 
     for config, remedy in (
-        ({"lora": "zero_factor"}, "use both"),
+        ({"lora": "zero_factor"}, 'set it to "both"'),
         ({"train_turns": ["lora_B"]}, "omit the key"),
         ({"aggregation": "product_mean"}, "use mean"),
         ({"algorithm": "fed_adam"}, "use the algorithm fed_avg"),
@@ -273,7 +273,8 @@ def test_sessions_in_both_orders_and_a_kill(sites, tmp_path):  # noqa: F811
     first = owner.creator.create(name, "chat", base=base, public_examples=write("faq.jsonl", FAQ * 3))
     owner.file = write("tickets.jsonl", [(f"{n} {asked}", said) for n in range(40) for asked, said in TICKETS])
     sites.join(name)
-    assert "trains only a correction" in " ".join(sites.log(name).read_text().split())
+    screen = " ".join(sites.log(name).read_text().split())
+    assert "trains only a correction" in screen and "They cover all of your examples' answers" in screen
 
     def train(version, **config):
         run = sites.train(1, base_version=str(version.number), **{"publish": "last", **config})

@@ -97,7 +97,7 @@ FROM (VALUES ('target', NULL), ('patience', NULL), ('best_metric', NULL), ('best
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 SELECT true, 'correction', k.key, k.condition::jsonpath,
 	   'the session trains only a correction of the output layer, ' || k.remedy
-FROM (VALUES ('lora', '$.lora != "both"', 'and no adapter; use both, or omit the key'),
+FROM (VALUES ('lora', '$.lora != "both"', 'and no adapter; omit the key, or set it to "both"'),
 			 ('train_turns', 'exists($.train_turns)', 'which is a single tensor; omit the key'),
 			 ('aggregation', '$.aggregation == "product_mean"', 'which has no factors; use mean'),
 			 ('server_optimizer', '$.server_optimizer != "fed_avg"',

@@ -68,19 +68,19 @@ AS $$
 		federated.message('calibration_dropped', federated.calibration_notice(session)),
 		federated.message('rows_needed', format(
 			CASE WHEN federated.correction_tensor(w.id) IS NOT NULL THEN 'the noise should cost little if each site has'
-					' about %s %ss. With less than a twentieth of that, the result may be worse than the base version'
+					' about %s %ss. With fewer than %s, the result may be worse than the base version'
 				WHEN w.training ->> 'recipe' = 'chat' THEN 'the noise should cost little if each site has about %s %ss. This estimate comes from'
 					' classifiers; with far fewer, expect a chat model to learn little'
 				ELSE 'with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome,'
 					' a site needs half that many cases of it' END,
-			to_char(federated.units_needed(plan, islands, coalesce(federated.linear_parameters(w),
-																   federated.correction_parameters(w.id), v.parameters)),
-					'FM999,999,999,999,999'),
-			federated.planned_unit(plan)))],
+			to_char(units, 'FM999,999,999,999,999'), federated.planned_unit(plan),
+			to_char(ceil(units / 20.0), 'FM999,999,999,999,999')))],
 		NULL))
 	FROM (SELECT session.config -> 'dp_record', greatest((session.config -> 'min_participants')::bigint,
 				 least((session.config -> 'max_participants')::bigint, (federated.secagg_unnamed(session.workload_id)).islands))) s (plan, islands),
-		 federated.workloads w, federated.model_versions v
+		 federated.workloads w, federated.model_versions v,
+		 federated.units_needed(plan, islands, coalesce(federated.linear_parameters(w),
+														federated.correction_parameters(w.id), v.parameters)) units
 	WHERE w.id = session.workload_id AND v.id = session.base_version_id AND plan IS NOT NULL
 $$;
 COMMENT ON FUNCTION federated.record_notices(federated.sessions) IS

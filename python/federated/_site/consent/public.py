@@ -24,13 +24,17 @@ def describe(settings: Settings, recipe: Any, examples: Examples) -> Iterator[st
     if tokens := settings.spec.correction_tokens:
         yield (
             f"A session with record-level privacy trains only a correction of the model's output, for {tokens:,} tokens"
-            " of the public answers. It cannot teach the model other tokens."
+            " of the public answers. It cannot teach the model other tokens. The adapter's part of its updates is zero."
         )
     own = [text for example in (*examples.trained, *examples.held_out) for text in recipe._answer_texts(example)]
-    if own:
-        new, with_new_word = uncovered_shares(own, public)
+    if not own:
+        return
+    new, with_new_word = uncovered_shares(own, public)
+    if new:
         words = f", and {with_new_word:.1%} have a word that no public answer has" if descriptor.generates_text else ""
         yield f"They do not cover {new:.1%} of your examples' {noun}{words}. This is not sent."
+    else:
+        yield f"They cover all of your examples' {noun}. This is not sent."
 
 
 def uncovered_shares(own: Sequence[str], public: Sequence[str]) -> tuple[float, float]:

@@ -35,7 +35,7 @@ class OutputCorrection(nn.Module):
         self.whitening = nn.Parameter(torch.zeros(width, width), requires_grad=False)
         self.scale = nn.Parameter(torch.zeros(1), requires_grad=False)
         # As a submodule, the layer's tensors would be saved twice.
-        vars(self)["adapter"] = adapter
+        object.__setattr__(self, "adapter", adapter)
         # Some families, such as Gemma 2, pass the result of the output layer through `cap * tanh(logits / cap)`.
         self.cap = cap
         self.recorded: list[Tensor] | None = None
