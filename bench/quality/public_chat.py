@@ -115,15 +115,19 @@ class PublicStart:
         return {"of other words": sum(recitals(trial, other, 0)), "of public words": int(is_recited.sum())}
 
     def train_corrections(self, stack: ExitStack) -> Result:
-        trial, found = self.join(stack), {}
+        """Run all sessions before scoring any. An idle site frees its model, and with it the cached states."""
+        trial, found, versions = self.join(stack), dict[str, Result](), {}
         for name, noise in CORRECTIONS.items():
-            if name == "epsilon 3" and not self.name.startswith("real"):
-                continue
-            figures = trial.train(ROUNDS, SEED, stops_sites=False, dp_mode="record", base_version="1", **noise)
-            trial.weights(trial.run.last())
-            found[name] = {**figures, "scores": self.corrected_scores(trial)}
-            found[name] |= self.recited(trial) if name == "epsilon 8" else {}
+            if name != "epsilon 3" or self.name.startswith("real"):
+                config = {"dp_mode": "record", "base_version": "1", **noise}
+                found[name] = dict(trial.train(ROUNDS, SEED, stops_sites=False, **config))
+                versions[name] = trial.run.last()
+        trial.consortium.stop_sites()
+        for name, version in versions.items():
+            trial.weights(version)
+            found[name]["scores"] = self.corrected_scores(trial)
             log(f"{name}: {figure(self.name, found[name]):.3f}")
+            found[name] |= self.recited(trial) if "epsilon" in name else {}
         return found
 
     def scores(self, examiner: Examiner) -> dict[str, Any]:

@@ -28,7 +28,7 @@ SERVICES = {
 # Each site sets these dialogues aside for the test and for the public examples, and so many of the latter's replies.
 TEST_DIALOGUES, PUBLIC_DIALOGUES, PUBLIC_REPLIES = 16, 8, 51
 PUBLIC_WORD_SECRETS = 6
-STARTS = (*(f"real-{seed}" for seed in SEEDS), "made-up", "missing", "second-base", "replies")
+STARTS = (*(f"real-{seed}" for seed in SEEDS), "second-base", "made-up", "missing", "replies")
 
 
 class Start(NamedTuple):
@@ -69,7 +69,7 @@ def triage(name: str, folder: Path, sizes: Sizes) -> Start:
     elif name == "made-up":
         public = [plan.ticket(row["text"], row["category"]) for row in csv.DictReader(MADE_UP.read_text().splitlines())]
     secrets = [plan.SECRETS[: sizes.secrets], of_public_words] if name.startswith("real") else []
-    return Start(SECOND_BASE if name == "second-base" else BASE, public, sites, tests, secrets)
+    return Start(BASE if name.startswith("real") else SECOND_BASE, public, sites, tests, secrets)
 
 
 def replies(folder: Path, sizes: Sizes) -> Start:
