@@ -3,6 +3,7 @@
 import csv
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from random import Random
 from typing import NamedTuple
@@ -60,16 +61,17 @@ def public_word_secrets(answers: Sequence[str]) -> list[Secret]:
 
 
 def triage(name: str, folder: Path, sizes: Sizes) -> Start:
-    sites, tests = plan.tickets(folder, "triage", sizes)
-    public = public_tickets(folder, sizes, int(name[-1]) if name.startswith("real") else SEEDS[0])
+    is_main = name.startswith("real")
+    sites, tests = plan.tickets(folder, "triage", sizes if is_main else replace(sizes, tests=sizes.tests // 2))
+    public = public_tickets(folder, sizes, int(name[-1]) if is_main else SEEDS[0])
     answers = sorted({answer for _, answer in public})
     plant(of_public_words := public_word_secrets(answers)[: sizes.secrets], sites)
     if name == "missing":
         public = [ticket for ticket in public if ticket[1] not in answers[::5]]
     elif name == "made-up":
         public = [plan.ticket(row["text"], row["category"]) for row in csv.DictReader(MADE_UP.read_text().splitlines())]
-    secrets = [plan.SECRETS[: sizes.secrets], of_public_words] if name.startswith("real") else []
-    return Start(BASE if name.startswith("real") else SECOND_BASE, public, sites, tests, secrets)
+    secrets = [plan.SECRETS[: sizes.secrets], of_public_words] if is_main else []
+    return Start(BASE if is_main else SECOND_BASE, public, sites, tests, secrets)
 
 
 def replies(folder: Path, sizes: Sizes) -> Start:

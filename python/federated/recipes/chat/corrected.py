@@ -107,9 +107,8 @@ class CorrectedChat(ChatRevision2):
         steps = mechanism["steps"] * max(1, task.total_rounds)
         # The noise adds up over the steps, and averages out over the Islands.
         total_noise = LOGIT_SCALE * deviation * math.sqrt(steps / min(islands, MAX_ISLANDS))
-        optimizer = BoundedSgd(
-            weight, mechanism["learning_rate"] / total_noise, deviation, MAX_SIGNAL_STEP / LOGIT_SCALE
-        )
+        rate = mechanism["learning_rate"] / total_noise
+        optimizer = BoundedSgd(weight, rate, deviation, MAX_SIGNAL_STEP / LOGIT_SCALE)
         return Descent([weight], optimizer, partial(self._clipped_sum, net, cache, mechanism["clip_norm"]))
 
     def _cache_size(self, net: Any, sample: Sequence[Any], examples: int) -> tuple[float, float]:
@@ -123,9 +122,8 @@ class CorrectedChat(ChatRevision2):
         weight = correction.weight.detach()
         total = torch.zeros_like(weight)
         for unit in units:
-            gradient = reduce(
-                torch.add, (gradient_of(weight, cache.states(self, net, one), correction.cap) for one in unit)
-            )
+            gradients = (gradient_of(weight, cache.states(self, net, example), correction.cap) for example in unit)
+            gradient = reduce(torch.add, gradients)
             factor = clip_factors(total_norm(gradient), clip_norm).float()
             total.addcmul_(gradient.nan_to_num_(), factor)
         return [total]
