@@ -34,7 +34,7 @@ from quality.stored import claimed, log, store
 from quality.support import Examiner, Trial, messages_of
 
 ROUNDS, SAMPLES = 10, 8
-# The sessions of the arm "correction". Only the first has to compute the states.
+# The sessions of the arm "correction".
 CORRECTIONS: dict[str, dict[str, Any]] = {
     "epsilon 8": {"epsilon_budget": 8},
     "epsilon 3": {"epsilon_budget": 3},
@@ -115,7 +115,7 @@ class PublicStart:
         return {"of other words": sum(recitals(trial, other, 0)), "of public words": int(is_recited.sum())}
 
     def train_corrections(self, stack: ExitStack) -> Result:
-        """Run all sessions before scoring any. An idle site frees its model, and with it the cached states."""
+        """Run all sessions before scoring any, so that a site has little time to free its model and cached states."""
         trial, found, versions = self.join(stack), dict[str, Result](), {}
         for name, noise in CORRECTIONS.items():
             if name != "epsilon 3" or self.name.startswith("real"):
