@@ -163,7 +163,7 @@ class Version(Aliased):
         (folder / "README.md").write_text(card_of(folder, self.card, statement))
 
     def _base(self, given: str | None, source: Path) -> Base:
-        """What was tuned. `source` is a folder that _save_folder() has written."""
+        """Return the base that was tuned. `source` is a folder that _save_folder() has written."""
         if not any((source / name).exists() for name in ("adapter_config.json", "config.json", RECIPE)):
             raise FederatedError(
                 f'workload "{self.workload}" is not a transformers or PEFT model; save it without an export format'
