@@ -42,6 +42,7 @@ def joint_weights(recipe: Any, net: Any, sites: dict[str, Examples], seed: int) 
 def verdict_on(rows: Any, alone: Alone, joint: ExampleScores, tuned: ExampleScores) -> dict[str, Any]:
     """What fed status would report if these were the held-out rows."""
     part = Alone({}, {}, [scores.take(rows) for scores in alone.held_out], alone.validation)
+    part.validation_groups = alone.validation_groups
     # The replica has only mean losses, so its distance from "alone" is taken from all rows.
     rounds = zip(part.held_out[1:], alone.held_out[1:], alone.replica_losses)
     part.replica_losses = [own.mean_losses + replica - whole.mean_losses for own, whole, replica in rounds]
@@ -57,6 +58,9 @@ def site_scores(trainer: Any, base: Any, joint: Any, held_out: int, random: np.r
     own, test = np.split(np.arange(len(trainer.held_out_groups)), [held_out])
     tested, verdict = verdict_on(test, *models)["models"], verdict_on(own, *models)["verdict"]
     scores = {name: tested[name]["accuracy"] for name in ("alone", "joint", "tuned")}
+    # As with --use tuned, the site's own held-out rows can reject the tuned model.
+    if models[2].take(own).mean_losses[0] > models[1].take(own).mean_losses[0]:
+        scores["tuned"] = scores["joint"]
     scores |= {"held-out rows": held_out, **{f'reads "{word}"': float(verdict == word) for word in ("paid", "cannot tell")}}
     if len(test) >= 500:
         verdicts = [verdict_on(random.choice(test, 100), *models)["verdict"] for _ in range(DRAWS)]

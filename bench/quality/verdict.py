@@ -13,12 +13,13 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
+from federated._comparison.gain import GAINS, LOSES
 from federated._comparison.scores import Array
 from federated._study.baselines import Baselines, concatenated
 from federated._study.comparing import ModelComparison
 from federated._study.figures import FEDERATED
 from federated._study.partition import TEST_SHARE
-from federated._study.verdict import GAINS, LOSES, PAYS
+from federated._study.verdict import PAYS
 from federated.recipes import Examples, new_training, recipe_of
 from federated.recipes.table.draft import Wishes, draft
 from federated.recipes.table.rows import Rows, row_hashes, split_rows

@@ -28,7 +28,7 @@ from federated._comparison.folds import compare_folds
 from federated._comparison.report import advice, audit, comparison, memorisation_note, table, untested_note, verdict
 from federated._comparison.scores import TEMPERATURES, Scores, recipe_scores
 from federated._comparison.statistics import memorisation
-from federated._comparison.training import Alone, recipe_trainer, replica_start, weights_of
+from federated._comparison.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from federated._simulation.datasets import split, take
 from federated._site import dataset
 from federated._site.consent.screen import extra_time
@@ -269,7 +269,9 @@ def test_training_alone_resumes_and_stops_early(ward: Any, tmp_path: Path) -> No
     assert Alone.load(file, "other data") is None
     file.write_bytes(file.read_bytes()[:100])
     assert Alone.load(file, "key") is None
-    assert list(Alone.start(trainer, ward.base).train(ward.trainer(learning_rate=0), 10, 2)) == [1, 2, 3]
+    for growth, rounds in ((2.0, 3), (1.01, 6)):
+        trainer.twin_round = lambda _, weights, number, total, growth=growth: (weights, np.array([growth**number]))
+        assert len(list(Alone.start(trainer, ward.base).train(trainer, 6, 2))) == rounds
 
 
 def test_the_variation_includes_that_of_the_initial_weights(ward: Any) -> None:
@@ -460,6 +462,8 @@ def test_an_overtrained_chat_model(
     home.comparison.mkdir()
     (home.comparison / "joint.safetensors").symlink_to(tmp_path / "joint.safetensors")
     monkeypatch.setattr(LocalTraining, "download", lambda self: ({"batch_size": 64}, 2, 0))
+    # Random answers cannot be learned, so tuning would be rejected.
+    monkeypatch.setattr(LocalTrainer, "tuning_harm", lambda *_: "")
     rounds: list[int] = []
 
     def save(alone: Alone, path: Path, key: str, save: Any = Alone.save) -> None:

@@ -8,8 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from .scores import TEMPERATURES, Scores
-from .statistics import (
+from .gain import (
     CANNOT_TELL,
     MIN_CASES,
     MIN_GROUPS,
@@ -17,11 +16,11 @@ from .statistics import (
     PAID,
     RELEVANT,
     Z_GAIN,
-    effective_groups,
-    gain,
-    memorisation,
+    gain_on_held_out_rows,
     rarer_cases,
 )
+from .scores import TEMPERATURES, Scores
+from .statistics import effective_groups, memorisation
 from .training import Alone, LocalTrainer, numbered
 
 NAMES = {"base": "base model", "alone": "trained alone", "joint": "joint model", "tuned": "joint model, tuned here"}
@@ -45,7 +44,7 @@ def comparison(alone: Alone, joint: Scores, tuned: Scores, held_out_groups: Any)
     groups, models = numbered(held_out_groups), {"joint": joint, "tuned": tuned}
     with np.errstate(invalid="ignore"):
         gains = {
-            name: gain(one, alone.held_out, alone.best, groups, Z_GAIN[name], alone.variation)
+            name: gain_on_held_out_rows(one, alone.held_out, alone.best, groups, Z_GAIN[name], alone.variation)
             for name, one in models.items()
         }
     verdicts = {one["verdict"] for one in gains.values()}
@@ -159,7 +158,8 @@ def advice(report: Mapping[str, Any], in_use: str, host_id: str) -> Iterator[str
     if problem := shortfall(report, in_use):
         yield problem
     switch = f"fed join --resume {host_id} --use {other}"
-    if unused["verdict"] == PAID and used["verdict"] != PAID:
+    is_rejected = other == "tuned" and (unused["loss"] or 0) > (used["loss"] or math.inf)
+    if unused["verdict"] == PAID and used["verdict"] != PAID and not is_rejected:
         yield f"To use the {other} model: {switch}"
     elif problem and unused["loss"] is not None and unused["loss"] < used["loss"]:
         yield f"The {other} model has a lower loss than the {in_use} one. To use it: {switch}"

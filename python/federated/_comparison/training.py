@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import shutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
@@ -13,6 +14,7 @@ from typing import Any
 import numpy as np
 
 from .._models.model import Arrays, Model
+from .._models.rates import decayed_rate, schedule_in, scheduled_rate
 from ..errors import FederatedError
 from ..recipes.kinds import scaled_config
 from .scores import TEMPERATURES, Array, Scores, recipe_scores
@@ -23,7 +25,11 @@ VALIDATION = 0.2
 SAMPLE = 1000
 # The prior standard deviation of the logarithm of that temperature. A few validation examples alone would mislead.
 TEMPERATURE_PRIOR = 0.3
+# An earlier round replaces the last one only if it saves more than the whole loss of so many average groups.
+STOPPING_MARGIN = 3
 MAX_TUNING_ROUNDS = 5
+# Tuning gets at least this share of the session's rate, because a user may know that the model needs a high one.
+MIN_TUNING_SHARE = 0.1
 # The keys of a session's config that say how a site trains, with the coordinator's defaults.
 DEFAULTS = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "hyperparameters": {}}
 
@@ -83,6 +89,22 @@ class LocalTrainer:
     subset: Callable[[Sequence[int]], Any]
     score_trained: Callable[[Any, Sequence[int]], Scores]
     score_held_out: Callable[[Any], Scores]
+    # The session's keys that change the rate, and the number of rounds over which they do so.
+    schedule: Mapping[str, Any] = field(default_factory=dict)
+    rounds: int = 1
+    usual_tuning_rate: float = math.inf
+
+    @property
+    def tuning_rate(self) -> float:
+        """Return a rate that is safe without the averaging that follows each round of a session."""
+        peak: float = self.config["learning_rate"]
+        return max(MIN_TUNING_SHARE * peak, min(decayed_rate(peak, self.schedule, 0.5), self.usual_tuning_rate))
+
+    def learning_rate(self, name: str, number: int) -> float:
+        """Return the rate of a model's round. Rounds after the end of a schedule stand for those of tuning."""
+        if name.startswith("tuned") or (self.schedule and number > self.rounds):
+            return self.tuning_rate
+        return scheduled_rate(self.config["learning_rate"], self.schedule, number, self.rounds)
 
     @cached_property
     def is_validation(self) -> Array:
@@ -94,6 +116,10 @@ class LocalTrainer:
         drawn = np.random.default_rng(0).permutation(count)[: min(SAMPLE, max(1, round(VALIDATION * count)))]
         return np.isin(numbers, drawn)
 
+    @property
+    def validation_groups(self) -> int:
+        return len(np.unique(numbered(self.groups)[self.is_validation]))
+
     def one_round(self, name: str, weights: Arrays, number: int, total: int, rows: Array | None = None) -> Arrays:
         """The weights after a round on these training examples, by default on all. The model keeps them."""
         data = self.subset(range(len(self.groups)) if rows is None else rows.tolist())
@@ -101,7 +127,9 @@ class LocalTrainer:
             shutil.rmtree(self.folder / name, ignore_errors=True)
         self.model.load(weights)
         self.model.begin_training()
-        config = {**self.config, "seed": self.config.get("seed", 0) ^ 1} if name == "replica" else self.config
+        config = {**self.config, "learning_rate": self.learning_rate(name, number)}
+        if name == "replica":
+            config["seed"] = config.get("seed", 0) ^ 1
         task = LocalTask(data, config, weights, number, total, self.host_id, self.folder / name)
         self.train(self.model.target, task)
         return weights_of(self.model, weights)
@@ -128,6 +156,13 @@ class LocalTrainer:
             joint = self.one_round("tuned", joint, number, MAX_TUNING_ROUNDS)
         return joint, rounds
 
+    def tuning_harm(self, joint: Arrays, tuned: Arrays) -> str:
+        """Say how tuning has raised the held-out loss, or return "" if it has not."""
+        before, after = (self.scores(weights).mean_losses[0] for weights in (joint, tuned))
+        if after <= before:
+            return ""
+        return f"tuning raised the loss on the held-out examples from {before:#.4g} to {after:#.4g}"
+
     def scores(self, weights: Arrays | None = None, rows: Array | None = None) -> Scores:
         """Of these weights or the model's own, on these training examples or the held-out ones."""
         if weights is not None:
@@ -142,9 +177,9 @@ class LocalTrainer:
 
 
 def recipe_trainer(
-    recipe: Any, model: Model, data: Any, config: Mapping[str, Any], host_id: str, folder: Path
+    recipe: Any, model: Model, data: Any, config: Mapping[str, Any], host_id: str, folder: Path, rounds: int = 1
 ) -> LocalTrainer:
-    """`config` is the session's. The rate of a session with DP-SGD suits only clipped and noised gradients."""
+    """Return a trainer with a session's config and rounds, unless its rate suits only the gradients of DP-SGD."""
     from ..recipes.examples import Examples, take
 
     is_private = "privacy" in recipe.training
@@ -166,7 +201,22 @@ def recipe_trainer(
         subset,
         lambda net, rows: recipe_scores(recipe, net, subset(rows).trained),
         partial(recipe_scores, recipe, examples=data.held_out),
+        schedule_in(merged),
+        rounds,
+        recipe._tuning_rate or type(recipe).config.get("learning_rate", math.inf),
     )
+
+
+def stopping_point(losses: Sequence[Array], groups: float) -> tuple[int, int]:
+    """Choose the round and the temperature's index from each round's losses on so many validation groups.
+
+    A few groups often favour an undertrained model by chance, so the last round wins unless it is clearly worse.
+    """
+    least = np.min(losses, axis=1)
+    row = int(least.argmin())
+    if np.isfinite(least[-1]) and least[-1] - least[row] < STOPPING_MARGIN / groups * abs(least[-1]):
+        row = len(least) - 1
+    return row + 1, int(np.argmin(losses[row]))
 
 
 def numbered(groups: Sequence[Any]) -> Array:
@@ -210,6 +260,7 @@ class Alone:
     replica: Arrays = field(default_factory=dict)
     # After each round: the replica's held-out loss at each temperature.
     replica_losses: list[Array] = field(default_factory=list)
+    validation_groups: float = math.inf
 
     @classmethod
     def start(cls, trainer: LocalTrainer, base: Arrays, replica: Arrays | None = None) -> Alone:
@@ -224,7 +275,7 @@ class Alone:
             [np.average(losses, 0, sizes) for losses in zip(*(vars(fold)[name] for fold in folds), strict=False)]
             for name in ("validation", "replica_losses")
         )
-        return cls({}, {}, held_out, validation, {}, replica_losses)
+        return cls({}, {}, held_out, validation, {}, replica_losses, sum(fold.validation_groups for fold in folds))
 
     @property
     def variation(self) -> float:
@@ -237,11 +288,11 @@ class Alone:
     @property
     def best(self) -> tuple[int, int]:
         """The round, and the index of the temperature."""
-        row, column = np.unravel_index(np.argmin(self.validation), np.shape(self.validation))
-        return int(row) + 1, int(column)
+        return stopping_point(self.validation, self.validation_groups)
 
     def train(self, trainer: LocalTrainer, rounds: int, patience: int) -> Iterator[int]:
         """Continues up to so many rounds in all, and yields the number of each one when it is done."""
+        self.validation_groups = trainer.validation_groups
         while (done := len(self.validation)) < rounds and not (done and done - self.best[0] >= patience):
             self.twin, losses = trainer.twin_round("twin", self.twin, done + 1, rounds)
             self.validation.append(losses)

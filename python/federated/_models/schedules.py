@@ -13,10 +13,9 @@ from typing import Any
 from transformers import SchedulerType
 
 from .overrides import overridden
+from .rates import DEFAULT_RATE, scheduled_rate
 from .task import Task
 
-# The learning rate in a session's config if the user has not set one.
-DEFAULT_RATE = 0.01
 # The keys of a parameter group that PyTorch's schedulers change.
 SCHEDULED_KEYS = ("lr", "momentum", "betas")
 
@@ -51,7 +50,8 @@ def session_arguments(trainer: Any, task: Task) -> dict[str, Any]:
     """Return the TrainingArguments that the session replaces, so that no rate warms up or decays twice."""
     if trainer.optimizer is not None or trainer.optimizer_cls_and_kwargs is not None:
         return {}
-    is_default = math.isclose(task.learning_rate, scheduled_default(task))
+    default = scheduled_rate(DEFAULT_RATE, task.config, task.round, task.total_rounds)
+    is_default = math.isclose(task.learning_rate, default)
     # Scale instead of replacing, so that the Trainer's own rate also follows the session's schedule.
     scale = trainer.args.learning_rate / DEFAULT_RATE if is_default else 1
     arguments = {"learning_rate": task.learning_rate * scale}
@@ -63,17 +63,6 @@ def session_arguments(trainer: Any, task: Task) -> dict[str, Any]:
         # The coordinator and fed both assume one rate for all steps when they derive gradients from the update.
         arguments.update(lr_scheduler_type=SchedulerType.CONSTANT, lr_scheduler_kwargs={}, warmup_steps=0)
     return arguments
-
-
-def scheduled_default(task: Task) -> float:
-    """Return this round's learning rate if the session uses the default, as federated.scheduled_rate() computes it."""
-    warmup: int = task.config.get("warmup_rounds", 0)
-    if task.round <= warmup:
-        return DEFAULT_RATE * task.round / (warmup + 1)
-    progress = (task.round - warmup - 1) / max(1, task.total_rounds - warmup)
-    factors = {"linear": 1 - progress, "cosine": (1 + math.cos(math.pi * progress)) / 2}
-    minimum = task.config.get("min_learning_rate", 0)
-    return float(minimum + (DEFAULT_RATE - minimum) * factors.get(task.config.get("learning_rate_schedule", ""), 1))
 
 
 def follows_steps(scheduler: Any) -> bool:

@@ -19,6 +19,7 @@ from .._comparison.training import DEFAULTS, Alone, LocalTask, LocalTrainer, rec
 from .._island.worker import takes_task
 from .._models.files import load_arrays
 from .._models.model import Arrays, is_a
+from .._models.rates import DEFAULT_RATE, schedule_in
 from .._models.task import numbers
 from .._values import count
 from ..errors import FederatedError
@@ -30,7 +31,7 @@ NO_LOSS = (
     'compare=True needs the loss of each example: let evaluate(net, task) return the mean "loss" on task.data,'
     " or pass a PyTorch module and examples of the form (x, y)"
 )
-# Keys of the session's config that do not apply to training at one site.
+# Training at one site has no proximal term, and its tasks have a rate that is already scheduled.
 OVERRIDES = {"proximal_mu": 0, "warmup_rounds": 0, "learning_rate_schedule": "constant"}
 
 
@@ -100,7 +101,7 @@ def trainer_of(
     """Raises if the site's model cannot be compared."""
     recipe: Any = getattr(site.train, "__self__", None)
     if is_a(recipe, "federated.recipes.recipe", "Recipe") and recipe.has_example_losses:
-        return recipe_trainer(recipe, site.model, data.data, config, site.host_id, folder)
+        return recipe_trainer(recipe, site.model, data.data, config, site.host_id, folder, rounds)
     if any(is_a(site.model.target, "flwr.client", name) for name in ("NumPyClient", "Client", "ClientApp")):
         raise FederatedError("compare=True cannot be used with a Flower client, because its data is not accessible")
 
@@ -111,6 +112,9 @@ def trainer_of(
             net.train_dataset = prepared(net, task.data)
             # The Trainer's own schedule applies as it did in the session.
             task.total_rounds = rounds
+            if config["learning_rate"] == DEFAULT_RATE != task.learning_rate:
+                # The session's default stands for the Trainer's own rate.
+                task.config["learning_rate"] *= net.args.learning_rate / DEFAULT_RATE
             if "learning_rate_schedule" not in config:
                 task.config = {key: value for key, value in task.config.items() if key != "learning_rate_schedule"}
         site.prepare(task)
@@ -129,6 +133,8 @@ def trainer_of(
         lambda rows: data.wrap(take(data.trained, rows)),
         lambda net, rows: score(net, take(data.trained, rows)),
         lambda net: score(net, data.held_out),
+        schedule_in(config),
+        rounds,
     )
 
 

@@ -11,7 +11,7 @@ import numpy as np
 import torch
 
 from .._comparison.scores import TEMPERATURES, Array, recipe_scores
-from .._comparison.training import TEMPERATURE_PRIOR, LocalTrainer, recipe_trainer, weights_of
+from .._comparison.training import TEMPERATURE_PRIOR, LocalTrainer, recipe_trainer, stopping_point, weights_of
 from .._models.adapters import module_model
 from .._models.model import Arrays
 from .._training import descriptor_of
@@ -57,7 +57,7 @@ class Baselines:
         self.start = weights_of(self.model, self.initial)
 
     def trainer(self, data: Examples) -> LocalTrainer:
-        return recipe_trainer(self.recipe, self.model, data, self.config, "baseline", self.folder)
+        return recipe_trainer(self.recipe, self.model, data, self.config, "baseline", self.folder, self.rounds)
 
     def test(self, weights: Arrays, examples: Sequence[Any], temperature: int = 0) -> Tested:
         self.model.load(weights)
@@ -74,18 +74,21 @@ class Baselines:
         """
         trainer = self.trainer(data)
         weights = best = self.start
-        least, temperature = np.inf, 0
+        history: list[Array] = []
+        groups = len(set(trainer.held_out_groups))
         # A session never calibrates a language model, so a tuned temperature would favour the baselines.
         temperatures = 1 if descriptor_of(self.recipe.training).generates_text else len(TEMPERATURES)
         for number in range(1, self.rounds + extra_rounds + 1):
             weights = trainer.one_round("baseline", weights, number, max(number, self.rounds))
             losses = trainer.scores().mean_losses[:temperatures]
             losses += (np.log(TEMPERATURES[: len(losses)]) / TEMPERATURE_PRIOR) ** 2 / 2 / len(data.held_out)
-            if losses.min() < least:
-                best, least, temperature = weights, losses.min(), int(losses.argmin())
+            history.append(losses)
+            if np.min(history, axis=1).argmin() == number - 1:
+                best = weights
             elif number >= self.rounds:
                 break
-        return self.test(best, examples, temperature)
+        chosen, temperature = stopping_point(history, groups)
+        return self.test(weights if chosen == len(history) else best, examples, temperature)
 
     def outcomes(self, examples: Sequence[Any]) -> Predictions | None:
         """Return the outcomes as part of any predictions, or None if the examples have none, as conversations."""

@@ -75,10 +75,14 @@ class ModelComparison:
     def tune(self, baselines: Baselines, joint: Arrays) -> None:
         """Tune the federated model at each site, as fed join --use tuned does."""
         for name, test in self.tests.items():
-            data, tuned, rounds = self.sites[name], joint, 0
+            data, tuned, rounds, harm = self.sites[name], joint, 0, ""
             # Tuning validates on whole groups, so it needs two.
             if len(set(data.groups)) != 1:
-                tuned, rounds = baselines.trainer(data).tune(joint)
+                tuned, rounds = (trainer := baselines.trainer(data)).tune(joint)
+                harm = trainer.tuning_harm(joint, tuned)
+            if harm:
+                tuned = joint
+                say(f"  {name} keeps the federated model, because {harm}")
             self.own[name][TUNED], self.tuning_rounds[name] = baselines.test(tuned, test.held_out), rounds
             say(f"  federated, tuned at {name}: {self.loss_text(name, TUNED)}")
 

@@ -8,12 +8,13 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
+from .._comparison.gain import direction
 from .._tables import Table
 from .._text import say
 from .figures import FEDERATED, HEADINGS, POOLED, comparison_table, figure_text
 from .notes import first_sentence
 from .plots import gain_chart
-from .verdict import advice_to_losers, direction, headline, scale_of, site_table
+from .verdict import advice_to_losers, headline, scale_of, site_table
 
 HEAD = """<!DOCTYPE html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">

@@ -1,33 +1,31 @@
-"""Decides on each site's own test rows whether it gains from federation, and whether federation pays."""
+"""Collects each site's verdict on its own test rows, and says whether federation pays for them together."""
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
 
-from .._comparison.scores import Array
-from .._comparison.statistics import (
+from .._comparison.gain import (
     CANNOT_TELL,
-    MIN_CASES,
-    MIN_GROUPS,
+    GAINS,
+    LOSES,
     NEGLIGIBLE,
     RELEVANT,
-    Z_95,
-    effective_groups,
-    paired,
+    chance_error,
+    direction,
+    gain_on_test_rows,
+    verdict_on_test_rows,
 )
+from .._comparison.scores import Array
+from .._comparison.statistics import effective_groups
 from .._tables import Table
 from .._text import short_list
 from .figures import FEDERATED, Tested, figure, figures_of
 
 TRIVIAL, ALONE, TUNED = "trivial", "alone", "tuned"
-GAINS, LOSES = "gains", "loses"
 PAYS, PAYS_FOR_SOME, DOES_NOT_PAY = "pays", "pays for some sites", "does not pay"
-# Fewer independent test rows give no verdict.
-MIN_TEST_GROUPS = 10
 UNPROVEN = "; the test rows are too few to prove that, but the sites' data are alike, so a gain is expected"
 
 
@@ -39,50 +37,19 @@ class SiteTest(NamedTuple):
     groups: Array
 
 
-def chance_error(one: Tested, other: Tested, groups: Array) -> float:
-    """Return the standard error that the difference in loss would have if two classifiers were equally good.
-
-    A few rows often lack the rare class, or the rare confident error, and then vary too little. So the classes are
-    taken to be random, with probabilities halfway between those of the two models. Enough rows need no such
-    bound, and get 0.
-    """
-    if one.predictions is None or other.predictions is None or not one.has_classes:
-        return 0
-    labels = one.predictions.actual
-    cases = len(set(groups[labels != np.bincount(labels).argmax()]))
-    if cases >= MIN_CASES and len(set(groups)) >= MIN_GROUPS:
-        return 0
-    first, second = (np.log(model.predicted.clip(1e-12)) for model in (one.predictions, other.predictions))
-    halfway = np.exp((first + second) / 2)
-    halfway /= halfway.sum(1, keepdims=True)
-    differences = first - second
-    variances = (halfway * np.square(differences - (halfway * differences).sum(1, keepdims=True))).sum(1)
-    if cases < MIN_CASES:
-        # So few cases cannot show how alike one person's rows are, so the rows count as copies.
-        variances = np.square(np.bincount(groups, np.sqrt(variances)))
-    return math.sqrt(variances.sum()) / len(groups)
-
-
 def gain_over(rival: Tested, model: Tested, groups: Array) -> dict[str, float | None]:
     """Return how much lower a model's loss is than a rival's, with a 95% interval unless the rows are too few."""
-    with np.errstate(invalid="ignore"):
-        found = paired(rival.losses - model.losses, model.weights, groups)
-    if found.groups < MIN_TEST_GROUPS:
-        return figure(found.mean, -math.inf, math.inf)
-    margin = Z_95 * chance_error(rival, model, groups)
-    return figure(found.mean, min(found.low, found.mean - margin), max(found.high, found.mean + margin))
+    min_error = 0.0
+    if rival.predictions is not None and model.predictions is not None and rival.has_classes:
+        min_error = chance_error(
+            rival.predictions.predicted, model.predictions.predicted, rival.predictions.actual, groups
+        )
+    return figure(*gain_on_test_rows(rival.losses, model.losses, model.weights, groups, min_error))
 
 
 def scale_of(rival: Mapping[str, Any], trivial: Mapping[str, Any]) -> float:
     """Return the loss of which a gain must be a fair share. Beside a rival that hardly errs, any gain would be."""
     return float(max(abs(rival["loss"]["value"] or 0), abs(trivial["loss"]["value"] or 0) / 10))
-
-
-def direction(gain: Mapping[str, Any], scale: float) -> int:
-    """Return 1 for a clear gain and -1 for a clear loss, unless it is a negligible share of the loss `scale`."""
-    if None in gain.values() or abs(gain["value"]) <= NEGLIGIBLE * scale:
-        return 0
-    return 1 if gain["low"] > 0 else -1 if gain["high"] < 0 else 0
 
 
 def judged(test: SiteTest) -> dict[str, Any]:
@@ -91,9 +58,7 @@ def judged(test: SiteTest) -> dict[str, Any]:
     scale = scale_of(models[ALONE], models[TRIVIAL])
     for name in (FEDERATED, TUNED):
         gain, skill = (gain_over(test.models[rival], test.models[name], test.groups) for rival in (ALONE, TRIVIAL))
-        side, has_skill = direction(gain, scale), direction(skill, scale) > 0
-        verdict = LOSES if side < 0 else GAINS if side > 0 and has_skill else CANNOT_TELL
-        models[name] |= {"gain": gain, "gain_over_trivial": skill, "verdict": verdict}
+        models[name] |= {"gain": gain, "gain_over_trivial": skill, "verdict": verdict_on_test_rows(gain, skill, scale)}
     return {
         "verdict": GAINS if models[TUNED]["verdict"] == GAINS else models[FEDERATED]["verdict"],
         "test_rows": len(test.groups),

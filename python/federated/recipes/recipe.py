@@ -71,6 +71,8 @@ class Recipe(ABC):
     max_grad_norm = 1.0
     # Whether the learning rate falls to zero within each round.
     anneals = False
+    # The learning rate that suits tuning at one site, if it is not the default in `config`.
+    _tuning_rate: ClassVar[float | None] = None
     # For DP-SGD: Adam's learning rate, and the norm to which each unit's gradient is clipped.
     private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.002, "clip_norm": 1.0}
     # Defaults of options that differ in a workload with record-level privacy.

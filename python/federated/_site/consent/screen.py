@@ -194,6 +194,7 @@ def local_training(settings: Settings) -> Iterator[str]:
     if settings.use == "tuned":
         how = "fed ask --tenant ID uses that tenant's" if settings.tenants else "After tuning, you use the"
         yield f"{how} tuned model. It has no privacy guarantee and is never sent."
+        yield "If tuning raises the loss on the held-out examples, the joint model stays in use."
     elif settings.compare:
         yield "You will use the joint model. To switch to the model tuned on your data, pass --use tuned."
 

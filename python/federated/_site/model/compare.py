@@ -59,8 +59,19 @@ class Comparison:
         return "joint" in self.model if self.member.owns_site_model else "tuning_rounds" in self.state
 
     @property
+    def rejection(self) -> str | None:
+        """Explain why the member uses the joint model although the site has asked for the tuned one."""
+        if self.site.settings.use == "tuned" and (harm := self.state.get("tuning_harm")):
+            return f"the joint model of version {self.model['version']} stays in use, because {harm}"
+        return None
+
+    @property
+    def wanted(self) -> str:
+        return "joint" if self.rejection else self.site.settings.use
+
+    @property
     def in_use(self) -> str:
-        return self.site.settings.use if self.has_tuned else "joint"
+        return self.wanted if self.has_tuned else "joint"
 
     @property
     def basis(self) -> str:
@@ -73,7 +84,7 @@ class Comparison:
 
     @property
     def is_pending(self) -> bool:
-        return self.in_use != self.site.settings.use or self.must_compare
+        return self.in_use != self.wanted or self.must_compare
 
     def shareable(self) -> dict[str, Any] | None:
         """Return the report for the consortium once it is complete. It has no path, class name or single example."""
@@ -100,6 +111,8 @@ class Comparison:
             yield from advice(state["result"], self.in_use, self.site.name)
             if state.get("untested"):
                 yield untested_note(state["untested"])
+        if self.rejection:
+            yield f"{self.rejection.capitalize()}."
         if self.is_pending:
             yield self.pending_work()
         if "memorisation" in state:
@@ -112,6 +125,13 @@ class Comparison:
         progress = " ({} of {} rounds done)".format(*self.state["progress"]) if "progress" in self.state else ""
         when = "between sessions" if self.site.folder.is_running() else "when the Island runs"
         return f"Version {self.model['version']} will be {work} {when}{progress}."
+
+
+def wants_tuned_model(site: Site, model: Mapping[str, Any]) -> bool:
+    """Return whether the site's own model should be the tuned one. Tenants each have theirs."""
+    if site.settings.use != "tuned" or site.settings.tenants:
+        return False
+    return not (model and Comparison(site, site.members.known()[0], model).rejection)
 
 
 def pending_comparisons(site: Site) -> list[Comparison]:

@@ -32,7 +32,7 @@ from ..consent.changes import definition
 from ..dataset import is_query
 from ..settings import Settings, write_settings
 from ..site import Site
-from .compare import BackgroundTraining
+from .compare import BackgroundTraining, wants_tuned_model
 from .hook import VersionHook
 from .install import ModelFile, install, installed, refresh
 
@@ -211,8 +211,8 @@ class Follower:
         # A restored coordinator reuses numbers.
         if model["version"] != version["version"] or model.get("digest") not in (None, version["digest"]):
             return True
-        # The site has changed its choice, and Ollama still has the tuned model.
-        return "joint" in model and self.site.settings.use != "tuned"
+        # The site has changed its choice or rejected a new tuning, and Ollama still has the tuned model.
+        return "joint" in model and not wants_tuned_model(self.site, model)
 
     def is_trained(self, coordinator: Coordinator, version: Mapping[str, Any]) -> bool:
         """Return whether an import has learned public examples, or is an adapter that was trained elsewhere."""

@@ -19,7 +19,7 @@ from ..folder import Folder, joined_folders
 from ..site import Site, all_sites
 from ..status import State
 from ..tenants.members import find_tenant, groups_among
-from .compare import Comparison
+from .compare import Comparison, wants_tuned_model
 from .evaluate import current_report, weakness
 from .install import TENANT_PREFIX, form_in_use, installed, write_model
 
@@ -35,7 +35,7 @@ def staleness(site: Site) -> str | None:
 
 
 def uses_tuned_model(site: Site) -> bool:
-    return site.settings.use == "tuned" and site.settings.tenants is None
+    return wants_tuned_model(site, installed(site.folder.models) or {})
 
 
 def model_in_use(workload: str) -> Path | None:
@@ -88,7 +88,7 @@ def tuned_tenant(workload: str, tenant: str) -> Comparison | None:
     if (tuning := Comparison(site, member, model)).has_tuned:
         if problem := staleness(site):
             warn(problem)
-        return tuning
+        return None if tuning.rejection else tuning
     reason = " yet" if tenants.serves(member) else ", because it does not take part"
     warn(one_line(f'tenant "{tenant}" has no tuned model{reason}. The joint model is used'))
     return None

@@ -152,7 +152,8 @@ class MemberTraining:
         self.folder.mkdir(exist_ok=True)
         local.data.shared.begin_turn(recipe, host_id.encode())
         rebind(recipe, micro_batch_share=MICRO_BATCH_SHARE)
-        self.trainer = recipe_trainer(recipe, self.model, examples, local.config, host_id, self.folder)
+        rounds = local.earlier_rounds + local.rounds
+        self.trainer = recipe_trainer(recipe, self.model, examples, local.config, host_id, self.folder, rounds)
         training = definition(self.installed["training"])
         inputs: list[object] = [self.settings.answers, recipe.split_salt, training, self.trainer.config]
         context = recipe._site_context
@@ -160,6 +161,8 @@ class MemberTraining:
             inputs += [context.redacts, context.redacts_tuning, context.keep, context.system]
         if context.rules.reading != context.rules.split:
             inputs.append(context.rules.reading)
+        if self.trainer.schedule:
+            inputs += [self.trainer.schedule, rounds]
         self.key = hashlib.sha256(json.dumps([data.reading.digest, *inputs], sort_keys=True).encode()).hexdigest()
         saved = Comparison(local.site, self.member, self.installed)
         self.state = saved.state if saved.state.get("key") == self.key else identity(self.installed)
@@ -199,7 +202,7 @@ class MemberTraining:
         if must_compare and not self.local.to_install:
             result = self.compare_folds() if self.cross_validation else self.compare_held_out(tuned)
             self.save(result=result, basis=self.basis, untested=self.untested_labels(), progress=None)
-            in_use = self.settings.use
+            in_use = Comparison(self.local.site, self.member, self.installed).wanted
             self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
 
     def with_recital(self, found: dict[str, Any]) -> dict[str, Any]:
@@ -226,23 +229,29 @@ class MemberTraining:
         return found
 
     def tune(self) -> Arrays:
-        """Return the tuned weights, and have them installed if the site uses them."""
+        """Return the tuned weights, and have them installed if the site uses them and they do no harm."""
         file, model = self.member.folder.tuned_weights, self.installed
         is_new = "tuning_rounds" not in self.state or not file.exists()
         if is_new:
-            _, rounds = self.trainer.tune(self.local.joint)
+            tuned, rounds = self.trainer.tune(self.local.joint)
             new = file.with_suffix(".new.safetensors")
             self.model.save(new)
             # The version's digest would let this file pass for the joint model.
             write_origin(new, {"workload": model["workload"], "version": str(model["version"]), "digest": "tuned"})
             new.replace(file)
-            self.save(tuning_rounds=rounds)
-        if self.settings.use == "tuned" and self.member.owns_site_model and (is_new or "joint" not in model):
+            self.save(tuning_rounds=rounds, tuning_harm=self.trainer.tuning_harm(self.local.joint, tuned))
+        self.model.restore(file)
+        tuned = weights_of(self.model, self.local.base)
+        if "tuning_harm" not in self.state:
+            # An earlier release has tuned this version.
+            self.save(tuning_harm=self.trainer.tuning_harm(self.local.joint, tuned))
+        if rejection := Comparison(self.local.site, self.member, model).rejection:
+            self.say(f"{rejection}.")
+        elif self.settings.use == "tuned" and self.member.owns_site_model and (is_new or "joint" not in model):
             self.local.to_install = ModelFile(
                 file, model["workload"], model["version"], model.get("digest"), is_tuned=True
             )
-        self.model.restore(file)
-        return weights_of(self.model, self.local.base)
+        return tuned
 
     def untested_labels(self) -> list[str]:
         recipe, reading = self.data.recipe, self.data.reading
@@ -265,12 +274,12 @@ class MemberTraining:
         )
 
     def folds(self) -> Iterator[tuple[LocalTrainer, Arrays]]:
-        count, member = self.cross_validation["folds"], self.member
+        count, rounds, member = self.cross_validation["folds"], self.cross_validation["rounds"], self.member
         for fold in range(1, count + 1):
             if len((examples := fold_of(self.data.reading.examples, fold, count)).held_out):
                 (folder := member.folder.folds / str(fold)).mkdir(exist_ok=True)
                 trainer = recipe_trainer(
-                    self.data.recipe, self.model, examples, self.local.config, member.host_id, folder
+                    self.data.recipe, self.model, examples, self.local.config, member.host_id, folder, rounds
                 )
                 yield trainer, load_file(fold_model(member.folder, fold))
 

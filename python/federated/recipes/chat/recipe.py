@@ -64,6 +64,7 @@ class Chat(ChatEncoding, LoraRecipe):
     columns = (*CONVERSATIONS, "prompt", "completion", "text", "role", *QUESTIONS, *ANSWERS)
     options = {"rank": 8, "longest": 512, "group": ""}
     config = {"local_epochs": 3, "learning_rate": 5e-4, "batch_size": 8}
+    _tuning_rate = 2e-4
     # Rows up to this length are packed. _try_packing() sets it.
     _max_packed_length: float = 0
     _redactor = Redactor(SiteContext())
