@@ -34,7 +34,7 @@ FROM (VALUES (10, '{}'), (1, '{"local_epochs": 1}'), (100, '{"local_epochs": 3}'
 -- The start says it, and the document repeats it until the session ends, but not to Islands.
 SELECT test.start('announced', :w, 2, '{"min_participants": 3}') AS s \gset
 SET client_min_messages = notice;
-SELECT federated.announce_duration(s) FROM federated.sessions s WHERE s.id = :'s';
+SELECT federated.inform(federated.expected_duration(s) ->> 'text') FROM federated.sessions s WHERE s.id = :'s';
 RESET client_min_messages;
 CALL test.drive(:'s');
 SELECT d ->> 'status', d #>> '{expected_duration,seconds}' FROM federated_session(:'s') d;

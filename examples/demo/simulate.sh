@@ -46,5 +46,6 @@ run_simulation() {
 		write_example "$work/biopsies.csv"
 		set -- "$work/biopsies.csv" --sites 5 --target diagnosis "$@"
 	fi
-	PG_CONFIG=$bindir/pg_config "$programs/python" -m federated._commands simulate "$@"
+	# Unlike KEY=VALUE, an object can be overridden by any later --config.
+	PG_CONFIG=$bindir/pg_config "$programs/python" -m federated._commands simulate --config '{"auto_settings": true}' "$@"
 }

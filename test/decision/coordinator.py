@@ -12,7 +12,7 @@ import federation
 PRIVACY = dict(epsilon=100, delta=1e-5, unit="row", sampling_rate=0.5, steps=1, learning_rate=0.1, clip_norm=1)
 TRAINING = {
     "plain": {"recipe": "table"},
-    "group": {"recipe": "table"},
+    "group": {"recipe": "table", "recipe_revision": 3},
     "epsilon": {"recipe": "table", "privacy": PRIVACY},
     "regression": {"recipe": "regression"},
     "noisy": None,

@@ -224,6 +224,8 @@ class Driver:
             "epsilon_budget": self.model.is_private and 3,
             "dp_sigma": self.model.is_private and 10,
             "make_current": plan.make_current,
+            # The key must make no difference to the decision, so the model does not know it.
+            "auto_settings": len(self.history) % 2 == 0,
         }
         return config | {key: value for key, value in optional.items() if value}
 

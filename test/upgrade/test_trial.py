@@ -307,9 +307,11 @@ class Trial(Machine):
                 config |= {"epsilon_budget": 1}
             elif workload == "noisy":
                 config |= {"epsilon_budget": 1, "make_current": "always"}
+            elif name == "automatic":
+                config |= {"make_current": "never", "auto_settings": True}
             else:
                 config |= {"make_current": "always", "learning_rate": 0.02, "local_epochs": 5}
-            rounds = 12 if workload in REGRESSIONS else 1
+            rounds = 12 if workload in REGRESSIONS else 6 if name == "automatic" else 1
             if workload in ("text", "image"):
                 # The first round only measures the embeddings, and a classifier needs less training.
                 rounds, config = 2, config | {"learning_rate": 0.0005, "local_epochs": 1}
@@ -732,6 +734,7 @@ def recreated(trial: Trial, resumed: object) -> None:
         trial.run_sessions("recreated", workloads, TENANTS, prefix="new-")
         trial.run(NEW, ("chat", ["workload", "upload-base", "new-chat", "--json"]))
         trial.run_sessions("uploaded", ["chat"], (), prefix="new-")
+        trial.run_sessions("automatic", ["chat"], (), prefix="new-")
         if "cost" in workloads:
             trial.validate(trial.old_user("new-"), "new-cost", 2)
             trial.validate(NEW, "new-cost", 3)
@@ -744,6 +747,12 @@ def test_an_unchanged_command_admits_released_sites(trial: Trial, recreated: Non
     for workload in trial.workloads(ADMITTED[trial.release.name]):
         kinds = [first["kind"] for first, *_ in trial.updates(f"new-{workload}", "recreated").values()]
         assert kinds == ["train"] * (len(TENANTS) if workload == "tenants" else 1), workload
+
+
+@pytest.mark.since("0.5.0")
+def test_a_released_site_trains_with_auto_settings(trial: Trial, recreated: None) -> None:
+    assert trial.sql("SELECT config ->> 'learning_rate_schedule' FROM federated.sessions WHERE name = 'automatic'")
+    assert [first["kind"] for first, *_ in trial.updates("new-chat", "automatic").values()] == ["train"]
 
 
 @pytest.mark.since("0.5.0")

@@ -87,5 +87,6 @@ fed_http_report_notices(const FedTransport *t, const json_t *session)
 	for (size_t i = 0; i < json_array_size(notices); i++)
 		if (!is_in_warnings(json_object_get(session, "warnings"), fed_json_text(json_array_get(details, i), "text")))
 			report(t, "NOTICE", json_string_value(json_array_get(notices, i)), NULL, NULL);
+	report(t, "INFO", fed_json_text(json_object_get(session, "settings_note"), "text"), NULL, NULL);
 	report(t, "INFO", fed_json_text(json_object_get(session, "expected_duration"), "text"), NULL, NULL);
 }

@@ -20,7 +20,10 @@ interface Plan extends Omit<Choice, 'keys' | 'rare'> {
   others?: RegExp; // rarely changed
 }
 
-const ALWAYS = ['algorithm', 'local_epochs', 'learning_rate', 'batch_size', 'min_participants', 'max_participants', 'round_timeout'];
+const ALWAYS = [
+  'algorithm', 'auto_settings', 'local_epochs', 'learning_rate', 'batch_size',
+  'min_participants', 'max_participants', 'round_timeout',
+];
 
 const PLANS: Plan[] = [
   {

@@ -2,6 +2,7 @@
 import { humanize } from './format';
 
 export const LABELS: Record<string, string> = {
+  auto_settings: 'Automatic training settings',
   local_epochs: 'Local epochs',
   local_steps: 'Steps per round',
   min_participants: 'Minimum number of Islands',

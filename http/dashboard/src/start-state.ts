@@ -1,5 +1,6 @@
 // The start form's state: what was typed and turned on, and what is wrong with it.
 import { useEffect, useState } from 'preact/hooks';
+import { asRequested, withAutoSettings } from './auto-settings';
 import { controlId } from './components/field';
 import { boxOf, groupKeys, keysOf, startsOfGroup, type Choice } from './config-groups';
 import { fieldsOf } from './config-parts';
@@ -64,7 +65,7 @@ export function useStartForm(complete: Schema) {
     const kept = readDraft();
     if (!kept?.request) return kept;
     const filled = fillFrom(kept.request, complete);
-    return { ...filled, purpose: purposeOf(filled) };
+    return { ...filled, texts: asRequested(filled.texts, kept.request), purpose: purposeOf(filled) };
   });
   const [texts, setTexts] = useState<Texts>(() => withDefaults(draft?.texts, workloads));
   const [problems, setProblems] = useState<Texts>({});
@@ -75,7 +76,7 @@ export function useStartForm(complete: Schema) {
   useEffect(() => keepDraft(texts, on, purpose), [texts, on, purpose]);
   const workload = workloads.find(({ id }) => String(id) === texts.base_workload_id);
   const terms = workload?.training?.privacy;
-  const shown = withoutGeneralBounds(texts, workload);
+  const shown = withAutoSettings(withoutGeneralBounds(texts, workload), workload);
   const { schema, groups, counting } = settingsOf(shown, on, complete, workload);
   const { rules } = schema;
   const units = {
@@ -126,7 +127,7 @@ export function useStartForm(complete: Schema) {
 
   const fill = (request: SessionRequest) => {
     const filled = fillFrom(request, complete);
-    setTexts(withDefaults(filled.texts, workloads));
+    setTexts(withDefaults(asRequested(filled.texts, request), workloads));
     setOn(filled.on);
     setPurpose(purposeOf(filled));
     setProblems({});

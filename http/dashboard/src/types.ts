@@ -132,6 +132,7 @@ export interface Session extends Omit<SessionRow, ListColumn> {
   participants: Participant[]; // with `counts`, at most a page
   counts?: StatusCount;
   config: Config;
+  settings_note?: SettingsNote | null;
   given?: Config | null; // of the config; null where nobody has kept it
   base_version: number | null;
   result_version: number | null;
@@ -249,8 +250,14 @@ export interface PlannedCredits {
   balance: number | null; // null where the caller has no account yet
 }
 
+export interface SettingsNote {
+  code: 'auto_settings' | 'little_training';
+  text: string;
+}
+
 // What a session would be if it was started now.
 export interface SessionPlan {
+  settings_note?: SettingsNote | null;
   config: Config;
   notice_details?: Message[];
   ready: string[]; // Islands

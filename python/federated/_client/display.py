@@ -125,7 +125,7 @@ class Screen:
 
     def __init__(self, is_on: bool = True) -> None:
         self.is_on = is_on
-        self.is_noisy = self.has_shown_duration = False
+        self.is_noisy = False
         self.shown = -1
         self.handle: Any = None
         self.last = ""
@@ -145,9 +145,10 @@ class Screen:
                 print(f"notice: {one_line(notice)}", file=sys.stderr, flush=True)
         if not self.is_on:
             return
-        if not self.has_shown_duration and (expected := document.get("expected_duration")):
-            self.has_shown_duration = True
-            print(one_line(expected["text"]), file=sys.stderr, flush=True)
+        for key in ("settings_note", "expected_duration"):
+            if key not in self.noticed and document.get(key):
+                self.noticed.add(key)
+                print(one_line(document[key]["text"]), file=sys.stderr, flush=True)
         if in_notebook():
             self.draw(document, rows)
         elif summary(document) != self.last and document["status"] not in ("training",):

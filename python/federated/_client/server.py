@@ -213,7 +213,7 @@ class Server(Aliased):
             **options: Options of the recipe, such as `max_length=512`.
         """
         from ..recipes import add_evaluation, describe, public, recipe_class, recipe_of, with_privacy
-        from ..recipes.creation import creation_notes, settle_adapter, settle_adjustment, tried_model
+        from ..recipes.creation import creation_notes, given_defaults, settle_adapter, settle_adjustment, tried_model
         from ..recipes.revisions import required_coordinator, training_for
 
         chosen = f"revision {recipe_revision} of " if recipe_revision else ""
@@ -258,6 +258,8 @@ class Server(Aliased):
             training["requires_fed"] = "0.6.0"
         training["options"].update(ready.resolved_options())
         training["config"] = checked({**({} if ready.privacy else ready.config), **(config or {})})
+        if (given := given_defaults(ready, config or {})) and not is_older(release, "0.8.0"):
+            training["given_keys"] = given
         if not reason and not ready.privacy:
             add_evaluation(training, ready)
         # The server looks at the values, once there is a workload.

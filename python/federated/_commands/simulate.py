@@ -309,22 +309,27 @@ def simulate(
         (out / DRAFT).write_text(drafting.as_json(version.training["options"]["columns"]), "utf-8")
     if study.tests:
         say(f"The federated model is ready in {out}:")
+        note = consortium.settings_note
         # With epsilon, the session's settings suit only clipped and noisy gradients.
-        baseline_config = dict(study.recipe.config) if args.epsilon else config
+        baseline_config = dict(study.recipe.config) if args.epsilon else {**note.get("chosen", {}), **config}
         comparison, plots = study.compare(version, args.rounds, baseline_config, session.document["config"])
-        save_comparison({**comparison, "notes": [*remedies(args, comparison, session, version)]}, plots, out)
+        save_comparison({**comparison, "notes": [*remedies(args, comparison, session, version, note)]}, plots, out)
     elif not args.descriptor.is_exact:
         say("", *held_out_metrics(session, version))
     return bool(study.tests)
 
 
-def remedies(args: argparse.Namespace, comparison: dict[str, Any], session: Run, version: Version) -> Iterator[str]:
+def remedies(
+    args: argparse.Namespace, comparison: dict[str, Any], session: Run, version: Version, note: dict[str, Any]
+) -> Iterator[str]:
     """Say what may give a better federated model."""
     from .._study.report import gap_to_pooled
 
     config, is_behind = session.document["config"], gap_to_pooled(comparison) < 0
     if args.epsilon or config.get("dp_sigma"):
         yield "Only the federated model was trained with noise."
+    elif note.get("code") == "little_training":
+        yield "These settings train too little for sites of this size. Try --config auto_settings=true."
     elif is_behind:
         yield (
             f"Try --rounds {3 * args.rounds}. On tables whose sites lack whole classes, three times the rounds closed"

@@ -52,6 +52,8 @@ def remove_at_exit(folder: Path, stack: ExitStack) -> int:
 class Consortium:
     def __init__(self, stack: ExitStack, workload: str) -> None:
         self.workload = workload
+        # The coordinator's note on the settings of the last session.
+        self.settings_note: dict[str, Any] = {}
         self.sites: dict[str, subprocess.Popen[bytes] | Fork] = {}
         self.coordinator = SimulatedCoordinator(None, "127.0.0.1", free_port(), "127.0.0.1")
         stack.callback(self.coordinator.close)
@@ -116,6 +118,9 @@ class Consortium:
             warnings.simplefilter("always", UserWarning)
             run = self.server.start(self.workload, rounds, **given)
         say(*(f"  Note: {notice.message}." for notice in notices))
+        self.settings_note = run.document["settings_note"] or {}
+        if self.settings_note:
+            say(f"  Note: {self.settings_note['text']}.")
         return run
 
     def follow(self, run: Run) -> None:

@@ -91,3 +91,8 @@ def try_gradient(recipe: Recipe, net: Any) -> None:
         raise
     if not all(value.isfinite().all() for value in (loss, *gradients) if value is not None):
         raise ArithmeticError("its loss or gradient on a short example is not finite")
+
+
+def given_defaults(recipe: Recipe, config: Mapping[str, Any]) -> list[str]:
+    """List the given settings that equal the recipe's defaults, which auto_settings would otherwise replace."""
+    return [key for key in ("local_epochs", "learning_rate") if key in config and config[key] == recipe.config.get(key)]

@@ -76,19 +76,3 @@ $$;
 COMMENT ON FUNCTION federated.expected_duration(federated.sessions) IS
 	'Return the seconds that all rounds of an active session should take, and a sentence. Return NULL if that is'
 	' unknown, and to Islands';
-
--- Released Python packages turn a NOTICE into a warning. The server sends an INFO whatever client_min_messages is.
-CREATE OR REPLACE FUNCTION federated.announce_duration(session federated.sessions) RETURNS void
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	sentence CONSTANT text := federated.expected_duration(session) ->> 'text';
-BEGIN
-	IF sentence IS NOT NULL AND current_setting('client_min_messages') NOT IN ('warning', 'error') THEN
-		RAISE INFO USING MESSAGE = sentence;
-	END IF;
-END
-$$;
-COMMENT ON FUNCTION federated.announce_duration(federated.sessions) IS
-	'Tell the caller how long a new session should take';

@@ -21,7 +21,8 @@ AS $$
 	SELECT string_agg(key || ' ' || coalesce(used ->> key, used -> 'dp_record' ->> key), ', ' ORDER BY place)
 	FROM federated.used_config(config) used,
 		 unnest('{algorithm,aggregation,dp_mode,unit,noise_multiplier,sampling_rate,steps,clip_norm,local_epochs,
-				  local_steps,learning_rate,batch_size,seed,publish,best_metric,patience}'::text[])
+				  local_steps,learning_rate,learning_rate_schedule,batch_size,seed,publish,best_metric,
+				  patience}'::text[])
 			WITH ORDINALITY k (key, place)
 	WHERE NOT (key = 'local_epochs' AND used ? 'local_steps')
 $$;

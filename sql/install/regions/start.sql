@@ -22,7 +22,7 @@ COMMENT ON FUNCTION federated.region_config(jsonb, jsonb) IS
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed)
 SELECT 'region', k.key, k.condition::jsonpath, 'not in a region, whose rounds are controlled by the parent coordinator'
 FROM (VALUES ('base_version', 'exists($.base_version)'), ('buffer_size', 'exists($.buffer_size)'), ('patience', 'exists($.patience)'),
-			 ('target', 'exists($.target)')) k (key, condition);
+			 ('target', 'exists($.target)'), ('auto_settings', '$.auto_settings == true')) k (key, condition);
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
 ('region', 'server_optimizer', '$.server_optimizer != "fed_avg"', 'only fed_avg with server_learning_rate 1 in a region,'
  ' because the parent coordinator applies the server optimizer'),
@@ -82,6 +82,10 @@ BEGIN
 			ERRCODE = 'no_data_found',
 			MESSAGE = format('workload "%s" does not exist in the region', task ->> 'workload'),
 			HINT = 'Create it and import the same model file as on the parent coordinator: fed model import WORKLOAD FILE --create';
+	END IF;
+	-- The parent's rate already follows a schedule, so this default of the workload does not apply.
+	IF (federated.get_workload(workload_id)).training -> 'config' ? 'auto_settings' THEN
+		config := '{"auto_settings": false}' || config;
 	END IF;
 	session.id := @extschema@.federated_start_session(coalesce(task ->> 'session', 'session ' || (task ->> 'session_id')), workload_id,
 		(task -> 'total_rounds')::integer, federated.region_config(task, config));

@@ -66,6 +66,7 @@ BEGIN
 	planned.owner_role := federated.caller_name();
 	planned.given := config;
 	planned.config := federated.complete_config(config, workload, total_rounds);
+	planned := federated.with_auto_settings(planned, workload);
 	planned.rules := federated.decision_rules(planned, workload);
 	planned.config := federated.with_goals(planned.config);
 	planned.base_version_id := federated.base_of(workload, config, planned.config);
@@ -224,7 +225,7 @@ BEGIN
 					   WHERE reason IS NOT NULL),
 		'spends_all', CASE WHEN workload.training ? 'privacy'
 						   THEN federated.epsilon_left(workload) - (planned.config #> '{dp_record,epsilon_budget}')::float8 < 0.05 END,
-		'credits', federated.planned_credits(planned, participants),
+		'credits', federated.planned_credits(planned, participants), 'settings_note', federated.settings_note(planned),
 		'privacy', federated.planned_epsilon(planned, federated.with_recipe_defaults(config, workload.training), participants));
 END
 $$;

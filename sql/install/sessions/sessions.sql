@@ -145,12 +145,13 @@ DECLARE
 BEGIN
 	INSERT INTO federated.sessions (name, workload_id, kind, total_rounds, config, given, rules, owner_role,
 									base_version_id, current_version_id, seed, queued_after, recruit_deadline,
-									system_identifier, database_oid, timeline, best_value_screened, created_at)
+									system_identifier, database_oid, timeline, best_value_screened, auto_settings,
+									created_at)
 	VALUES (federated.one_line(name, 200), session.workload_id, session.kind, session.total_rounds,
 			session.config || jsonb_build_object('seed', seed), session.given, session.rules, session.owner_role,
 			federated.hold_version(session.base_version_id), session.base_version_id, seed, session.queued_after,
 			CASE WHEN session.queued_after IS NULL THEN federated.recruiting_ends(session.config) END,
-			world.system_identifier, world.database_oid, world.timeline, true,
+			world.system_identifier, world.database_oid, world.timeline, true, session.auto_settings,
 			-- The parts of a validation share a transaction, and lists must show them in order.
 			greatest(now(), (SELECT s.created_at + '1 us' FROM federated.sessions s WHERE s.id = session.queued_after)))
 	RETURNING * INTO session;
@@ -178,6 +179,19 @@ $$;
 COMMENT ON FUNCTION federated.recruiting_ends(jsonb) IS
 	'Return the deadline of a session that begins to recruit now, or NULL if it has none';
 
+-- Released Python packages turn a NOTICE into a warning. The server sends an INFO whatever client_min_messages is.
+CREATE OR REPLACE FUNCTION federated.inform(sentence text) RETURNS void
+LANGUAGE plpgsql STABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF current_setting('client_min_messages') NOT IN ('warning', 'error') THEN
+		RAISE INFO USING MESSAGE = sentence;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.inform(text) IS 'Send the caller a message of level INFO, unless it is NULL';
+
 CREATE OR REPLACE FUNCTION federated.announce_session(session federated.sessions) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -197,7 +211,8 @@ BEGIN
 	FOR change IN SELECT federated.retraining_notices(session) LOOP
 		RAISE NOTICE USING MESSAGE = change ->> 'text';
 	END LOOP;
-	PERFORM federated.announce_duration(session);
+	PERFORM federated.inform(federated.settings_note(session) ->> 'text');
+	PERFORM federated.inform(federated.expected_duration(session) ->> 'text');
 	IF NOT federated.worker_enabled() THEN
 		PERFORM federated.warn(
 			'no background worker will run this session', as_notice => true,

@@ -117,6 +117,7 @@ CREATE TABLE federated.sessions (
 	reason_code		text,
 	stop_code		text,
 	queued_after	uuid,
+	auto_settings	jsonb,
 	CHECK ((status = 'paused') = (paused_from IS NOT NULL))
 );
 CREATE INDEX ON federated.sessions (status) WHERE status IN ('recruiting', 'training');
@@ -131,6 +132,7 @@ COMMENT ON COLUMN federated.sessions.rules IS
 COMMENT ON COLUMN federated.sessions.reason_code IS 'Stable code of reason, or of its last part';
 COMMENT ON COLUMN federated.sessions.stop_code IS 'Stable code of stop_reason';
 COMMENT ON COLUMN federated.sessions.queued_after IS 'Part of the same validation that must end before this one begins';
+COMMENT ON COLUMN federated.sessions.auto_settings IS 'The settings that config key auto_settings chose, and why';
 COMMENT ON COLUMN federated.sessions.given IS 'Config keys that were specified; NULL if the session was started before version 0.3.0';
 COMMENT ON COLUMN federated.sessions.current_version_id IS 'Version that the next round starts from';
 COMMENT ON COLUMN federated.sessions.best_version_id IS 'Version with the best evaluation so far';

@@ -66,13 +66,35 @@ $$;
 COMMENT ON FUNCTION federated.repeated_sessions(federated.model_versions, integer) IS
 	'Return the sessions that made a version, the newest first, or refuse (55000) to repeat them';
 
+-- Other sites or rows would lead to another choice. The workload's own epochs stay unset, so that they adapt to a site.
+CREATE OR REPLACE FUNCTION federated.repeated_auto_settings(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	defaults CONSTANT jsonb := (SELECT w.training -> 'config' FROM federated.workloads w WHERE w.id = session.workload_id);
+	chosen jsonb := coalesce(session.auto_settings -> 'chosen', '{}');
+BEGIN
+	IF chosen -> 'local_epochs' = defaults -> 'local_epochs' THEN
+		chosen := chosen - 'local_epochs';
+	END IF;
+	IF session.config ? 'auto_settings' OR defaults ? 'auto_settings' THEN
+		RETURN chosen || '{"auto_settings": false}';
+	END IF;
+	RETURN '{}';
+END
+$$;
+COMMENT ON FUNCTION federated.repeated_auto_settings(federated.sessions) IS
+	'Return the config keys that repeat the choice of auto_settings instead of making it again';
+
 CREATE OR REPLACE FUNCTION federated.repeated_config(session federated.sessions) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	-- The workload's defaults may have changed since. Epochs and batch size stay unset if they can adapt to a site.
 	SELECT (coalesce(jsonb_object_agg(d.key, session.config -> d.key), '{}')
-			|| jsonb_build_object('seed', session.config -> 'seed') || coalesce(session.given, session.config))
+			|| jsonb_build_object('seed', session.config -> 'seed') || coalesce(session.given, session.config)
+			|| federated.repeated_auto_settings(session))
 		-- These keys let held-out rows choose, or depend on who takes part.
 		- '{best_metric,best_goal,patience,target,publish,make_current,keep_every,keep_versions,base_version,islands,
 			min_participants,max_participants,allow_join,recruit_timeout,validation}'::text[]

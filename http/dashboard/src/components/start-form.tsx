@@ -28,6 +28,7 @@ import { Eligible } from './eligible';
 import { Notice } from './notice';
 import { PurposeChoice } from './purpose-choice';
 import { SessionFields } from './session-fields';
+import { SettingsText } from './settings-text';
 
 const ISLANDS_PERIOD = 10_000;
 
@@ -95,6 +96,7 @@ function Warnings({ form, planned: { plan }, refused }: Parts & { refused: Field
   return (
     <>
       {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} rounds={rounds} />)}
+      {rounds > 0 && <SettingsText note={plan?.settings_note} />}
       {notices.map((notice) => (
         <Notice key={notice}>{notice}</Notice>
       ))}

@@ -4,6 +4,7 @@ import { quoted } from '../commands';
 import { useServerUrl } from '../server-url';
 import { Icon } from '../components/icon';
 import { Panel } from '../components/panel';
+import { SettingsText } from '../components/settings-text';
 import { labelOf } from '../config-labels';
 import { applicableConfig, configWords } from '../config-words';
 import { SELDOM, usePoll } from '../poll';
@@ -17,6 +18,7 @@ export function ConfigList({ session }: SectionProps) {
   const keys = Object.keys(applicableConfig(session.config, workload?.training?.recipe)).sort((a, b) => labelOf(a).localeCompare(labelOf(b)));
   return (
     <Panel id="config" title="Config" note="The settings that apply, including defaults">
+      <SettingsText note={session.settings_note} />
       <dl class="config">
         {keys.map((key) => (
           <div key={key}>

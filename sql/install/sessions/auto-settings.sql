@@ -1,0 +1,223 @@
+-- The config key auto_settings, which chooses the training settings that nobody has given.
+--
+-- The choice is made once, when a session is created, and resolves to ordinary config keys. Every Island reads those,
+-- so they depend only on rounded row counts. docs/reference/auto-settings.md states the rules.
+
+-- Adam moves every weight by about the learning rate, so a wider layer or a higher rank changes its output more.
+CREATE OR REPLACE FUNCTION federated.adapter_rate(workload_id bigint) RETURNS numeric
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT 0.002 * 576 / greatest(576, mode() WITHIN GROUP (ORDER BY t.shape[2]))
+		* sqrt(8.0 / greatest(8, max(t.shape[1])))
+	FROM federated.tensors t WHERE t.workload_id = adapter_rate.workload_id AND t.name LIKE '%.lora_A.%'
+$$;
+COMMENT ON FUNCTION federated.adapter_rate(bigint) IS
+	'Return the peak learning rate for a LoRA adapter: 0.002 up to a hidden size of 576 and a rank of 8';
+
+-- The defaults repeat those of the Python package, which a test compares with them.
+CREATE OR REPLACE FUNCTION federated.recipe_profile(workload federated.workloads)
+RETURNS TABLE (defaults jsonb, peak_rate numeric, min_steps integer)
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_build_object('local_epochs', p.epochs, 'learning_rate', p.rate),
+		   coalesce(p.peak_rate, federated.adapter_rate(workload.id)), p.min_steps
+	FROM (VALUES ('chat', 1, 3, 0.0005, NULL, 150), ('chat', 2, 1, 0.0005, NULL, 150),
+				 ('table', 2, 5, 0.002, 0.005, 300), ('table', 3, 5, 0.002, 0.005, 300)
+		 ) p (recipe, revision, epochs, rate, peak_rate, min_steps)
+	WHERE p.recipe = workload.training ->> 'recipe'
+	  AND p.revision = coalesce((workload.training -> 'recipe_revision')::integer, 1)
+$$;
+COMMENT ON FUNCTION federated.recipe_profile(federated.workloads) IS
+	'Return a recipe''s defaults, its best rate under a schedule, and the steps that a site should take in a session';
+
+CREATE OR REPLACE FUNCTION federated.given_settings(session federated.sessions, workload federated.workloads)
+RETURNS text[]
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ARRAY(
+		SELECT jsonb_object_keys(session.given)
+		UNION
+		SELECT c.key FROM jsonb_each(workload.training -> 'config') c
+		WHERE workload.training -> 'given_keys' ? c.key
+		   OR c.value IS DISTINCT FROM (SELECT p.defaults -> c.key FROM federated.recipe_profile(workload) p))
+$$;
+COMMENT ON FUNCTION federated.given_settings(federated.sessions, federated.workloads) IS
+	'List the config keys that a user has set for a session or its workload, as opposed to the recipe''s defaults';
+
+CREATE OR REPLACE FUNCTION federated.rounded_rows(amount float8) RETURNS numeric
+LANGUAGE sql IMMUTABLE
+RETURN (1000 * 2 ^ round(ln(amount / 1000) / ln(2)))::numeric;
+COMMENT ON FUNCTION federated.rounded_rows(float8) IS 'Round a row count to 1,000 times a power of two';
+
+-- A site that is offline now may be back before recruiting ends, so it counts too.
+CREATE OR REPLACE FUNCTION federated.site_sizes(session federated.sessions, workload federated.workloads,
+												OUT typical_rows numeric, OUT needs_epochs text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	IF federated.is_private(session.config) OR session.config ->> 'secagg_weights' <> 'declared' THEN
+		needs_epochs := 'this session hides the sites'' sizes';
+		RETURN;
+	END IF;
+	SELECT federated.rounded_rows(avg(size)), CASE
+		WHEN count(size) < greatest(count(*), (session.config -> 'min_participants')::integer)
+			THEN 'not all sites have declared their size'
+		WHEN session.config @> '{"allow_join": true}' THEN 'sites of other sizes may join'
+		WHEN max(size) > 2 * min(size) THEN 'the sites'' sizes differ widely'
+		WHEN bool_or(federated.may_be_older(federated.serving_client(h, workload.name), '0.6.0'))
+			THEN 'a site runs a fed before 0.6.0' END
+	INTO typical_rows, needs_epochs
+	FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
+	LEFT JOIN federated.heartbeats h ON h.island_id = i.id
+	CROSS JOIN federated.rounded_rows(c.num_samples) size
+	WHERE c.workload_id = workload.id AND federated.is_wanted(session.config, i.host_id);
+END
+$$;
+COMMENT ON FUNCTION federated.site_sizes(federated.sessions, federated.workloads) IS
+	'Return the rounded rows of a typical site, or NULL if they are unknown or secret, and any reason against local_steps';
+
+CREATE OR REPLACE FUNCTION federated.round_steps(config jsonb, site_rows numeric) RETURNS numeric
+LANGUAGE sql IMMUTABLE
+RETURN coalesce((config -> 'local_steps')::numeric,
+				(config -> 'local_epochs')::numeric * ceil(site_rows / (config -> 'batch_size')::numeric));
+COMMENT ON FUNCTION federated.round_steps(jsonb, numeric) IS 'Return the steps of a round at a site with so many rows';
+
+-- A site's default policy allows twice the workload's epochs, and at least five. The steps are fewer than an epoch of
+-- the typical site, which has at most three times the rows of the smallest.
+CREATE OR REPLACE FUNCTION federated.auto_length(session federated.sessions, workload federated.workloads,
+												 typical_rows numeric, needs_epochs text,
+												 OUT chosen jsonb, OUT reason text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	min_steps CONSTANT numeric := (federated.recipe_profile(workload)).min_steps;
+	batches CONSTANT numeric := ceil(typical_rows / (session.config -> 'batch_size')::numeric);
+	max_epochs CONSTANT numeric := greatest(5, 2 * (workload.training #> '{config,local_epochs}')::numeric);
+	steps numeric;
+BEGIN
+	reason := coalesce('a typical site has about ' || ceil(typical_rows) || ' rows', needs_epochs);
+	IF workload.training ->> 'recipe' = 'table' THEN
+		steps := min_steps / session.total_rounds;
+		chosen := jsonb_build_object('local_epochs', least(max_epochs, greatest(5, ceil(steps / batches))));
+	ELSIF batches IS NULL THEN
+		chosen := '{"local_epochs": 1}';
+	ELSE
+		-- A session makes two to five epochs. The optimizer starts anew in each round, so a round needs a few steps.
+		steps := greatest(4, round(greatest(2 * batches, least(min_steps, 5 * batches)) / session.total_rounds));
+		IF steps < batches AND needs_epochs IS NULL THEN
+			chosen := jsonb_build_object('local_steps', least(steps, 1000000));
+		ELSE
+			chosen := jsonb_build_object('local_epochs', least(2, greatest(1, round(steps / batches))));
+			reason := coalesce(needs_epochs, reason);
+		END IF;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.auto_length(federated.sessions, federated.workloads, numeric, text) IS
+	'Choose local_steps or local_epochs for a recipe that has a profile';
+
+CREATE OR REPLACE FUNCTION federated.amplifies_updates(config jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN config ->> 'server_optimizer' NOT IN ('fed_avg', 'scaffold') OR config -> 'server_learning_rate' > '1';
+COMMENT ON FUNCTION federated.amplifies_updates(jsonb) IS
+	'Return whether the server optimizer can move the model further than the mean update';
+
+CREATE OR REPLACE FUNCTION federated.auto_rate(config jsonb, workload federated.workloads, typical_rows numeric,
+											   OUT rate numeric, OUT reason text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	profile CONSTANT record := federated.recipe_profile(workload);
+	is_chat CONSTANT boolean := workload.training ->> 'recipe' = 'chat';
+BEGIN
+	rate := profile.peak_rate;
+	reason := CASE WHEN is_chat THEN 'suits the model''s size' ELSE 'suits the recipe' END;
+	IF federated.amplifies_updates(config) OR federated.is_private(config) THEN
+		rate := least(rate, (profile.defaults -> 'learning_rate')::numeric);
+		reason := 'kept low for the ' || CASE WHEN federated.is_private(config) THEN 'clip norm'
+											  ELSE 'server optimizer' END;
+	ELSIF config ->> 'learning_rate_schedule' = 'constant' THEN
+		rate := rate / 2;
+		reason := reason || ', halved for a constant rate';
+	ELSIF is_chat AND coalesce(federated.round_steps(config, typical_rows) > 100, true) THEN
+		rate := rate / 2;
+		reason := reason || ', halved against client drift in long rounds';
+	END IF;
+	rate := greatest(trim_scale(round(rate, 1 - floor(log(rate))::integer)), (config -> 'min_learning_rate')::numeric);
+END
+$$;
+COMMENT ON FUNCTION federated.auto_rate(jsonb, federated.workloads, numeric) IS
+	'Choose learning_rate, to two digits, for a config that has its round length and its schedule';
+
+CREATE OR REPLACE FUNCTION federated.derive_settings(session federated.sessions, workload federated.workloads)
+RETURNS TABLE (key text, value jsonb, reason text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	given CONSTANT text[] := federated.given_settings(session, workload);
+	config jsonb := session.config;
+	sizes record;
+	length record;
+BEGIN
+	IF federated.protects_records(config) OR NOT EXISTS (SELECT FROM federated.recipe_profile(workload)) THEN
+		RETURN;
+	END IF;
+	sizes := federated.site_sizes(session, workload);
+	IF NOT given && '{local_epochs,local_steps}' THEN
+		length := federated.auto_length(session, workload, sizes.typical_rows, sizes.needs_epochs);
+		config := config || length.chosen;
+		RETURN QUERY SELECT c.key, c.value, length.reason FROM jsonb_each(length.chosen) c;
+	END IF;
+	IF NOT given && '{learning_rate}' THEN
+		RETURN QUERY SELECT 'learning_rate', to_jsonb(r.rate), r.reason
+					 FROM federated.auto_rate(config, workload, sizes.typical_rows) r;
+	END IF;
+	-- Noise does not shrink with the rate, so it would drown the last rounds.
+	IF NOT given && '{learning_rate_schedule}' AND NOT federated.is_private(config) THEN
+		RETURN QUERY VALUES ('learning_rate_schedule', '"linear"'::jsonb, 'lets the last rounds converge');
+	END IF;
+	IF config ->> 'algorithm' = 'fed_prox' AND config ->> 'server_optimizer' <> 'fed_dyn'
+		AND NOT given && '{proximal_mu}' AND workload.training ->> 'recipe' = 'chat' THEN
+		RETURN QUERY VALUES ('proximal_mu', '0.001'::jsonb, 'a stronger term keeps an adapter from learning');
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.derive_settings(federated.sessions, federated.workloads) IS
+	'List the settings that auto_settings chooses for a planned session, each with its reason';
+
+CREATE OR REPLACE FUNCTION federated.with_auto_settings(session federated.sessions, workload federated.workloads)
+RETURNS federated.sessions
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	chosen jsonb;
+	choices text;
+BEGIN
+	IF NOT session.config @> '{"auto_settings": true}' OR session.kind = 'evaluation' THEN
+		RETURN session;
+	END IF;
+	SELECT coalesce(jsonb_object_agg(s.key, s.value), '{}'),
+		   string_agg(format('%s %s (%s)', s.key, s.value #>> '{}', s.reason), ', ' ORDER BY s.ordinality)
+	INTO chosen, choices
+	FROM federated.derive_settings(session, workload) WITH ORDINALITY s;
+	choices := coalesce(choices, 'nothing, because ' || CASE
+		WHEN federated.protects_records(session.config) THEN 'record-level privacy has its own settings'
+		WHEN coalesce(workload.training ->> 'recipe' LIKE '%:%', true) THEN 'it knows only the built-in recipes'
+		WHEN EXISTS (SELECT FROM federated.recipe_profile(workload)) THEN 'all settings are given'
+		ELSE 'this recipe keeps its defaults at every size' END);
+	session.config := federated.complete_config(chosen || session.given, workload, session.total_rounds);
+	session.auto_settings := jsonb_build_object('chosen', chosen, 'text', 'auto_settings chose ' || choices);
+	RETURN session;
+END
+$$;
+COMMENT ON FUNCTION federated.with_auto_settings(federated.sessions, federated.workloads) IS
+	'Apply auto_settings to a planned session whose config is complete, and record the choice';
