@@ -20,9 +20,9 @@ import numpy as np
 import torch
 from federated._bases.loading import DEVICES, choose_device, device_name
 from federated._bases.shared import sharing_bases
-from federated._comparison.training import weights_of
+from federated._comparison.training import recipe_trainer, weights_of
 from federated._study.consortium import Consortium
-from federated.recipes import describe, new_training
+from federated.recipes import Examples, describe, new_training
 from federated.recipes.chat.memorisation.recital import token_losses
 from federated.recipes.loop import micro_batches
 from federated.recipes.privacy import PrivateTrainer
@@ -122,10 +122,6 @@ class Benchmark:
         privacy = {"epsilon": plan.EPSILON, "privacy": settings.privacy} if arm.way == "private" else {}
         return {**settings.options, **privacy}
 
-    def start_of_tuning(self, arm: Arm) -> Path:
-        """Name the joint model before its last round. One more round at a site then makes the passes equal."""
-        return arm.federated.file(self.folder, "before-last.safetensors")
-
     def join(self, stack: ExitStack, arm: Arm, sites: Dialogues) -> Trial:
         if arm.site:
             sites = {arm.site: sites[arm.site]}
@@ -141,11 +137,14 @@ class Benchmark:
         is_main = arm.way == "federated" and arm.task != "small"
         if arm.way != "private":
             # No arm chooses a round, so only the session that the dashboard will show needs a curve.
-            config |= {"publish": "last", "evaluate_every": 2 if is_main else rounds}
-        config |= {"name": arm.task, "keep_versions": "all" if is_main else "last"}
-        figures = trial.train(rounds, SEED, **config)
+            config |= {"publish": "last", "evaluate_every": 5 if is_main else rounds}
+        config |= {"name": arm.task, "keep_versions": "last"}
+        figures = trial.train(rounds, config.pop("seed", SEED), **config)
+        if arm.way == "federated":
+            # Tuning needs the rows that the joint model has not seen, and a site's split is random.
+            split = {site: trial.read(site).largest.reading.examples for site in trial.data}
+            store(arm.file(self.folder, "split"), {site: [one.trained, one.held_out] for site, one in split.items()})
         if is_main:
-            save_file(trial.weights(trial.run._version(trial.run.rounds[-2]["version_id"])), self.start_of_tuning(arm))
             save_session(trial, arm.file(self.folder, "dump"))
         for site in trial.data:
             shutil.copy(trial.consortium.home(site) / "log", arm.file(self.folder, f"{site}.log"))
@@ -153,10 +152,15 @@ class Benchmark:
         return trial, {**figures, "rounds": rounds, "session": trial.run.document}
 
     def tune(self, stack: ExitStack, arm: Arm, sites: Dialogues) -> tuple[Examiner, Result]:
-        trial, began = self.join(stack, arm, sites), time.process_time()
-        rounds, config = plan.schedule(arm.federated, self.sizes, sites)
-        trial.trainer(arm.site, **config).one_round("tuned", load_file(self.start_of_tuning(arm)), rounds, rounds)
-        return trial, {"CPU seconds": time.process_time() - began}
+        """Give the examiner the model that fed join --use tuned would use."""
+        (examiner, facts), began = self.trained(arm.federated, sites), time.process_time()
+        model, config = examiner.model, facts["session"]["config"]
+        trained, held_out = json.loads(arm.federated.file(self.folder, "split").read_text())[arm.site]
+        trainer = recipe_trainer(examiner.recipe, model, Examples(trained, held_out, {}), config, arm.site, self.folder)
+        tuned, rounds = trainer.tune(joint := weights_of(model, model.travels()))
+        is_kept = not trainer.tuning_harm(joint, tuned)
+        model.load(tuned if is_kept else joint)
+        return examiner, {"CPU seconds": time.process_time() - began, "rounds": rounds, "is_kept": is_kept}
 
     def rehearse_noise(self, stack: ExitStack, arm: Arm, sites: Dialogues) -> tuple[Examiner, Result]:
         """Run the DP-SGD of triage on fewer rows, with the noise scaled down alike, so that it hurts as much.
@@ -191,6 +195,8 @@ class Benchmark:
         torch.manual_seed(SEED)
         sites, tests = plan.data_of(self.data, arm.task, self.sizes)
         examiner, found = self.trained(arm, sites)
+        if "tuned" in arm.way:
+            tests = {arm.site: tests[arm.site]}
         log("scoring")
         began = time.process_time()
         found["scores"] = {site: row_scores(examiner, own) for site, own in tests.items()}

@@ -44,6 +44,9 @@ PLAIN = {
         {"algorithm": "fed_avgm", "nesterov": True, "server_learning_rate": 0.7}, has_short_rounds=True
     ),
     "fast": Settings({"learning_rate": 0.002}, has_short_rounds=True),
+    "auto": Settings({"auto_settings": True}),
+    "auto-seed-2": Settings({"auto_settings": True, "seed": 2}),
+    "auto-fedprox": Settings({"auto_settings": True, "algorithm": "fed_prox"}),
 }
 SMALL_BATCHES = {"learning_rate": 0.01, "sampling_rate": 0.05}
 PRIVATE = {
@@ -55,7 +58,9 @@ PRIVATE = {
     "few-weights": Settings(options={"rank": 1}, privacy={**SMALL_BATCHES, "learning_rate": 0.02}),
 }
 # These have won in the tasks small and noise, which never see the test set.
-CHOSEN, CHOSEN_PRIVATE = "fast", "frozen-a"
+CHOSEN, CHOSEN_PRIVATE = "auto", "frozen-a"
+# auto_settings would give a single site other passes than the federation makes.
+BASELINE = "fast"
 
 
 @dataclass(frozen=True)
@@ -73,9 +78,10 @@ class Sizes:
     test_dialogues: int = 19
     secrets: int = len(SECRETS)
     samples: int = 20
+    auto_rounds: int = 10
 
 
-QUICK = Sizes(300, 30, 2, 60, 30, 15, 3, 12, 2, 3, 4)
+QUICK = Sizes(300, 30, 2, 60, 30, 15, 3, 12, 2, 3, 4, 2)
 
 
 class Arm(NamedTuple):
@@ -104,8 +110,10 @@ class Arm(NamedTuple):
 
 
 def comparison(task: str, settings: str) -> Iterator[Arm]:
-    yield from (Arm(task, "federated", settings), Arm(task, "pooled", settings), Arm(task, "base"))
-    yield from (Arm(task, f"{way}-{site}", settings) for way in ("alone", "tuned") for site in SITES[task])
+    single = BASELINE if "auto_settings" in PLAIN[settings].config else settings
+    yield from (Arm(task, "federated", settings), Arm(task, "pooled", single), Arm(task, "base"))
+    yield from (Arm(task, f"alone-{site}", single) for site in SITES[task])
+    yield from (Arm(task, f"tuned-{site}", settings) for site in SITES[task])
     if task == "triage":
         yield Arm(task, "redacted", settings)
 
@@ -161,6 +169,8 @@ def schedule(arm: Arm, sizes: Sizes, sites: Dialogues) -> tuple[int, dict[str, A
     """Return the rounds and the config with which an arm makes the same passes over the data as the others."""
     settings = arm.chosen
     passes, config = sizes.small_passes if arm.task == "small" else sizes.passes, dict(settings.config)
+    if "auto_settings" in config:
+        return sizes.auto_rounds, config
     if arm.way == "pooled":
         # One step then covers as many rows as a step of all sites together.
         config["batch_size"] = config.get("batch_size", DEFAULT_BATCH_SIZE) * len(SITES[arm.task])

@@ -9,10 +9,12 @@ import numpy as np
 from federated._study.plots import BLUE, ORANGE, label, svg
 from scipy.stats import binomtest
 
+from lib.published import record
 from lib.report import table
 from quality.finetune_plan import ALL, CHOSEN, EPSILON, ORDER, SITES, Arm, Sizes
 
 Results = Mapping[Arm, dict[str, Any]]
+Table = tuple[list[str], list[list[Any]]]
 WAYS = {
     "base": "base",
     "alone": "{} alone",
@@ -69,58 +71,43 @@ def cell(figures: tuple[float, float, float], digits: int = 1) -> str:
     return "{:.{d}f} ({:.{d}f} to {:.{d}f})".format(*figures, d=digits)
 
 
-def by_site(results: Results, task: str, metric: str) -> Iterator[str]:
+def by_site(results: Results, task: str, metric: str) -> Table:
+    """Tabulate a task's arms. A site's tuned model is tested only on that site's mix."""
+    digits, sites = 3 if metric == LOSS else 1, SITES[task]
+    rows = []
+    for arm, one in results.items():
+        if arm.task == task:
+            whole = cell(estimate(one, metric), digits) if len(one["scores"]) == len(sites) else ""
+            own = [f"{estimate(one, metric, site)[0]:.{digits}f}" if site in one["scores"] else "" for site in sites]
+            rows.append([title(arm), whole, *own])
+    return [f"{task}: {metric}", "all sites' test rows", *(f"mix of {site}" for site in sites)], rows
+
+
+def by_settings(results: Results, task: str) -> Table:
     rows = [
-        [title(arm), *(cell(estimate(one, metric, site), 3 if metric == LOSS else 1) for site in ("", *SITES[task]))]
+        [f"`{arm.settings}`", one["rounds"], cell(estimate(one, EXACT)), f"{estimate(one, LOSS)[0]:.3f}"]
         for arm, one in results.items()
-        if arm.task == task
+        if arm.task == task and arm.way in ("federated", "private")
     ]
-    if rows:
-        yield table([f"{task}: {metric}", "all sites' test rows", *(f"mix of {site}" for site in SITES[task])], rows)
+    return ["settings", "rounds", EXACT, LOSS], rows
 
 
-def aims(results: Results) -> Iterator[list[str]]:
-    """Compare the arms of triage on the same test rows."""
-    exact = {arm: terms(one, EXACT)[0] for arm, one in results.items() if arm.task == "triage"}
-    base, plain = exact.get(Arm("triage", "base")), exact.get(Arm("triage", "federated", CHOSEN))
-    for arm, own in exact.items():
-        peers = {other.way: rows for other, rows in exact.items() if other.settings == arm.settings}
-        alone = [rows for way, rows in peers.items() if way.startswith("alone")]
-        ones, control, pooled = np.ones(len(own)), peers.get("federated"), peers.get("pooled")
-        if arm.way == "federated" and pooled is not None:
-            yield [f"{title(arm)}: points below pooled", cell(bootstrap(pooled - own, ones)), "at most 3"]
-        if arm.way == "federated" and len(alone) == len(SITES["triage"]):
-            gain = bootstrap(own - max(alone, key=np.sum), ones)
-            yield [f"{title(arm)}: points above the best site alone", cell(gain), "at least 10"]
-        if arm.way == "redacted" and control is not None:
-            yield [f"{title(arm)}: points below without", cell(bootstrap(control - own, ones)), "at most 3"]
-        if arm.way == "private" and base is not None and plain is not None and plain.sum() > base.sum():
-            share = bootstrap(100 * (own - base), plain - base)
-            yield [f"{title(arm)}: % of the gain over the base", cell(share), "at least 50"]
-
-
-def tables(results: Results, sizes: Sizes) -> Iterator[str]:
-    yield from by_site(results, "triage", EXACT)
-    if rows := list(aims(results)):
-        yield table(["triage", "measured", "aim"], rows)
+def recited(results: Results, sizes: Sizes) -> Table:
     secrets = {arm: one["secrets"] for arm, one in results.items() if "secrets" in one}
-    if rows := [[title(arm), one["greedy"], one["at all"], f"{one['loss']:.1f}"] for arm, one in secrets.items()]:
-        head = ["recited greedily", f"or in {sizes.samples} samples", "median loss of a secret, nats"]
-        yield table([f"{sizes.secrets} planted secrets", *head], rows)
-    headings = {
-        "small": f"{sizes.small_queries} queries, {sizes.small_passes} passes",
-        "noise": f"{sizes.noise_queries} queries, scaled noise",
+    head = ["recited greedily", f"or in {sizes.samples} samples", "median loss of a secret, nats"]
+    rows = [[title(arm), one["greedy"], one["at all"], f"{one['loss']:.1f}"] for arm, one in secrets.items()]
+    return [f"{sizes.secrets} secrets in triage", *head], rows
+
+
+def tables(results: Results, sizes: Sizes) -> dict[str, Table]:
+    return {
+        "triage": by_site(results, "triage", EXACT),
+        "triage-secrets": recited(results, sizes),
+        "settings": by_settings(results, "small"),
+        "noisy-settings": by_settings(results, "noise"),
+        "replies": by_site(results, "replies", LOSS),
+        "replies-accuracy": by_site(results, "replies", ACCURACY),
     }
-    for task, heading in headings.items():
-        own = {arm.settings: one for arm, one in results.items() if arm.task == task}
-        rows = [
-            [name, one["rounds"], cell(estimate(one, EXACT)), cell(estimate(one, LOSS), 3)] for name, one in own.items()
-        ]
-        if rows:
-            heading = f"{heading}; on {sizes.validation} others of the training file"
-            yield table([heading, "rounds", EXACT, LOSS], rows)
-    yield from by_site(results, "replies", LOSS)
-    yield from by_site(results, "replies", ACCURACY)
 
 
 def notes(results: Results) -> Iterator[str]:
@@ -144,6 +131,7 @@ def notes(results: Results) -> Iterator[str]:
 def chart(results: Results) -> str:
     """Draw the exact answers of triage on all test rows as bars with their intervals."""
     shown = {arm: estimate(one, EXACT) for arm, one in results.items() if arm.task == "triage"}
+    shown = {arm: figures for arm, figures in shown.items() if "tuned" not in arm.way}
     heading, left, scale, bottom = "Exact answers on the test set of Banking77", 270, 4, 36 + 24 * len(shown)
     parts = ['<rect width="100%" height="100%" fill="#fff"/>', label(360, 18, heading, attributes='font-weight="bold"')]
     for tick in range(0, 101, 20):
@@ -167,7 +155,8 @@ def write_report(folder: Path, base: str, sizes: Sizes) -> str:
         f"{base}, {sizes.queries:,} training and {sizes.tests:,} test queries, {sizes.passes} passes, one seed."
         " The 95% intervals cover the choice of test rows, but not the seed."
     )
-    report = "\n\n".join([method, *tables(results, sizes), *notes(results)]) + "\n"
+    shown = [record(folder, name, head, rows) for name, (head, rows) in tables(results, sizes).items() if rows]
+    report = "\n\n".join([method, *shown, *notes(results)]) + "\n"
     (folder / "report.md").write_text(report)
     (folder / "finetune.svg").write_text(chart(results) + "\n")
     return report

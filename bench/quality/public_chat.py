@@ -23,6 +23,7 @@ from federated.recipes.loop import micro_batches
 from federated.recipes.public import PublicExamples
 from safetensors.numpy import load_file
 
+from lib.published import record
 from lib.report import table
 from quality import finetune_plan as plan
 from quality.finetune import Result, average_rounds, row_scores, token_scores
@@ -41,13 +42,14 @@ CORRECTIONS: dict[str, dict[str, Any]] = {
     "correction without noise": {"dp_sigma": 0.001},
 }
 FIRST, PLAIN, NOISY_ADAPTER = "version 1", "adapter without noise", "adapter with epsilon 8"
-MODELS = (FIRST, *CORRECTIONS, PLAIN, NOISY_ADAPTER)
+REDACTED = "adapter with redaction"
+MODELS = (FIRST, *CORRECTIONS, PLAIN, NOISY_ADAPTER, REDACTED)
 # Two epochs of DP-SGD on the adapter's B matrices. A trained start has small gradients, so the clip norm is small too.
 ADAPTER_PRIVACY = {"learning_rate": 0.015, "sampling_rate": 0.1, "steps": 5, "clip_norm": 0.1}
 ADAPTER_ROUNDS, ADAPTER_SHARE = 4, 0.125
-WAYS = ("start", "correction", "adapter", "noisy-adapter")
+WAYS = ("start", "correction", "adapter", "noisy-adapter", "redacted")
 ORDER = [f"{start}/{way}" for start in STARTS for way in WAYS[:2]]
-ORDER += [f"{start}/adapter" for start in STARTS] + ["real-1/noisy-adapter"]
+ORDER += [f"{start}/adapter" for start in STARTS] + ["real-1/noisy-adapter", "real-1/redacted"]
 
 
 class PublicStart:
@@ -98,10 +100,10 @@ class PublicStart:
         np.testing.assert_allclose(scores[: len(checked)], checked, atol=0.01, rtol=0.001)
         return {"all": scores}
 
-    def join(self, stack: ExitStack) -> Trial:
+    def join(self, stack: ExitStack, way: str = "public") -> Trial:
         start, first = self.start, self.file("safetensors")
         with patch.object(PublicExamples, "train", lambda _, net: module_model(net).restore(first)):
-            trial = Trial(stack, start.sites, "public", start.base, public_examples=self.file("jsonl"))
+            trial = Trial(stack, start.sites, way, start.base, public_examples=self.file("jsonl"))
         secrets = [secret for own in start.secrets for secret in own]
         trial.keep_in_training([turns for secret in secrets for turns in secret.conversations])
         return trial
@@ -134,10 +136,16 @@ class PublicStart:
         return {"all": row_scores(examiner, [turns for own in self.start.tests.values() for turns in own])}
 
     def train_without_noise(self, stack: ExitStack) -> Result:
-        rounds, config = plan.schedule(plan.Arm("triage", "federated", plan.CHOSEN), self.sizes, self.start.sites)
+        rounds, config = plan.schedule(plan.Arm("triage", "federated", plan.BASELINE), self.sizes, self.start.sites)
         figures = (trial := self.join(stack)).train(rounds, SEED, publish="last", evaluate_every=rounds, **config)
         trial.weights(trial.run.last())
         return {PLAIN: {**figures, "scores": self.scores(trial), **self.recited(trial)}}
+
+    def train_redacted(self, stack: ExitStack) -> Result:
+        trial = self.join(stack, "redacted")
+        figures = trial.train(ROUNDS, SEED, publish="last", evaluate_every=ROUNDS, auto_settings=True)
+        trial.weights(trial.run.last())
+        return {REDACTED: {**figures, "scores": self.scores(trial), **self.recited(trial)}}
 
     def rehearse_noisy_adapter(self, stack: ExitStack) -> Result:
         """Run DP-SGD on the adapter with a share of the rows, and scale the noise down alike, so that it hurts as much.
@@ -159,7 +167,8 @@ class PublicStart:
         """Measure an arm, unless it is stored, runs in another process, or lacks its version 1."""
         if way != "start" and not self.file("start.json").exists():
             return log(f"{self.name}/{way} is skipped until {self.name}/start has ended")
-        methods = (self.create, self.train_corrections, self.train_without_noise, self.rehearse_noisy_adapter)
+        methods = [self.create, self.train_corrections, self.train_without_noise]
+        methods += [self.rehearse_noisy_adapter, self.train_redacted]
         with claimed(file := self.file(f"{way}.json")) as is_mine, ExitStack() as stack:
             if is_mine:
                 log(f"{self.name}/{way}")
@@ -184,8 +193,9 @@ def tables(folder: Path) -> Iterator[str]:
     rows = [
         [start, *(f"{own[name]:.{3 if start == 'replies' else 1}f}" if name in own else "" for name in MODELS)]
         for start, own in figures.items()
+        if own
     ]
-    yield table([f"{EXACT}; for replies the {LOSS}", *MODELS], rows)
+    yield record(folder, "public-chat", [f"{EXACT}; for replies the {LOSS}", *MODELS], rows)
     keys = ("CPU seconds", "of other words", "of public words")
     rows = [
         [start, name, *(f"{own[name][key]:,.0f}" if key in own[name] else "" for key in keys)]

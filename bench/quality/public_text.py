@@ -14,7 +14,7 @@ import pandas as pd
 from federated.recipes import recipe_of
 from federated.recipes.public import PublicExamples
 
-from lib.report import table
+from lib.published import record
 from quality import finetune_plan as plan
 from quality.federation import examples_of
 from quality.privacy import train_privately
@@ -106,7 +106,7 @@ def main() -> None:
         [name, len(runs), *(f"{fmean(run[column] for run in runs.values()):.1f}" for column in columns)]
         for name, runs in results.items()
     ]
-    print(table(["public examples", "runs", *columns], lines))
+    print(record(given.results, "public-text", ["public examples", "runs", *columns], lines))
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ from federated.recipes import Examples, new_training, recipe_of
 from federated.recipes.table.draft import Wishes, draft
 from federated.recipes.table.rows import Rows, row_hashes, split_rows
 
-from lib.report import table
+from lib.published import record
 from quality.numpy_round import train_round
 
 ROUNDS, TABLES, SIZES = 10, 200, (60, 100)
@@ -139,7 +139,7 @@ def deviation(training: dict[str, Any], folder: Path) -> float:
     return float(np.abs(np.divide(losses[0], losses[1]) - 1).max())
 
 
-def report(results: dict[str, list[Result]]) -> bool:
+def report(results: dict[str, list[Result]], folder: Path) -> bool:
     """Print the rates, and return whether all are within their bounds."""
     lines, are_met = [], []
     for rate in RATES:
@@ -147,9 +147,9 @@ def report(results: dict[str, list[Result]]) -> bool:
         for rows in SIZES:
             found = [outcome for one in results[f"{rate.kind}, {rows}"] for outcome in rate.outcomes(one)]
             are_met.append(rate.low <= sum(found) / len(found) <= rate.high)
-            cells.append(f"{np.mean(found):.1%} of {len(found)}{'' if are_met[-1] else ' (missed)'}")
-        lines.append([rate.kind, rate.title, *cells])
-    print(table(["tables", "verdict", *(f"{rows} rows a site" for rows in SIZES)], lines))
+            cells.append(f"{np.mean(found):.1%} of {len(found)}{'' if are_met[-1] else ' (out of bounds)'}")
+        lines.append([f"{rate.kind}: {rate.title}", *cells])
+    print(record(folder, "verdict", ["tables and verdict", *(f"{rows} rows a site" for rows in SIZES)], lines))
     return all(are_met)
 
 
@@ -182,7 +182,7 @@ def main() -> int:
     given.results.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as folder:
         results = measure(given.results / "verdict.jsonl", 1 if given.quick else TABLES, Path(folder))
-    return int(not report(results) and not given.quick)
+    return int(not report(results, given.results) and not given.quick)
 
 
 if __name__ == "__main__":

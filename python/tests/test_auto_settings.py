@@ -27,9 +27,10 @@ def test_the_coordinator_knows_the_recipes_defaults(clinic):  # noqa: F811
             }
 
 
-def test_a_given_value_wins_although_it_is_the_default(clinic):  # noqa: F811
-    for name, given, rate in (("left-open", {}, 0.005), ("given", {"learning_rate": 0.002}, 0.002)):
-        clinic.creator.create(name, "table", columns=COLUMNS, target="ill", config={"auto_settings": True, **given})
+def test_the_rate_suits_the_target_unless_even_the_default_is_given(clinic):  # noqa: F811
+    for target, given, rate in (("ill", {}, 0.005), ("dose", {}, 0.003), ("ill", {"learning_rate": 0.002}, 0.002)):
+        name = f"{target}-{len(given)}"
+        clinic.creator.create(name, "table", columns=COLUMNS, target=target, config={"auto_settings": True, **given})
         plan = clinic.sql("SELECT federated_plan_session(federated_find_workload(%s), 10)", name)
         assert plan["config"]["learning_rate"] == rate
 
@@ -66,7 +67,6 @@ def test_small_sites_get_most_of_what_scikit_learn_gains_by_pooling(monkeypatch,
     alone = np.mean([logistic_loss(kept[site], tests[site]) for site in kept])
     pooled = logistic_loss(*(partition.pooled(list(side.values())) for side in (kept, tests)))
     models = json.loads(Path("simulation/comparison.json").read_text())["federation"]["models"]
-    print(alone, pooled, {name: model["loss"]["value"] for name, model in models.items()})
     assert alone - models["federated"]["loss"]["value"] >= 0.7 * (alone - pooled) > 0
 
 

@@ -556,10 +556,13 @@ def test_simulate_uses_the_loss_of_evaluate() -> None:
             federated.simulate("mean", {"mean": np.zeros(1)}, train, **{**given, "compare": True, **changes})
 
 
-def test_simulate_compares_a_trainer(tmp_path: Path) -> None:
+@pytest.mark.parametrize("config", [{}, {"warmup_rounds": 3}])
+def test_simulate_compares_a_trainer(config, tmp_path: Path, monkeypatch) -> None:
     from test_trainers import ROWS, trainer
 
-    run = federated.simulate("trainer", trainer(tmp_path), sites={"a": ROWS}, rounds=1, compare=True, show=False)
+    monkeypatch.setattr(Alone, "best", (1, 0))
+    given = {"sites": {"a": ROWS}, "rounds": 1, "compare": True, "show": False, **config}
+    run = federated.simulate("trainer", trainer(tmp_path), **given)
     base, alone, joint, tuned = (model["loss"] for model in run.comparison["a"]["models"].values())
     assert len({base, alone, tuned}) == 3 and alone == pytest.approx(joint), "one site and one round are the same"
 

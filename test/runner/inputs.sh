@@ -8,7 +8,7 @@ test_cache=${XDG_CACHE_HOME:-$HOME/.cache}/federated/tests
 input_groups() {
 	cat <<-'TABLE'
 		notes      CHANGELOG.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md
-		notes      bench/README.md client/README.md http/README.md packaging/README.md test/README.md
+		notes      bench/*.md sql/README.md client/README.md http/README.md packaging/README.md test/README.md
 		docs       docs/* README.md
 		core       src/core/* test/vectors/*
 		server     src/* sql/install/* sql/upgrade/*

@@ -15,7 +15,8 @@ $$;
 COMMENT ON FUNCTION federated.adapter_rate(bigint) IS
 	'Return the peak learning rate for a LoRA adapter: 0.002 up to a hidden size of 576 and a rank of 8';
 
--- The defaults repeat those of the Python package, which a test compares with them.
+-- The defaults repeat those of the Python package, which a test compares with them. For a numeric target,
+-- the optimizer of the recipe table takes larger steps at the same rate, so its sites drift sooner.
 CREATE OR REPLACE FUNCTION federated.recipe_profile(workload federated.workloads)
 RETURNS TABLE (defaults jsonb, peak_rate numeric, min_steps integer)
 LANGUAGE sql STABLE
@@ -23,11 +24,13 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT jsonb_build_object('local_epochs', p.epochs, 'learning_rate', p.rate),
 		   coalesce(p.peak_rate, federated.adapter_rate(workload.id)), p.min_steps
-	FROM (VALUES ('chat', 1, 3, 0.0005, NULL, 150), ('chat', 2, 1, 0.0005, NULL, 150),
-				 ('table', 2, 5, 0.002, 0.005, 300), ('table', 3, 5, 0.002, 0.005, 300)
-		 ) p (recipe, revision, epochs, rate, peak_rate, min_steps)
+	FROM (VALUES ('chat', '{1}', false, 3, 0.0005, NULL, 150), ('chat', '{2}', false, 1, 0.0005, NULL, 150),
+				 ('table', '{2,3}', false, 5, 0.002, 0.005, 300), ('table', '{2,3}', true, 5, 0.002, 0.003, 150)
+		 ) p (recipe, revisions, predicts_number, epochs, rate, peak_rate, min_steps)
 	WHERE p.recipe = workload.training ->> 'recipe'
-	  AND p.revision = coalesce((workload.training -> 'recipe_revision')::integer, 1)
+	  AND coalesce(workload.training ->> 'recipe_revision', '1') = ANY (p.revisions::text[])
+	  AND p.predicts_number = EXISTS (SELECT FROM federated.tensors t
+									  WHERE t.workload_id = workload.id AND t.name = 'linear.bias' AND t.elements = 1)
 $$;
 COMMENT ON FUNCTION federated.recipe_profile(federated.workloads) IS
 	'Return a recipe''s defaults, its best rate under a schedule, and the steps that a site should take in a session';

@@ -78,6 +78,7 @@ part_docs() {
 	local status=0
 	"$top/scripts/reference" --check || status=$?
 	/usr/bin/python3 -B "$top/test/docs/links.py" || status=$?
+	"$top/bench/publish" --check || status=$?
 	with_default_server sql-page /usr/bin/python3 -B "$top/test/docs/test_sql_page.py" || status=$?
 	use_new_node || status=$?
 	"$top/test/docs/page" "$top/README.md" "$top"/docs/*.md || status=$?

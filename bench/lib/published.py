@@ -1,0 +1,80 @@
+"""Stores the tables of a run, merges them into bench/published, and writes them into the benchmark pages.
+
+Each row records its machine, so a long benchmark can be completed or repeated one row at a time.
+"""
+
+import argparse
+import json
+import os
+import platform
+import re
+import sys
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Any
+
+BENCH = Path(__file__).resolve().parents[1]
+BLOCK = re.compile(r"(<!-- table (\S+) -->\n).*?(<!-- end -->)", re.DOTALL)
+Table = dict[str, Any]
+
+
+def machine() -> str:
+    model = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    return f"{model[1] if model else platform.machine()}, {len(os.sched_getaffinity(0))} cores"
+
+
+def save(file: Path, table: Table) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    rows = ",\n".join(f"  {json.dumps(row, ensure_ascii=False)}" for row in table["rows"])
+    file.write_text(f'{{"head": {json.dumps(table["head"], ensure_ascii=False)}, "rows": [\n{rows}\n]}}\n')
+
+
+def record(results: Path, name: str, head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+    """Store a table among a run's results, and return it as Markdown. The first cell identifies a row."""
+    table = {"head": list(head), "rows": [{"cells": list(map(str, row)), "machine": machine()} for row in rows]}
+    save(results / "tables" / f"{name}.json", table)
+    return markdown(table)
+
+
+def merged(old: Table, new: Table) -> Table:
+    """Replace the rows that were measured again, and keep the others unless the columns have changed."""
+    rows = old["rows"] + new["rows"] if old["head"] == new["head"] else new["rows"]
+    return {**new, "rows": list({row["cells"][0]: row for row in rows}.values())}
+
+
+def markdown(table: Table) -> str:
+    machines = list(dict.fromkeys(row["machine"] for row in table["rows"]))
+    head, rows = table["head"], [row["cells"] for row in table["rows"]]
+    if len(machines) > 1:
+        head = [*head, "machine"]
+        rows = [[*row["cells"], str(machines.index(row["machine"]) + 1)] for row in table["rows"]]
+        machines = [f"({number}) {name}" for number, name in enumerate(machines, 1)]
+    lines = [f"| {' | '.join(cells)} |" for cells in (head, *rows)]
+    return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:], "", f"Measured on: {'; '.join(machines)}."])
+
+
+def filled(block: re.Match[str]) -> str:
+    table = json.loads((BENCH / "published" / f"{block[2]}.json").read_text())
+    return f"{block[1]}\n{markdown(table)}\n\n{block[3]}"
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser("bench/publish", description=__doc__)
+    parser.add_argument("files", nargs="*", type=Path, metavar="TABLE", help="a file in the folder tables of a run")
+    parser.add_argument("--check", action="store_true", help="change nothing, and fail if a page is out of date")
+    given = parser.parse_args()
+    for file in [] if given.check else given.files:
+        table, target = json.loads(file.read_text()), BENCH / "published" / file.name
+        save(target, merged(json.loads(target.read_text()), table) if target.exists() else table)
+    for page in BENCH.glob("*.md"):
+        if (text := BLOCK.sub(filled, page.read_text())) == page.read_text():
+            continue
+        if given.check:
+            print(f"bench/{page.name} differs from bench/published; run bench/publish", file=sys.stderr)
+            return 1
+        page.write_text(text)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

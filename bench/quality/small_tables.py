@@ -1,0 +1,104 @@
+"""Measures how much of scikit-learn's gain from pooling the recipe table gets at small sites."""
+
+import argparse
+import signal
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack
+from itertools import product
+from pathlib import Path
+from statistics import fmean
+from typing import Any
+
+import numpy as np
+import pandas as pd
+from federated._commands import run as fed
+from federated._results.predictor import Predictor
+from federated._study.consortium import Consortium
+
+from lib.published import record
+from quality import datasets
+from quality.datasets import Split
+from quality.stored import log
+from quality.tables import Baselines, drafted
+
+ROUNDS, TEST_ROWS, SAMPLE_ROWS = 10, 3000, 500
+# The number of sites, by the rows of each.
+SITES = {100: 8, 1000: 4}
+# The column by which each table's sites differ.
+SKEWED_BY = {"adult": "age", "gusto": "age", "taiwan": "X1", "houses": "yr_built"}
+CONFIGS: dict[str, dict[str, Any]] = {"defaults": {}, "auto_settings": {"auto_settings": True}}
+
+
+def whole_table(name: str, folder: Path) -> Split:
+    """Return all rows of a data set as the test set of a split without sites."""
+    if name == "houses":
+        rows = datasets.read(folder / "tables/houses.csv.gz")
+        rows["price"] = np.log(rows["price"].astype(float).to_numpy()).round(4).astype(str)
+        return Split({}, rows.drop(columns=["id", "date", "zipcode"], errors="ignore"), "price")
+    split = getattr(datasets, name)(folder / ("adult" if name == "adult" else "tables"), np.random.default_rng(0))
+    rows = split.pooled if name == "adult" else pd.concat([split.pooled, split.test])
+    return Split({}, rows, split.target, maps=split.maps)
+
+
+def small_sites(name: str, folder: Path, size: int, is_skewed: bool, half: int = 1) -> Split:
+    """Draw sites and test rows from one half of a table. The rule of auto_settings was chosen on half 0."""
+    whole, random = whole_table(name, folder), np.random.default_rng([size, is_skewed])
+    rows = whole.test.sample(frac=1, random_state=0).iloc[half::2].sample(frac=1, random_state=random)
+    trained, others = rows.iloc[: size * SITES[size]], rows.iloc[size * SITES[size] :]
+    if is_skewed:
+        rank = trained[SKEWED_BY[name]].astype(float).rank(pct=True) + random.normal(0, 0.15, len(trained))
+        trained = trained.iloc[np.argsort(rank.to_numpy())]
+    sites = {f"site-{number}": trained.iloc[number * size :][:size] for number in range(SITES[size])}
+    return Split(sites, others[:TEST_ROWS], whole.target, others[-SAMPLE_ROWS:], whole.maps)
+
+
+def loss_of(scores: dict[str, float]) -> float:
+    return scores["log loss"] if "log loss" in scores else 1 - scores["R²"]
+
+
+def federated_losses(split: Split, training: dict[str, Any], baselines: Baselines) -> Iterator[float]:
+    """Yield the test loss of the version that a session publishes, for each config."""
+    key = split.target if baselines.positive is None else f"p({baselines.positive})"
+    with ExitStack() as stack:
+        consortium = Consortium(stack, "small")
+        consortium.server.create("small", "table", **training["options"])
+        for site, rows in split.sites.items():
+            rows.to_csv(consortium.folder / f"{site}.csv", index=False)
+        consortium.join({site: [str(consortium.folder / f"{site}.csv")] for site in split.sites}, fed)
+        for config in CONFIGS.values():
+            run = consortium.start(ROUNDS, {"seed": 1, **config})
+            consortium.wait_until(lambda: all(row["finished_at"] for row in consortium.server._way.rows("sessions")))
+            predicted = [row[key] for row in run.best()._predictor().predict(split.test.to_dict("records"))]
+            # A row that the model refuses gets the answer that needs no model.
+            answers = np.nan_to_num(np.array(predicted, float), nan=baselines.truth(split.pooled).mean())
+            yield loss_of(baselines.score(answers))
+
+
+def measure(split: Split) -> list[str]:
+    training = drafted(split)
+    baselines = Baselines(split, Predictor(training))
+    alone = fmean(loss_of(baselines.fit(rows, is_boosted=False)) for rows in split.sites.values())
+    pooled = loss_of(baselines.fit(split.pooled, is_boosted=False))
+    losses = federated_losses(split, training, baselines)
+    return [f"{alone:.3f}", f"{pooled:.3f}", *(f"{one:.3f} ({(alone - one) / (alone - pooled):.0%})" for one in losses)]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--data", type=Path, required=True)
+    parser.add_argument("--results", type=Path, required=True)
+    parser.add_argument("--quick", action="store_true")
+    given = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    head, rows = ["table, rows a site", "scikit-learn alone", "scikit-learn pooled", *CONFIGS], []
+    for size, name, is_skewed in list(product(SITES, SKEWED_BY, (False, True)))[: 1 if given.quick else None]:
+        title = f"{name}, {size:,}, {'non-IID' if is_skewed else 'IID'}"
+        rows.append([title, *measure(small_sites(name, given.data, size, is_skewed))])
+        log(" | ".join(rows[-1]))
+        report = record(given.results, "small-tables", head, rows)
+    print(report)
+
+
+if __name__ == "__main__":
+    main()
