@@ -59,7 +59,8 @@ CREATE FUNCTION test.check_auto(workload bigint, max_epochs integer, given jsonb
 DECLARE
 	rounds CONSTANT integer := ceil(40 ^ random());
 	smallest CONSTANT bigint := ceil(5000 ^ random());
-	chosen CONSTANT text[] := '{auto_settings,local_epochs,local_steps,learning_rate,learning_rate_schedule,proximal_mu}';
+	chosen CONSTANT text[] :=
+		'{auto_settings,local_epochs,local_steps,learning_rate,learning_rate_schedule,proximal_mu}';
 	plain jsonb;
 	auto jsonb;
 BEGIN
@@ -103,7 +104,8 @@ SELECT federated_cancel_session(:'s');
 
 -- Without the key, the creator hears of too little training, but an Island does not.
 SELECT name, rounds, test.auto(workload, rounds, '{"auto_settings": false}') #>> '{settings_note,code}'
-FROM (VALUES ('chat', :chat, 6), ('chat', :chat, 10), ('table', :tab, 10), ('table', :tab, 40)) v (name, workload, rounds);
+FROM (VALUES ('chat', :chat, 6), ('chat', :chat, 10), ('table', :tab, 10), ('table', :tab, 40))
+	v (name, workload, rounds);
 SELECT test.start('short', :tab, 10) AS s \gset
 CALL test.drive(:'s');
 SELECT federated_session(:'s') -> 'settings_note';

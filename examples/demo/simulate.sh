@@ -47,5 +47,6 @@ run_simulation() {
 		set -- "$work/biopsies.csv" --sites 5 --target diagnosis "$@"
 	fi
 	# Unlike KEY=VALUE, an object can be overridden by any later --config.
-	PG_CONFIG=$bindir/pg_config "$programs/python" -m federated._commands simulate --config '{"auto_settings": true}' "$@"
+	set -- --config '{"auto_settings": true}' "$@"
+	PG_CONFIG=$bindir/pg_config "$programs/python" -m federated._commands simulate "$@"
 }

@@ -41,3 +41,10 @@ def snapshot(folder: Path) -> dict[Path, tuple[int, int]]:
 
 
 SETTINGS_OF_0_3_0 = ("url", "workload", "training", "file", "answers", "policy")
+
+
+def set_tuning_harm(site, harm):
+    """Overrule each tenant's check of its tuned model, which a handful of random rows would leave to chance."""
+    for member in site.members.active():
+        file = member.folder.comparison / "state.json"
+        write_json(file, {**json.loads(file.read_text()), "tuning_harm": harm})

@@ -6,6 +6,7 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 import pytest
+import torch
 from sklearn.linear_model import LogisticRegression
 from sklearn.metrics import log_loss
 from test_site import COLUMNS, clinic  # noqa: F401 - a fixture
@@ -61,6 +62,7 @@ def test_small_sites_get_most_of_what_scikit_learn_gains_by_pooling(monkeypatch,
     splits, set_aside = [], partition.set_aside
     monkeypatch.setattr(partition, "set_aside", lambda *given: splits.append(set_aside(*given)) or splits[-1])
     write_sites(8)
+    torch.manual_seed(0)
     assert fed("simulate table.csv --by site --target outcome --config auto_settings=true --config seed=1") == 0
     assert "auto_settings chose local_epochs 10 (a typical site has about 63 rows)" in capsys.readouterr().out
     kept, tests = splits[0]

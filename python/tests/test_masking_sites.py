@@ -7,7 +7,7 @@ import pytest
 import test_site
 import torch
 from forked import Forked
-from sites import keep_only, settings_with
+from sites import keep_only, set_tuning_harm, settings_with
 from test_gate_sites import idle, journalled, sites  # noqa: F401 - fixtures
 from test_recital import ADDRESS, CONFIG, PLANTED, STREET, USUAL, base  # noqa: F401 - a fixture
 from test_regression_sessions import NO_MODEL
@@ -199,6 +199,7 @@ def test_tenants_have_their_own_lists(shop, sites):  # noqa: F811
     assert "Strings that are redacted" in shop.fed("status", "--tenant=a")
 
     shop.until(lambda: (shop.home.models / "newest.json").exists() and not pending_comparisons(shop.site))
+    set_tuning_harm(shop.site, "")
     said = shop.fed("ask", shop.name, "Zorla a?", "--tenant=a", "--compare", "--max-new-tokens=20", "--json")
     models = [json.loads(line)["model"] for line in said.split("\n") if line.startswith("{")]
     assert models == ["base", "joint", "tuned"] and "Quorn" not in said

@@ -22,7 +22,7 @@ import numpy as np
 import pytest
 from conftest import Desk, package_programs
 from safetensors.numpy import load_file
-from sites import saved_site, settings_with
+from sites import saved_site, set_tuning_harm, settings_with
 from test_serve import free_port, sql
 from test_web import TREE
 
@@ -153,6 +153,12 @@ def test_the_manual(page: Page) -> None:
     assert "completed" in page.run_next_block()
     site = open_site("acme")
     page.until(lambda: (site.folder.models / "newest.json").exists() and not pending_comparisons(site))
+    set_tuning_harm(site, "tuning raised the loss")
+    assert "stays in use, because tuning raised" in page.run("fed status acme --tenant shop-7")
+    assert page.tenants()["shop-7"]["model"] == "joint"
+    row = [{"replies": 3, "hours": 40}]
+    assert federated.load("escalation", "shop-7").predict(row) == federated.load("escalation").predict(row)
+    set_tuning_harm(site, "")
 
     said = page.run_next_block()
     assert re.search(r"shop-7 +acme\.[0-9a-f]{12} +takes part +60 +3 +0 +tuned", said), said

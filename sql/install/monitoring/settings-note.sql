@@ -17,7 +17,8 @@ BEGIN
 		OR (SELECT v.version > 1 FROM federated.model_versions v WHERE v.id = session.base_version_id) THEN
 		RETURN NULL;
 	END IF;
-	steps := session.total_rounds * federated.round_steps(config, (federated.site_sizes(session, workload)).typical_rows);
+	steps := session.total_rounds
+		* federated.round_steps(config, (federated.site_sizes(session, workload)).typical_rows);
 	IF steps * federated.scheduled_rate(config, (session.total_rounds + 1) / 2, session.total_rounds) < enough THEN
 		RETURN format('these settings will probably train too little: a typical site takes about %s steps in all, at'
 					  ' learning_rate %s. Set config key "auto_settings" to true, and leave the rate and the length of'

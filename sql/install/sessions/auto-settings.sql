@@ -82,7 +82,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.site_sizes(federated.sessions, federated.workloads) IS
-	'Return the rounded rows of a typical site, or NULL if they are unknown or secret, and any reason against local_steps';
+	'Return the rounded rows of a typical site, or NULL if unknown or secret, and any reason against local_steps';
 
 CREATE OR REPLACE FUNCTION federated.round_steps(config jsonb, site_rows numeric) RETURNS numeric
 LANGUAGE sql IMMUTABLE
@@ -137,9 +137,10 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	profile CONSTANT record := federated.recipe_profile(workload);
+	profile record;
 	is_chat CONSTANT boolean := workload.training ->> 'recipe' = 'chat';
 BEGIN
+	SELECT * INTO profile FROM federated.recipe_profile(workload);
 	rate := profile.peak_rate;
 	reason := CASE WHEN is_chat THEN 'suits the model''s size' ELSE 'suits the recipe' END;
 	IF federated.amplifies_updates(config) OR federated.is_private(config) THEN

@@ -72,7 +72,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	defaults CONSTANT jsonb := (SELECT w.training -> 'config' FROM federated.workloads w WHERE w.id = session.workload_id);
+	defaults CONSTANT jsonb := (federated.get_workload(session.workload_id)).training -> 'config';
 	chosen jsonb := coalesce(session.auto_settings -> 'chosen', '{}');
 BEGIN
 	IF chosen -> 'local_epochs' = defaults -> 'local_epochs' THEN
