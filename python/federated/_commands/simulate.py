@@ -329,7 +329,7 @@ def remedies(
     if args.epsilon or config.get("dp_sigma"):
         yield "Only the federated model was trained with noise."
     elif note.get("code") == "little_training":
-        yield "These settings train too little for sites of this size. Try --config auto_settings=true."
+        yield f"These settings train too little. Try --config auto_settings=true, or else --rounds {3 * args.rounds}."
     elif is_behind:
         yield (
             f"Try --rounds {3 * args.rounds}. On tables whose sites lack whole classes, three times the rounds closed"
