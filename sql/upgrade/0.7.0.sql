@@ -5,6 +5,7 @@ DROP FUNCTION IF EXISTS federated.base_storage_needed(federated.workloads, jsonb
 DROP FUNCTION IF EXISTS federated.announce_duration(federated.sessions);
 
 ALTER TABLE federated.sessions ADD COLUMN auto_settings jsonb;
+ALTER TABLE federated.judgements ADD COLUMN held_out jsonb;
 
 CREATE TABLE federated.public_answers (
 	workload_id	bigint PRIMARY KEY REFERENCES federated.workloads ON DELETE CASCADE,

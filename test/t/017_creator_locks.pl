@@ -179,6 +179,8 @@ for my $case ((map { [ $_, 'completed' ] } @calls), map { [ $_, 'blocked' ] } @h
 	my $session = parked_session($alice);
 	my $log = -s $fed->node->logfile;
 
+	# A call can only lock a cached judgement that exists.
+	$fed->sql("SELECT federated.store_judgements('infinity')");
 	hold($call);
 	outcome($_) for retry($session);
 	my @of_bob = map { start($bob, $_) } $of_bob, $value{workload};

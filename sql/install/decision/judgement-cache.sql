@@ -1,6 +1,7 @@
 -- Judgements in lists. Deriving one from sums takes tens of milliseconds, so housekeeping stores them.
 --
 -- A missing row only costs time. The workload's head lock keeps a row from being stored while its evidence changes.
+-- Held-out metrics change without that lock, so a row counts only while the version still has those that it records.
 
 -- An update of the extension may have changed rules or words.
 DELETE FROM federated.judgements;
@@ -48,11 +49,15 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	missing CONSTANT bigint[] := ARRAY(
-		SELECT v.id FROM federated.model_versions v WHERE v.published_at IS NOT NULL
-		  AND NOT EXISTS (SELECT FROM federated.judgements j WHERE j.version_id = v.id) ORDER BY v.id DESC);
+	missing bigint[];
 	version federated.model_versions;
 BEGIN
+	PERFORM federated.forget_judgement(stale.id) FROM (
+		SELECT v.id FROM federated.judgements j JOIN federated.model_versions v ON v.id = j.version_id
+		WHERE j.held_out IS DISTINCT FROM v.held_out FOR UPDATE OF j SKIP LOCKED) stale;
+	missing := ARRAY(
+		SELECT v.id FROM federated.model_versions v WHERE v.published_at IS NOT NULL
+		  AND NOT EXISTS (SELECT FROM federated.judgements j WHERE j.version_id = v.id) ORDER BY v.id DESC);
 	FOR place IN 1 .. cardinality(missing)
 	LOOP
 		IF clock_timestamp() > until THEN
@@ -72,7 +77,8 @@ BEGIN
 					  AND federated.judged_version(s) = version.id)
 			OR EXISTS (SELECT FROM federated.kept_estimates k
 					   WHERE k.workload_id = version.workload_id AND k.version = version.version
-						 AND k.owner_role IS DISTINCT FROM version.owner_role))
+						 AND k.owner_role IS DISTINCT FROM version.owner_role),
+			version.held_out)
 		ON CONFLICT DO NOTHING;
 	END LOOP;
 	RETURN 0;
@@ -93,7 +99,8 @@ BEGIN
 	IF version.id IS NULL OR federated.caller_island() IS NOT NULL THEN
 		RETURN NULL;
 	END IF;
-	SELECT * INTO cached FROM federated.judgements j WHERE j.version_id = version.id;
+	SELECT * INTO cached FROM federated.judgements j
+	WHERE j.version_id = version.id AND j.held_out IS NOT DISTINCT FROM version.held_out;
 	IF NOT cached.is_shared THEN
 		RETURN CASE WHEN federated.sees_reports(version.owner_role) THEN cached.judgement END;
 	ELSIF cached.is_shared AND federated.caller_is('federated_viewer') THEN

@@ -34,7 +34,8 @@ COMMENT ON COLUMN federated.kept_trainers.members IS 'Number of members that tra
 CREATE TABLE federated.judgements (
 	version_id	bigint PRIMARY KEY REFERENCES federated.model_versions ON DELETE CASCADE,
 	judgement	jsonb,
-	is_shared	boolean NOT NULL
+	is_shared	boolean NOT NULL,
+	held_out	jsonb
 );
 COMMENT ON TABLE federated.judgements IS 'Cached judgements of published versions. Read federated.versions.judgement';
 COMMENT ON COLUMN federated.judgements.is_shared IS 'Whether some evidence belongs to others than the version''s owner';

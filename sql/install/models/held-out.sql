@@ -21,7 +21,6 @@ BEGIN
 	UPDATE federated.model_versions v SET held_out = federated_set_held_out.metrics
 	WHERE v.id = version.id AND v.held_out IS DISTINCT FROM federated_set_held_out.metrics;
 	IF FOUND THEN
-		PERFORM federated.forget_judgement(version.id);
 		PERFORM federated.log_event(NULL, 'held_out_set', jsonb_build_object(
 			'workload_id', version.workload_id, 'version_id', version.id, 'version', version.version, 'metrics', metrics));
 	END IF;
