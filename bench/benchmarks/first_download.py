@@ -17,6 +17,7 @@ from lib.federation import FED, Federation, model_file, random_file
 from lib.main import Bench
 from lib.memory import Watch, children
 from lib.programs import running
+from lib.published import record
 from lib.relay import relay
 from lib.report import Report, table
 from lib.site import Site
@@ -55,7 +56,8 @@ def record_base(site: Site, files: int, megabytes: int) -> None:
     site.fed.admin.execute("SELECT federated_set_training(federated_find_workload('base'), %s)", [json.dumps(training)])
 
 
-def over_links(report: Report, site: Site, megabytes: int, repeats: int) -> None:
+def over_links(bench: Bench, report: Report, site: Site) -> None:
+    megabytes, repeats, rows = bench.size(700, 36), bench.size(3, 1), []
     record_base(site, 1, megabytes)
     at_once([as_creator(site, site.port, "base", "upload", "base", site.files)])
     site.fed.admin.execute("CHECKPOINT")
@@ -76,6 +78,8 @@ def over_links(report: Report, site: Site, megabytes: int, repeats: int) -> None
         plain, ours = (report.figure(f"{link}, a base of {megabytes} MB, {program}", seconds, megabytes / 1e3)
                        for program, seconds in zip(commands, zip(*taken)))
         report.ratio(f"{link}, a base, empty cache, over curl", plain / ours, aim)
+        rows.append([link, f"{ours:.1f}", f"{plain:.1f}", f"{plain / ours:.2f}"])
+    record(bench.results, "first-download", [f"a base of {megabytes} MB", "fed, s", "curl, s", "ratio"], rows)
 
 
 def peaks_of(command: Command, cluster: Cluster) -> tuple[int, int]:
@@ -109,7 +113,7 @@ def run(bench: Bench, report: Report) -> None:
             workload = fed.workload(values)
             random_file(site.files / "model", values)
             on_loopback(report, site, workload, 4 * values, bench.size(9, 1), counts=(1,))
-            over_links(report, site, bench.size(700, 36), bench.size(3, 1))
+            over_links(bench, report, site)
             report.note(f"The API server is {site.version()}. {cluster.shown_settings(fed.admin)}")
         shutil.rmtree(site.directory)
 

@@ -10,16 +10,22 @@ divide(FedTransport *t, const FedSlicePosition *section, uint64_t slices, const 
 {
 	FedDownload d = {t};
 
-	/* A base file is hashed in order. Its last range is twice as long, so that the hash can catch up meanwhile. */
-	uint64_t	shares = section->section == FED_SECTION_BASE ? n + 1 : n;
-	uint64_t	length = slices / shares / 2 * 2;	/* even, because a cached part has two slices */
+	/*
+	 * A base file is hashed in order. Each range is longer than the one before, so the hash catches up with one while
+	 * the later ones still arrive. Only the last ninth has a single stream, which an empty cache slows down.
+	 */
+	int			growth = section->section == FED_SECTION_BASE ? 1 : 0;
+	uint64_t	shares = 2 * n + growth * n * (n - 1) / 2;
+	uint64_t	first = 0;
 
 	for (int i = 0; i < n; i++)
 	{
 		FedSliceRange *range = &d.ranges[i];
+		uint64_t	length = slices * (2 + growth * i) / shares / 2 * 2;	/* even: a cached part has two slices */
 
-		*range = (FedSliceRange) {*section, i == n - 1 ? slices : (i + 1) * length};
-		range->next.slice = i * length;
+		*range = (FedSliceRange) {*section, i == n - 1 ? slices : first + length};
+		range->next.slice = first;
+		first = range->end;
 		while (present != NULL && range->next.slice < range->end && fed_slice_set_has(present, range->next.slice))
 			range->next.slice++;
 		d.left += range->end - range->next.slice;

@@ -91,6 +91,11 @@ BEGIN
 	IF part.first > part.last THEN
 		RETURN '';
 	END IF;
+	-- nginx usually asks for two whole slices, which the general query would copy several more times.
+	IF NOT hashes AND part.first % stride = 0 AND part.last - part.first + 1 = 2 * stride THEN
+		RETURN federated.read_slice(vector.relation, vector.id, (part.first / stride)::integer, stride)
+			|| federated.read_slice(vector.relation, vector.id, (part.last / stride)::integer, stride);
+	END IF;
 	RETURN (SELECT substr(string_agg(CASE WHEN hashes THEN data || sha256 ELSE data END, ''),
 						  (part.first % stride)::integer + 1, (part.last - part.first)::integer + 1)
 			FROM (SELECT s.sha256, federated.read_slice(vector.relation, vector.id, s.slice_no,
