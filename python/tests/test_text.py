@@ -204,6 +204,19 @@ def test_nearly_parallel_embeddings_are_told_apart():
     assert head(embeddings[:3]).argmax(1).tolist() == [0, 1, 2]
 
 
+def test_the_start_is_derived_again_only_from_other_statistics():
+    torch.manual_seed(0)
+    head, other, embeddings = Head(3, 16), Head(3, 16), torch.randn(60, 16)
+    head.statistics.measure(embeddings, torch.arange(60) % 3, 1)
+    other.statistics.measure(embeddings, torch.arange(60) // 20, 1)
+    start = head.start
+    head.load_state_dict({name: tensor.clone() for name, tensor in head.state_dict().items()})
+    assert head.start is start
+    head.load_state_dict(other.state_dict())
+    assert torch.equal(head(embeddings), other(embeddings))
+    assert head.double().start.weight.dtype == torch.double
+
+
 @pytest.fixture(scope="module")
 def federation(bert):
     """Three sites, none of which has all labels. Gives a function that runs a session from a version."""

@@ -58,7 +58,9 @@ def bins_of(probabilities: Array, bins: int) -> Array:
 
 def merged(probabilities: Array, persons: Array, bins: int) -> Array:
     """Give the rows of neighbouring small bins their mean probability. Outcomes play no part, which avoids a bias."""
-    places, parts, part, members = bins_of(probabilities, bins), [], 0, set[int]()
+    # Most bins of a small site are empty, so only the others are numbered.
+    places = np.unique(bins_of(probabilities, bins), return_inverse=True)[1]
+    parts, part, members = [], 0, set[int]()
     for own in persons_by_cell(places, persons):
         parts.append(part)
         members.update(own[:MIN_BIN].tolist())

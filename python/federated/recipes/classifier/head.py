@@ -126,6 +126,10 @@ def inverse_root(covariance: Tensor, shrinkage: float) -> Tensor:
     return root
 
 
+def are_identical(first: Tensor, second: Tensor) -> bool:
+    return (first.device, first.dtype) == (second.device, second.dtype) and torch.equal(first, second)
+
+
 class Head(nn.Module):
     """An affine map from embeddings to logits, or without `has_bias` a linear one."""
 
@@ -144,6 +148,7 @@ class Head(nn.Module):
         self.bias = nn.Parameter(torch.zeros(classes))
         self.has_bias = has_bias
         self.known: tuple[list[int], Start | None] = ([], None)
+        self._known_values = torch.empty(0)
 
     @property
     def is_untrained(self) -> bool:
@@ -151,10 +156,14 @@ class Head(nn.Module):
 
     @property
     def start(self) -> Start | None:
-        """Derived again only after the statistics were written to."""
-        state = [number for part in self.statistics.buffers() for number in (part.data_ptr(), part._version)]
+        """The start that the statistics imply. It is cached, because every task loads the same statistics again."""
+        parts = list(self.statistics.buffers())
+        state = [number for part in parts for number in (part.data_ptr(), part._version)]
         if state != self.known[0]:
-            self.known = (state, self.statistics.start(self.max_shrinkage) if self.statistics.are_measured() else None)
+            start, values = self.known[1], torch.cat([part.flatten() for part in parts])
+            if not are_identical(values, self._known_values):
+                start = self.statistics.start(self.max_shrinkage) if self.statistics.are_measured() else None
+            self.known, self._known_values = (state, start), values
         return self.known[1]
 
     def forward(self, embeddings: Tensor) -> Tensor:
