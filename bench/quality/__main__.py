@@ -1,8 +1,6 @@
 """Model quality: each recipe through the real server on public data, beside pooled baselines and each site alone."""
 
-import argparse
 import json
-import signal
 import statistics
 import sys
 from collections.abc import Callable, Iterator
@@ -16,6 +14,7 @@ from quality import datasets, joining, regression, validation
 from quality.coverage import RUNS, coverage_requirements, measure_coverage
 from quality.documents import document_requirements, measure_documents
 from quality.images import measure_images
+from quality.options import common_parser, start_run
 from quality.privacy import private_requirements, private_scores
 from quality.sources import FOLDERS, SOURCES
 from quality.tables import Scores, measure
@@ -84,14 +83,7 @@ def report(name: str, source: str, runs: list[Scores], required: Callable[[Score
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true")
-    given = parser.parse_args()
-    # So that servers are stopped on the way out.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    given.results.mkdir(parents=True, exist_ok=True)
+    given = start_run(common_parser(__doc__))
     results, met = {}, []
     for name, (files, source) in SOURCES.items():
         if not SEEDS[name][given.quick]:

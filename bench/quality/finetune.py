@@ -3,7 +3,6 @@
 import argparse
 import json
 import shutil
-import signal
 import subprocess
 import sys
 import time
@@ -34,6 +33,7 @@ from sklearn.svm import LinearSVC
 from quality import finetune_plan as plan
 from quality.finetune_plan import SEED, Arm, Dialogues, Sizes
 from quality.finetune_report import EXACT, cell, estimate, write_report
+from quality.options import common_parser, start_run
 from quality.planted import Secret
 from quality.redaction import recitals
 from quality.stored import claimed, log, store
@@ -244,18 +244,14 @@ def arms_of(names: str) -> list[Arm]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true")
+    parser = common_parser(__doc__)
     parser.add_argument("--base", default=BASE)
     parser.add_argument("--device", choices=DEVICES)
     parser.add_argument("--arms", type=arms_of)
     parser.add_argument("--report", action="store_true", help="only write the tables and the chart")
     for name in (counts := ("queries", "tests", "passes")):
         parser.add_argument(f"--{name}", type=int)
-    given = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    given = start_run(parser)
     choose_device(given.device)
     sizes = replace(plan.QUICK if given.quick else Sizes(), **{n: vars(given)[n] for n in counts if vars(given)[n]})
     name = f"finetune-{Path(given.base).name}-{sizes.queries}-{sizes.tests}-{sizes.passes}"

@@ -92,6 +92,17 @@ def by_settings(results: Results, task: str) -> Table:
     return ["settings", "rounds", EXACT, LOSS], rows
 
 
+def drift(results: Results) -> Table:
+    """Tabulate how well the sites' updates agreed in the last round of the task small."""
+    rows = []
+    for arm, one in results.items():
+        if arm.task == "small":
+            cosines = {site["host_id"]: site["contribution"]["cosine"] for site in one["session"]["participants"]}
+            mu = one["session"]["config"].get("proximal_mu", 0)
+            rows.append([f"`{arm.settings}`", mu, *(f"{cosines[site]:.2f}" for site in SITES["small"])])
+    return ["settings", "proximal_mu", *(f"cosine at {site}" for site in SITES["small"])], rows
+
+
 def recited(results: Results, sizes: Sizes) -> Table:
     secrets = {arm: one["secrets"] for arm, one in results.items() if "secrets" in one}
     head = ["recited greedily", f"or in {sizes.samples} samples", "median loss of a secret, nats"]
@@ -104,6 +115,7 @@ def tables(results: Results, sizes: Sizes) -> dict[str, Table]:
         "triage": by_site(results, "triage", EXACT),
         "triage-secrets": recited(results, sizes),
         "settings": by_settings(results, "small"),
+        "drift": drift(results),
         "noisy-settings": by_settings(results, "noise"),
         "replies": by_site(results, "replies", LOSS),
         "replies-accuracy": by_site(results, "replies", ACCURACY),

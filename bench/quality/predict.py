@@ -16,9 +16,10 @@ from federated._simulation.cluster import Cluster
 
 from quality import datasets
 from quality.federation import examples_of, train
+from quality.options import common_parser, start_run
 from quality.sources import FOLDERS
 from quality.tables import drafted
-from quality.tenants import arguments, show
+from quality.tenants import show
 
 TABLES = ("heart", "adult", "concrete", "gusto", "taiwan", "motorcycle")
 TOLERANCE = 1e-6
@@ -88,7 +89,7 @@ def measure(database: Database, split: datasets.Split, hidden: int, rows: int) -
 
 
 def main() -> int:
-    given, results, cluster = arguments(__doc__), {}, Cluster()
+    given, results, cluster = start_run(common_parser(__doc__)), {}, Cluster()
     warnings.simplefilter("ignore", UserWarning)
     try:
         with psycopg.connect(cluster.dsn(), autocommit=True, options="-c max_parallel_workers_per_gather=0") as database:

@@ -2,8 +2,6 @@
 
 import argparse
 import json
-import signal
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -29,6 +27,7 @@ from quality import finetune_plan as plan
 from quality.finetune import Result, average_rounds, row_scores, token_scores
 from quality.finetune_plan import SEED, Sizes
 from quality.finetune_report import EXACT, LOSS, estimate
+from quality.options import common_parser, start_run
 from quality.public_starts import STARTS, Start, start_named
 from quality.redaction import recitals
 from quality.stored import claimed, log, store
@@ -217,14 +216,10 @@ def arms_of(names: str) -> list[str]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true")
+    parser = common_parser(__doc__)
     parser.add_argument("--arms", type=arms_of)
     parser.add_argument("--report", action="store_true", help="only print the tables")
-    given = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    given = start_run(parser)
     sizes = plan.QUICK if given.quick else Sizes()
     (folder := given.results / ("public-chat-quick" if given.quick else "public-chat")).mkdir(
         parents=True, exist_ok=True

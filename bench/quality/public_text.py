@@ -1,6 +1,5 @@
 """Measures the recipe text from public examples, on the rows of the benchmark finetune. A second start continues."""
 
-import argparse
 import json
 import tempfile
 from collections.abc import Iterator
@@ -17,6 +16,7 @@ from federated.recipes.public import PublicExamples
 from lib.published import record
 from quality import finetune_plan as plan
 from quality.federation import examples_of
+from quality.options import common_parser, start_run
 from quality.privacy import train_privately
 from quality.public_starts import SEEDS, public_tickets
 from quality.stored import log, store
@@ -86,13 +86,8 @@ class Benchmark:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true")
-    given = parser.parse_args()
+    given = start_run(common_parser(__doc__))
     sizes = plan.Sizes(300, 30, secrets=0) if given.quick else plan.Sizes(secrets=0)
-    given.results.mkdir(parents=True, exist_ok=True)
     file = given.results / f"public-text-{sizes.queries}.json"
     results = json.loads(file.read_text()) if file.exists() else {}
     benchmark = Benchmark(given.data, sizes)

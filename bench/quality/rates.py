@@ -1,6 +1,5 @@
 """Compares the learning rate that auto_settings chooses for a base with a lower and a higher one, on little data."""
 
-import argparse
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from lib.published import record
 from quality import finetune_plan as plan
 from quality.finetune import row_scores
 from quality.finetune_report import LOSS, estimate
+from quality.options import common_parser, start_run
 from quality.stored import log
 from quality.support import BASE, Examiner, messages_of
 
@@ -43,12 +43,9 @@ def measure(base: str, data: Path, steps: int) -> list[object]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true")
+    parser = common_parser(__doc__)
     parser.add_argument("--base", default=BASE)
-    given = parser.parse_args()
+    given = start_run(parser)
     head = ["base", "chosen rate", *(f"loss at {factor} times that" for factor in FACTORS)]
     print(record(given.results, "rates", head, [measure(given.base, given.data, 1 if given.quick else STEPS)]))
 

@@ -19,9 +19,9 @@ from federated.recipes import recipe_of
 from lib.report import table
 from quality import datasets
 from quality.federation import PROMISED, examples_of, train
+from quality.options import common_parser, start_run
 from quality.privacy import table_scores, train_privately
 from quality.tables import drafted
-from quality.tenants import arguments
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 ISLANDS = ["island-a", "island-b", "island-c"]
@@ -116,7 +116,7 @@ def show(title: str, ways: Runs, names: list[str]) -> None:
 
 
 def main() -> int:
-    given = arguments(__doc__)
+    given = start_run(common_parser(__doc__))
     count = 1 if given.quick else 5
     # Small sites and large epsilons cause warnings, and are the subject here.
     warnings.simplefilter("ignore")

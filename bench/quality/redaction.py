@@ -2,7 +2,6 @@
 
 import argparse
 import json
-import signal
 import sys
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -17,6 +16,7 @@ from federated._bases.shared import sharing_bases
 from federated.recipes import Examples
 
 from lib.report import table
+from quality.options import common_parser, start_run
 from quality.planted import Planter, Secret, plant
 from quality.stored import claimed, log, store
 from quality.support import BASE, EXAMPLE, Examiner, Figures, Trial, messages_of
@@ -98,16 +98,11 @@ def requirements(redacted: Figures, control: Figures) -> Iterator[tuple[str, boo
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true", help="one round on few dialogues, without requirements")
+    parser = common_parser(__doc__)
     parser.add_argument("--base", default=BASE)
     parser.add_argument("--device", choices=DEVICES)
     parser.add_argument("--rounds", type=int)
-    given = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    given.results.mkdir(parents=True, exist_ok=True)
+    given = start_run(parser)
     given.rounds = given.rounds or ROUNDS[given.quick]
     choose_device(given.device)
     with sharing_bases():

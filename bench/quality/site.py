@@ -30,7 +30,8 @@ from sklearn.metrics import roc_auc_score
 
 from lib.report import table
 from quality.datasets import THREE_SITES
-from quality.tenants import ADULT, arguments
+from quality.options import common_parser, start_run
+from quality.tenants import ADULT
 
 # In full, and with --quick.
 ROWS, COLUMNS, ROUNDS, REPEATS = (1_000_000, 3000), (75, 8), (10, 2), (3, 1)
@@ -187,7 +188,7 @@ def figures(adult: Path, folder: Path, is_quick: bool) -> Iterator[Figure]:
 
 
 def main() -> int:
-    given, results = arguments(__doc__), []
+    given, results = start_run(common_parser(__doc__)), []
     with tempfile.TemporaryDirectory() as folder:
         Path(folder).chmod(0o755)
         for figure in figures(given.data / "adult", Path(folder), given.quick):

@@ -21,9 +21,9 @@ from federated._site.site import open_site
 
 from lib.report import table
 from quality.datasets import medquad
+from quality.options import common_parser, start_run
 from quality.site import Consortium, cost_of
 from quality.support import BASE
-from quality.tenants import arguments
 
 IMPORTS = "import bitsandbytes, federated.recipes.chat, federated._site.model.tune; from transformers import LlamaForCausalLM"
 ROWS, MAX_RATIO = 12, 1.3
@@ -74,7 +74,7 @@ def measure(stack: contextlib.ExitStack, folder: Path, file: Path) -> dict[str, 
 
 
 def main() -> int:
-    given = arguments(__doc__)
+    given = start_run(common_parser(__doc__))
     with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
         (folder := Path(name)).chmod(0o755)
         medquad(given.data / "medquad", np.random.default_rng(0), ROWS, 250).pooled[:ROWS].to_csv(file := folder / "chats.csv", index=False)

@@ -1,8 +1,5 @@
 """Measures how much of scikit-learn's gain from pooling the recipe table gets at small sites."""
 
-import argparse
-import signal
-import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
 from itertools import product
@@ -19,6 +16,7 @@ from federated._study.consortium import Consortium
 from lib.published import record
 from quality import datasets
 from quality.datasets import Split
+from quality.options import common_parser, start_run
 from quality.stored import log
 from quality.tables import Baselines, drafted
 
@@ -85,12 +83,7 @@ def measure(split: Split) -> list[str]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true")
-    given = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    given = start_run(common_parser(__doc__))
     head, rows = ["table, rows a site", "scikit-learn alone", "scikit-learn pooled", *CONFIGS], []
     for size, name, is_skewed in list(product(SITES, SKEWED_BY, (False, True)))[: 1 if given.quick else None]:
         title = f"{name}, {size:,}, {'non-IID' if is_skewed else 'IID'}"

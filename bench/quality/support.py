@@ -1,9 +1,7 @@
 """Measures what masking and redaction prevent and cost in a support fine-tune. A second start continues the first."""
 
-import argparse
 import json
 import runpy
-import signal
 import sys
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -30,6 +28,7 @@ from federated.recipes.loop import batches, mean_loss
 
 from lib.report import table
 from quality import support_tickets as tickets
+from quality.options import common_parser, start_run
 from quality.stored import log
 
 BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
@@ -263,13 +262,7 @@ def figures_of(run: tuple[str, str, int], data: Path, results: Path) -> Figures:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true")
-    given = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    given.results.mkdir(parents=True, exist_ok=True)
+    given = start_run(common_parser(__doc__))
     results = {run: figures_of(run, given.data, given.results) for run in (RUNS[:1] if given.quick else RUNS)}
     for data in dict.fromkeys(run[0] for run in results):
         own = {f"{way} {seed}": figures for (of, way, seed), figures in sorted(results.items()) if of == data}

@@ -5,11 +5,9 @@ of the summed PSS of the site's processes, until the first tenant has its tuned 
 the rounds after the first, which also reads the data and computes embeddings.
 """
 
-import argparse
 import contextlib
 import json
 import os
-import signal
 import socket
 import subprocess
 import sys
@@ -34,8 +32,10 @@ from federated._serve.trial import TrialCoordinator
 from federated.recipes import Examples, describe, new_training, recipe_of
 from psycopg import sql
 
+from lib.published import record
 from lib.report import table
 from quality import datasets
+from quality.options import common_parser, start_run
 from quality.tables import drafted
 from quality.text import ENCODER
 
@@ -245,26 +245,21 @@ def aims(ours: Figures, tenth: Figures, loop: Figures) -> Iterator[tuple[str, fl
     yield "time of a round over that with a tenth of the tenants", ours["seconds a round"] / tenth["seconds a round"], 12
 
 
-def arguments(description: str | None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=description)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true")
-    # So that servers are stopped on the way out.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    given = parser.parse_args()
-    given.results.mkdir(parents=True, exist_ok=True)
-    return given
-
-
 def show(title: str, ways: Mapping[str, Figures]) -> None:
     names = list({name: None for figures in ways.values() for name in figures})
     rows = [[way, *(f"{figures[name]:.3g}" if name in figures else "" for name in names)] for way, figures in ways.items()]
     print(f"### {title}\n\n{table(['', *names], rows)}\n", flush=True)
 
 
+def record_results(folder: Path, results: Mapping[str, Mapping[str, Figures]]) -> None:
+    ways = {f"`{recipe}`, {way}": figures for recipe, own in results.items() for way, figures in own.items()}
+    names = list(next(iter(ways.values())))
+    rows = [[way, *(f"{own[name]:.3g}" if name in own else "" for name in names)] for way, own in ways.items()]
+    record(folder, "tenants", ["", *names], rows)
+
+
 def main() -> None:
-    given, results = arguments(__doc__), {}
+    given, results = start_run(common_parser(__doc__)), {}
     count = TENANTS[given.quick]
     for recipe in ROWS:
         training, rows = workload(recipe, given.data, count)
@@ -280,6 +275,7 @@ def main() -> None:
     results["table"]["Flower's simulation"] = json.loads(done.stdout.splitlines()[-1])
     show("table, beside Flower", results["table"])
     (given.results / "tenants.json").write_text(json.dumps(results, indent=2) + "\n")
+    record_results(given.results, results)
 
 
 if __name__ == "__main__":

@@ -13,7 +13,8 @@ from federated._results.predictor import Predictor
 
 from quality import datasets
 from quality.federation import examples_of
-from quality.tenants import ADULT, TENANTS, Figures, Provider, Trainer, arguments, show, workload
+from quality.options import common_parser, start_run
+from quality.tenants import ADULT, TENANTS, Figures, Provider, Trainer, show, workload
 
 ROUNDS = 10
 SIGMA = 4
@@ -22,7 +23,7 @@ ALONE = 20
 
 
 def main() -> None:
-    given = arguments(__doc__)
+    given = start_run(common_parser(__doc__))
     training, rows = workload("table", given.data, TENANTS[given.quick])
     training["options"]["hidden"] = 0
     test = examples_of(training, datasets.read(given.data / "adult/adult-test.csv", ADULT), "test")

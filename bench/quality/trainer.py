@@ -3,7 +3,6 @@
 Each epoch runs in a process of its own. Only functions import `federated`, so that a process can choose its release.
 """
 
-import argparse
 import json
 import multiprocessing
 import statistics
@@ -20,6 +19,7 @@ import pandas as pd
 import torch
 
 from lib.report import table
+from quality.options import common_parser, start_run
 from quality.sources import NIH_SITES
 
 BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
@@ -165,11 +165,7 @@ def report(name: str, conversations: int, tokens: int, results: dict[str, dict[s
 def main() -> None:
     from federated.recipes import describe, new_training, recipe_of
 
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    parser.add_argument("--results", type=Path, required=True)
-    parser.add_argument("--quick", action="store_true")
-    given = parser.parse_args()
+    given = start_run(common_parser(__doc__))
     recipe: Any = recipe_of({**new_training("chat"), "base": describe(BASE)})
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(["trl.trainer.sft_trainer"])
@@ -189,7 +185,6 @@ def main() -> None:
             results[name] = {way: epoch.result() for (own, way), epoch in epochs.items() if own == name}
             tokens = sum(map(recipe.example_length, conversations))
             print(report(name, len(conversations), tokens, results[name]), flush=True)
-    given.results.mkdir(parents=True, exist_ok=True)
     (given.results / "trainer.json").write_text(json.dumps(results, indent=2) + "\n")
 
 
