@@ -87,6 +87,7 @@ fed_print_outcome(const FedSession *session, bool with_details)
 {
 	bool		is_terminal = fed_terminal_width(stdout) > 0;
 	FILE	   *stream = is_terminal ? stdout : stderr;
+	const char *settings = fed_json_text(json_object_get(session->document, "settings_note"), "text");
 
 	if (is_terminal && session->judgement != NULL)
 		print_other_reasons(session);
@@ -95,6 +96,8 @@ fed_print_outcome(const FedSession *session, bool with_details)
 	if (session->privacy_said != NULL)
 		fed_print_lines(stdout, session->privacy_said, 0);
 	fflush(stdout);
+	if (with_details && settings != NULL)
+		print_paragraph(stream, 2, "Settings: %s", settings);
 	print_version(stream, session->document);
 	print_verdict(stream, session->judgement, with_details);
 }

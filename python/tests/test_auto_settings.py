@@ -1,6 +1,7 @@
 """Tests auto_settings with real recipes and sites. sql/auto_settings.sql tests its rules."""
 
 import json
+import subprocess
 from pathlib import Path
 
 import numpy as np
@@ -12,6 +13,7 @@ from sklearn.metrics import log_loss
 from test_site import COLUMNS, clinic  # noqa: F401 - a fixture
 from test_study import fed, workspace  # noqa: F401 - a fixture
 
+from federated import _program
 from federated._models.rates import scheduled_rate
 from federated._study import partition
 from federated._training import DESCRIPTORS
@@ -34,6 +36,13 @@ def test_the_rate_suits_the_target_unless_even_the_default_is_given(clinic):  # 
         clinic.creator.create(name, "table", columns=COLUMNS, target=target, config={"auto_settings": True, **given})
         plan = clinic.sql("SELECT federated_plan_session(federated_find_workload(%s), 10)", name)
         assert plan["config"]["learning_rate"] == rate
+
+
+def test_fed_session_show_repeats_the_choice(clinic):  # noqa: F811
+    run = clinic.session(auto_settings=True)
+    command = [_program.path(), "session", "show", run.id, "--dsn", clinic.cluster.dsn("alice")]
+    shown = subprocess.run(command, capture_output=True, text=True, check=True)
+    assert run.document["settings_note"]["text"] in shown.stderr
 
 
 def test_a_site_computes_the_coordinators_schedule(clinic):  # noqa: F811

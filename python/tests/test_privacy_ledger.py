@@ -13,7 +13,7 @@ from test_tenants import TABLE, own_home  # noqa: F401
 
 from federated import FederatedError
 from federated._site import dataset, lifecycle
-from federated._site.consent import budget, gaps, ledger
+from federated._site.consent import budget, gaps, guarantees, ledger
 from federated._site.settings import Budget
 from federated.recipes import recipe_of, with_privacy
 
@@ -129,3 +129,9 @@ def test_leaving_releases_only_the_sites_own_reservations_and_no_charge():
     lifecycle.leave(site)
     assert json.loads(file.read_text()) == others
     assert budget.account(site.settings, "")["spent"] == before["spent"]
+
+
+def test_status_explains_a_charge_for_a_session_that_has_released_nothing():
+    guarantee = {"session": "noisy", "version": None, "statement": "Nothing has been released yet.", "rounds": 0}
+    assert "still counts" in guarantees.session_line(guarantee)
+    assert "still counts" not in guarantees.session_line({**guarantee, "rounds": 1})

@@ -13,6 +13,7 @@ from ..folder import Folder, read_json, write_json
 # A site can no longer read a version once its session is deleted. Version 0.7.0 reads and writes only the first file.
 KEPT_SESSION, KEPT_VERSION = "guarantee.json", "version-guarantee.json"
 UNKNOWN = "unknown, because this machine has no statement on it. See its model card."
+EARLY_CHARGE = "A round that this site has begun still counts against its budget."
 
 
 def of_session(coordinator: Coordinator, session: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -73,5 +74,6 @@ def session_line(guarantee: Mapping[str, Any]) -> str:
     """Describe a session whose result is not the installed model."""
     session = f'session "{guarantee["session"]}"'
     if guarantee["version"] is None:
-        return f"Privacy of {session}, which has published no version: {guarantee['statement']}"
+        note = f" {EARLY_CHARGE}" if guarantee.get("rounds") == 0 else ""
+        return f"Privacy of {session}, which has published no version: {guarantee['statement']}{note}"
     return f"Privacy of version {guarantee['version']} from {session}, not in use here: {guarantee['statement']}"
