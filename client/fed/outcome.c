@@ -92,7 +92,7 @@ fed_print_outcome(const FedSession *session, bool with_details)
 	if (is_terminal && session->judgement != NULL)
 		print_other_reasons(session);
 	else if (session->reason[0] != '\0')
-		print_paragraph(stdout, 2, "%s: %s", session->status, session->reason);
+		print_paragraph(stdout, 2, "%s: %s", session->status, fed_json_text(session->document, "reason"));
 	if (session->privacy_said != NULL)
 		fed_print_lines(stdout, session->privacy_said, 0);
 	fflush(stdout);

@@ -476,9 +476,10 @@ def test_lists_and_sessions(
         name = f"Köln {len(where)}"
         start = ["session", "start", name, "--workload=toy", "--rounds=2", '--config={"min_participants": 9}', *where]
         first = fed(*start).out.strip()
-        assert fed("session", "pause", name.replace("ö", "o\u0308"), "--reason", "lunch", *where).code == 0
+        reason = ", ".join(["lunch"] * 60)
+        assert fed("session", "pause", name.replace("ö", "o\u0308"), "--reason", reason, *where).code == 0
         assert f"session {first}\n{name}\n" in (shown := fed("session", "show", first[:8].upper(), *where).out)
-        assert "paused: lunch" in shown and "\033" not in shown
+        assert f"paused: {reason}" in shown and "\033" not in shown
         assert fed("session", "resume", first.replace("-", ""), *where).code == 0
         assert json.loads(fed("session", "show", name, "--json", *where).out)["status"] == "recruiting"
         assert f'session "{first[:3]}" does not exist' in fed("session", "cancel", first[:3], *where).err
