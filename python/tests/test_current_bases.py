@@ -53,6 +53,15 @@ def test_the_option_restores_or_narrows_the_layers(server, tmp_path):
             server.create("no layers", "chat", base=base, target_modules=value)
 
 
+@pytest.mark.filterwarnings("error:fan_in_fan_out")
+def test_transposed_layers_are_adapted_without_a_warning(tmp_path):
+    base = write_family("Qwen3-MoE", tmp_path)
+    size = transformers.AutoConfig.from_pretrained(base).vocab_size
+    config = transformers.GPT2Config(vocab_size=size, n_embd=16, n_layer=1, n_head=2)
+    transformers.GPT2LMHeadModel(config).save_pretrained(base)
+    assert len(adapted({"recipe": "chat", "base": {"name": str(base)}})) == 4
+
+
 def test_sizes_come_from_the_config_alone(tmp_path):
     transformers.Qwen3MoeConfig(num_hidden_layers=48, head_dim=128).save_pretrained(tmp_path)
     published_tokenizer("qwen3").save_pretrained(tmp_path)

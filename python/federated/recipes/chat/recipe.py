@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary
 import torch
 from peft import LoraConfig, get_peft_model
 from torch.utils.checkpoint import checkpoint
+from transformers.pytorch_utils import Conv1D
 
 from ..._bases import load_tokenizer
 from ..._bases.end_token import substitute_end
@@ -80,6 +81,8 @@ class Chat(ChatEncoding, LoraRecipe):
         net = self.load_base(language_model_class(self.folder), may_lack=lambda _: self.recipe_revision == 1)
         rank, targets = self.given["rank"], self._target_layers(net)
         adapter = LoraConfig(r=rank, lora_alpha=2 * rank, target_modules=targets, task_type="CAUSAL_LM")
+        # GPT-2 stores its weights transposed. PEFT would correct this setting itself, but with a warning.
+        adapter.fan_in_fan_out = any(isinstance(part, Conv1D) for part in net.modules())
         adapted: Any = get_peft_model(net, adapter)
         if targets != ALL_LINEAR:
             # PEFT shortens the list to suffixes such as down_proj, which it would apply to routed experts on loading.
