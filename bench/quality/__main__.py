@@ -1,11 +1,11 @@
 """Model quality: each recipe through the real server on public data, beside pooled baselines and each site alone."""
 
-import json
 import statistics
 import sys
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 import numpy as np
 
@@ -17,7 +17,9 @@ from quality.images import measure_images
 from quality.options import common_parser, start_run
 from quality.privacy import private_requirements, private_scores
 from quality.sources import FOLDERS, SOURCES
-from quality.tables import Scores, measure
+from quality.stored import log, store
+from quality.summary import record_tables
+from quality.tables import AUTO, Scores, measure
 from quality.text import measure_text
 
 # The number of seeds, in full and with --quick.
@@ -35,25 +37,39 @@ def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) 
     if name == "medquad":
         return private_scores(name, datasets.medquad(folder, random, 30, 300))
     split = getattr(datasets, name)(folder, random)
-    scores = measure_text(split, seed, is_quick) if name == "banking77" else measure(split, seed, name == "heart" or not is_quick)
+    if name == "banking77":
+        scores = measure_text(split, seed, is_quick)
+    else:
+        # The benchmark small-tables tries auto_settings on the larger tables of risks.
+        with_auto = name in ("heart", "adult", "concrete") and not is_quick
+        scores = measure(split, seed, name == "heart" or not is_quick, with_auto)
     return scores if is_quick else {**scores, **private_scores(name, split)}
+
+
+def table_requirements(name: str, way: str, means: Scores) -> Iterator[tuple[str, float, float]]:
+    """Yield the bounds that a table's model must meet, both with the defaults and with auto_settings."""
+    if name == "heart":
+        bound = means["pooled, linear"]["accuracy"] - 0.01
+        yield f"{way}: accuracy within 1 point of pooled logistic regression", means[way]["accuracy"], bound
+    if name == "adult":
+        yield f"{way}: accuracy", means[way]["accuracy"], 0.845
+    if name == "concrete":
+        yield f"{way}: R²", means[way]["R²"], 0.75
 
 
 def requirements(name: str, means: Scores, is_quick: bool) -> Iterator[tuple[str, float, float]]:
     """What must hold: a description, the measured value and its lower bound."""
     ours = means.get("federated", {})
     yield from private_requirements(name, means)
+    for way in ("federated", AUTO):
+        if way in means:
+            yield from table_requirements(name, way, means)
     if name == "heart":
         yield "all rows are used and answered", min(ours["rows used"], ours["rows answered"]), 1
-        yield "accuracy within 1 point of pooled logistic regression", ours["accuracy"], means["pooled, linear"]["accuracy"] - 0.01
-    if name == "adult":
-        yield "accuracy", ours["accuracy"], 0.845
     if name == "heart" or (name == "adult" and not is_quick):
         yield "the promised config at most 2 points behind", means["federated, promised config"]["accuracy"], ours["accuracy"] - 0.02
     if name == "cuad":
         yield from document_requirements(means)
-    if name == "concrete":
-        yield "R²", ours["R²"], 0.75
     if name == "banking77":
         yield "accuracy", ours["accuracy"], 0.9
     if name == "banking77" and not is_quick:
@@ -82,35 +98,78 @@ def report(name: str, source: str, runs: list[Scores], required: Callable[[Score
     return met
 
 
+class Experiment(NamedTuple):
+    source: str
+    files: list[Path]
+    seeds: int
+    measure: Callable[[int], Scores]
+    # Yields the requirements, given the runs and their means.
+    required: Callable[[list[Scores], Scores], Iterator[tuple[str, float, float]]]
+
+
+def experiments_on(name: str, data: Path, results: Path, is_quick: bool) -> Iterator[tuple[str, Experiment]]:
+    """Yield the experiments on one data set, with their names."""
+    (files, source), folder = SOURCES[name], data / FOLDERS.get(name, name)
+    experiment = partial(Experiment, source, [folder / file for file in files])
+    yield name, experiment(
+        SEEDS[name][is_quick],
+        lambda seed: measured(name, folder, seed, is_quick, results),
+        lambda _, means: requirements(name, means, is_quick),
+    )
+    if name in joining.SEEDS:
+        yield f"{name}/joining", experiment(
+            joining.SEEDS[name][is_quick],
+            partial(joining.measure_joining, name, folder),
+            lambda _, means: joining.joining_requirements(name, means, is_quick),
+        )
+    if name in validation.SEEDS and not is_quick:
+        yield f"{name}/validation", experiment(
+            validation.SEEDS[name],
+            partial(validation.measure_validation, name, folder),
+            partial(validation.validation_requirements, name),
+        )
+
+
+def all_experiments(data: Path, results: Path, is_quick: bool) -> dict[str, Experiment]:
+    found = {title: one for name in SOURCES for title, one in experiments_on(name, data, results, is_quick)}
+    if not is_quick:
+        found["regression"] = Experiment(
+            regression.SOURCE,
+            [data / "tables" / file for file in regression.FILES],
+            1,
+            lambda _: regression.measure_regression(data / "tables"),
+            lambda _, means: regression.regression_requirements(means),
+        )
+        found["coverage"] = Experiment(
+            f"Simulated predictions, {RUNS:,} runs",
+            [],
+            1,
+            lambda _: measure_coverage(),
+            lambda _, means: coverage_requirements(means),
+        )
+    return {title: one for title, one in found.items() if one.seeds}
+
+
 def main() -> int:
-    given = start_run(common_parser(__doc__))
+    parser = common_parser(__doc__)
+    parser.add_argument("--arms", help="the experiments to run, separated by commas")
+    given = start_run(parser)
+    experiments = all_experiments(given.data, given.results, given.quick)
+    titles = given.arms.split(",") if given.arms else list(experiments)
+    if unknown := [title for title in titles if title not in experiments]:
+        parser.error(f'no arm "{unknown[0]}"; there are: {", ".join(experiments)}')
     results, met = {}, []
-    for name, (files, source) in SOURCES.items():
-        if not SEEDS[name][given.quick]:
+    for title in titles:
+        one = experiments[title]
+        if lacking := [file for file in one.files if not file.exists()]:
+            print(f"1..0 # SKIP {title}: {lacking[0].parent} lacks {', '.join(file.name for file in lacking)}\n")
             continue
-        folder = given.data / FOLDERS.get(name, name)
-        if lacking := [file for file in files if not (folder / file).exists()]:
-            print(f"1..0 # SKIP {name}: {folder} lacks {', '.join(lacking)}\n")
-            continue
-        results[name] = [measured(name, folder, seed, given.quick, given.results) for seed in range(SEEDS[name][given.quick])]
-        met += report(name, source, results[name], partial(requirements, name, is_quick=given.quick))
-        if name in joining.SEEDS and joining.SEEDS[name][given.quick]:
-            title = f"{name}, by site"
-            results[title] = [joining.measure_joining(name, folder, seed) for seed in range(joining.SEEDS[name][given.quick])]
-            met += report(title, source, results[title], partial(joining.joining_requirements, name, is_quick=given.quick))
-        if name in validation.SEEDS and not given.quick:
-            title = f"{name}, validation"
-            results[title] = [validation.measure_validation(name, given.data / name, seed) for seed in range(validation.SEEDS[name])]
-            met += report(title, source, results[title], partial(validation.validation_requirements, name, results[title]))
-    if not given.quick and all((given.data / "tables" / file).exists() for file in regression.FILES):
-        results["regression"] = [regression.measure_regression(given.data / "tables")]
-        met += report("regression", regression.SOURCE, results["regression"], regression.regression_requirements)
-    elif not given.quick:
-        print(f"1..0 # SKIP regression: {given.data / 'tables'} needs {', '.join(regression.FILES)}\n")
-    if results and not given.quick:
-        results["coverage"] = [measure_coverage()]
-        met += report("coverage", f"Simulated predictions, {RUNS:,} runs", results["coverage"], coverage_requirements)
-    (given.results / "quality.json").write_text(json.dumps(results, indent=2, ensure_ascii=False) + "\n")
+        log(title)
+        results[title] = runs = [one.measure(seed) for seed in range(one.seeds)]
+        met += report(title, one.source, runs, partial(one.required, runs))
+        store(given.results / "quality.json", results)
+        if not given.quick:
+            record_tables(given.results, {name: summarised(own, statistics.fmean) for name, own in results.items()})
     return int(not results or not all(met))
 
 

@@ -83,11 +83,7 @@ def private_table(split: Split, epsilon: float, **options: Any) -> Scores:
 def table_scores(split: Split, recipe: Any, net: Any) -> dict[str, float]:
     predictor = Predictor(recipe.training)
     predictor.net = net
-    baselines = Baselines(split, predictor)
-    predicted = [row[f"p({baselines.positive})"] for row in predictor.predict(split.test.to_dict("records"))]
-    # A row that the model refuses gets the prediction that needs no model.
-    filled = np.nan_to_num(np.array(predicted, float), nan=baselines.truth(split.pooled).mean())
-    return baselines.score(filled)
+    return Baselines(split, predictor).score_model(predictor)
 
 
 def private_risks(split: Split, epsilon: float) -> Scores:

@@ -1,7 +1,5 @@
 """Measures how much of scikit-learn's gain from pooling the recipe table gets at small sites."""
 
-from collections.abc import Iterator
-from contextlib import ExitStack
 from itertools import product
 from pathlib import Path
 from statistics import fmean
@@ -9,18 +7,16 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
-from federated._commands import run as fed
 from federated._results.predictor import Predictor
-from federated._study.consortium import Consortium
 
 from lib.published import record
 from quality import datasets
 from quality.datasets import Split
 from quality.options import common_parser, start_run
 from quality.stored import log
-from quality.tables import Baselines, drafted
+from quality.tables import Baselines, drafted, published_scores
 
-ROUNDS, TEST_ROWS, SAMPLE_ROWS = 10, 3000, 500
+TEST_ROWS, SAMPLE_ROWS = 3000, 500
 # The number of sites, by the rows of each.
 SITES = {100: 8, 1000: 4}
 # The column by which each table's sites differ.
@@ -55,30 +51,12 @@ def loss_of(scores: dict[str, float]) -> float:
     return scores["log loss"] if "log loss" in scores else 1 - scores["R²"]
 
 
-def federated_losses(split: Split, training: dict[str, Any], baselines: Baselines) -> Iterator[float]:
-    """Yield the test loss of the version that a session publishes, for each config."""
-    key = split.target if baselines.positive is None else f"p({baselines.positive})"
-    with ExitStack() as stack:
-        consortium = Consortium(stack, "small")
-        consortium.server.create("small", "table", **training["options"])
-        for site, rows in split.sites.items():
-            rows.to_csv(consortium.folder / f"{site}.csv", index=False)
-        consortium.join({site: [str(consortium.folder / f"{site}.csv")] for site in split.sites}, fed)
-        for config in CONFIGS.values():
-            run = consortium.start(ROUNDS, {"seed": 1, **config})
-            consortium.wait_until(lambda: all(row["finished_at"] for row in consortium.server._way.rows("sessions")))
-            predicted = [row[key] for row in run.best()._predictor().predict(split.test.to_dict("records"))]
-            # A row that the model refuses gets the answer that needs no model.
-            answers = np.nan_to_num(np.array(predicted, float), nan=baselines.truth(split.pooled).mean())
-            yield loss_of(baselines.score(answers))
-
-
 def measure(split: Split) -> list[str]:
     training = drafted(split)
     baselines = Baselines(split, Predictor(training))
     alone = fmean(loss_of(baselines.fit(rows, is_boosted=False)) for rows in split.sites.values())
     pooled = loss_of(baselines.fit(split.pooled, is_boosted=False))
-    losses = federated_losses(split, training, baselines)
+    losses = map(loss_of, published_scores(training, baselines, CONFIGS.values(), seed=1))
     return [f"{alone:.3f}", f"{pooled:.3f}", *(f"{one:.3f} ({(alone - one) / (alone - pooled):.0%})" for one in losses)]
 
 

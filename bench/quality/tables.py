@@ -1,12 +1,16 @@
 """The recipe table beside scikit-learn."""
 
 import tempfile
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pandas as pd
+from federated._commands import run as fed
 from federated._results.predictor import Predictor
+from federated._study.consortium import Consortium
 from federated.recipes import new_training
 from federated.recipes.table.draft import Wishes, draft
 from sklearn.compose import make_column_transformer
@@ -20,6 +24,8 @@ from sklearn.preprocessing import OneHotEncoder, StandardScaler
 from quality.datasets import Split
 from quality.federation import PROMISED, examples_of, train
 
+ROUNDS = 10
+AUTO = "federated, auto_settings"
 # The metrics of each way to train.
 Scores = dict[str, dict[str, float]]
 
@@ -60,6 +66,13 @@ class Baselines:
         return {"accuracy": float(np.mean((predicted >= 0.5) == truth)), "AUC": roc_auc_score(truth, predicted),
                 "log loss": log_loss(truth, predicted.clip(1e-6, 1 - 1e-6)), "observed/expected": truth.mean() / max(1e-6, predicted.mean())}
 
+    def score_model(self, predictor: Predictor) -> dict[str, float]:
+        """Score a model of the recipe. A row that it refuses gets the mean outcome, which needs no model."""
+        key = self.split.target if self.positive is None else f"p({self.positive})"
+        predicted = np.array([row[key] for row in predictor.predict(self.split.test.to_dict("records"))], float)
+        filled = np.nan_to_num(predicted, nan=self.truth(self.split.pooled).mean())
+        return {**self.score(filled), "rows answered": float(np.isfinite(predicted).mean())}
+
     def fit(self, rows: pd.DataFrame, is_boosted: bool) -> dict[str, float]:
         truth, test = self.truth(rows), self.inputs(self.split.test)
         if len(set(truth)) == 1:
@@ -85,22 +98,36 @@ class Baselines:
         return scores
 
 
-def measure(split: Split, seed: int, with_promised: bool) -> Scores:
+def published_scores(
+    training: dict[str, Any], baselines: Baselines, configs: Iterable[dict[str, Any]], seed: int
+) -> Iterator[dict[str, float]]:
+    """Join the sites with fed join, run a session with each config, and score the version that it publishes."""
+    sites = baselines.split.sites
+    with ExitStack() as stack:
+        consortium = Consortium(stack, "quality")
+        consortium.server.create("quality", "table", **training["options"])
+        for site, rows in sites.items():
+            rows.to_csv(consortium.folder / f"{site}.csv", index=False)
+        consortium.join({site: [str(consortium.folder / f"{site}.csv")] for site in sites}, fed)
+        for config in configs:
+            run = consortium.start(ROUNDS, {"seed": seed, **config})
+            consortium.wait_until(lambda: all(row["finished_at"] for row in consortium.server._way.rows("sessions")))
+            yield baselines.score_model(run.best()._predictor())
+
+
+def measure(split: Split, seed: int, with_promised: bool, with_auto: bool) -> Scores:
     training = drafted(split)
     sites = {name: examples_of(training, rows, name) for name, rows in split.sites.items()}
     used = sum(len(one.trained) + len(one.held_out) for one in sites.values()) / len(split.pooled)
     predictor = Predictor(training)
     baselines = Baselines(split, predictor)
-    key = split.target if baselines.positive is None else f"p({baselines.positive})"
-    # A row that the model refuses gets the answer that needs no model.
-    mean = baselines.truth(split.pooled).mean()
     scores = {}
     ways: dict[str, dict[str, Any]] = {"federated": {}}
     if with_promised:
         ways["federated, promised config"] = PROMISED
     for name, config in ways.items():
-        predictor.net = train(training, sites, seed, rounds=10, **config)
-        predicted = [row[key] for row in predictor.predict(split.test.to_dict("records"))]
-        answered = 1 - predicted.count(None) / len(predicted)
-        scores[name] = {**baselines.score(np.array([mean if value is None else value for value in predicted])), "rows used": used, "rows answered": answered}
+        predictor.net = train(training, sites, seed, ROUNDS, **config)
+        scores[name] = {**baselines.score_model(predictor), "rows used": used}
+    if with_auto:
+        [scores[AUTO]] = published_scores(training, baselines, [{"auto_settings": True}], seed)
     return {**scores, **baselines.all()}
