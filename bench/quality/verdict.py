@@ -31,6 +31,12 @@ ROUNDS, TABLES, SIZES = 10, 200, (60, 100)
 # The NumPy rounds must reproduce the recipe's test losses to this share.
 TOLERANCE = 1e-3
 Result = dict[str, Any]
+Config = dict[str, Any]
+# No coordinator runs here, so the second arm spells out what auto_settings chooses for sites of both sizes.
+ARMS: dict[str, Config] = {
+    "defaults": {},
+    "auto": {"local_epochs": 10, "learning_rate": 0.005, "learning_rate_schedule": "linear"},
+}
 
 
 def site(draw: np.random.Generator, rows: int, slopes: Array, intercept: float = 0) -> Array:
@@ -107,7 +113,7 @@ def fedavg(baselines: Baselines, sites: Sequence[Examples]) -> Any:
     return min(rounds)[2]
 
 
-def simulate(recipe: Any, tables: Sequence[Array], folder: Path) -> Result:
+def simulate(recipe: Any, config: Config, tables: Sequence[Array], folder: Path) -> Result:
     """Return the verdicts of the command's own comparison."""
     sites, tests = {}, {}
     for number, rows in enumerate(tables):
@@ -115,7 +121,8 @@ def simulate(recipe: Any, tables: Sequence[Array], folder: Path) -> Result:
         test, kept = encoded(recipe, rows[:count]), encoded(recipe, rows[count:])
         sites[name] = split_rows(kept, row_hashes(kept.matrix, name), {}, False)
         tests[name] = Examples(test[:0], test, {}, "", [], [(name, row) for row in range(count)])
-    baselines, comparison = Baselines(recipe, ROUNDS, {}, folder), ModelComparison(sites, tests, is_plain_average=True)
+    baselines = Baselines(recipe, ROUNDS, config, folder)
+    comparison = ModelComparison(sites, tests, is_plain_average=True)
     joint = fedavg(baselines, list(sites.values()))
     with contextlib.redirect_stdout(io.StringIO()):
         comparison.test_federated(baselines, joint)
@@ -130,16 +137,16 @@ def with_numpy_rounds(training: dict[str, Any]) -> Any:
     return recipe
 
 
-def deviation(training: dict[str, Any], folder: Path) -> float:
+def deviation(training: dict[str, Any], config: Config, folder: Path) -> float:
     """Return the largest relative difference in any test loss between the recipe's rounds and the NumPy rounds."""
     tables, losses = shared_signal(np.random.default_rng(0), SIZES[0]), []
     for recipe in (recipe_of(training), with_numpy_rounds(training)):
-        sites = simulate(recipe, tables, folder)["sites"]
+        sites = simulate(recipe, config, tables, folder)["sites"]
         losses.append([model["loss"]["value"] for one in sites for model in one["models"].values()])
     return float(np.abs(np.divide(losses[0], losses[1]) - 1).max())
 
 
-def report(results: dict[str, list[Result]], folder: Path) -> bool:
+def report(results: dict[str, list[Result]], arm: str, folder: Path) -> bool:
     """Print the rates, and return whether all are within their bounds."""
     lines, are_met = [], []
     for rate in RATES:
@@ -147,16 +154,16 @@ def report(results: dict[str, list[Result]], folder: Path) -> bool:
         for rows in SIZES:
             found = [outcome for one in results[f"{rate.kind}, {rows}"] for outcome in rate.outcomes(one)]
             are_met.append(rate.low <= sum(found) / len(found) <= rate.high)
-            cells.append(f"{np.mean(found):.1%} of {len(found)}{'' if are_met[-1] else ' (out of bounds)'}")
+            cells.append(f"{sum(found)} of {len(found)}{'' if are_met[-1] else ' (out of bounds)'}")
         lines.append([f"{rate.kind}: {rate.title}", *cells])
-    print(record(folder, "verdict", ["tables and verdict", *(f"{rows} rows a site" for rows in SIZES)], lines))
+    print(record(folder, f"verdict-{arm}", [f"arm `{arm}`", *(f"{rows} rows a site" for rows in SIZES)], lines))
     return all(are_met)
 
 
-def measure(path: Path, tables: int, folder: Path) -> dict[str, list[Result]]:
+def measure(path: Path, config: Config, tables: int, folder: Path) -> dict[str, list[Result]]:
     """Continue the simulations that are saved in `path`."""
     trainings = {kind: drafted(kind, folder) for kind in KINDS}
-    difference = deviation(trainings["shared signal"], folder)
+    difference = deviation(trainings["shared signal"], config, folder)
     print(f"The losses after the NumPy rounds differ from the recipe's by a share of {difference:.1e}.", flush=True)
     if not difference <= TOLERANCE:
         sys.exit(f"That exceeds {TOLERANCE}. Bring numpy_round.py up to date with the recipe.")
@@ -168,7 +175,7 @@ def measure(path: Path, tables: int, folder: Path) -> dict[str, list[Result]]:
         for kind, recipe in recipes.items():
             for rows in SIZES:
                 if len(done := results.setdefault(f"{kind}, {rows}", [])) == seed:
-                    done.append(simulate(recipe, KINDS[kind](np.random.default_rng(seed), rows), folder))
+                    done.append(simulate(recipe, config, KINDS[kind](np.random.default_rng(seed), rows), folder))
                     with path.open("a") as file:
                         print(json.dumps([f"{kind}, {rows}", done[-1]]), file=file)
     return results
@@ -178,11 +185,18 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--results", type=Path, required=True)
     parser.add_argument("--quick", action="store_true")
+    parser.add_argument("--arms", choices=ARMS)
+    parser.add_argument("--tables", type=int, default=TABLES, help="the number of tables of each kind and size")
     given = parser.parse_args()
+    if given.tables < 1:
+        parser.error(f"--tables must be at least 1, not {given.tables}")
     given.results.mkdir(parents=True, exist_ok=True)
+    tables, are_met = 1 if given.quick else given.tables, []
     with tempfile.TemporaryDirectory() as folder:
-        results = measure(given.results / "verdict.jsonl", 1 if given.quick else TABLES, Path(folder))
-    return int(not report(results, given.results) and not given.quick)
+        for arm in [given.arms] if given.arms else ARMS:
+            results = measure(given.results / f"verdict-{arm}.jsonl", ARMS[arm], tables, Path(folder))
+            are_met.append(report(results, arm, given.results))
+    return int(not all(are_met) and not given.quick)
 
 
 if __name__ == "__main__":
