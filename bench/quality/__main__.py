@@ -40,7 +40,7 @@ def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) 
     if name == "banking77":
         scores = measure_text(split, seed, is_quick)
     else:
-        # The benchmark small-tables tries auto_settings on the larger tables of risks.
+        # The other tables have bounds only with noise, where auto_settings chooses nothing.
         with_auto = name in ("heart", "adult", "concrete") and not is_quick
         scores = measure(split, seed, name == "heart" or not is_quick, with_auto)
     return scores if is_quick else {**scores, **private_scores(name, split)}
