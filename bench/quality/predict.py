@@ -100,7 +100,7 @@ def main() -> int:
                     results["heart, linear"] = measure(database, split, 0, 10_000 if given.quick else 1_000_000)
     finally:
         cluster.close()
-    show("predict", results)
+    show(given.results, "predict", results)
     (given.results / "predict.json").write_text(json.dumps(results, indent=2) + "\n")
     return int(any(figures["largest difference"] > TOLERANCE for figures in results.values()))
 

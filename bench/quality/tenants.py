@@ -13,7 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -33,9 +33,9 @@ from federated.recipes import Examples, describe, new_training, recipe_of
 from psycopg import sql
 
 from lib.published import record
-from lib.report import table
 from quality import datasets
 from quality.options import common_parser, start_run
+from quality.stored import log
 from quality.tables import drafted
 from quality.text import ENCODER
 
@@ -237,25 +237,11 @@ def flower_figures(data: Path, tenants: int) -> Figures:
     return {"memory, GB": max(peaks) / 1e9, "seconds a round": seconds, "CPU seconds a round": cpu}
 
 
-def aims(ours: Figures, tenth: Figures, loop: Figures) -> Iterator[tuple[str, float, float]]:
-    """A description, the measured value and its upper bound."""
-    for name, bound in (("memory, GB", 1.5), ("connections", 10), ("seconds to join", 60)):
-        yield name, ours[name], bound
-    yield "CPU time over the plain loop's", ours["CPU seconds a round"] / loop["CPU seconds a round"], 2
-    yield "time of a round over that with a tenth of the tenants", ours["seconds a round"] / tenth["seconds a round"], 12
-
-
-def show(title: str, ways: Mapping[str, Figures]) -> None:
+def show(results: Path, title: str, ways: Mapping[str, Figures]) -> None:
+    """Print a table with a row for each way, and store it among the results."""
     names = list({name: None for figures in ways.values() for name in figures})
-    rows = [[way, *(f"{figures[name]:.3g}" if name in figures else "" for name in names)] for way, figures in ways.items()]
-    print(f"### {title}\n\n{table(['', *names], rows)}\n", flush=True)
-
-
-def record_results(folder: Path, results: Mapping[str, Mapping[str, Figures]]) -> None:
-    ways = {f"`{recipe}`, {way}": figures for recipe, own in results.items() for way, figures in own.items()}
-    names = list(next(iter(ways.values())))
     rows = [[way, *(f"{own[name]:.3g}" if name in own else "" for name in names)] for way, own in ways.items()]
-    record(folder, "tenants", ["", *names], rows)
+    print(f"### {title}\n\n{record(results, title, ['', *names], rows)}\n", flush=True)
 
 
 def main() -> None:
@@ -264,18 +250,17 @@ def main() -> None:
     for recipe in ROWS:
         training, rows = workload(recipe, given.data, count)
         ours, tenth = federated_figures(training, rows, True), federated_figures(training, rows.head(len(rows) // 10), False)
-        results[recipe] = {f"{count} tenants": ours, f"{count // 10} tenants": tenth, "plain loop": (loop := loop_figures(training, rows))}
-        show(recipe, results[recipe])
-        for what, value, bound in aims(ours, tenth, loop):
-            print(f"- {what}: {value:.3g}, at most {bound:g}: {'met' if value <= bound else 'MISSED'}", flush=True)
+        loop = loop_figures(training, rows)
+        results[recipe] = {f"{count} tenants": ours, f"{count // 10} tenants": tenth, "plain loop": loop}
+        log(f"{recipe} is measured")
     # In a process of its own, so that the memory is Flower's alone.
     code = f"from quality.tenants import *; print(json.dumps(flower_figures(Path(sys.argv[1]), {count})))"
     quiet = {**os.environ, "RAY_USAGE_STATS_ENABLED": "0", "FLWR_TELEMETRY_ENABLED": "0", "FLWR_DISABLE_UPDATE_CHECK": "1", "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"}
     done = subprocess.run([sys.executable, "-c", code, given.data], env=quiet, stdout=subprocess.PIPE, text=True, check=True)
     results["table"]["Flower's simulation"] = json.loads(done.stdout.splitlines()[-1])
-    show("table, beside Flower", results["table"])
     (given.results / "tenants.json").write_text(json.dumps(results, indent=2) + "\n")
-    record_results(given.results, results)
+    ways = {f"`{recipe}`, {way}": figures for recipe, own in results.items() for way, figures in own.items()}
+    show(given.results, "tenants", ways)
 
 
 if __name__ == "__main__":

@@ -48,7 +48,7 @@ def main() -> None:
             run.wait()
             spent = {"epsilon": run.document["privacy"]["epsilon"]} if noise else {}
             results[f"dp_sigma {sigma}" if noise else "no noise"] = {**scores(run.last().load(predictor.net)), **spent}
-    show(f"Adult, {provider.tenants} tenants", results)
+    show(given.results, "tenants-privacy", results)
     (given.results / "tenants-privacy.json").write_text(json.dumps(results, indent=2) + "\n")
 
 

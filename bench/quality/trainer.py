@@ -1,16 +1,15 @@
-"""Measures the recipe chat beside release 0.6.0 and TRL's SFTTrainer, with the same LoRA on the same examples.
+"""Measures the recipe chat beside TRL's SFTTrainer, with the same LoRA on the same examples.
 
-Each epoch runs in a process of its own. Only functions import `federated`, so that a process can choose its release.
+Each epoch runs in a process of its own. Libraries that only one side needs are imported in its function.
 """
 
 import json
 import multiprocessing
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -18,14 +17,12 @@ from typing import Any
 import pandas as pd
 import torch
 
-from lib.report import table
+from lib.published import record
 from quality.options import common_parser, start_run
 from quality.sources import NIH_SITES
 
 BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
 BATCH_SIZE = 8
-TREE = Path(__file__).parents[2]
-RELEASE, RELEASE_COMMIT = "0.6.0", "6956254e884d44f77bb1e50bcd1824b8e1aafc80"
 ONE_ROW = {"per_device_train_batch_size": 1, "gradient_accumulation_steps": BATCH_SIZE}
 # The arguments of SFTConfig in which the settings differ.
 PEERS: dict[str, dict[str, Any]] = {
@@ -44,17 +41,20 @@ CANDIDATES = {
 # A setting is correct if its loss is this close to that of the first. Examples that saw each other would lower it.
 LOSS_TOLERANCE = 0.05
 LONG_SYSTEM_TOKENS = 300
+# The difference is smallest on MedQuAD, so chat and TRL's fastest setting run there several times.
+RUNS = {"MedQuAD": 3}
+HEAD = ["data and trainer", "runs", "tokens per CPU second", "peak memory, GB", "over TRL's fastest", "share of peak"]
 
 # Trains, and returns the loss and any other figures. The learning rate is 0, so that the losses can be compared.
 Epoch = Callable[[], dict[str, float]]
+# The figures of each trainer's runs on one data set.
+Runs = dict[str, list[dict[str, float]]]
 
 
-def our_epoch(package: str, folder: str, conversations: list[Any]) -> Epoch:
-    sys.path.insert(0, package)
+def our_epoch(folder: str, conversations: list[Any]) -> Epoch:
     from federated._site.consent.dry_run import DryRunTask
     from federated.recipes import Examples, new_training, recipe_of
 
-    assert Path(str(sys.modules["federated"].__file__)).is_relative_to(package)
     recipe = recipe_of({**new_training("chat"), "base": {"name": folder}})
     net: Any = recipe.build().train()
     config = {"local_epochs": 1, "batch_size": BATCH_SIZE, "learning_rate": 0, "seed": 0}
@@ -107,10 +107,11 @@ def multiplication_speeds() -> list[float]:
     return speeds
 
 
-def measure(prepare: Callable[..., Epoch], *arguments: Any) -> dict[str, float]:
+def measure(way: str, folder: str, conversations: list[Any]) -> dict[str, float]:
     # Standard output is for the table.
     sys.stdout = sys.stderr
-    epoch, speeds = prepare(*arguments), multiplication_speeds()
+    epoch = our_epoch(folder, conversations) if way == "chat" else peer_epoch(PEERS[way], folder, conversations)
+    speeds = multiplication_speeds()
     began = time.process_time()
     figures = epoch()
     seconds = time.process_time() - began
@@ -133,33 +134,29 @@ def data_sets(data: Path, recipe: Any) -> dict[str, list[Any]]:
     rules = " ".join(f"Policy {number}: classify the ticket, and promise no refund." for number in range(1, 99))
     system = {"role": "system", "content": recipe.tokenizer.decode(recipe.encoder.ids(rules)[:LONG_SYSTEM_TOKENS])}
     return {
-        "MedQuAD": list(answers[:BATCH_SIZE]),
+        "MedQuAD": list(answers[: 4 * BATCH_SIZE]),
         "short tickets": tickets,
         "long system message": [[system, *ticket] for ticket in tickets[:BATCH_SIZE]],
     }
 
 
-def released_package(folder: str) -> str:
-    archive = subprocess.check_output(["git", "-C", TREE, "archive", RELEASE_COMMIT, "python/federated"])
-    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
-    return f"{folder}/python"
+def fastest_peer(name: str, runs: Runs) -> str:
+    """Return the setting of TRL whose first run was the fastest correct one."""
+    first = {peer: runs[peer][0] for peer in CANDIDATES[name]}
+    reference = first[CANDIDATES[name][0]]["loss"]
+    correct = [peer for peer, run in first.items() if abs(run["loss"] / reference - 1) <= LOSS_TOLERANCE]
+    return min(correct, key=lambda peer: first[peer]["seconds"])
 
 
-def report(name: str, conversations: int, tokens: int, results: dict[str, dict[str, float]]) -> str:
-    ours, reference = results["chat"], results[CANDIDATES[name][0]]["loss"]
-    correct = [peer for peer in CANDIDATES[name] if abs(results[peer]["loss"] / reference - 1) <= LOSS_TOLERANCE]
-    fastest = min(correct, key=lambda peer: results[peer]["seconds"])
-    ratios = [f"{results[way]['seconds'] / ours['seconds']:.2f} times as fast as {way}" for way in (RELEASE, fastest)]
-    speed, peak = ours["operations"] / ours["seconds"], ours["multiplication_speed"]
-    lines = [
-        [way, f"{tokens / found['seconds']:.0f}", f"{found['memory'] / 1e9:.2f}", f"{found['loss']:.4f}"]
-        for way, found in results.items()
-    ]
-    return (
-        f"### trainer: {name}\n\n{conversations} conversations, {tokens:,} tokens. chat is {', and '.join(ratios)}."
-        f" Its base's linear layers reach {speed / peak:.0%} of the CPU's {peak / 1e9:.0f} GFLOPS in float32.\n\n"
-        f"{table(['', 'tokens per CPU second', 'peak memory, GB', 'loss'], lines)}\n"
-    )
+def rows_of(name: str, tokens: int, runs: Runs) -> Iterator[list[object]]:
+    """Yield a row of medians for each trainer."""
+    medians = {way: pd.DataFrame(own).median() for way, own in runs.items()}
+    fastest = medians[fastest_peer(name, runs)]["seconds"]
+    for way, own in medians.items():
+        seconds = own["seconds"]
+        share = f"{own['operations'] / seconds / own['multiplication_speed']:.0%}" if way == "chat" else ""
+        figures = [f"{tokens / seconds:.0f}", f"{own['memory'] / 1e9:.2f}", f"{fastest / seconds:.2f}", share]
+        yield [f"{name}: {way}", len(runs[way]), *figures]
 
 
 def main() -> None:
@@ -169,22 +166,22 @@ def main() -> None:
     recipe: Any = recipe_of({**new_training("chat"), "base": describe(BASE)})
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(["trl.trainer.sft_trainer"])
-    results: dict[str, dict[str, dict[str, float]]] = {}
-    with tempfile.TemporaryDirectory() as folder, ProcessPoolExecutor(2, context, max_tasks_per_child=1) as pool:
-        ways: dict[str, tuple[Callable[..., Epoch], Any]] = {"chat": (our_epoch, str(TREE / "python"))}
-        ways[RELEASE] = (our_epoch, released_package(folder))
-        ways.update({name: (peer_epoch, options) for name, options in PEERS.items()})
-        sets = data_sets(given.data, recipe)
-        sets = {"short tickets": sets["short tickets"][:2]} if given.quick else sets
-        epochs = {
-            (name, way): pool.submit(measure, *ways[way], str(recipe.folder), conversations)
-            for name, conversations in sets.items()
-            for way in ("chat", RELEASE, *CANDIDATES[name])
-        }
-        for name, conversations in sets.items():
-            results[name] = {way: epoch.result() for (own, way), epoch in epochs.items() if own == name}
-            tokens = sum(map(recipe.example_length, conversations))
-            print(report(name, len(conversations), tokens, results[name]), flush=True)
+    sets = data_sets(given.data, recipe)
+    sets = {"short tickets": sets["short tickets"][:2]} if given.quick else sets
+    results: dict[str, Runs] = {name: {} for name in sets}
+
+    def run(epochs: list[tuple[str, str]]) -> None:
+        with ProcessPoolExecutor(2, context, max_tasks_per_child=1) as pool:
+            futures = [pool.submit(measure, way, str(recipe.folder), sets[name]) for name, way in epochs]
+        for (name, way), future in zip(epochs, futures, strict=True):
+            results[name].setdefault(way, []).append(future.result())
+
+    run([(name, way) for name in sets for way in ("chat", *CANDIDATES[name])])
+    rows: list[list[object]] = []
+    for name, conversations in sets.items():
+        run([(name, "chat"), (name, fastest_peer(name, results[name]))] * (RUNS.get(name, 1) - 1))
+        rows += rows_of(name, sum(map(recipe.example_length, conversations)), results[name])
+    print(record(given.results, "trainer", HEAD, rows))
     (given.results / "trainer.json").write_text(json.dumps(results, indent=2) + "\n")
 
 
