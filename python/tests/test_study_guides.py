@@ -24,7 +24,8 @@ def prepare(example, *files):
 
 
 def simulate(page):
-    print(output := bash(printed_command(page, "test_study_guides.py")))
+    # The largest simulation takes over five CPU minutes, and may have to share its core.
+    print(output := bash(printed_command(page, "test_study_guides.py"), seconds=3600))
     return output
 
 

@@ -40,9 +40,9 @@ def blocks(page: str) -> str:
     return "".join(re.findall(r"test_worked_examples.py -->\n```sh\n(.*?)```", (TREE / page).read_text(), re.DOTALL))
 
 
-def bash(script: str) -> str:
+def bash(script: str, seconds: int = 600) -> str:
     """Run a script and stop its background jobs. The timeout ends a session that waits for a failed site."""
-    command = ["timeout", "600", "bash", "-ec", f"trap 'jobs -p | xargs -r kill; wait' EXIT\n{script}"]
+    command = ["timeout", str(seconds), "bash", "-ec", f"trap 'jobs -p | xargs -r kill; wait' EXIT\n{script}"]
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr + "".join(log.read_text() for log in Path().glob("*.log"))
     return done.stdout
