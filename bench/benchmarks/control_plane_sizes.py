@@ -4,7 +4,8 @@ from typing import Any
 
 from benchmarks.control_plane import SLOWDOWN, measure
 from lib.main import Bench
-from lib.report import Report, table
+from lib.published import record
+from lib.report import Report
 
 VARIANTS: dict[str, dict[str, Any]] = {
     "plain": {},
@@ -28,7 +29,7 @@ def run(bench: Bench, report: Report) -> None:
         columns[f"{devices:,}, {variant}"] = measure(bench, devices, VARIANTS[variant])
     plain, *_, grown = columns.values()
     rows = [[name, *(f"{column[name]:.3g}" for column in columns.values())] for name in plain]
-    report.note("costs by devices and session\n\n" + table(["", *columns], rows))
+    report.note("costs by devices and session\n\n" + record(bench.results, "control-plane", ["", *columns], rows))
     for name, limit in LIMITS.items():
         report.ratio(f"{name}: {limit:g} over the highest", limit / max(one[name] for one in columns.values()), 1)
     growth = max(grown[name] / plain[name] for name in (*LIMITS, "enrollment"))

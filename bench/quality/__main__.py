@@ -1,5 +1,6 @@
 """Model quality: each recipe through the real server on public data, beside pooled baselines and each site alone."""
 
+import json
 import statistics
 import sys
 from collections.abc import Callable, Iterator
@@ -158,7 +159,10 @@ def main() -> int:
     titles = given.arms.split(",") if given.arms else list(experiments)
     if unknown := [title for title in titles if title not in experiments]:
         parser.error(f'no arm "{unknown[0]}"; there are: {", ".join(experiments)}')
-    results, met = {}, []
+    # A run of some arms adds to the earlier ones in its folder.
+    stored = given.results / ("quality-quick.json" if given.quick else "quality.json")
+    results = json.loads(stored.read_text()) if given.arms and stored.exists() else {}
+    met = []
     for title in titles:
         one = experiments[title]
         if lacking := [file for file in one.files if not file.exists()]:
@@ -167,10 +171,10 @@ def main() -> int:
         log(title)
         results[title] = runs = [one.measure(seed) for seed in range(one.seeds)]
         met += report(title, one.source, runs, partial(one.required, runs))
-        store(given.results / "quality.json", results)
+        store(stored, results)
         if not given.quick:
             record_tables(given.results, {name: summarised(own, statistics.fmean) for name, own in results.items()})
-    return int(not results or not all(met))
+    return int(not met or not all(met))
 
 
 if __name__ == "__main__":

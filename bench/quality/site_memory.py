@@ -19,7 +19,7 @@ from federated._site.model.compare import pending_comparisons
 from federated._site.model.install import installed
 from federated._site.site import open_site
 
-from lib.report import table
+from lib.published import record
 from quality.datasets import medquad
 from quality.options import common_parser, start_run
 from quality.site import Consortium, cost_of
@@ -79,7 +79,8 @@ def main() -> int:
         (folder := Path(name)).chmod(0o755)
         medquad(given.data / "medquad", np.random.default_rng(0), ROWS, 250).pooled[:ROWS].to_csv(file := folder / "chats.csv", index=False)
         peaks = measure(stack, folder, file)
-    print(table(["phase", "peak GB", "over training"], [[phase, f"{peak:.2f}", f"{peak / peaks['training']:.2f}"] for phase, peak in peaks.items()]))
+    rows = [[phase, f"{peak:.2f}", f"{peak / peaks['training']:.2f}"] for phase, peak in peaks.items()]
+    print(record(given.results, "site-memory", ["phase", "peak GB", "over training"], rows))
     (given.results / "site-memory.json").write_text(json.dumps(peaks, indent=2) + "\n")
     return int(max(peaks.values()) > MAX_RATIO * peaks["training"])
 
