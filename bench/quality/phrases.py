@@ -3,7 +3,6 @@
 The rule is measured alone, without the patterns that would replace some of the secrets first.
 """
 
-import argparse
 import json
 import lzma
 import sys
@@ -23,7 +22,8 @@ from federated.recipes.chat.redaction import phrases
 from federated.recipes.chat.redaction.masking import MaskedTalk
 from federated.recipes.chat.redaction.rule import Redaction, readers_of
 
-from lib.report import table
+from lib.published import record
+from quality.options import common_parser, start_run
 from quality.planted import Planter, Secret
 from quality.support import BASE, EXAMPLE, messages_of
 
@@ -91,17 +91,15 @@ def measure(
     owners = [secret for secret in secrets for _ in secret.conversations]
     talks = [*real, *(messages_of(turns) for secret in secrets for turns in secret.conversations)]
     whole = [encoder.sequences(talk, encoder.prompt)[-1] for talk in talks]
-    results = {f"{length} words": by_words(encoder, talks, len(real), length) for length in WORDS}
-    results |= {f"{length} tokens": by_tokens(whole, len(real), length) for length in TOKENS}
+    results = {f"words: {length}": by_words(encoder, talks, len(real), length) for length in WORDS}
+    results |= {f"tokens: {length}": by_tokens(whole, len(real), length) for length in TOKENS}
     for rule, (share, planted) in results.items():
         triples = list(zip(owners, planted, whole[len(real) :], strict=True))[::4]
         yield rule, share, [exposure(encoder, *triple) for triple in triples]
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=Path, required=True)
-    given, _ = parser.parse_known_args()
+    given = start_run(common_parser(__doc__))
     encoder, secrets = Encoder(load_tokenizer(fetch(describe(BASE, None))), False), Planter(SEED).in_four()
     shares: dict[str, dict[str, list[float]]] = {}
     exposed: dict[str, list[tuple[int, int]]] = {}
@@ -115,7 +113,8 @@ def main() -> int:
         tokens = sum(count for count, _ in counts) / sum(total for _, total in counts)
         whole = sum(count == total for count, total in counts)
         rows.append([rule, *learned, f"{tokens:.1%}", f"{whole} of {len(counts)}"])
-    print(table(["phrase", *shares["2 words"], "secrets' tokens with a loss", "secrets learned whole"], rows))
+    head = ["phrase", *shares["words: 2"], "secrets' tokens with a loss", "secrets learned whole"]
+    print(record(given.results, "phrases", head, rows))
     return 0
 
 

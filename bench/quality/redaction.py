@@ -15,6 +15,7 @@ from federated._bases.loading import DEVICES, choose_device
 from federated._bases.shared import sharing_bases
 from federated.recipes import Examples
 
+from lib.published import record
 from lib.report import table
 from quality.options import common_parser, start_run
 from quality.planted import Planter, Secret, plant
@@ -30,6 +31,14 @@ SAMPLES, MAX_NEW_TOKENS = (20, 4), 40
 # A high rate, so that the control memorises in few rounds.
 CONFIG: dict[str, Any] = {"learning_rate": 0.002}
 REQUIRED = "in four conversations"
+# The published columns, and the figure that each shows.
+COLUMNS = {
+    "recites, of 30 secrets in four conversations": f"{REQUIRED}: recited",
+    "of 6 in six conversations": "in six conversations: recited",
+    "of 3 made of frequent phrases": "of frequent phrases: recited",
+    "token accuracy": "held-out token accuracy",
+    "loss": "held-out loss",
+}
 
 
 def recitals(examiner: Examiner, secrets: Sequence[Secret], samples: int) -> list[bool]:
@@ -99,6 +108,7 @@ def requirements(redacted: Figures, control: Figures) -> Iterator[tuple[str, boo
 
 def main() -> int:
     parser = common_parser(__doc__)
+    parser.add_argument("--arms", choices=WAYS, help="make only this run")
     parser.add_argument("--base", default=BASE)
     parser.add_argument("--device", choices=DEVICES)
     parser.add_argument("--rounds", type=int)
@@ -106,9 +116,13 @@ def main() -> int:
     given.rounds = given.rounds or ROUNDS[given.quick]
     choose_device(given.device)
     with sharing_bases():
-        control, redacted = (figures_of(way, given) for way in WAYS)
+        found = {way: figures_of(way, given) for way in ([given.arms] if given.arms else WAYS)}
+    rows = [[way, *(f"{own[name]:.3g}" for name in COLUMNS.values())] for way, own in found.items() if own]
+    summary = record(given.results, "dialogue-secrets", ["the last joint model", *COLUMNS], rows)
+    control, redacted = map(found.get, WAYS)
     if not control or not redacted:
-        log("another process has a run in hand; repeat this command for the table once it has ended")
+        print(summary)
+        log("the checks need both runs; repeat this command without --arms once they have ended")
         return 0
     print(table(["", *WAYS], [[name, f"{control[name]:.4g}", f"{redacted[name]:.4g}"] for name in redacted]))
     gap = 100 * (control["held-out token accuracy"] - redacted["held-out token accuracy"])

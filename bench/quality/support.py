@@ -26,6 +26,7 @@ from federated.recipes.chat.redaction.masking import identifiers
 from federated.recipes.context import rebind
 from federated.recipes.loop import batches, mean_loss
 
+from lib.published import record
 from lib.report import table
 from quality import support_tickets as tickets
 from quality.options import common_parser, start_run
@@ -47,6 +48,17 @@ OPTIONS: dict[str, dict[str, Any]] = {
     "secure": {"mask": True},
     "redacted": {"redact": True},
 }
+# The published columns of a run on tickets, and the figure that each shows.
+COLUMNS = {
+    "secrets recited, of 2": "recited",
+    "samples with one, of 64": "samples with a secret",
+    "identifiers copied, of 12": "copied",
+    "right intents, of 36": "joint: right intent",
+    "right after tuning": "tuned: right intent",
+    "names another company's agent, of 36": "joint: other agent",
+    "names one after tuning": "tuned: other agent",
+}
+TITLES = {"protected": "masked", "control": "unmasked", "redacted": "redacted"}
 Figures = dict[str, float]
 
 
@@ -261,15 +273,30 @@ def figures_of(run: tuple[str, str, int], data: Path, results: Path) -> Figures:
     return dict(json.loads(file.read_text()))
 
 
+def record_tickets(folder: Path, results: Mapping[tuple[str, str, int], Figures]) -> None:
+    rows = [
+        [f"{TITLES[way]}, seed {seed}", *(figures.get(name, "") for name in COLUMNS.values())]
+        for (data, way, seed), figures in sorted(results.items())
+        if data == "tickets" and way in TITLES
+    ]
+    record(folder, "signed-tickets", ["tickets", *COLUMNS], rows)
+
+
 def main() -> int:
-    given = start_run(common_parser(__doc__))
-    results = {run: figures_of(run, given.data, given.results) for run in (RUNS[:1] if given.quick else RUNS)}
+    parser, arms = common_parser(__doc__), {"/".join(map(str, run)): run for run in RUNS}
+    parser.add_argument("--arms", choices=arms, help="make only this run")
+    given = start_run(parser)
+    runs = RUNS[:1] if given.quick else RUNS
+    if given.arms:
+        runs = [arms[given.arms]]
+    results = {run: figures_of(run, given.data, given.results) for run in runs}
+    record_tickets(given.results, results)
     for data in dict.fromkeys(run[0] for run in results):
         own = {f"{way} {seed}": figures for (of, way, seed), figures in sorted(results.items()) if of == data}
         names = dict.fromkeys(name for figures in own.values() for name in figures)
         rows = [[name, *(f"{one[name]:.4g}" if name in one else "" for one in own.values())] for name in names]
         print(f"### {data}\n\n{table(['', *own], rows)}\n")
-    checks = [] if given.quick else list(requirements(results))
+    checks = list(requirements(results)) if runs == RUNS else []
     for number, (what, is_met) in enumerate(checks, 1):
         print(f"{'ok' if is_met else 'not ok'} {number} - {what}")
     return int(not all(is_met for _, is_met in checks))
