@@ -9,7 +9,7 @@ import os
 import platform
 import re
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,13 @@ def record(results: Path, name: str, head: Sequence[str], rows: Iterable[Sequenc
     table = {"head": list(head), "rows": [{"cells": list(map(str, row)), "machine": machine()} for row in rows]}
     save(results / "tables" / f"{name}.json", table)
     return markdown(table)
+
+
+def show(results: Path, title: str, ways: Mapping[str, Mapping[str, float]]) -> None:
+    """Print a table with a row for each way, and store it among the results."""
+    names = list({name: None for figures in ways.values() for name in figures})
+    rows = [[way, *(f"{own[name]:.3g}" if name in own else "" for name in names)] for way, own in ways.items()]
+    print(f"### {title}\n\n{record(results, title, ['', *names], rows)}\n", flush=True)
 
 
 def merged(old: Table, new: Table) -> Table:

@@ -14,12 +14,12 @@ from federated._results.sql.script import sql_script
 from federated._results.sql.syntax import identifier, literal, number
 from federated._simulation.cluster import Cluster
 
+from lib.published import show
 from quality import datasets
 from quality.federation import examples_of, train
 from quality.options import common_parser, start_run
 from quality.sources import FOLDERS
 from quality.tables import drafted
-from quality.tenants import show
 
 TABLES = ("heart", "adult", "concrete", "gusto", "taiwan", "motorcycle")
 TOLERANCE = 1e-6

@@ -32,7 +32,7 @@ from federated._serve.trial import TrialCoordinator
 from federated.recipes import Examples, describe, new_training, recipe_of
 from psycopg import sql
 
-from lib.published import record
+from lib.published import show
 from quality import datasets
 from quality.options import common_parser, start_run
 from quality.stored import log
@@ -235,13 +235,6 @@ def flower_figures(data: Path, tenants: int) -> Figures:
         raise RuntimeError(f"Flower's rounds had {counts} updates")
     seconds, cpu = (clocks[-1] - clocks[1]) / (ROUNDS - 1)
     return {"memory, GB": max(peaks) / 1e9, "seconds a round": seconds, "CPU seconds a round": cpu}
-
-
-def show(results: Path, title: str, ways: Mapping[str, Figures]) -> None:
-    """Print a table with a row for each way, and store it among the results."""
-    names = list({name: None for figures in ways.values() for name in figures})
-    rows = [[way, *(f"{own[name]:.3g}" if name in own else "" for name in names)] for way, own in ways.items()]
-    print(f"### {title}\n\n{record(results, title, ['', *names], rows)}\n", flush=True)
 
 
 def main() -> None:

@@ -11,10 +11,11 @@ from typing import Any
 
 from federated._results.predictor import Predictor
 
+from lib.published import show
 from quality import datasets
 from quality.federation import examples_of
 from quality.options import common_parser, start_run
-from quality.tenants import ADULT, TENANTS, Figures, Provider, Trainer, show, workload
+from quality.tenants import ADULT, TENANTS, Figures, Provider, Trainer, workload
 
 ROUNDS = 10
 SIGMA = 4
