@@ -1,7 +1,8 @@
 -- A clock that was ahead and is right again: no time in the future keeps anybody alive.
 SELECT test.workload('clock', 0, 0) AS workload \gset
 SELECT test.accept(:workload, 'abc');
-SELECT test.start('clock', :workload, 2, '{"min_participants": 3, "heartbeat_timeout": 1, "round_timeout": 600}') AS sid \gset
+SELECT test.start('clock', :workload, 2,
+				  '{"min_participants": 3, "heartbeat_timeout": 300, "round_timeout": 600}') AS sid \gset
 CALL test.drive(:'sid');
 SELECT test.tasks(:'sid');
 
@@ -18,8 +19,9 @@ SELECT (SELECT count(*) FROM federated.heartbeats WHERE last_seen > now()) AS se
 FROM federated.sessions s JOIN federated.rounds r ON r.session_id = s.id WHERE s.id = :'sid';
 SELECT (detail ->> 'seconds')::numeric BETWEEN 3500 AND 3600 AS an_hour FROM federated.events WHERE session_id = :'sid' AND kind = 'clock_set_back';
 
--- Only those go on that are heard from
-SELECT pg_sleep(1.1) IS NOT NULL AS slept;
+-- Once the timeout has passed, the silent Island is dropped. Uncorrected times would still be in the future.
+UPDATE federated.heartbeats SET last_seen = last_seen - interval '301 s';
+UPDATE federated.sessions SET silence_from = silence_from - interval '301 s' WHERE id = :'sid';
 SELECT test.submit('a', :'sid', 1, '{1,1}'), test.submit('b', :'sid', 1, '{1,1}');
 SELECT federated.advance(:'sid'), test.tasks(:'sid');
 
