@@ -12,8 +12,9 @@ use Test::More;
 my $fed = FederatedTest->new('main');
 my ($one, $two, $three) = $fed->islands;
 
-# A round that is held for long ends the connections that hold it. Here they are to stay for as long as a test needs them.
-$fed->sql("CREATE OR REPLACE FUNCTION federated.end_holders(round federated.rounds) RETURNS text LANGUAGE sql AS 'SELECT NULL::text'");
+# The worker terminates connections that block a round for long, but these tests need them to stay open.
+my $arguments = $fed->sql("SELECT pg_get_function_arguments('federated.end_holders'::regproc)");
+$fed->sql("CREATE OR REPLACE FUNCTION federated.end_holders($arguments) RETURNS text LANGUAGE sql AS 'SELECT NULL'");
 
 # Another session, while something is held that is let go only later. One that waited for it in each step would not end in time.
 sub others_go_on
