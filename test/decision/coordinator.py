@@ -24,6 +24,8 @@ class Coordinator(federation.Server):
 
     def __init__(self):
         super().__init__(0)
+        # A savepoint also undoes heartbeats, so the Islands are silent throughout an enumeration of sequences.
+        self.run("SET federated.island_timeout = '1d'")
         for creator in "owner", "guest":
             self.run(f"CREATE ROLE {creator} LOGIN IN ROLE federated_creator")
         for site in "north", "south", "west", "chain":
