@@ -220,15 +220,6 @@ wait_until('last_value >= 3 FROM toy_maintenance', 'until there is none');
 
 # Memory does not grow with work done.
 
-sub memory
-{
-	my $offset = -s $node->logfile;
-	sql('SELECT pg_log_backend_memory_contexts(worker_pid) FROM federated.worker_status()');
-	$node->wait_for_log(qr/Grand total: \d+ bytes/, $offset);
-	my $log = slurp_file($node->logfile, $offset);
-	return $log =~ /Grand total: (\d+) bytes/ ? $1 : 0;
-}
-
 sub work
 {
 	sql(qq{UPDATE toy_session SET left_over = $_[0], retry_at = now() WHERE id = '$toy';
@@ -236,6 +227,18 @@ sub work
 	wait_until("sum(left_over) = 0 FROM toy_session", "$_[0] steps are done");
 }
 
+# Maintenance empties the worker's caches at a time of its choosing. The worker therefore measures itself during a few
+# steps, which fill them again.
+sub memory
+{
+	sql(q{TRUNCATE toy_memory; UPDATE toy_session
+		SET statement = 'INSERT INTO public.toy_memory SELECT sum(total_bytes) FROM pg_backend_memory_contexts'});
+	work(10);
+	sql('UPDATE toy_session SET statement = NULL');
+	return sql('SELECT max(bytes) FROM toy_memory') || die 'the worker has not measured its memory';
+}
+
+sql('CREATE TABLE toy_memory (bytes bigint)');
 work(200);
 my $before = memory();
 work(3000);
