@@ -111,9 +111,14 @@ is(scalar(grep { $_->finish } @imports), 3, 'concurrent uploads of many slices s
 
 is(session_state($_), $before{$_}, "$_ has left no session state") for @roles;
 
-# PgBouncer replaces the session of a client that stops during a call, so the process ID may now differ.
+# PgBouncer replaces the session of a client that stops during a call. A new session lacks the retired member, too.
 $real->end('TERM', 2, 3, 5);
-is(session_state($_) =~ s/^\d+//r, $before{$_} =~ s/^\d+//r, "$_ leaves none when it stops") for qw(island_2 acme);
+for my $role (qw(island_2 acme))
+{
+	my ($old_backend, $old_state) = split /\|/, $before{$role}, 2;
+	my ($backend, $state) = split /\|/, session_state($role), 2;
+	is($state, $backend == $old_backend ? $old_state : '|{}|{}|{}|0|{}', "$role leaves none when it stops");
+}
 
 # Whatever mixes up the callers, an Island does not do the task of another.
 $fed->sql(<<'SQL');
