@@ -99,9 +99,9 @@ i AS (INSERT INTO federated.islands (host_id, account_id, group_name, registered
 INSERT INTO federated.updates (round_id, island_id, state, digest)
 SELECT r.id, i.id, 'accepted', sha256('') FROM i, federated.rounds r WHERE r.session_id = :'second' AND kind = 'train';
 SELECT test.notices(:'second');
-UPDATE federated.model_versions SET provenance = provenance || '{"participants": 100000}' WHERE version = 4;
-SELECT federated_plan_session(:w, 1, '{"base_version": "4"}') -> 'notices' -> -1;
 SAVEPOINT grouped;
+UPDATE federated.model_versions SET provenance = provenance || '{"participants": 100000}' WHERE version = 4;
+SELECT federated_plan_session(:w, 1, '{"base_version": "4"}') -> 'notices';
 UPDATE federated.model_versions SET provenance = provenance || '{"updates": 1000000}' WHERE version = 4;
 SELECT federated_statement(federated_find_version(:w, 4)) #> '{sources,gaps}', federated.departures(:w) -> 'unknown';
 SELECT count(*) FROM federated.version_islands WHERE version = 4 AND departed;

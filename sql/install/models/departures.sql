@@ -1,47 +1,56 @@
 -- Versions that contain updates from Islands that no longer take part in their workload.
 
-CREATE OR REPLACE FUNCTION federated.departed_islands(version_id bigint) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.check_lineage(version_id bigint, max_size bigint,
+	OUT joined bigint[], OUT departed jsonb, OUT is_partial boolean)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN (SELECT federated.island_summary(array_agg(l.host_id), array_agg(l.group_name))
-			FROM federated.lineage_islands(federated.lineage_stages(version_id)) l WHERE l.departed);
+	SELECT coalesce(array_agg(l.island_id) FILTER (WHERE NOT l.departed), '{}'),
+		   federated.island_summary(array_agg(l.host_id) FILTER (WHERE l.departed),
+									array_agg(l.group_name) FILTER (WHERE l.departed)),
+		   bool_or(l.gap = 'too_large') IS TRUE
+	INTO joined, departed, is_partial
+	FROM federated.lineage_islands(federated.lineage_stages(version_id), max_size) l;
 END
 $$;
-COMMENT ON FUNCTION federated.departed_islands(bigint) IS
-	'Summarize the departed Islands in a version that the caller may know; NULL if there are none';
+COMMENT ON FUNCTION federated.check_lineage(bigint, bigint) IS
+	'List the Islands in a version that still take part, summarize the others, and say whether max_size left any out';
 
-CREATE OR REPLACE FUNCTION federated.departure_notice(code text, subject text, departed jsonb) RETURNS jsonb
-LANGUAGE plpgsql STABLE STRICT
+CREATE OR REPLACE FUNCTION federated.departure_notices(code text, subject text, departed jsonb, is_partial boolean)
+RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN federated.message(code,
-		format('%s contains updates from %s, which no longer %s part', subject, departed ->> 'text',
-			   CASE departed ->> 'count' WHEN '1' THEN 'takes' ELSE 'take' END),
-		ARRAY(SELECT jsonb_array_elements_text(departed -> 'names')));
+	IF departed IS NOT NULL THEN
+		RETURN NEXT federated.message(code,
+			format('%s contains updates from %s, which no longer %s part', subject, departed ->> 'text',
+				   CASE departed ->> 'count' WHEN '1' THEN 'takes' ELSE 'take' END),
+			ARRAY(SELECT jsonb_array_elements_text(departed -> 'names')));
+	END IF;
+	IF is_partial THEN
+		RETURN NEXT federated.message('departures_unchecked', format('%s has too many participants to check whether'
+			' all still take part; the view federated.version_islands lists them', subject));
+	END IF;
 END
 $$;
-COMMENT ON FUNCTION federated.departure_notice(text, text, jsonb) IS
-	'Build the notice that a version contains departed Islands; NULL if there are none';
+COMMENT ON FUNCTION federated.departure_notices(text, text, jsonb, boolean) IS
+	'List the notices that a version contains departed Islands, and that its check was cut short';
 
 CREATE OR REPLACE FUNCTION federated.warn_of_departed(version federated.model_versions) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
-DECLARE
-	notice CONSTANT jsonb := federated.departure_notice(
-		'departed_in_current', format('version %s', version.version), federated.departed_islands(version.id));
 BEGIN
-	IF notice IS NOT NULL THEN
-		PERFORM federated.warn(notice ->> 'text',
-			hint => 'The workload''s page and the view federated.version_islands show which versions are affected.');
-	END IF;
+	PERFORM federated.warn(notice ->> 'text', hint => CASE notice ->> 'code' WHEN 'departed_in_current' THEN
+		'The workload''s page and the view federated.version_islands show which versions are affected.' END)
+	FROM federated.check_lineage(version.id, max_size => 120000) c, federated.departure_notices(
+		'departed_in_current', format('version %s', version.version), c.departed, c.is_partial) notice;
 END
 $$;
 COMMENT ON FUNCTION federated.warn_of_departed(federated.model_versions) IS
-	'Warn the caller if a version contains updates from departed Islands';
+	'Warn the caller if a version contains updates from departed Islands, or may do so';
 
 CREATE OR REPLACE FUNCTION federated.affected_versions(version_ids bigint[], first_trained integer)
 RETURNS TABLE (islands jsonb, versions integer[])

@@ -61,6 +61,27 @@ $$;
 COMMENT ON FUNCTION federated.first_updates(uuid) IS
 	'List the Islands that trained in an existing session, each with its first round';
 
+-- This starts from the Islands outside groups, so its cost does not depend on the size of the session's fleet.
+CREATE OR REPLACE FUNCTION federated.ungrouped_trainers(session_id uuid, last_round integer) RETURNS SETOF text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT i.host_id
+	FROM (SELECT a.id, a.host_id FROM federated.islands a WHERE a.group_name IS NULL ORDER BY a.id LIMIT 200) i
+	WHERE (SELECT true
+		   FROM federated.participants p JOIN federated.rounds r ON r.session_id = p.session_id, LATERAL (
+			   SELECT FROM federated.updates a
+			   WHERE a.round_id = r.id AND a.island_id = p.island_id AND a.state = 'accepted' OFFSET 0) u
+		   WHERE p.session_id = ungrouped_trainers.session_id AND p.island_id = i.id
+			 AND r.kind = 'train' AND r.state = 'closed' AND r.round_no <= last_round LIMIT 1);
+END
+$$;
+COMMENT ON FUNCTION federated.ungrouped_trainers(uuid, integer) IS
+	'List those of the first 200 Islands outside groups that trained in a session up to a round';
+
 CREATE OR REPLACE FUNCTION federated.stage_sources(stage federated.model_versions, secret_sessions uuid[],
 												   is_too_large boolean)
 RETURNS TABLE (host_id text, group_name text, gap text)
@@ -70,10 +91,16 @@ AS $$
 DECLARE
 	made_by CONSTANT uuid := (federated.full_version(stage)).session_id;
 BEGIN
-	-- A version has the owner of its session, so this rule also holds after the session is deleted.
+	-- The version's owner decides who sees the participants, because the session may have been deleted.
 	gap := CASE WHEN stage.parent_id IS NULL THEN 'imported'
 				WHEN NOT federated.sees_reports(stage.owner_role) OR made_by = ANY (secret_sessions) THEN 'hidden'
 				WHEN is_too_large THEN 'too_large' END;
+	IF gap = 'too_large' THEN
+		RETURN QUERY
+		SELECT site, NULL::text, NULL::text FROM federated.ungrouped_trainers(made_by, stage.round_no) site
+		UNION ALL
+		SELECT t.site, NULL, NULL FROM federated.kept_trainers t WHERE t.session_id = made_by AND t.members IS NULL;
+	END IF;
 	IF gap IS NOT NULL THEN
 		RETURN NEXT;
 		RETURN;

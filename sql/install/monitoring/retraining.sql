@@ -1,5 +1,10 @@
 -- Notices for a session that continues earlier work: absent and departed sites, and sessions that have not ended.
 
+CREATE OR REPLACE FUNCTION federated.polled_lineage_size() RETURNS bigint
+LANGUAGE sql IMMUTABLE RETURN 5000;
+COMMENT ON FUNCTION federated.polled_lineage_size() IS
+	'Return how much of a lineage a notice reads. The limit is low, because clients poll the session document';
+
 CREATE OR REPLACE FUNCTION federated.attending_islands(session federated.sessions, among bigint[]) RETURNS bigint[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -25,19 +30,12 @@ SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
 	base CONSTANT text := format('version %s', (federated.get_version(session.base_version_id)).version);
-	stages CONSTANT bigint[] := federated.lineage_stages(session.base_version_id);
-	joined bigint[];
+	lineage CONSTANT record := federated.check_lineage(session.base_version_id, federated.polled_lineage_size());
 	missing bigint[];
-	departed jsonb;
 	absent jsonb;
 BEGIN
-	-- Every start and every poll of a session's document runs this, so its limit is low.
-	SELECT coalesce(array_agg(l.island_id) FILTER (WHERE NOT l.departed), '{}'),
-		   federated.island_summary(array_agg(l.host_id) FILTER (WHERE l.departed),
-									array_agg(l.group_name) FILTER (WHERE l.departed))
-	INTO joined, departed FROM federated.lineage_islands(stages, max_size => 5000) l;
-	IF joined <> '{}' THEN
-		missing := federated.ids_except(joined, federated.attending_islands(session, joined));
+	IF lineage.joined <> '{}' THEN
+		missing := federated.ids_except(lineage.joined, federated.attending_islands(session, lineage.joined));
 	END IF;
 	SELECT federated.island_summary(array_agg(i.host_id), array_agg(i.group_name)) INTO absent
 	FROM federated.islands i WHERE i.id = ANY (missing);
@@ -50,7 +48,8 @@ BEGIN
 	END IF;
 	-- A result that inherits these updates has a notice of its own.
 	IF session.finished_at IS NULL OR federated.starts_afresh(session.workload_id) THEN
-		RETURN NEXT federated.departure_notice('departed_in_base', format('the base, %s,', base), departed);
+		RETURN QUERY SELECT federated.departure_notices(
+			'departed_in_base', format('the base, %s,', base), lineage.departed, lineage.is_partial);
 	END IF;
 END
 $$;
@@ -65,11 +64,13 @@ DECLARE
 	result CONSTANT federated.model_versions := federated.get_version(session.result_version_id);
 	head CONSTANT federated.model_versions := federated.current_version(session.workload_id);
 BEGIN
-	RETURN NEXT federated.departure_notice('departed_in_result', format('the result, version %s,', result.version),
-										   federated.departed_islands(result.id));
+	RETURN QUERY SELECT federated.departure_notices(
+		'departed_in_result', format('the result, version %s,', result.version), c.departed, c.is_partial)
+	FROM federated.check_lineage(result.id, federated.polled_lineage_size()) c;
 	IF head.id <> result.id AND head.published_at <= session.finished_at THEN
-		RETURN NEXT federated.departure_notice('departed_in_current', format('the current version, %s,', head.version),
-											   federated.departed_islands(head.id));
+		RETURN QUERY SELECT federated.departure_notices(
+			'departed_in_current', format('the current version, %s,', head.version), c.departed, c.is_partial)
+		FROM federated.check_lineage(head.id, federated.polled_lineage_size()) c;
 	END IF;
 END
 $$;
