@@ -5,7 +5,7 @@
 #ifndef FED_WORKER_EXTENSION_H
 #define FED_WORKER_EXTENSION_H
 
-#define FED_EXTENSION_NAME	"federated"
+#include "base/extension_name.h"
 
 typedef enum FedExtensionStatus
 {
