@@ -41,6 +41,7 @@ int			fed_setting_session_retention = -1;
 char	   *fed_setting_tablespace = NULL;
 int			fed_setting_trash_retention = 604800;
 int			fed_setting_update_durability = FED_UPDATES_LOGGED;
+int			fed_setting_upload_wal_size = -1;
 bool		fed_setting_webhook_allow_http = false;
 bool		fed_setting_webhook_allow_private = false;
 char	   *fed_setting_webhook_ca_file = NULL;
@@ -205,6 +206,13 @@ define_data_settings(void)
 							"Zero means no limit.",
 							&fed_setting_max_storage,
 							0, 0, INT_MAX,
+							PGC_SUSET, GUC_UNIT_MB, NULL, NULL, NULL);
+
+	DefineCustomIntVariable("federated.upload_wal_size",
+							"Maximum growth of the write-ahead log for which an upload needs free disk space.",
+							"-1 estimates it from the settings for checkpoints, archiving and replication slots.",
+							&fed_setting_upload_wal_size,
+							-1, -1, INT_MAX,
 							PGC_SUSET, GUC_UNIT_MB, NULL, NULL, NULL);
 
 	DefineCustomStringVariable("federated.node_addresses",

@@ -33,6 +33,7 @@ extern int	fed_setting_session_retention;	/* seconds, -1 = for ever */
 extern char *fed_setting_tablespace;		/* "" = the database's default */
 extern int	fed_setting_trash_retention;	/* seconds, 0 = none */
 extern int	fed_setting_update_durability;	/* FedUpdateDurability */
+extern int	fed_setting_upload_wal_size;	/* MB, -1 = estimated */
 extern PGDLLEXPORT bool fed_setting_webhook_allow_http;
 extern PGDLLEXPORT bool fed_setting_webhook_allow_private;
 extern PGDLLEXPORT char *fed_setting_webhook_ca_file;	/* "" = the system's */

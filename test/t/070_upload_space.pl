@@ -31,6 +31,14 @@ my $growth = 'SELECT federated.wal_growth(10 << 20) >> 20, federated.wal_growth(
 is($fed->sql($growth), '20|250', 'hint bits double the log, and checkpoints bound it');
 $fed->sql(q{SELECT pg_create_physical_replication_slot('standby')});
 is($fed->sql($growth), '20|2000', 'unless a slot can hold it back');
+is($fed->sql("SET federated.upload_wal_size = '30MB'; $growth"), '20|30', 'an administrator can overrule the estimate');
+for my $case ([ '0', 250 ], [ '64MB', 264 ])
+{
+	my ($limit, $expected) = @$case;
+	$fed->sql("ALTER SYSTEM SET max_slot_wal_keep_size = '$limit'; SELECT pg_reload_conf()");
+	$fed->node->poll_query_until('postgres', 'SHOW max_slot_wal_keep_size', $limit);
+	is($fed->sql($growth), "20|$expected", "a slot holds back at most $limit, beside wal_keep_size");
+}
 
 my $free = $fed->sql(q{SELECT free FROM federated.disks() WHERE place = 'data'});
 SKIP:

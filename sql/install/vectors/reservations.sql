@@ -25,18 +25,26 @@ CREATE OR REPLACE FUNCTION federated.wal_growth(bytes bigint) RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	allowance CONSTANT bigint := federated.setting('upload_wal_size')::bigint * 1024 * 1024;
+	slot_limit CONSTANT bigint := pg_size_bytes(current_setting('max_slot_wal_keep_size'));
+	has_slots CONSTANT boolean := EXISTS (SELECT FROM pg_replication_slots);
+	kept CONSTANT bigint := greatest(pg_size_bytes(current_setting('wal_keep_size')),
+									 CASE WHEN has_slots THEN slot_limit END);
 BEGIN
 	-- The first read of a page sets its hint bits, which logs the page again.
 	IF current_setting('data_checksums') = 'on' OR current_setting('wal_log_hints') = 'on' THEN
 		bytes := 2 * bytes;
 	END IF;
-	-- An archive or a standby that falls behind can hold back all of it.
-	IF current_setting('archive_mode') <> 'off' OR EXISTS (SELECT FROM pg_replication_slots) THEN
+	IF allowance >= 0 THEN
+		RETURN least(bytes, allowance);
+	END IF;
+	-- An archive or an unbounded slot that falls behind can hold back all of it.
+	IF current_setting('archive_mode') <> 'off' OR has_slots AND slot_limit < 0 THEN
 		RETURN bytes;
 	END IF;
 	-- max_wal_size is a soft limit, which a bulk load exceeds while a checkpoint runs.
-	RETURN least(bytes, 2 * pg_size_bytes(current_setting('max_wal_size'))
-						+ pg_size_bytes(current_setting('wal_keep_size')));
+	RETURN least(bytes, 2 * pg_size_bytes(current_setting('max_wal_size')) + kept);
 END
 $$;
 COMMENT ON FUNCTION federated.wal_growth(bigint) IS
@@ -66,7 +74,8 @@ BEGIN
 		MESSAGE = 'the coordinator has too little disk space for this upload',
 		DETAIL = detail,
 		HINT = 'Ask an administrator for more disk space, or cancel unfinished uploads with'
-			' "fed workload cancel-upload" or the SQL function federated_cancel_upload.';
+			' "fed workload cancel-upload" or the SQL function federated_cancel_upload.'
+			' The setting federated.upload_wal_size overrides the estimate for the write-ahead log.';
 END
 $$;
 COMMENT ON FUNCTION federated.refuse_upload(text) IS 'Raise the error (53100) for an upload that the disk cannot hold';
