@@ -187,12 +187,19 @@ set_limits(FedTransfer *transfer)
 	check(curl_easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, 2L));
 	check(curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long) CURL_SSLVERSION_TLSv1_2));
 	if (fed_setting_webhook_ca_file != NULL && fed_setting_webhook_ca_file[0] != '\0')
+	{
 		check(curl_easy_setopt(easy, CURLOPT_CAINFO, fed_setting_webhook_ca_file));
+		/* libcurl would also trust its built-in directory. A TLS library without directories refuses the option. */
+		(void) curl_easy_setopt(easy, CURLOPT_CAPATH, NULL);
+	}
 	check(curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long) fed_setting_webhook_timeout));
 	check(curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long) Min(fed_setting_webhook_timeout, MAX_CONNECT_MS)));
 	check(curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L));
 #if LIBCURL_VERSION_NUM >= 0x075700
-	/* 7.87: does not wait for a thread that still resolves a name */
+	/*
+	 * Without this option of 7.87, a timeout waits for the thread that resolves the name, and delays all other
+	 * deliveries. Although we do not exit, nothing leaks: the detached thread frees its data when the lookup ends.
+	 */
 	check(curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L));
 #endif
 }
