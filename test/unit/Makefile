@@ -17,7 +17,7 @@ TESTS := address_test digest_test sha256_batch_test halffloat_test kernels_test 
 	compose_test layout_test large_model_test \
 	secagg_vectors_test secagg_primitives_test secagg_shamir_test \
 	secagg_masking_test secagg_quantiser_test secagg_task_text_test privacy_bernoulli_test privacy_noise_test clip_test \
-	privacy_accountant_test product_mean_test krum_test
+	privacy_accountant_test product_mean_test krum_test sha256_resume_test
 
 CORE_SRC := $(wildcard $(ROOT)/src/core/*.c $(ROOT)/src/core/kernels/*.c \
 	$(ROOT)/src/core/encoding/*.c $(ROOT)/src/core/inspect/*.c $(ROOT)/src/core/lora/*.c $(ROOT)/src/core/model/*.c $(ROOT)/src/core/net/*.c \
