@@ -222,6 +222,52 @@ def test_an_own_scheduler_ends_with_a_warning_and_starts_again(desk: Callable[..
     assert at.result["training"]["learning_rate"] == 0.25
 
 
+def stable_decay(stable, decay, **more):
+    lengths = {"num_stable_steps": stable, "num_decay_steps": decay, "decay_type": "linear", **more}
+    return {"lr_scheduler_type": "warmup_stable_decay", "lr_scheduler_kwargs": lengths}
+
+
+def peak_rates(desk, own):
+    """Return the highest rates of rounds 1, 5 and 8 of a session whose eight rounds have two steps each."""
+    at, model, peaks = desk_for(desk, own), adapt(own), []
+    for number in (1, 5, 8):
+        rows_of_rounds(at, model, number)
+        peaks.append(at.result["training"]["learning_rate"])
+    return peaks
+
+
+@pytest.mark.filterwarnings("ignore:Both num_training_steps")
+@pytest.mark.parametrize(
+    ("arguments", "peaks"),
+    [
+        pytest.param(stable_decay(1, 1), [0.1, 0.1, 0.1], id="one round"),
+        pytest.param(stable_decay(1, 1, min_lr_ratio=0.1), [0.1, 0.1, 0.1], id="one round, with a floor"),
+        pytest.param(stable_decay(3, 1), [0.1, 0.1, 0.1], id="a larger site's round"),
+        pytest.param(stable_decay(12, 4), [0.1, 0.1, 0.05], id="the session"),
+        pytest.param(stable_decay(None, 4), [0.1, 0.1, 0.05], id="the given total"),
+        pytest.param({"lr_scheduler_type": "constant_with_warmup", "warmup_steps": 10}, [0.01, 0.09, 0.1], id="ramp"),
+    ],
+)
+def test_a_schedule_restarts_if_it_is_sized_for_a_round(desk, tmp_path, arguments, peaks):
+    assert peak_rates(desk, trainer(tmp_path, arguments=arguments)) == pytest.approx(peaks)
+
+
+@pytest.mark.parametrize(
+    "create",
+    [
+        lambda optimizer: torch.optim.lr_scheduler.StepLR(optimizer, 1),
+        lambda optimizer: torch.optim.lr_scheduler.OneCycleLR(optimizer, 0.1, total_steps=2),
+    ],
+)
+def test_the_fixed_schedule_of_a_subclass_restarts(desk, tmp_path, create):
+    class Fixed(transformers.Trainer):
+        def create_scheduler(self, num_training_steps, optimizer=None):
+            self.lr_scheduler = create(optimizer or self.optimizer)
+
+    first, *later = peak_rates(desk, Fixed(bert(), trainer(tmp_path).args, train_dataset=ROWS))
+    assert first > 0.01 and later == [first, first]
+
+
 def test_a_warm_up_longer_than_the_session_is_noticed(desk: Callable[..., Any], tmp_path: Path) -> None:
     own = trainer(tmp_path, arguments={"warmup_steps": 500})
     with pytest.warns(UserWarning, match="warm-up of 500 steps does not end within the session's 16 steps"):

@@ -6,10 +6,11 @@ import copy
 import inspect
 import math
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
+import torch
 from transformers import SchedulerType
 
 from .overrides import overridden
@@ -22,11 +23,18 @@ SCHEDULED_KEYS = ("lr", "momentum", "betas")
 
 @contextmanager
 def continued_schedule(trainer: Any, task: Task) -> Iterator[None]:
-    """Start the Trainer's scheduler at this round's first step of the session."""
+    """Start the Trainer's scheduler at this round's first step of the session, unless it is sized for one round."""
     create_own = trainer.create_scheduler
 
     def create_scheduler(num_training_steps: int, *arguments: Any, **options: Any) -> Any:
         total = num_training_steps * task.total_rounds
+
+        def plan(length: int) -> list[float]:
+            return planned_rates(trainer, create_own, length, total)
+
+        if trainer.lr_scheduler is None and not spans_session(plan, num_training_steps, total):
+            create_own(num_training_steps, *arguments, **options)
+            return trainer.lr_scheduler
         if trainer.lr_scheduler is None and (warmup := trainer.args.get_warmup_steps(total)) >= total:
             warnings.warn(
                 f"the Trainer's warm-up of {warmup} steps does not end within the session's {total} steps;"
@@ -44,6 +52,36 @@ def continued_schedule(trainer: Any, task: Task) -> Iterator[None]:
         rewinding(trainer),
     ):
         yield
+
+
+def spans_session(plan: Callable[[int], list[float]], round_steps: int, total: int) -> bool:
+    """Return whether a schedule suits the whole session. `plan` gives its rates if it is created for a length."""
+    rates = plan(total)
+    if not any(rates[total - round_steps :]):
+        return False
+    if rates != plan(2 * total):
+        return True
+    # This schedule has a length of its own. A restart would cut off a warm-up or decay that is sized for the session.
+    first_round = rates[: round_steps + 1]
+    return first_round == sorted(first_round)
+
+
+def planned_rates(trainer: Any, create: Callable[..., Any], length: int, steps: int) -> list[float]:
+    """Return the rates of a new scheduler on a dummy optimizer, or none if it cannot take so many steps."""
+    groups = [{**group, "params": [torch.zeros(1)]} for group in trainer.optimizer.param_groups]
+    optimizer, rates = torch.optim.AdamW(copy.deepcopy(groups)), []
+    options = {"optimizer": optimizer} if "optimizer" in inspect.signature(create).parameters else {}
+    with overridden(trainer, optimizer=optimizer, lr_scheduler=None), warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        try:
+            create(length, **options)
+            for _ in range(steps):
+                rates.append(max(float(group["lr"]) for group in optimizer.param_groups))
+                trainer.lr_scheduler.step()
+        except (ArithmeticError, LookupError, TypeError, ValueError):
+            # OneCycleLR refuses to step beyond its end, and ReduceLROnPlateau needs a metric.
+            return []
+    return rates
 
 
 def session_arguments(trainer: Any, task: Task) -> dict[str, Any]:
