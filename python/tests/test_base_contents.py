@@ -207,3 +207,27 @@ def test_the_config_of_another_model_is_named(server: Server, tmp_path: Path) ->
     write(base, {"config.json": json.dumps(config)})
     with pytest.raises(FederatedError, match=r"down_proj.weight has the shape .* instead of \[\d+, 7\]"):
         server.create("misshapen", "chat", base=str(base))
+
+
+@pytest.mark.parametrize("name", ["config.json", GENERATION])
+@pytest.mark.parametrize(
+    ("release", "change", "is_accepted"),
+    [
+        ("0.8.0", {"transformers_version": "5.3.0"}, True),
+        ("0.8.0", {"transformers_version": "5.3.0", "eos_token_id": 3}, False),
+        ("0.9.0", {"transformers_version": "6.0.0rc1", "_name_or_path": "copy"}, True),
+        ("0.9.0", {"text_config": {}}, True),
+        ("0.9.0", {"_name_or_path": "copy", "eos_token_id": 3}, False),
+    ],
+)
+def test_an_own_copy_may_differ_in_its_stamps(tmp_path, monkeypatch, name, release, change, is_accepted):
+    config = {"eos_token_id": 2, "transformers_version": "4.42.3", "text_config": {"_name_or_path": "original"}}
+    original = write(tmp_path / "original", WHOLE | {name: json.dumps(config)})
+    base = for_creation(files.describe(str(original)), str(original), {}, release)
+    assert for_creation(files.describe(str(original)), str(original), {"training": {"base": base}}, "0.9.0") == base
+    copy = write(tmp_path / "copy", WHOLE | {name: json.dumps(config | change)})
+    monkeypatch.setenv("FEDERATED_BASE", str(copy))
+    with nullcontext() if is_accepted else pytest.raises(FederatedError, match=f"{name} differs"):
+        assert base_of(None, {"base": base}, Path()).folder == copy
+    download = shutil.copytree(copy, files.download_folder(base["files"]))
+    assert files.difference(base, download) == f"{name} differs"

@@ -11,6 +11,7 @@ from typing import Any
 from .._bases.checksums import digest
 from .._bases.contents import model_files
 from .._bases.files import fetch, is_of_hub, is_other_file, place, remember, settings_of, terms
+from .._bases.stamps import unstamped_digests
 from .._version import is_older
 
 CARD = "README.md"
@@ -60,5 +61,11 @@ def for_creation(base: dict[str, Any], given: str, existing: Mapping[str, Any], 
     elif "revision" not in base:
         # No commit identifies a folder's contents, and another base may differ from it only in these files.
         base = {**base, "other_files": settings_of(now)}
+    if earlier.get("files") == base["files"]:
+        # Any change to this key would ask the sites that have joined for new consent.
+        if "unstamped" in earlier:
+            base = {**base, "unstamped": earlier["unstamped"]}
+    elif not is_older(coordinator, "0.9.0"):
+        base = {**base, "unstamped": unstamped_digests(folder)}
     remember(base, folder)
     return base

@@ -46,6 +46,7 @@ class Base:
     @cached_property
     def folder(self) -> Path:
         fields = {"name": self.name, "revision": self.revision, "files": self.files, "other_files": self.other_files}
+        fields["unstamped"] = self.spec.base.get("unstamped")
         return fetch({name: value for name, value in fields.items() if value is not None})
 
     @property

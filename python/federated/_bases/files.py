@@ -14,8 +14,9 @@ from typing import Any
 from .._text import one_line
 from ..errors import FederatedError
 from .checksums import digest
-from .contents import POOLING, PREPROCESSING, SETTINGS, WEIGHTS, defect_of, matches, model_files
+from .contents import POOLING, PREPROCESSING, SETTINGS, WEIGHTS, defect_of, matches, model_files, names_in
 from .contents import weights_of as weights_of
+from .stamps import differs_in_stamps
 from .state import state_folder
 
 TOKENIZER = ("tokenizer*.json", "vocab*.json", "vocab*.txt", "merges.txt", "*.model", "*.jinja")
@@ -237,17 +238,21 @@ def difference(base: Mapping[str, Any], folder: Path) -> str | None:
     if not weights_of(folder):
         # transformers would load a pytorch_model.bin, which no digest covers.
         return "it has no file model.safetensors"
-    actual = digests(folder)
-    for file in expected:
-        # Version 0.3.0 also recorded files that nothing loads.
-        if matches(file, COMPARED) and actual.get(file) != expected[file]:
-            return f"{file} {'differs' if file in actual else 'is missing'}"
-    if problems := mismatches(settings_of(base), folder):
-        return problems[0]
+    # Version 0.3.0 also recorded files that nothing loads.
+    compared = {name: value for name, value in expected.items() if matches(name, COMPARED)}
+    compared |= {name: value for name, value in settings_of(base).items() if is_other_file(name)}
+    present = names_in(folder)
+    for name, value in compared.items():
+        if name not in present or not (folder / name).is_file():
+            return f"{name} is missing"
+        if digest(folder / name) == value:
+            continue
+        if is_downloaded(folder) or not differs_in_stamps(folder / name, value, base.get("unstamped", {})):
+            return f"{name} differs"
     unexpected = [path.name for path in weights_of(folder) if path.name not in expected]
     if "other_files" in base and is_downloaded(folder):
         unrecorded = model_files(folder) - {*expected, *base["other_files"]}
         unexpected += sorted(name for name in unrecorded if matches(name, SETTINGS))
     if expected.keys() & PREPROCESSING:
-        unexpected += [name for name in PREPROCESSING if name in actual and name not in expected]
+        unexpected += [name for name in PREPROCESSING if name in present and name not in expected]
     return f"it has the unexpected file {unexpected[0]}" if unexpected else None

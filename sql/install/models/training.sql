@@ -8,14 +8,17 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE
 		WHEN jsonb_typeof(base) <> 'object'
-			OR base - '{name,revision,files,other_files,license,license_name,license_link,language,origin}'::text[] <> '{}' THEN
-			'"base" must be an object with only the keys name, revision, files, other_files, license, license_name,'
-			' license_link, language and origin.'
+			OR base - '{name,revision,files,other_files,unstamped,license,license_name,license_link,language,
+						origin}'::text[] <> '{}' THEN
+			'"base" must be an object with only the keys name, revision, files, other_files, unstamped, license,'
+			' license_name, license_link, language and origin.'
 		WHEN coalesce(jsonb_typeof(base -> 'name'), '') <> 'string' OR base ->> 'name' = '' THEN '"base" must have a "name".'
-		WHEN jsonb_path_exists(base - '{files,other_files,language,origin}'::text[], 'strict $.* ? (@.type() != "string")') THEN
+		WHEN jsonb_path_exists(base - '{files,other_files,unstamped,language,origin}'::text[],
+							   'strict $.* ? (@.type() != "string")') THEN
 			'"revision", "license", "license_name" and "license_link" of "base" must be strings.'
 		WHEN jsonb_typeof(base -> 'language') <> 'array' OR jsonb_path_exists(base, '$.language[*] ? (@.type() != "string")') THEN
 			'"language" of "base" must be a list of strings.'
+		WHEN jsonb_typeof(base -> 'unstamped') <> 'object' THEN '"unstamped" of "base" must be an object.'
 		WHEN base ? 'origin' AND NOT jsonb_path_exists(base, 'strict $.origin ? (@.workload.type() == "string"
 				&& @.version >= 1 && @.version == @.version.floor() && @.digest like_regex "^[0-9a-f]{64}$"
 				&& !exists(@.keyvalue() ? (!(@.key like_regex "^(workload|version|digest)$"))))') THEN
