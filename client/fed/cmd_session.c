@@ -4,6 +4,7 @@
  */
 #include <inttypes.h>
 #include <jansson.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,6 +28,10 @@
 
 #define LOOK_SECONDS 0.3
 #define LOOK_SECONDS_HTTP 1.0
+
+/* While nothing happens, each pause is longer than the last, so that a round of hours costs the coordinator little. */
+#define PAUSE_GROWTH 1.1
+#define MAX_PAUSE_SECONDS 4.0
 
 /* The coordinator invites Islands a moment after a session has started. */
 #define INVITATION_SECONDS 3.0
@@ -261,12 +266,25 @@ has_invited_nobody(const FedSession *session)
 	return session->recruiting[0] != '\0';
 }
 
+/* Returns a number that changes when the session advances. Its document also changes with every heartbeat. */
+static int64_t
+progress_of(const FedSession *session)
+{
+	int64_t		progress = session->current_round + (int64_t) session->n_participants;
+
+	for (size_t i = 0; i < session->n_participants; i++)
+		progress += session->participants[i].rounds_completed;
+	return progress;
+}
+
 /* Until the session is over; its exit code. For grace seconds, a session that has invited nobody is not shown. */
 static int
-watch(FedTransport *t, const char *id, double pause, double grace, bool json, FedError *err)
+watch(FedTransport *t, const char *id, double min_pause, double grace, bool json, FedError *err)
 {
 	FedCards	cards = {0};
 	char	   *last = NULL;
+	double		pause = min_pause;
+	int64_t		progress = -1;
 
 	for (;; grace -= pause)
 	{
@@ -298,6 +316,8 @@ watch(FedTransport *t, const char *id, double pause, double grace, bool json, Fe
 			code = FED_EXIT_FAILED;
 		free(last);
 		last = document;
+		pause = progress_of(session) == progress ? fmin(pause * PAUSE_GROWTH, MAX_PAUSE_SECONDS) : min_pause;
+		progress = progress_of(session);
 		fed_session_free(session);
 		if (code >= 0 || !fed_sleep(pause))
 		{

@@ -63,21 +63,30 @@ COMMENT ON FUNCTION federated.participant_cards(federated.sessions, bigint[]) IS
 	' itself';
 
 CREATE OR REPLACE FUNCTION federated.round_list(session_id uuid, skipped integer) RETURNS json
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_mergejoin = off SET enable_hashjoin = off
+SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
-	SELECT coalesce(json_agg(json_build_object(
-			   'round', r.round_no, 'kind', r.kind, 'state', r.state,
-			   'tasks', CASE WHEN NOT drawn.secret THEN
-					coalesce(r.tasks_given, (SELECT count(*) FROM federated.tasks t WHERE t.round_id = r.id)) END,
-			   'updates', CASE WHEN NOT drawn.secret THEN
-					coalesce(r.updates_accepted, (SELECT count(*) FROM federated.updates u WHERE u.round_id = r.id AND u.state = 'accepted')) END,
-			   'samples', coalesce(d.total_samples, r.total_samples), 'base_version_id', r.base_version_id, 'result_version_id', r.result_version_id,
-			   'deadline', CASE WHEN r.state = 'open' THEN r.deadline END, 'opened_at', r.opened_at, 'closed_at', r.closed_at,
-			   'evaluation', coalesce(d.evaluation, r.evaluation), 'training', coalesce(d.training, r.training)) ORDER BY r.id), '[]')
-	FROM (SELECT * FROM federated.rounds r WHERE r.session_id = round_list.session_id AND NOT r.compares ORDER BY r.id OFFSET skipped) r
-	LEFT JOIN federated.round_details d ON d.round_id = r.id AND (SELECT federated.caller_island()) IS NULL
-	CROSS JOIN (SELECT round_list.session_id IN (SELECT federated.secret_sessions(true)) AS secret) drawn
+DECLARE
+	is_secret CONSTANT boolean := session_id IN (SELECT federated.secret_sessions(true));
+	sees_details CONSTANT boolean := federated.caller_island() IS NULL;
+BEGIN
+	RETURN (SELECT coalesce(json_agg(json_build_object(
+			'round', r.round_no, 'kind', r.kind, 'state', r.state,
+			'tasks', CASE WHEN NOT is_secret THEN coalesce(r.tasks_given,
+				(SELECT count(*) FROM federated.tasks t WHERE t.round_id = r.id)) END,
+			'updates', CASE WHEN NOT is_secret THEN coalesce(r.updates_accepted,
+				(SELECT count(*) FROM federated.updates u WHERE u.round_id = r.id AND u.state = 'accepted')) END,
+			'samples', coalesce(d.total_samples, r.total_samples),
+			'base_version_id', r.base_version_id, 'result_version_id', r.result_version_id,
+			'deadline', CASE WHEN r.state = 'open' THEN r.deadline END,
+			'opened_at', r.opened_at, 'closed_at', r.closed_at, 'evaluation', coalesce(d.evaluation, r.evaluation),
+			'training', coalesce(d.training, r.training)) ORDER BY r.id), '[]')
+		FROM (SELECT * FROM (SELECT * FROM federated.rounds a WHERE a.session_id = round_list.session_id OFFSET 0) own
+			  WHERE NOT own.compares ORDER BY own.id OFFSET skipped) r
+		LEFT JOIN federated.round_details d ON d.round_id = r.id AND sees_details);
+END
 $$;
 COMMENT ON FUNCTION federated.round_list(uuid, integer) IS 'Rounds of a session as JSON, without so many of the first';
 

@@ -37,9 +37,11 @@ COMMENT ON FUNCTION federated.with_regression_defaults(jsonb, federated.workload
 	'Refuse (22023) a config that would make a regression inexact, and add its defaults. Other workloads'' configs are returned unchanged';
 
 CREATE OR REPLACE FUNCTION federated.session_idle_keys(session federated.sessions) RETURNS SETOF jsonb
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+BEGIN
+	RETURN QUERY
 	SELECT federated.idle_keys(session.config)
 	UNION ALL
 	SELECT federated.message('idle_key',
@@ -48,7 +50,8 @@ AS $$
 	FROM federated.workloads w,
 		 unnest('{local_epochs,local_steps,learning_rate,learning_rate_schedule,min_learning_rate,warmup_rounds,
 				  batch_size,hyperparameters,evaluate_every,secagg_range}'::text[]) k
-	WHERE w.id = session.workload_id AND federated.is_regression(w.id) AND (session.given ? k OR w.training -> 'config' ? k) HAVING count(*) > 0
+	WHERE w.id = session.workload_id AND federated.is_regression(w.id) AND (session.given ? k OR w.training -> 'config' ? k) HAVING count(*) > 0;
+END
 $$;
 COMMENT ON FUNCTION federated.session_idle_keys(federated.sessions) IS 'List the notices about config keys that have no effect with a session''s other keys or its recipe';
 

@@ -5,12 +5,15 @@
 
 -- Adam moves every weight by about the learning rate, so a wider layer or a higher rank changes its output more.
 CREATE OR REPLACE FUNCTION federated.adapter_rate(workload_id bigint) RETURNS numeric
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT 0.002 * 576 / greatest(576, mode() WITHIN GROUP (ORDER BY t.shape[2]))
-		* sqrt(8.0 / greatest(8, max(t.shape[1])))
-	FROM federated.tensors t WHERE t.workload_id = adapter_rate.workload_id AND t.name LIKE '%.lora_A.%'
+BEGIN
+	RETURN (
+		SELECT 0.002 * 576 / greatest(576, mode() WITHIN GROUP (ORDER BY t.shape[2]))
+			* sqrt(8.0 / greatest(8, max(t.shape[1])))
+		FROM federated.tensors t WHERE t.workload_id = adapter_rate.workload_id AND t.name LIKE '%.lora_A.%');
+END
 $$;
 COMMENT ON FUNCTION federated.adapter_rate(bigint) IS
 	'Return the peak learning rate for a LoRA adapter: 0.002 up to a hidden size of 576 and a rank of 8';
@@ -19,9 +22,11 @@ COMMENT ON FUNCTION federated.adapter_rate(bigint) IS
 -- the optimizer of the recipe table takes larger steps at the same rate, so its sites drift sooner.
 CREATE OR REPLACE FUNCTION federated.recipe_profile(workload federated.workloads)
 RETURNS TABLE (defaults jsonb, peak_rate numeric, min_steps integer)
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+BEGIN
+	RETURN QUERY
 	SELECT jsonb_build_object('local_epochs', p.epochs, 'learning_rate', p.rate),
 		   coalesce(p.peak_rate, federated.adapter_rate(workload.id)), p.min_steps
 	FROM (VALUES ('chat', '{1}', false, 3, 0.0005, NULL, 150), ('chat', '{2}', false, 1, 0.0005, NULL, 150),
@@ -30,7 +35,8 @@ AS $$
 	WHERE p.recipe = workload.training ->> 'recipe'
 	  AND coalesce(workload.training ->> 'recipe_revision', '1') = ANY (p.revisions::text[])
 	  AND p.predicts_number = EXISTS (SELECT FROM federated.tensors t
-									  WHERE t.workload_id = workload.id AND t.name = 'linear.bias' AND t.elements = 1)
+									  WHERE t.workload_id = workload.id AND t.name = 'linear.bias' AND t.elements = 1);
+END
 $$;
 COMMENT ON FUNCTION federated.recipe_profile(federated.workloads) IS
 	'Return a recipe''s defaults, its best rate under a schedule, and the steps that a site should take in a session';

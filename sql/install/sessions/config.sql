@@ -66,12 +66,15 @@ COMMENT ON FUNCTION federated.refuse_conflicts(text, jsonb, jsonb) IS
 
 -- These keys were always accepted, so programs may send them.
 CREATE OR REPLACE FUNCTION federated.idle_keys(config jsonb) RETURNS SETOF jsonb
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+BEGIN
+	RETURN QUERY
 	SELECT federated.message('idle_key', format('config key "%s" has no effect: it applies %s', c.key, c.allowed),
 							 ARRAY[c.key])
-	FROM federated.conflicts_of('idle', '{}', config) c
+	FROM federated.conflicts_of('idle', '{}', config) c;
+END
 $$;
 COMMENT ON FUNCTION federated.idle_keys(jsonb) IS
 	'List the notices about keys of a completed config that have no effect';
