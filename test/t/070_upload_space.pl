@@ -32,6 +32,7 @@ is($fed->sql($growth), '20|250', 'hint bits double the log, and checkpoints boun
 $fed->sql(q{SELECT pg_create_physical_replication_slot('standby')});
 is($fed->sql($growth), '20|2000', 'unless a slot can hold it back');
 is($fed->sql("SET federated.upload_wal_size = '30MB'; $growth"), '20|30', 'an administrator can overrule the estimate');
+$fed->sql('RESET federated.upload_wal_size');
 for my $case ([ '0', 250 ], [ '64MB', 264 ])
 {
 	my ($limit, $expected) = @$case;
