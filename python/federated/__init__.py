@@ -17,6 +17,7 @@ _PUBLIC = {
     "Run": "_client.run",
     "Version": "_client.versions",
     "load": "_site.model.loading",
+    "ChatPredictor": "_results.chat_predictor",
     "Predictor": "_results.table_predictor",
     "FederatedError": "errors",
     "ModelError": "errors",
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
     from ._client.versions import Version as Version
     from ._island.island import Island as Island
     from ._models.task import Task as Task
+    from ._results.chat_predictor import ChatPredictor as ChatPredictor
     from ._results.table_predictor import Predictor as Predictor
     from ._simulation.simulate import simulate as simulate
     from ._site.model.loading import load as load

@@ -11,6 +11,8 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import Any
 
+from ._declaration import Declaration
+
 # What the updates of a regression can also hold if it is adjusted for site.
 ADJUSTED_CONTENTS = ("adjusted_sums", "residual_sums")
 # The tensor for them. Version 0.5.0 refuses an unknown tensor, but strips this prefix, which is torch.compile()'s. Its
@@ -60,6 +62,7 @@ class Descriptor:
     has_log_scale: bool = False
     has_brightness_range: bool = False
     takes_public_examples: bool = False
+    takes_declaration: bool = False
     # The variant that a workload without a base gets.
     without_base: Descriptor | None = None
     # The trainer of a workload whose public examples have fixed the tokens of a correction.
@@ -99,6 +102,7 @@ CHAT_2 = replace(
     correcting_trainer=".chat.corrected:CorrectedChat",
     adapts_chat_template=True,
     takes_public_examples=True,
+    takes_declaration=True,
 )
 
 IMAGE_1 = Descriptor(
@@ -199,6 +203,10 @@ class TrainingSpec:
     def descriptor(self) -> Descriptor:
         found = descriptor_named(self.recipe, self.revision)
         return found if self.base else found.without_base or found
+
+    @property
+    def declaration(self) -> Declaration | None:
+        return Declaration.parse(self.options) if self.descriptor.takes_declaration else None
 
     @property
     def correction_tokens(self) -> int:

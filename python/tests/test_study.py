@@ -336,6 +336,21 @@ def test_the_commands_for_real_sites_repeat_the_options(options):
     assert f"  fed workload create study {options}" in simulate.next_steps(args, {}, Path("out"), ["a", "b"])
 
 
+@pytest.mark.parametrize("task", ["--target note", "--answer prompt=visit --answer completion=note --compare no"])
+def test_a_chat_model_remembers_its_columns(task, capsys):
+    from chat_bases import TEMPLATES, write_base
+
+    write_base(Path("base"), TEMPLATES["turns"][0])
+    rows = (f"{n},ward{n % 2},  Write to a{n}@example.org soon,What brings you here {n // 4}?\n" for n in range(60))
+    Path("x.csv").write_text("ID,ward,note,visit\n" + "".join(rows))
+    assert fed(f"simulate x.csv --by ward --recipe chat --base base --rounds 1 {task}") == 0
+    said = capsys.readouterr().out
+    assert "note, visit. Not used: ID." in said and "Masked before training (e-mail addresses: " in said
+    assert ("⟦  Write to" if "--target" in task else "⟦Write to") in said
+    assert fed("ask simulation/ --file x.csv --max-new-tokens 1") == 0
+    assert "0 of 60 answers match exactly" in capsys.readouterr().out
+
+
 def test_real_chat_sites_get_the_answers_about_their_files():
     args = simulate.parse(simulate.parser(), ["a", "b", "--recipe=chat", "--base=some/model", "--answer=prompt=Q 1"])
     assert "  fed join HOST:7432 FILE --answer 'prompt=Q 1'" in simulate.next_steps(args, {}, Path("out"), ["a", "b"])

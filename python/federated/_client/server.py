@@ -15,6 +15,7 @@ from typing import Any, SupportsIndex
 import psycopg
 from safetensors import safe_open
 
+from .. import _declaration
 from .._base_transfer.selection import for_creation
 from .._base_transfer.upload import Upload, require_upload
 from .._bases.files import weights_of
@@ -210,7 +211,8 @@ class Server(Aliased):
             upload_base: Also store the base model on the coordinator, as `upload_base()` does.
             public_examples: For "chat" and "text", a file of examples on which the first version is trained. They get
                 no protection, so everybody must be allowed to see them.
-            **options: Options of the recipe, such as `max_length=512`.
+            **options: Options of the recipe, such as `max_length=512`. For "chat", `inputs`, `target` and `system`
+                declare the task.
         """
         from ..recipes import add_evaluation, describe, public, recipe_class, recipe_of, with_privacy
         from ..recipes.creation import creation_notes, given_defaults, settle_adapter, settle_adjustment, tried_model
@@ -250,7 +252,10 @@ class Server(Aliased):
             training = with_privacy(training, plain(epsilon), plain(privacy or {}))
         settle_adjustment(training, existing, release)
         ready = recipe_of(training)
-        if start:
+        if task := ready._spec.declaration:
+            training["requires_fed"] = _declaration.RELEASE
+            training["options"]["inputs"] = list(task.inputs)
+        elif start:
             training["requires_fed"] = public.RELEASE
         elif ready._site_context.redacts:
             training["requires_fed"] = "0.7.0"

@@ -9,6 +9,7 @@ import warnings
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass, field, replace
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -20,17 +21,19 @@ from .._data.documents.formats import DOCUMENT_SUFFIXES
 from .._data.file_sheet import FileSheet
 from .._data.folders import as_on_disk
 from .._data.lists import label_list
-from .._data.questions import TITLES, question_column
+from .._data.questions import TITLES, question_column, with_header
 from .._data.reader import WORKBOOKS
-from .._data.sheet import INTERNAL, MAP, WARNING, Row, text_of_cell
+from .._data.sheet import WARNING, text_of_cell
 from .._data.summary import by_cause
-from .._data.text_files import CONTENT, document_text, texts_to_classify
+from .._data.text_files import document_text, texts_to_classify
 from .._results.answer_scores import answer_scores, scores_line
 from .._results.answers import Answerer
+from .._results.chat_predictor import Answers, answer_all, cut_note
 from .._results.forms import BASE_FILE, open_base_of, open_folder
 from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, sheet_of_records
 from .._results.predictor import RECIPE, Predictor, classifier_of, training_of
-from .._site.model.loading import load_folder, local_model, name_clash
+from .._results.prompts import MAX_NEW_TOKENS, PromptReader
+from .._site.model.loading import load_folder, local_model, name_clash, prompt_reader
 from .._site.model.lookup import models_to_compare, site_of
 from .._site.site import readable_sites
 from .._text import one_line, warn
@@ -53,7 +56,6 @@ from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, p
 from .options import given_options, warn_ignored
 
 BASE = "base"
-MAX_NEW_TOKENS = 200
 
 
 def command(arguments: list[str]) -> int:
@@ -97,7 +99,7 @@ def command(arguments: list[str]) -> int:
         "--longest",
         type=int,
         metavar="N",
-        help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS})",
+        help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS}; declared task: max_length)",
     )
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto, cpu, cuda or mps (default: as for fed join)")
     # Releases took this prefix for --dsn.
@@ -189,6 +191,10 @@ class Asked:
             return self.version.training
         return training_of(self.folder) if self.folder else {}
 
+    @cached_property
+    def reader(self) -> PromptReader:
+        return prompt_reader(self.training, self.folder)
+
     def versions(self) -> list[Version]:
         """Return the requested version, and the one to compare it with."""
         compare = self.args.compare
@@ -215,7 +221,7 @@ class Asked:
         for name, opened in self.models():
             if not opened[0].can_generate():
                 warn_ignored(self.args, "on a classifier", "--max-new-tokens")
-            answerer = Answerer(*opened)
+            answerer = Answerer(*opened, keeps_space=self.reader.task is not None)
             if self.args.system is not None and not answerer.chats:
                 raise FederatedError("--system needs a chat model")
             yield name, answerer
@@ -224,7 +230,7 @@ class Asked:
 
     @property
     def max_new_tokens(self) -> int:
-        return MAX_NEW_TOKENS if self.args.max_new_tokens is None else int(self.args.max_new_tokens)
+        return self.reader.max_new_tokens if self.args.max_new_tokens is None else int(self.args.max_new_tokens)
 
     def with_system(self, question: Any) -> Any:
         if (system := self.args.system) is not None:
@@ -258,7 +264,11 @@ class Asked:
             )
         elif not is_table:
             warn_ignored(self.args, "on a model that does not read columns", "--allow")
-        if self.folder is not None and (self.folder / RECIPE).exists() and not recipe.has_predictor:
+        if (
+            self.folder is not None
+            and (self.folder / RECIPE).exists()
+            and not (recipe.has_predictor or spec.declaration)
+        ):
             raise FederatedError(
                 f'"{self.folder / RECIPE}" does not describe a table, text or image model; copy the folder again'
             )
@@ -300,8 +310,15 @@ class Asked:
                     name, row["label"], probabilities={one: row[f"p({one})"] for one in classifier.class_names}
                 )
         else:
-            for name, answerer in self.answerers():
-                self.print_answer(name, answerer.answer(self.with_system(self.args.question), self.max_new_tokens))
+            self.answer_question()
+
+    def answer_question(self) -> None:
+        question = self.with_system(self.reader.question(self.args.question))
+        for name, answerer in self.answerers():
+            answer = answerer.answer(question, self.max_new_tokens)
+            self.print_answer(name, answer, **({"note": cut_note(answer)} if answer.cut_after else {}))
+            if answer.cut_after:
+                warn(f"{cut_note(answer)}; --max-new-tokens sets the limit")
 
     def take_images(self) -> None:
         """Take the question as a path. A folder, a table and any path with --out are answered like a --file."""
@@ -416,53 +433,31 @@ class Asked:
             **labels,
         }
 
-    def read_prompts(self, sheet: Sheet, chats: bool) -> tuple[Sheet, Mapping[int, Any], dict[int, str]]:
-        """Return the file, each line's question with its expected answer, and the reason for each line without one."""
+    def read_prompts(self, sheet: Sheet, chats: bool) -> tuple[Mapping[int, Any], dict[int, str]]:
+        """Return each line's question with its expected answer, and the reason for each line without one."""
+        if chats or isinstance(sheet, FileSheet):
+            return self.reader.prompts(sheet)
+        _, column = self.read_questions(sheet)
         reasons = {row.line: reason for row, reason in sheet.rejected}
-        if isinstance(sheet, FileSheet):
-            return sheet, {line: (row[CONTENT], None) for line, row in sheet.rows}, reasons
-        if not chats:
-            sheet, column = self.read_questions(sheet)
-            return sheet, {line: (text_of_cell(row.get(column)), None) for line, row in sheet.rows}, reasons
-        from .._data.conversations.prompts import prompts_of
-
-        sheet, site = with_header(sheet), site_of(self.folder) if self.folder else None
-        saved = site.settings.answers if site and not self.answers.keys() & set(TITLES) else {}
-        own = {
-            key: one
-            for key, one in saved.items()
-            if one in (*sheet.columns, "none") or key.startswith((MAP, INTERNAL, "strip"))
-        }
-        sheet.answers = {**own, **self.answers}
-        prompts, unusable = prompts_of(sheet, tidies=not site or site.settings.tidies)
-        sheet.refuse_unused_answers(self.answers)
-        return sheet, prompts, reasons | unusable
+        return {line: (text_of_cell(row.get(column)), None) for line, row in sheet.rows}, reasons
 
     def answer_questions(self) -> tuple[Sheet, Columns]:
-        sheet = texts_to_classify(self.args.file, TITLES, self.answers)
-        answers: dict[str, dict[int, Any]] = {}
+        sheet, results = self.reader.read(self.args.file, self.answers), dict[str, Answers]()
         for name, answerer in self.answerers():
-            if not answers:
-                sheet, prompts, reasons = self.read_prompts(sheet, answerer.chats)
-            encoded = {}
-            for line, (question, _) in prompts.items():
-                try:
-                    encoded[line] = answerer.encode(self.with_system(question))
-                except FederatedError as error:
-                    reasons[line] = str(error)
-            own = answers[name] = {}
-            for line, answer in answerer.answers(encoded, self.max_new_tokens):
-                own[line] = answer
-                if sys.stderr.isatty():
-                    end = "\n" if len(own) == len(encoded) else ""
-                    print(f"\r{name}: {len(own)} of {len(encoded)}", end=end, file=sys.stderr)
-            if pairs := [(answer, prompts[line][1]) for line, answer in own.items() if prompts[line][1]]:
+            if not results:
+                prompts, reasons = self.read_prompts(sheet, answerer.chats)
+                questions = {line: self.with_system(question) for line, (question, _) in prompts.items()}
+            own = results[name] = answer_all(answerer, questions, self.max_new_tokens, partial(show_progress, name))
+            reasons |= own.refused
+            if pairs := [(answer, prompts[line][1]) for line, answer in own.texts.items() if prompts[line][1]]:
                 self.scores[name] = answer_scores(pairs)
                 sheet.notes.append(scores_line(name, self.scores[name]))
+            sheet.notes += [f"{name}: {problem}" for problem in own.summary("--max-new-tokens")]
         sheet.notes += [f"No answer for {cause}" for cause in by_cause(reasons.items())]
         if self.args.format:
-            return sheet, {"prediction": own, "note": reasons}
-        return sheet, {name: {**reasons, **own} for name, own in answers.items()}
+            return sheet, {"prediction": own.texts, "note": reasons | own.cut}
+        columns = {name: reasons | one.texts for name, one in results.items()}
+        return sheet, columns | {f"note on {name}": one.cut for name, one in results.items() if one.cut}
 
     def predictors(self) -> dict[str, Any]:
         """Return the requested models of a workload without a base, by name."""
@@ -490,6 +485,11 @@ class Asked:
         return sheet, prediction_columns(sheet, next(iter(predictors.values())), results)
 
 
+def show_progress(name: str, done: int, total: int) -> None:
+    if sys.stderr.isatty():
+        print(f"\r{name}: {done} of {total}", end="\n" if done == total else "", file=sys.stderr)
+
+
 def failures(predictions: dict[int, Prediction]) -> list[str]:
     causes = by_cause((line, one.note) for line, one in predictions.items() if one.value is None)
     return [f"No answer for {cause}" for cause in causes]
@@ -506,17 +506,6 @@ def version_of(args: argparse.Namespace) -> Version:
             message = f'there is no model "{args.workload}" here; this machine has joined {", ".join(joined)}'
         raise with_exit_code(message, error.exit_code) from None
     return server.version(args.workload, args.version)
-
-
-def with_header(sheet: Sheet) -> Sheet:
-    """Add a header to a list of questions that begins with the first question."""
-    first = sheet.columns[0]
-    if len(sheet.columns) > 1 or not first.endswith(("?", "\uff1f", "\u061f")):
-        return sheet
-    texts = [first, *(row[first] for _, row in sheet.rows)]
-    return replace(
-        sheet, columns=[TITLES[0]], rows=[Row(line, {TITLES[0]: text}) for line, text in enumerate(texts, 1)]
-    )
 
 
 def named(version: Version) -> str:

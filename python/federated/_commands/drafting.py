@@ -1,4 +1,4 @@
-"""fed workload create --like FILE: drafts a table's columns, or the labels of texts or images, from a sample."""
+"""fed workload create --like FILE: drafts a table's columns, a classifier's labels or a chat task from a sample."""
 
 from __future__ import annotations
 
@@ -18,13 +18,14 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._data import Question
 from .._data.mapping import parse_maps
-from .._text import one_line, shell_words
+from .._text import one_line, say, shell_words
 from .._training import Input, descriptor_named
 from ..errors import FederatedError
 from .connection import add_answers, add_maps, connection_options, settle
 from .options import given_options
 
 if TYPE_CHECKING:
+    from ..recipes.chat.draft import TaskDraft
     from ..recipes.classifier.sample import LabelDraft
     from ..recipes.table.draft import Draft
 
@@ -44,7 +45,7 @@ def add_options(create: argparse.ArgumentParser) -> argparse._ArgumentGroup:
         "--like",
         type=Path,
         metavar="FILE",
-        help="sample from which to infer a table's columns, or the labels of texts or images",
+        help="sample from which to infer a table's columns, a classifier's labels or a chat model's task",
     )
     table.add_argument("--target", metavar="COLUMN", help="the column to predict")
     table.add_argument("--time", metavar="COLUMN", help="for Cox regression: the time until the event or censoring")
@@ -80,8 +81,12 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
             if "labels" in options
             else None
         )
+    if descriptor_named(args.recipe).generates_text:
+        if unused := given_options(args, "--columns", "--map", "--missing", "--draft"):
+            return f'{unused[0]} works only with the recipe "table"'
+        return None if "target" in options else "--like needs the column with the answers: add --target COLUMN"
     if not descriptor_named(args.recipe).is_tabular:
-        return f'--like works only with the recipes "table", "regression", "text" and "image", not with "{args.recipe}"'
+        return f'--like works only with the built-in recipes, not with "{args.recipe}"'
     if "columns" in options:
         return "--like cannot be used with --option columns, because both define the columns"
     if "target" not in options:
@@ -178,11 +183,43 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
     return confirmed_labels(args, options, list(counts))
 
 
+def draft_task(args: argparse.Namespace, options: Mapping[str, Any]) -> TaskDraft:
+    from ..recipes import describe, recipe_class
+
+    # This raises an error that says what to install if a library is missing.
+    recipe_class(args.recipe)
+    from ..recipes.chat.draft import draft
+
+    if args.base is None:
+        raise FederatedError('recipe "chat" needs a base model: add --base MODEL')
+    return answering(args, partial(draft, args.like, options, args.ignore, describe(args.base, args.revision)))
+
+
+def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Print the drafted task and return a chat workload's options with it, or None if the user declines."""
+    draft = draft_task(args, options)
+    say(f"Task, drafted from {args.like}:", *(f"  {note}" for note in [*draft.notes, *draft.costs]))
+    say("The model will see:", *(f"    {line}" for line in draft.example.split("\n")))
+    say("Invited sites will see the column names, the system message and max_length, but no row of the sample.")
+    args.shown_notes = draft.costs
+    return draft.options if is_confirmed(args) else None
+
+
+def with_draft(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return the recipe's options with the draft that the user has accepted, or None."""
+    recipe = descriptor_named(args.recipe)
+    if recipe.generates_text:
+        return with_task(args, options)
+    return with_labels(args, options) if recipe.is_classifier else with_columns(args, options)
+
+
 def unreviewed(args: argparse.Namespace, options: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
     """Return the recipe's options with a draft that no other site will see, and the notes on it."""
     recipe = descriptor_named(args.recipe, args.recipe_revision)
     if recipe.is_tabular:
         return (draft := draft_columns(args, options)).options, draft.notes
+    if recipe.generates_text:
+        return (task := draft_task(args, options)).options, task.notes
     sample = (image_sample if recipe.input is Input.IMAGES else text_sample)(args, options)
     found = {"labels": list(sample.counts), **(sample.ranges if recipe.has_brightness_range else {})}
     return {**found, **({"multi_label": True} if sample.is_multi_label else {}), **options}, [
@@ -213,9 +250,11 @@ def text_sample(args: argparse.Namespace, options: Mapping[str, Any]) -> LabelDr
 
 def confirmed_labels(args: argparse.Namespace, options: Mapping[str, Any], labels: list[str]) -> dict[str, Any] | None:
     # Ask for confirmation, because the subfolders may be named after patients.
-    if sys.stdin.isatty() and not args.yes and input("Create the workload? [y/N] ").strip().lower()[:1] != "y":
-        return None
-    return {**options, "labels": labels}
+    return {**options, "labels": labels} if is_confirmed(args) else None
+
+
+def is_confirmed(args: argparse.Namespace) -> bool:
+    return not sys.stdin.isatty() or args.yes or input("Create the workload? [y/N] ").strip().lower()[:1] == "y"
 
 
 def answering(args: argparse.Namespace, read_sample: Callable[[dict[str, str]], T]) -> T:

@@ -17,10 +17,12 @@ from typing import TYPE_CHECKING, Any
 from .._bases.shared import sharing_bases
 from .._client.run import Run
 from .._client.versions import Version
+from .._data.conversations.misreading import lost_indentation
 from .._data.conversations.rules import NEW_SITE_RULES
 from .._data.mapping import as_answers, parse_maps
 from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
+from .._declaration import ADVICE, Declaration
 from .._study import checks, identifiers, notation, partition, reading
 from .._study.consortium import Consortium
 from .._study.forks import can_fork
@@ -112,10 +114,11 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         cli.error("--redact-pattern and --keep need --recipe chat, with --option redact=true")
     if recipe.is_tabular and "target" not in args.options:
         cli.error("name the column to predict with --target COLUMN, or choose --recipe text, image or chat")
-    if recipe.generates_text:
+    args.declares = recipe.generates_text and "target" in args.options
+    if recipe.generates_text and not args.declares:
         args.answer += [f"{key}={text}" for key, text in as_answers(parse_maps(args.map)).items()]
         args.map = []
-    args.drafts = recipe.has_predictor and not args.options.keys() & {"columns", "labels"}
+    args.drafts = args.declares or (recipe.has_predictor and not args.options.keys() & {"columns", "labels"})
     # Here --answer and --columns describe the data, with or without a draft.
     own: dict[str, Any] = {"like": args.like or args.drafts or None, "answer": []}
     own |= {"columns": None} if recipe.is_tabular else {}
@@ -156,7 +159,11 @@ def read_sites(args: argparse.Namespace) -> partition.Sites:
     kind, options = args.descriptor.input, args.options
     wanted = [str(options["target"])] if kind is Input.ROWS else recipe_class(args.recipe).columns
     names = [name.strip() for name in args.columns.split(",")] if args.columns else []
-    sheets = [drafting.answering(args, partial(reading.read_rows, path, kind, wanted, names)) for path in args.data]
+    if args.declares:
+        readers = [partial(reading.read_task_rows, path, options) for path in args.data]
+    else:
+        readers = [partial(reading.read_rows, path, kind, wanted, names) for path in args.data]
+    sheets = [drafting.answering(args, read) for read in readers]
     for path, sheet in zip(args.data, sheets, strict=True):
         causes = by_cause((row.line, reason) for row, reason in sheet.rejected)
         say(*(f"{path}: {note}" for note in [*sheet.notes, *(f"left out: {cause}" for cause in causes[:5])]))
@@ -165,7 +172,11 @@ def read_sites(args: argparse.Namespace) -> partition.Sites:
     if "group" not in options and args.descriptor.trainer and (person := reading.repeated_person(sheets)):
         use_as_group(args, person)
     sites = partition.by_column(partition.pooled(sheets), args.by) if args.by else partition.by_file(args.data, sheets)
-    if kind is Input.CONVERSATIONS:
+    if args.declares:
+        keep_inputs_together(args, sites)
+    elif kind is Input.CONVERSATIONS:
+        # The sites' own files are written from these rows, and no longer show it.
+        args.notes.say(f"{WARNING}{one} {ADVICE}" for sheet in sheets for one in lost_indentation(sheet, sheet.columns))
         sites = {name: whole_conversations(args, sheet) for name, sheet in sites.items()}
         for key, reason in next((sheet.refusals for sheet in sites.values()), {}).items():
             if all(key in sheet.refusals for sheet in sites.values()):
@@ -227,6 +238,21 @@ def check_rows(args: argparse.Namespace, sheets: list[Sheet], files: list[Sheet]
         args.notes.say([f"{level}{problem}. {remedy} remove them from the files."])
 
 
+def keep_inputs_together(args: argparse.Namespace, sites: partition.Sites) -> None:
+    """Settle the inputs of a declared task, so that no input is both trained and tested on."""
+    from ..recipes.chat.draft import with_columns
+
+    sample = partition.pooled(list(sites.values()))
+    if args.like:
+        sample = drafting.answering(args, partial(reading.read_task_rows, args.like, args.options))
+    # The sites' rows no longer have the column of --by.
+    args.ignore = [name for name in args.ignore if plain_name(name) != plain_name(args.by or "")]
+    args.options = with_columns(sample, args.options, [*args.ignore, *sample.matches(args.by or "")])
+    task = Declaration(tuple(args.options["inputs"]), args.options["target"])
+    for sheet in sites.values():
+        drafting.answering(changed(args, answer=[]), partial(reading.identify_by_input, sheet, task))
+
+
 def whole_conversations(args: argparse.Namespace, sheet: Sheet) -> Sheet:
     def convert(answers: dict[str, str]) -> Sheet:
         sheet.answers = {**sheet.answers, **answers}
@@ -282,6 +308,8 @@ def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Co
     say(f"Starting {len(sites)} sites:")
     for name, sheet in sites.items():
         study.add_site(name, sheet)
+    if args.descriptor.generates_text:
+        say(*study.first_example())
     if tests:
         study.add_tests(tests)
     if args.epsilon or not args.descriptor.is_tabular:
@@ -307,6 +335,8 @@ def simulate(
     save_model(version := session.best(), out, with_report=not study.tests)
     if args.drafts and args.descriptor.is_tabular:
         (out / DRAFT).write_text(drafting.as_json(version.training["options"]["columns"]), "utf-8")
+    if args.descriptor.generates_text and not args.declares:
+        study.save_columns(out)
     if study.tests:
         say(f"The federated model is ready in {out}:")
         note = consortium.settings_note
@@ -367,9 +397,11 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
         # Epsilon does not protect what is drafted from a sample.
         create += ["--like", str(args.like or ("PUBLIC_SAMPLE" if args.epsilon else args.data[0]))]
         create += repeated(args, "--columns", "--map", "--missing", "--ignore", "--answer")
-        create += ["--ignore", args.by] if args.by and args.descriptor.is_tabular and not args.like else []
+        create += ["--ignore", args.by] if args.by and not args.descriptor.is_classifier and not args.like else []
     joining = site_options(args) + (repeated(args, "--answer") if args.descriptor.generates_text else [])
     questions = {Input.ROWS: "--file NEW.csv", Input.IMAGES: "FOLDER"}
+    if args.declares:
+        questions[Input.CONVERSATIONS] = "--file NEW.csv"
     settings = shell_words(json.dumps({"min_participants": len(sites), **config}))
     yield ""
     yield f"The model and report.html are in {out} (simulated: no privacy guarantee)."

@@ -39,6 +39,7 @@ def parser() -> Parser:
     add("--draft", type=Path, metavar="FILE", help="write the draft to a file instead of creating the workload")
     add("--yes", action="store_true", help="accept the draft or the public examples without being asked")
     add_server(cli)
+    cli.set_defaults(shown_notes=())
     return cli
 
 
@@ -129,12 +130,11 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     if args.upload_base:
         require_upload(server._way)
     if args.like:
-        draft = drafting.with_labels if descriptor_named(args.recipe).is_classifier else drafting.with_columns
-        if (accepted := draft(args, recipe_args)) is None:
+        if (accepted := drafting.with_draft(args, recipe_args)) is None:
             print("No workload was created.")
             return None
         recipe_args = accepted
-    server._on_creation_notes = say
+    server._on_creation_notes = lambda *notes: say(*(note for note in notes if note not in args.shown_notes))
     server._review_public = partial(public_examples.confirmed, args)
     try:
         version = create_version(server, args, recipe_args, config)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
-from .sheet import Sheet, plain_name, text_of_cell
+from .sheet import Row, Sheet, plain_name, text_of_cell
 
 # The column names that identify the header of a table of questions.
 TITLES = ("question", "prompt", "text", "message", "note")
@@ -35,3 +36,14 @@ def question_column(sheet: Sheet, asks: bool = False) -> str:
 
 def has_identifiers(sheet: Sheet, column: str) -> bool:
     return all(IDENTIFIER.fullmatch(text_of_cell(row.get(column)).strip()) for _, row in sheet.rows)
+
+
+def with_header(sheet: Sheet) -> Sheet:
+    """Add a header to a list of questions that begins with the first question."""
+    first = sheet.columns[0]
+    if len(sheet.columns) > 1 or not first.endswith(("?", "\uff1f", "\u061f")):
+        return sheet
+    texts = [first, *(row[first] for _, row in sheet.rows)]
+    return replace(
+        sheet, columns=[TITLES[0]], rows=[Row(line, {TITLES[0]: text}) for line, text in enumerate(texts, 1)]
+    )

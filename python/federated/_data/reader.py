@@ -47,10 +47,12 @@ def read(
     wanted: Sequence[str] = (),
     answers: Mapping[str, str] | None = None,
     guesses_encoding: bool = True,
+    keeps_space: bool = False,
 ) -> Sheet:
     """Read a table or a list of documents. The column names in `wanted` identify a header that follows a title.
 
-    A .sql file is a query. It runs read-only in the database that psql would connect to.
+    A .sql file is a query. It runs read-only in the database that psql would connect to. With `keeps_space`,
+    `untrimmed()` returns a cell with its white space.
     """
     path, answers = Path(path), answers or {}
     if path.is_dir() and not is_parquet_folder(path):
@@ -61,7 +63,7 @@ def read(
         if path.suffix.lower() == ".sql":
             sheet = query(sql_of(path, answers), answers)
         else:
-            sheet = read_file(path, wanted, answers, guesses_encoding)
+            sheet = read_file(path, wanted, answers, guesses_encoding, keeps_space)
     if not sheet.row_count and sheet.rejected:
         reason = by_cause((row.line, reason) for row, reason in sheet.rejected)[0]
         raise FederatedError(f'no row of "{path}" matches the header: {reason}')
@@ -70,7 +72,9 @@ def read(
     return sheet
 
 
-def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], guesses_encoding: bool) -> Sheet:
+def read_file(
+    path: Path, wanted: Sequence[str], answers: Mapping[str, str], guesses_encoding: bool, keeps_space: bool
+) -> Sheet:
     content, suffix = (b"", "") if path.is_dir() else unpacked(path)
     if content.startswith((ZIP, OLE)):
         return table_of(workbook(content, path, wanted, answers), wanted, answers)
@@ -78,11 +82,11 @@ def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], gue
         require_libraries(kind, path)
         from .typed_files import typed_file
 
-        return typed_file(kind, content, path, answers)
+        return typed_file(kind, content, path, answers, keeps_space)
     text, notes = text_of(content, path, answers.get("encoding"), guesses_encoding)
     # A large file must not stay in memory twice.
     del content
-    sheet = sheet_of(text, path, suffix, wanted, answers)
+    sheet = sheet_of(text, path, suffix, wanted, answers, keeps_space)
     sheet.notes += notes
     if INVALID.search("".join([*sheet.columns, *sheet.notes])):
         refuse_stray_bytes(text, path)
@@ -103,13 +107,15 @@ def sql_of(path: Path, answers: Mapping[str, str]) -> str:
     return text
 
 
-def sheet_of(text: str, path: Path, suffix: str, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
+def sheet_of(
+    text: str, path: Path, suffix: str, wanted: Sequence[str], answers: Mapping[str, str], keeps_space: bool = False
+) -> Sheet:
     """Parse the text as JSON or as delimited text, depending on its first character and the file's suffix."""
     if MARKUP.match(text):
         raise FederatedError(f'"{path}" is a web page or XML: open it in a spreadsheet program and save it as .xlsx')
     first = match[0] if (match := re.search(r"\S", text)) else ""
     if first not in ("{", "[") and not (first and suffix in (".json", ".jsonl", ".ndjson")):
-        return separated(text, wanted, answers)
+        return separated(text, wanted, answers, keeps_space)
     sheet = sheet_of_documents(documents_of(text, path), path, answers)
     if INVALID.search(text):
         sheet.rows = without_stray_bytes(sheet, sheet.rows)

@@ -24,15 +24,15 @@ BLOCK = 2**22
 WIDE_LINE = 100_000
 
 
-def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
+def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str], keeps_space: bool = False) -> Sheet:
     """Parse the text with the separator that yields the wanted columns, or else the most uniform rows."""
     csv.field_size_limit(sys.maxsize)
     # A site that was installed before pyarrow became a dependency keeps reading row by row.
     # Arrow's cost for each column pays off only with many rows.
     by_columns = find_spec("pyarrow") and (text.find("\n") < WIDE_LINE or text.count("\n") > FIRST_ROWS)
-    block, sample_rows = (BLOCK, SAMPLE_ROWS) if by_columns else (len(text), len(text))
+    block, sample_rows = (BLOCK, SAMPLE_ROWS) if by_columns and not keeps_space else (len(text), len(text))
     window, names = Window(text, block), column_names(wanted, answers)
-    splitters = [Splitter(window, separator) for separator in separators_of(window.lines, answers)]
+    splitters = [Splitter(window, separator, keeps_space) for separator in separators_of(window.lines, answers)]
     samples = [(splitter, *splitter.split(range(window.ready), sample_rows)) for splitter in splitters]
     splitter, grid, spans = max(samples, key=lambda sample: evenness(sample[1], names))
     builder = SheetBuilder(grid, wanted, answers, is_text=True)
@@ -46,6 +46,7 @@ def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str]) -> S
     # A file with a single column has no separator, so use the default.
     sheet.separator = splitter.separator if len(sheet.columns) > 1 else ","
     sheet.notes += splitter.notes()
+    sheet.unindented = {name for at, name in builder.names.items() if at + builder.skipped in splitter.unindented}
     return sheet
 
 

@@ -9,6 +9,7 @@ from functools import cached_property
 
 from .header import Grid
 from .summary import lines_of
+from .white_space import INDENTATION, trimmed
 
 
 class Window:
@@ -48,8 +49,10 @@ class Window:
 class Splitter:
     """Splits lines into cells. An unclosed quote is read as text, so it does not swallow the following rows."""
 
-    def __init__(self, window: Window, separator: str) -> None:
-        self.window, self.separator = window, separator
+    def __init__(self, window: Window, separator: str, keeps_space: bool = False) -> None:
+        self.window, self.separator, self.keeps_space = window, separator, keeps_space
+        # The positions of the cells whose indentation was trimmed.
+        self.unindented: set[int] = set()
         self.stray_quotes: list[int] = []
         # Rows that span several lines, each of which could be a row by itself.
         self.joined: list[int] = []
@@ -64,10 +67,25 @@ class Splitter:
             cells, end = self.record(start)
             spans.append(range(start, end))
             if any(stripped := [cell.strip() for cell in cells]):
+                if self.keeps_space:
+                    stripped = list(map(trimmed, self.with_leading_spaces(cells, start, end)))
+                elif stripped != cells:
+                    self.unindented.update(at for at, cell in enumerate(cells) if re.match(INDENTATION, cell))
                 grid.append((self.window.first_line + start, stripped))
             if len(grid) == limit:
                 break
         return grid, spans
+
+    @cached_property
+    def pads_separators(self) -> bool:
+        """Whether the first record has a space after a separator, which then belongs to the file's style."""
+        return f"{self.separator} " in next((line for line in self.window.lines if self.separator in line), "")
+
+    def with_leading_spaces(self, cells: list[str], start: int, end: int) -> list[str]:
+        """Restore the spaces that parse() skips before an unquoted cell, unless they change the record's meaning."""
+        exact = next(csv.reader(self.window.lines[start:end], delimiter=self.separator))
+        is_same = [cell.strip() for cell in exact] == [cell.strip() for cell in cells]
+        return exact if is_same and not self.pads_separators else cells
 
     def parse(self, lines: Iterator[str], strict: bool = False) -> tuple[list[str], int]:
         """Return the cells of the first record and the number of lines that it spans."""
@@ -86,7 +104,7 @@ class Splitter:
             self.parse((re.sub(f'" +(?=[{re.escape(self.separator)}\n])', '"', line) for line in span), strict=True)
         except csv.Error:
             self.stray_quotes.append(self.window.first_line + start)
-            return span[0].split(self.separator), start + 1
+            return span[0].rstrip("\n").split(self.separator), start + 1
         if len(cells) > 1 and all(line.count(self.separator) == len(cells) - 1 for line in span):
             self.joined.append(self.window.first_line + start)
         return cells, start + count

@@ -40,7 +40,7 @@ class Division:
 
 @dataclass
 class Source:
-    """The source of the tenants' rows. The last four fields are options of fed join."""
+    """The source of the tenants' rows. The fields from `column` to `setting` are options of fed join."""
 
     file: Path
     wanted: Sequence[str]
@@ -49,6 +49,7 @@ class Source:
     listed_in: str | None = None
     role: str | None = None
     setting: str | None = None
+    keeps_space: bool = False
 
     def divide(self, is_excluded: Callable[[str], bool]) -> Division:
         """Read each tenant's sheet. With a role or setting, an excluded tenant is not queried: its sheet is empty."""
@@ -88,7 +89,9 @@ class Source:
 
     def read(self, file: Path) -> Sheet:
         # One tenant's invalid bytes could change the guessed encoding for all tenants.
-        return read(file, [self.column, *self.wanted], self.answers, guesses_encoding=False)
+        return read(
+            file, [self.column, *self.wanted], self.answers, guesses_encoding=False, keeps_space=self.keeps_space
+        )
 
     def column_of(self, sheet: Sheet) -> str:
         matches = sheet.matches(self.column)

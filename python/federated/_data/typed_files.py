@@ -19,8 +19,10 @@ from .archives import PARQUET, SAS, SAS_TRANSPORT, SPSS, STATA
 from .arrow import ArrowTable
 from .header import add_columns
 from .parquet import parquet_file, parquet_folder
+from .separated import SAMPLE_ROWS
 from .sheet import Sheet, text_of_cell
 from .statistical_dates import converted
+from .white_space import INDENTATION, trimmed
 
 READSTAT_FUNCTIONS = {SPSS: "read_sav", STATA: "read_dta", SAS: "read_sas7bdat", SAS_TRANSPORT: "read_xport"}
 # pyreadstat returns a Python object for each cell, so it reads only this many at a time.
@@ -32,7 +34,7 @@ IMPOSSIBLE = "beyond the years 1 to 9999"
 Labels = dict[str, dict[Any, str]]
 
 
-def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]) -> Sheet:
+def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str], keeps_space: bool = False) -> Sheet:
     sheet, labels = Sheet([], [], answers), Labels()
     try:
         if kind == PARQUET:
@@ -63,6 +65,12 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
             stored.objects[name] = np.where(bad.to_numpy(), IMPOSSIBLE, np.array(column.to_pylist(), object)).tolist()
         if pa.types.is_dictionary(raw.type) and raw.num_chunks:
             sheet.orders[name] = raw.chunk(0).dictionary.to_pylist() * raw.type.ordered
+        if column.type == pa.string() and name not in labels:
+            texts = raw.cast(pa.string())
+            if keeps_space:
+                stored.objects[name] = [text and trimmed(text) for text in texts.to_pylist()]
+            elif pc.any(pc.match_substring_regex(texts[:SAMPLE_ROWS], INDENTATION)).as_py():
+                sheet.unindented.add(name)
     return sheet
 
 

@@ -8,9 +8,10 @@ from functools import cached_property
 from typing import Any
 
 from .._bases import device
-from .._bases.chat_template import render, stop_ids
+from .._bases.chat_template import ANSWER, EXCHANGE, render, stop_ids
 from .._bases.loading import answers_in_float32
 from .._bases.memory import is_out_of_memory
+from ..errors import FederatedError
 from .ollama import stop_text
 
 # The limits of a batch. Its tokens include the padding and the longest possible answers.
@@ -19,16 +20,22 @@ BATCH_ROWS, BATCH_TOKENS = 16, 4096
 ROUNDING = {4: 1e-4, 2: 0.05}
 
 
+class Answer(str):
+    """Holds a generated text. If the model had not finished, `cut_after` is its number of tokens."""
+
+    cut_after: int | None = None
+
+
 class Answerer:
     """A transformers model with its tokenizer."""
 
-    def __init__(self, net: Any, tokenizer: Any) -> None:
+    def __init__(self, net: Any, tokenizer: Any, keeps_space: bool = False) -> None:
         import torch
 
         self.torch = torch
         self.device = device()
         self.net = net.eval().to(self.device)
-        self.tokenizer = tokenizer
+        self.tokenizer, self.keeps_space = tokenizer, keeps_space
         # Emulated bfloat16 is slower, and rounds so coarsely that a batch can change the likeliest token.
         if net.can_generate() and not getattr(net, "is_quantized", False) and answers_in_float32(net.num_parameters()):
             self.net = self.net.float()
@@ -37,22 +44,35 @@ class Answerer:
     def chats(self) -> bool:
         return bool(self.net.can_generate() and self.tokenizer.chat_template)
 
-    def answer(self, question: Any, max_new_tokens: int) -> str:
+    def answer(self, question: Any, max_new_tokens: int) -> Answer:
         """Answer a text or, if the model chats, a list of messages."""
         return dict(self.answers({0: self.encode(question)}, max_new_tokens))[0]
 
-    def answers(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[tuple[int, str]]:
+    def answers(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[tuple[int, Answer]]:
         """Yield each encoded prompt's key with its answer, the shortest prompts first."""
         if not self.net.can_generate():
-            yield from ((key, self.label(ids)) for key, ids in prompts.items())
+            yield from ((key, Answer(self.label(ids))) for key, ids in prompts.items())
             return
         for batch in self.batches(prompts, max_new_tokens):
             yield from zip(batch, self.complete([prompts[key] for key in batch], max_new_tokens), strict=True)
 
+    @cached_property
+    def context_length(self) -> float:
+        """The most tokens of a prompt and its answer together."""
+        if not self.net.can_generate() or self.net.config.is_encoder_decoder:
+            return math.inf
+        return getattr(self.net.config.get_text_config(), "max_position_embeddings", None) or math.inf
+
     def encode(self, question: Any) -> list[int]:
         if self.chats:
-            return list(self.tokenizer(self.prompt(question), add_special_tokens=False)["input_ids"])
-        return list(self.tokenizer(question, truncation=not self.net.can_generate())["input_ids"])
+            ids = self.tokenizer(self.prompt(question), add_special_tokens=False)["input_ids"]
+        else:
+            ids = self.tokenizer(question, truncation=not self.net.can_generate())["input_ids"]
+        if len(ids) >= self.context_length:
+            raise FederatedError(
+                f"the prompt is {len(ids)} tokens long, but the model's context length is {self.context_length}"
+            )
+        return list(ids)
 
     def label(self, ids: list[int]) -> str:
         with self.torch.no_grad():
@@ -73,12 +93,11 @@ class Answerer:
     def batches(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[list[int]]:
         """Group the keys of prompts of similar length."""
         batch: list[int] = []
-        positions = getattr(self.net.config.get_text_config(), "max_position_embeddings", None) or math.inf
         for key in sorted(prompts, key=lambda key: len(prompts[key])):
             length = len(prompts[key])
             is_full = len(batch) == BATCH_ROWS or (len(batch) + 1) * (length + max_new_tokens) > BATCH_TOKENS
             # A finished row advances until the whole batch ends, and learned position embeddings have a limit.
-            may_overrun = length + max_new_tokens > positions
+            may_overrun = length + max_new_tokens > self.context_length
             if batch and (is_full or may_overrun or (length != len(prompts[batch[0]]) and not self.ignores_padding)):
                 yield batch
                 batch = []
@@ -106,7 +125,7 @@ class Answerer:
         tensors = {"input_ids": ids, "attention_mask": mask}
         return {name: self.torch.tensor(values, device=self.device) for name, values in tensors.items()}
 
-    def complete(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[str]:
+    def complete(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[Answer]:
         """Answer a batch, or one prompt at a time if the batch does not fit in the device's memory."""
         try:
             return self.generate(rows, max_new_tokens)
@@ -115,10 +134,11 @@ class Answerer:
                 raise
         return [self.generate([row], max_new_tokens)[0] for row in rows]
 
-    def generate(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[str]:
+    def generate(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[Answer]:
         """Generate text greedily, so that the output of two model versions can be compared."""
         inputs = self.padded(rows)
         options = {"eos_token_id": self.stops} if self.stops else {}
+        max_new_tokens = int(min(max_new_tokens, self.context_length - max(map(len, rows))))
         output = self.net.generate(**inputs, max_new_tokens=max_new_tokens, do_sample=False, **options)
         # A decoder repeats the prompt. With an encoder, it begins with a start token.
         start = 1 if self.net.config.is_encoder_decoder else inputs["input_ids"].shape[1]
@@ -131,9 +151,27 @@ class Answerer:
             return stop_ids(self.tokenizer, own)
         return [own] if isinstance(own, int) else list(own or ())
 
-    def decode(self, ids: list[int]) -> str:
-        """Return an answer without the padding that follows it until the last answer of its batch ends."""
-        length = next((at for at, token in enumerate(ids, 1) if token in self.stops), len(ids))
+    def decode(self, ids: list[int]) -> Answer:
+        text, has_ended = self.until_end(ids)
+        if self.keeps_space:
+            before, after = self.template_space
+            answer = Answer(text.removeprefix(before).removesuffix(after))
+        else:
+            answer = Answer(text.strip())
+        answer.cut_after = None if has_ended else len(ids)
+        return answer
+
+    def until_end(self, ids: list[int]) -> tuple[str, bool]:
+        """Return a text without its end and the batch's padding after it, and whether it has an end."""
+        length = next((at for at, token in enumerate(ids, 1) if token in self.stops), None)
         text = str(self.tokenizer.decode(ids[:length], skip_special_tokens=True))
-        end = stop_text(self.tokenizer) if self.chats else None
-        return (text.partition(end)[0] if end else text).strip()
+        if self.chats and (end := stop_text(self.tokenizer)) and end in text:
+            return text.partition(end)[0], True
+        return text, length is not None
+
+    @cached_property
+    def template_space(self) -> tuple[str, str]:
+        """The white space that the chat template puts before and after an answer."""
+        text, _ = self.until_end(self.encoder.continuation(self.encoder.completion(list(EXCHANGE))))
+        before, _, after = text.partition(ANSWER)
+        return before if before.isspace() else "", after if after.isspace() else ""

@@ -5,13 +5,15 @@ from __future__ import annotations
 import json
 import re
 import sys
+import textwrap
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from .._declaration import Declaration
 from .._metrics import NON_METRICS
 from .forms import CLASSES
-from .predictor import RECIPE
+from .training_file import RECIPE, declaration_of
 
 # These keys of an evaluation describe its rows or its method.
 
@@ -63,6 +65,16 @@ def about_folder(folder: Path) -> tuple[str, str, str]:
     return "", "", ""
 
 
+def prompt_section(task: Declaration) -> str:
+    parts = ["## Prompt", f"The model writes `{task.target}`. Send one user message in this form:"]
+    parts.append(textwrap.indent(task.form, "    "))
+    if task.system:
+        parts += ["It was trained with this system message, which is an export's default:"]
+        parts.append(textwrap.indent(task.system, "    "))
+    parts.append(f"A prompt and its answer had at most {task.max_length:,} tokens in training.")
+    return "\n" + "\n\n".join(parts) + "\n"
+
+
 def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
     """Build a card from the coordinator's `text` and provenance (`statement`), which may list training `libraries`."""
     library, kind, name = about_folder(folder)
@@ -77,6 +89,8 @@ def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
     if statement.get("libraries"):
         used = ", ".join(f"{module} {version}" for module, version in statement["libraries"].items())
         text += f"\n## Libraries\n\nTrained with {used}.\n"
+    if task := declaration_of(folder):
+        text += prompt_section(task)
     if library:
         loading = f'from {library} import {name}\n\nmodel = {name}.from_pretrained(".")'
         text += f"\n## Load this folder\n\n```python\n{loading}\n```\n"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import json
 import re
 import shutil
@@ -13,15 +14,16 @@ from typing import Any
 from safetensors import safe_open
 
 from .._bases import Base, fetch, load, load_tokenizer, quiet
-from .._bases.chat_template import stop_ids
+from .._bases.chat_template import stop_ids, takes_system
 from .._bases.loading import from_files, load_image_processor
-from .._bases.workload_template import workload_template
+from .._bases.workload_template import with_default_system, workload_template
 from ..errors import FederatedError
 from .adapter_files import recipe_adapter_config
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
 from .correction import CORRECTION_FILE, NO_ADAPTER, merge_correction, separate_correction
 from .layout import add_multimodal_names, add_unloaded_tensors, merged_config
 from .ollama import write_modelfile
+from .training_file import write_training
 from .unmerged import UNMERGED, open_unmerged
 
 ADAPTER, CONFIG = "adapter_config.json", "config.json"
@@ -103,6 +105,7 @@ def write_ollama(source: Path, folder: Path, base: Base) -> None:
     if base.has_head:
         raise FederatedError('Ollama cannot run a classifier; export it in the format "merged"')
     write_merged(source, folder, base)
+    write_training(folder, base.training)
     write_modelfile(folder)
 
 
@@ -220,10 +223,15 @@ def copy_companions(base: Base, folder: Path) -> None:
 
 
 def template_of(base: Base, tokenizer: Any) -> Any:
-    """Return the chat template that the model was trained with."""
-    if base.spec.descriptor.adapts_chat_template:
-        return workload_template(tokenizer, base.spec.options.get("reasoning", False), base.spec.adapter)
-    return tokenizer.chat_template or base.template
+    """Return the chat template that the model was trained with. A declared system message is its default."""
+    if not base.spec.descriptor.adapts_chat_template:
+        return tokenizer.chat_template or base.template
+    template = workload_template(tokenizer, base.spec.options.get("reasoning", False), base.spec.adapter)
+    if not (task := base.spec.declaration) or not task.system:
+        return template
+    trained = copy.copy(tokenizer)
+    trained.chat_template = template
+    return with_default_system(trained.get_chat_template(), task.system, takes_system(trained))
 
 
 def write_chat_settings(base: Base, folder: Path) -> None:

@@ -18,7 +18,9 @@ from .._bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION, end_token,
 from .._bases.workload_template import split_system
 from ..errors import FederatedError
 from .correction import require_own_head
+from .training_file import declaration_of
 
+DEFAULT_CONTEXT = 4096
 # A placeholder for the text of a follow-up question.
 FOLLOW_UP = "\ue003"
 SYSTEM = {"role": "system", "content": OTHER}
@@ -81,7 +83,16 @@ def write_modelfile(folder: Path) -> None:
         # SYSTEM is plain text. Without it, the template writes the default message itself.
         if (system := site_system or own_instructions(tokenizer)) and TODAY not in system:
             lines.append(f'SYSTEM """{system}"""')
+    if task := declaration_of(folder):
+        lines.append(f"PARAMETER num_ctx {context_size(folder, task.max_length)}")
+        lines.append(f"PARAMETER num_predict {task.max_length}")
     (folder / "Modelfile").write_text("\n".join([f"FROM {weights(folder)}", *lines, *sampling(folder)]) + "\n")
+
+
+def context_size(folder: Path, max_length: int) -> int:
+    """Return room for the longest prompt and the longest answer, because Ollama truncates a prompt silently."""
+    config, wanted = json.loads((folder / "config.json").read_text()), max(DEFAULT_CONTEXT, 2 * max_length)
+    return int(min(wanted, config.get("text_config", config).get("max_position_embeddings", wanted)))
 
 
 def sampling(folder: Path) -> list[str]:

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from .._training import Input, descriptor_of
 from ..errors import FederatedError
+from .chat_predictor import ChatPredictor, has_language_model
 from .forms import open_folder
 from .predictions import ClassifierPredictor
 from .regression_predictor import RegressionPredictor
 from .table_predictor import Predictor as Predictor
 from .text_predictor import NgramPredictor, TextPredictor
-
-# The file in a saved model's folder that holds the workload's `training`, which specifies how rows are encoded.
-RECIPE = "recipe.json"
+from .training_file import RECIPE as RECIPE
+from .training_file import training_of as training_of
+from .training_file import write_training as write_training
 
 
 def load(folder: str | Path) -> Any:
@@ -25,7 +25,11 @@ def load(folder: str | Path) -> Any:
     training = training_of(folder)
     recipe = descriptor_of(training)
     if not recipe.has_predictor:
-        raise FederatedError(f'"{folder}" does not contain a saved "table", "text" or "image" model')
+        if has_language_model(folder):
+            return ChatPredictor(training, *open_folder(folder))
+        raise FederatedError(
+            f'"{folder}" does not contain a saved "table", "text" or "image" model, nor a merged "chat" model'
+        )
     if recipe.uses_ngrams:
         return NgramPredictor(training, folder / "model.safetensors")
     if not recipe.is_tabular:
@@ -48,20 +52,3 @@ def classifier_of(training: Mapping[str, Any], net: Any, preprocessor: Any) -> C
     from .image_predictor import ImagePredictor
 
     return ImagePredictor(training, net, preprocessor)
-
-
-def training_of(folder: Path) -> dict[str, Any]:
-    """Return a saved model's training settings, or {} if it has none. Version 0.3.0 stored them beside the folder."""
-    path, legacy_path = folder / RECIPE, folder.parent / "newest.json"
-    try:
-        if path.exists():
-            return dict(json.loads(path.read_text()))
-        return json.loads(legacy_path.read_text()).get("training") or {} if legacy_path.exists() else {}
-    except ValueError as error:
-        raise FederatedError(f'"{path if path.exists() else legacy_path}" is not valid JSON: {error}') from None
-
-
-def write_training(folder: Path, training: Mapping[str, Any] | None) -> None:
-    """Store the training settings with a model that has a predictor, so that its folder is self-contained."""
-    if descriptor_of(training).has_predictor:
-        (folder / RECIPE).write_text(json.dumps(training, indent=2) + "\n")

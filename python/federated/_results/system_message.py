@@ -10,6 +10,7 @@ from .._bases.chat_template import takes_system
 from .._bases.workload_template import SYSTEM_END, split_system, with_default_system
 from .forms import put_template_inside
 from .ollama import write_modelfile
+from .training_file import declaration_of
 from .unmerged import TEMPLATE, UNMERGED, unmerged_tokenizer
 
 
@@ -19,6 +20,8 @@ def tokenizer_of(folder: Path) -> Any:
 
 def write_system(folder: Path, system: str | None) -> None:
     """Put the message into a model's folder in place of an earlier one. None only removes that."""
+    if (task := declaration_of(folder)) and task.system:
+        system = task.system
     file = folder / TEMPLATE
     stored = file.read_text("utf-8") if file.exists() else ""
     if not system and SYSTEM_END not in stored:

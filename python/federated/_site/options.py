@@ -80,6 +80,8 @@ def check_conversations(settings: Settings, options: Mapping[str, Any]) -> None:
             raise FederatedError(f'{shown} needs the recipe "chat", but the recipe is "{settings.spec.recipe}"')
         if name != "--system" and not (settings.redacts if name == "--redact-tuning" else settings.masks):
             raise FederatedError(f"{shown} needs redaction: add --redact yes")
+    if options.get("--system") and (task := settings.spec.declaration) and task.system:
+        raise FederatedError("--system cannot be used, because the workload declares its own system message")
     if options.get("--redact") is False and settings.redacts:
         raise FederatedError(
             "--redact no cannot be used, because the workload requires redaction. Use --keep for exceptions"

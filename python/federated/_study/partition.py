@@ -18,6 +18,7 @@ from .._data.classes import plain_class
 from .._data.numbers import is_missing
 from .._data.sheet import Percent, Row, Sheet, text_of_cell
 from .._data.tenants import Source
+from .._data.white_space import untrimmed
 from .._text import say
 from ..errors import FederatedError
 from .reading import IDENTITY, group_column
@@ -124,7 +125,7 @@ def pooled(sheets: Sequence[Sheet]) -> Sheet:
 
 def write_part(sheet: Sheet, folder: Path, name: str) -> tuple[Path, Mapping[str, str]]:
     """Write rows so that the reader finds the same cells, and return the file with the answers that it needs."""
-    rows = [[row.get(column) for column in sheet.columns] for _, row in sheet.rows]
+    rows = [[untrimmed(row.get(column)) for column in sheet.columns] for _, row in sheet.rows]
     is_text = all(isinstance(cell, str) for row in rows for cell in row)
     path = folder / f"{name}.{'csv' if is_text else 'jsonl'}"
     with path.open("w", encoding="utf-8", errors="replace", newline="") as file:

@@ -6,15 +6,18 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from .._data import text_files
 from .._data.cache import Cache
 from .._data.classes import plain_class
+from .._data.declared import exact_text, find_columns, read_declared, unnest
 from .._data.file_sheet import FileSheet
 from .._data.numbers import is_missing
 from .._data.reader import read
 from .._data.sheet import GROUP, Row, Sheet
 from .._data.text_files import CONTENT
+from .._declaration import Declaration
 from .._text import say
 from .._training import Input
 
@@ -52,6 +55,21 @@ def read_rows(
         sheet.answers = {**sheet.answers, "path": sheet.found["path"]}
     sheet.answers = {key: value for key, value in sheet.answers.items() if key not in FORMAT_ANSWERS}
     return sheet
+
+
+def read_task_rows(path: Path, options: Mapping[str, Any], answers: Mapping[str, str]) -> Sheet:
+    """Read a file for the task that a chat workload's options declare."""
+    sheet = read_declared(path, [str(options["target"])], answers)
+    unnest(sheet, [options.get("group", "")])
+    sheet.answers = {key: value for key, value in answers.items() if key not in FORMAT_ANSWERS}
+    return sheet
+
+
+def identify_by_input(sheet: Sheet, task: Declaration, answers: Mapping[str, str]) -> None:
+    sheet.answers = {**sheet.answers, **answers}
+    inputs, _ = find_columns(view := replace(sheet, found={}), task, needs_target=True)
+    for (_, row), (_, flat) in zip(sheet.rows, view.rows, strict=True):
+        row[IDENTITY] = json.dumps([exact_text(flat.get(column)).split() for column in inputs])
 
 
 def read_texts(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:

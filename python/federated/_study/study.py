@@ -21,9 +21,10 @@ from .._data.dates import first_part
 from .._data.numbers import decimal_sign
 from .._data.sheet import GROUP, WARNING
 from .._results.forms import BASE_FILE
+from .._results.training_file import COLUMNS
 from .._site import dataset
 from .._site.consent.gaps import repeated_people
-from .._text import say
+from .._text import say, short_list
 from .._training import descriptor_of
 from ..errors import FederatedError
 from ..recipes import Examples, Recipe, recipe_in
@@ -33,12 +34,16 @@ from ..recipes.loop import EXACT_MEAN
 from .baselines import Baselines
 from .comparing import ModelComparison
 from .figures import FEDERATED
-from .notes import Notes
+from .notes import Notes, first_sentence
 from .partition import write_part
 from .plots import model_plots
 from .reading import IDENTITY
 
 ROW_GROUP = "group of the test row"
+# The answers that name the columns of a chat model's prompts and answers.
+PROMPT_KEYS = ("prompt", "completion", "input", "system", "history", "tools", "messages")
+# The beginnings of the notes on what a chat model does not see.
+REPLACED, STRIPPED = ("Masked before", "Redacted before"), "Stripped from"
 
 
 @dataclass
@@ -83,6 +88,27 @@ class Study:
         notes = [*reading.sheet.notes, *reading.examples.note.splitlines(), *repeated_people(self.recipe, reading)]
         say(f"  {name}: {counts_text(reading.examples)}")
         self.notes.say((note for note in notes if note.startswith(WARNING)), site=name)
+        for note in notes:
+            if note.startswith(REPLACED):
+                say(f"    {first_sentence(note)}")
+
+    def first_example(self) -> Iterator[str]:
+        """Show how the first site's rows reach a chat model."""
+        name, reading = next(iter(self.sites.items()))
+        unused = [column for column in reading.sheet.columns if column not in reading.columns]
+        yield f"  Columns used at {name}: {', '.join(reading.columns)}. Not used: {short_list(unused) or 'none'}."
+        yield from (f"  {note}" for note in reading.sheet.notes if note.startswith(STRIPPED))
+        if self.recipe._site_context.masks and not self.recipe._site_context.redacts:
+            yield "  To learn identifiers and long numbers as they are, add --option mask=false."
+        yield "  The model will see:"
+        yield from (f"    {line}" for line in self.recipe.show(reading.examples.trained[0]).split("\n"))
+
+    def save_columns(self, out: Path) -> None:
+        """Let fed ask read a file as the first site read its own."""
+        sheet = next(iter(self.sites.values())).sheet
+        columns = {key: sheet.found[key] or "none" for key in PROMPT_KEYS if key in sheet.found}
+        columns |= {key: value for key, value in sheet.answers.items() if key == "strip"}
+        (out / COLUMNS).write_text(json.dumps(columns, indent=2) + "\n")
 
     def add_tests(self, sheets: Mapping[str, Sheet]) -> None:
         # The sites' rows have confirmed the answers, which these few rows need not match.

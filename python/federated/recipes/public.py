@@ -70,7 +70,7 @@ class PublicExamples:
             raise
         except FederatedError as error:
             reason = str(error).rstrip(".")
-            raise FederatedError(f'"{file}" cannot be used: {reason}. A public file must have {LIMITS}') from None
+            raise FederatedError(f'"{file}" cannot be used: {reason}') from None
         if len(self.examples) > MAX_EXAMPLES:
             raise FederatedError(f'"{file}" has {len(self.examples):,} examples, but a public file must have {LIMITS}')
         if (size := len(json.dumps(self.public_answers, ensure_ascii=False).encode())) > MAX_ANSWER_BYTES:

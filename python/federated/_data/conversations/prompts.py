@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from .. import Row, Sheet
+from ..._declaration import ADVICE
+from .. import Question, Row, Sheet
 from ..questions import TITLES, question_column
 from ..sheet import plain_name
 from .formats import (
@@ -19,9 +21,12 @@ from .formats import (
     with_speakers,
 )
 from .messages import Message, is_empty, text_of
+from .misreading import has_free_text
 
 # This column stands in where a file has no expected answers.
 NO_ANSWER = "\0answer"
+# Such a column often has what a model should write.
+OUTPUT_NAME = re.compile(r"\b(note|report|summary|abstract|translation|target|ref|reference|section text)s?$")
 
 
 class Prompt(NamedTuple):
@@ -40,10 +45,22 @@ def as_pairs(sheet: Sheet) -> Sheet:
     question = (
         not is_titled and others.named("prompt", QUESTIONS if is_dialogue else QUESTIONS[:4])
     ) or question_column(others)
+    if len(sheet.columns) > 1 and not sheet.answers.keys() & set(TITLES):
+        announce_guess(others, question, has_answers=answer is not None)
     answers = {key: value for key, value in sheet.answers.items() if key not in TITLES}
     answers |= {"prompt": question, "completion": answer if answer and answer != question else NO_ANSWER}
     rows = [Row(line, {**row, NO_ANSWER: ""}) for line, row in sheet.rows]
     return replace(sheet, columns=[*sheet.columns, NO_ANSWER], rows=rows, answers=answers, found={})
+
+
+def announce_guess(sheet: Sheet, column: str, has_answers: bool) -> None:
+    """Say which column has the questions, or ask if it may have the answers to another one."""
+    rivals = [name for name in sheet.columns if name != column and has_free_text(sheet, name)]
+    if rivals and not has_answers and OUTPUT_NAME.search(plain_name(column)):
+        text = f'"{column}" may have the answers. {ADVICE} Which column has the questions?'
+        raise Question("prompt", text, [*rivals, column])
+    if not any(f'read from the column "{column}"' in note for note in sheet.notes):
+        sheet.notes.append(f'The questions are read from the column "{column}". --answer prompt=COLUMN changes that.')
 
 
 def prompts_of(sheet: Sheet, tidies: bool) -> tuple[dict[int, Prompt], dict[int, str]]:

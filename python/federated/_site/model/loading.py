@@ -12,10 +12,14 @@ from typing import Any
 
 from safetensors import safe_open
 
+from ..._bases.contents import json_object
 from ..._results import predictor
+from ..._results.chat_predictor import ChatPredictor
 from ..._results.origins import PREFIX, origin_of
+from ..._results.prompts import PromptReader
+from ..._results.training_file import COLUMNS, training_of
 from ..._results.unmerged import UNMERGED
-from ..._training import descriptor_of
+from ..._training import TrainingSpec, descriptor_of
 from ...errors import FederatedError
 from ..site import all_sites, readable_sites
 from .install import installed, site_answers, write_model
@@ -23,9 +27,9 @@ from .lookup import model_in_use, site_of, tenant_model
 
 
 def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = False, site_maps: bool = True) -> Any:
-    """Load a model that predicts from a table, a text or an image, and return its predictor. Needs no coordinator.
+    """Load the model of any built-in recipe, and return its predictor. Needs no coordinator.
 
-    Every predictor has `predict()`, `target`, `class_names` and `net`. See `Predictor`.
+    Every predictor has `predict()`, `target`, `class_names` and `net`. See `Predictor` and `ChatPredictor`.
 
     Args:
         folder: A model's folder, a downloaded file, or the name of a workload that a site on this machine has joined.
@@ -46,6 +50,8 @@ def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = Fals
 def load_folder(folder: Path, site_maps: bool = True) -> Any:
     """Return a folder's predictor. A site's own table model gets the maps that the site has now."""
     loaded = predictor.load(folder)
+    if isinstance(loaded, ChatPredictor) and site_maps:
+        loaded._reader = prompt_reader(training_of(folder), folder)
     if not isinstance(loaded, predictor.Predictor):
         return loaded
     if not site_maps:
@@ -53,6 +59,14 @@ def load_folder(folder: Path, site_maps: bool = True) -> Any:
     elif site := site_of(folder):
         loaded._site_answers = site_answers(loaded._training, site.settings)
     return loaded
+
+
+def prompt_reader(training: dict[str, Any], folder: Path | None) -> PromptReader:
+    """Return the reader of a chat model's prompts, with the column names of its site or its simulation."""
+    task = TrainingSpec.parse(training).declaration
+    if folder and (site := site_of(folder)):
+        return PromptReader(task, site.settings.answers, site.settings.tidies)
+    return PromptReader(task, json_object(folder / COLUMNS) if folder else {})
 
 
 @contextlib.contextmanager

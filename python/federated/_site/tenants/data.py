@@ -81,7 +81,14 @@ class TenantData(SiteData):
     def source(self) -> Source:
         settings, how = self.site.settings, self.tenants.tenancy
         return Source(
-            Path(settings.file), self.recipe.columns, settings.answers, how.column, how.list, how.role, how.setting
+            Path(settings.file),
+            self.recipe.columns,
+            settings.answers,
+            how.column,
+            how.list,
+            how.role,
+            how.setting,
+            keeps_space=settings.spec.declaration is not None,
         )
 
     def load(self, file: Path, in_session: bool) -> None:

@@ -10,9 +10,11 @@ from typing import Any
 from ..._data import Sheet
 from ..._data.conversations.formats import Talk, conversations
 from ..._data.conversations.messages import learned, problem, with_system
+from ..._data.conversations.misreading import warn_of_misreading
 from ..._data.file_sheet import FileSheet
 from ..._data.text_files import CONTENT
 from ...errors import FederatedError
+from ..examples import RowSources
 from ..privacy import as_part_of
 from ..recipe import Examples
 from .encoding import ChatEncoding, TooLong
@@ -73,7 +75,7 @@ class ExampleMaker:
     def from_conversations(self, sheet: Sheet) -> Examples:
         recipe, redactor = self.recipe, self.redactor
         read, left_out = self.read(sheet)
-        sources = find_sources(recipe, sheet, read)
+        sources = self.sources(sheet, read)
         units = sources.conversations if recipe.privacy and not recipe.protects_persons else {}
         # Such rows could belong to any conversation.
         left_out |= {line: "its conversation's ID is missing" for line, key in units.items() if key == ""}
@@ -97,8 +99,7 @@ class ExampleMaker:
         stored |= {line: as_part_of(units[line], stored[line]) for line in units.keys() & stored.keys()}
         examples.trained, examples.held_out = ([stored[line] for line in side] for side in (lines, held_lines))
         examples.sources = sources
-        reads_authors = redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
-        notes = list(notes_on(sheet, list(found.values()), recipe.encoder, remarks, reads_authors))
+        notes = self.notes(sheet, list(found.values()), remarks)
         notes += system_notes(read.values()) if self.context.system else ()
         notes += redactor.identifier_notes(found.values(), recipe.is_built_in)
         examples.note = "\n".join([*notes, *redactor.count_phrases(recipe, sheet, examples, lines)])
@@ -108,7 +109,20 @@ class ExampleMaker:
             # A session that chooses record-level privacy evaluates no chat model.
             is_evaluated = not recipe.privacy or bool(recipe._spec.privacy)
             drop_trained_conversations(sheet, examples, lines, held_lines, is_evaluated)
+        self.warn(sheet, {line: read[line] for line in stored if line not in examples.left_out}, held_lines)
         return examples
+
+    def sources(self, sheet: Sheet, talks: dict[int, Talk]) -> RowSources:
+        return find_sources(self.recipe, sheet, talks)
+
+    def notes(self, sheet: Sheet, talks: list[list[Any]], remarks: Counter[str]) -> list[str]:
+        reads_authors = self.redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
+        return list(notes_on(sheet, talks, self.recipe.encoder, remarks, reads_authors))
+
+    def warn(self, sheet: Sheet, talks: dict[int, Talk], held_lines: Sequence[int]) -> None:
+        # A custom recipe may use further columns, and cannot declare a task.
+        if self.recipe.is_built_in:
+            warn_of_misreading(sheet, talks, set(held_lines))
 
     def read(self, sheet: Sheet) -> tuple[dict[int, Talk], dict[int, str]]:
         recipe, layout = self.recipe, self.context.layout

@@ -30,9 +30,12 @@ from ..._bases.workload_template import workload_template
 from ..._data import Sheet
 from ..._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
 from ..._data.conversations.messages import learned
+from ..._data.declared import read_declared
 from ..._data.file_sheet import FileSheet
 from ..._data.identifiers import Detector
 from ..._data.text_files import read_texts, without_copies
+from ..._declaration import DEFAULT_MAX_LENGTH
+from ..._declaration import OPTIONS as DECLARATION_OPTIONS
 from ..._models.task import Task
 from ..._text import one_line
 from ..._version import is_older
@@ -43,6 +46,7 @@ from ..loop import batches, micro_batches, within_memory
 from ..lora import resolve_targets
 from ..public import MAX_CORRECTED_TOKENS
 from ..recipe import Examples
+from .declared import DeclaredExampleMaker
 from .encoding import ChatEncoding
 from .examples import CUT, FIRST_ANSWERS, GREETING, ExampleMaker, reads_as_built_in, without_greeting
 from .fused import fuse_layers
@@ -62,7 +66,7 @@ MAX_PACKED_LENGTHS = WeakKeyDictionary[Any, float]()
 class Chat(ChatEncoding, LoraRecipe):
     """Revision 1, and the class to extend. It prompts with the base's chat template as it is."""
 
-    columns = (*CONVERSATIONS, "prompt", "completion", "text", "role", *QUESTIONS, *ANSWERS)
+    columns: Sequence[str] = (*CONVERSATIONS, "prompt", "completion", "text", "role", *QUESTIONS, *ANSWERS)
     options = {"rank": 8, "longest": 512, "group": ""}
     config = {"local_epochs": 3, "learning_rate": 5e-4, "batch_size": 8}
     _tuning_rate = 2e-4
@@ -126,11 +130,15 @@ class Chat(ChatEncoding, LoraRecipe):
         return identifiers(example, detector)
 
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        if self._spec.declaration:
+            return read_declared(path, self.columns, answers)
         if not reads_as_built_in(self):
             return super()._read_rows(path, answers)
         return without_copies(read_texts(path, self.columns, answers, self.cache_file))
 
     def examples(self, sheet: Sheet) -> Examples:
+        if task := self._spec.declaration:
+            return DeclaredExampleMaker(self, self._redactor, task).from_conversations(sheet)
         maker = ExampleMaker(self, self._redactor)
         return maker.from_documents(sheet) if isinstance(sheet, FileSheet) else maker.from_conversations(sheet)
 
@@ -260,13 +268,16 @@ class ChatRevision2(Chat):
     recipe_revision = 2
     options = {
         "rank": 8,
-        "max_length": 512,
+        "max_length": DEFAULT_MAX_LENGTH,
         "reasoning": False,
         "load_in_4bit": False,
         "group": "",
         "mask": False,
         "redact": False,
         "target_modules": "",
+        "inputs": (),
+        "target": "",
+        "system": "",
     }
     # With more local epochs each site overfits its own data before the updates are averaged.
     config = {"local_epochs": 1, "learning_rate": 5e-4, "batch_size": 4}
@@ -279,6 +290,10 @@ class ChatRevision2(Chat):
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
+        if task := self._spec.declaration:
+            self.columns = task.columns
+        elif self.options is ChatRevision2.options and self._spec.options.keys() & DECLARATION_OPTIONS:
+            raise FederatedError("a custom recipe reads its own rows, so it cannot declare a task")
         for name in ("mask", "redact") if self.options is ChatRevision2.options else ():
             if (value := self.given[name]) is not False and not (value is True and self.is_built_in):
                 allowed = "true or false" if self.is_built_in else "false in a custom recipe"

@@ -9,6 +9,7 @@ from random import Random
 from typing import Any
 
 from ...._data import Sheet
+from ...._data.declared import answer_key
 from ...._data.identifiers import Detector
 from ...._data.sheet import GROUP
 from ...context import SiteContext
@@ -69,6 +70,9 @@ class Redactor:
         sources += examples.sources.of(lines)
         are_documents = all(talk[0]["role"] == "text" for talk in talks)
         authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), context.tidies)
+        if authors and (task := recipe._spec.declaration):
+            # A declared column of answers may be called "agent".
+            authors.pop(sheet.found[answer_key(task.target)], None)
         # A site's own model may sign with the site's names.
         names = set[str]().union(*authors.values()) if authors and not context.is_tuning else set[str]()
         spares_values = context.rules.reads_newest

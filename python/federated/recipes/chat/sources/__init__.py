@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ...._data import Sheet
 from ...._data.conversations.formats import Talk
-from ...._data.conversations.id_columns import candidates, columns_of
+from ...._data.conversations.id_columns import IdColumn, candidates, columns_of
 from ...._data.conversations.units import PERSON, stored_unit
 from ...examples import RowSources
 from ...recipe import Recipe
@@ -17,7 +17,8 @@ from .customers import counted_columns, rows_per_person, split_by_person
 
 def find_sources(recipe: Recipe, sheet: Sheet, talks: Mapping[int, Talk]) -> RowSources:
     """Return the sources of the rows, record the choices in the layout, and set the origins that a new site splits."""
-    context, group = recipe._site_context, recipe.group_column(sheet)
+    context = recipe._site_context
+    recipe.group_column(sheet)
     sheet.found.update({key: sheet.found.get(key, "") for key in ("conversation", PERSON) if key in sheet.answers})
     if not talks:
         return RowSources()
@@ -29,7 +30,20 @@ def find_sources(recipe: Recipe, sheet: Sheet, talks: Mapping[int, Talk]) -> Row
         # A person includes their conversations, so nobody needs to settle those.
         view = replace(sheet, notes=[], doubts=[]) if recipe._spec.privacy_unit == "person" else sheet
         sources = ConversationFinder(view, talks, columns, unused, context).sources()
-    if context.rules.splits_by_origin and group is None:
+    return with_customers(sources, recipe, sheet, talks, columns, unused)
+
+
+def with_customers(
+    sources: RowSources,
+    recipe: Recipe,
+    sheet: Sheet,
+    talks: Mapping[int, Talk],
+    columns: Mapping[str, IdColumn],
+    unused: list[IdColumn],
+) -> RowSources:
+    """Add the persons behind the rows to their conversations."""
+    context = recipe._site_context
+    if context.rules.splits_by_origin and recipe.group_column(sheet) is None:
         split_by_person(sheet, talks, columns, context.layout)
     others = [one for one in unused if one.name != sources.conversation_key]
     return replace(

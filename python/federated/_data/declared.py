@@ -1,0 +1,97 @@
+"""Reads the columns of a declared task. One row is one example, and nothing in it is guessed or removed."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterable, Mapping
+from pathlib import Path
+from typing import Any
+
+from .._declaration import Declaration
+from ..errors import FederatedError
+from .conversations.messages import text_of
+from .conversations.prompts import Prompt
+from .lists import parsed
+from .reader import read
+from .sheet import FILE_ANSWERS, Row, Sheet
+from .summary import lines_of
+from .white_space import untrimmed
+
+# These keys of --answer have another meaning.
+RESERVED = (*FILE_ANSWERS, "conversation", "person", "author", "role")
+# Databases export a missing value so. Other words, such as N/A and null, can be real answers.
+NULLS = ("", "NULL", "\\N")
+
+
+def read_declared(path: Path, names: Iterable[str], answers: Mapping[str, str]) -> Sheet:
+    """Read a table whose header has some of these names."""
+    return read(path, list(names), answers, keeps_space=True)
+
+
+def answer_key(name: str) -> str:
+    """Return the key of --answer with which a site names its own column for a declared one."""
+    return f"column:{name}" if name in RESERVED else name
+
+
+def unnest(sheet: Sheet, names: Collection[str]) -> None:
+    """Replace each object that a name such as "translation.en" leads into by a column for each of its fields."""
+    for name in names:
+        for path in (name[:at] for at, char in enumerate(name) if char == "."):
+            for column in () if sheet.matches(name) else sheet.matches(path):
+                add_fields(sheet, column, keeps_object=path in names)
+
+
+def add_fields(sheet: Sheet, column: str, keeps_object: bool) -> None:
+    rows, added = [], dict[str, Any]()
+    for line, row in sheet.rows:
+        cell = parsed(row.get(column))
+        fields = {f"{column}.{key}": value for key, value in cell.items()} if isinstance(cell, dict) else {}
+        rows.append(Row(line, {**row, **fields}))
+        added |= fields
+    if added:
+        at = sheet.columns.index(column)
+        names = [*sheet.columns[: at + 1], *added, *sheet.columns[at + 1 :]]
+        sheet.rows, sheet.columns = rows, [name for name in dict.fromkeys(names) if keeps_object or name != column]
+
+
+def exact_text(cell: Any) -> str:
+    """Return a cell's text with its white space, or "" for a missing value."""
+    text = text_of(untrimmed(cell))
+    is_missing = text.strip() in NULLS or (isinstance(cell, float) and math.isnan(cell))
+    return "" if is_missing else text
+
+
+def find_columns(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[list[str], str | None]:
+    """Return the file's names for the inputs and for the answer."""
+    unnest(sheet, [sheet.answers.get(answer_key(name), name) for name in task.columns])
+    inputs = [sheet.need(answer_key(name), f'the input "{name}"', name) for name in task.inputs]
+    target = sheet.find(answer_key(task.target), task.target)
+    if target is None and needs_target:
+        raise sheet.which_column(answer_key(task.target), f'the answer "{task.target}"')
+    for column in inputs:
+        if [*inputs, target].count(column) > 1:
+            raise FederatedError(
+                f'the column "{column}" stands for more than one of {", ".join(task.columns)};'
+                " give each its own with --answer NAME=COLUMN"
+            )
+    return inputs, target
+
+
+def declared_prompts(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[dict[int, Prompt], dict[int, str]]:
+    """Return each row's prompt with its answer, and the reason for each row that has none."""
+    inputs, target = find_columns(sheet, task, needs_target)
+    prompts, left_out, gaps = {}, {}, dict[str, list[int]]()
+    for line, row in sheet.rows:
+        texts = {column: exact_text(row.get(column)) for column in inputs}
+        answer = exact_text(row.get(target)) if target else ""
+        if not any(texts.values()):
+            left_out[line] = f"the input is empty ({', '.join(inputs)})"
+        elif needs_target and not answer:
+            left_out[line] = f"the answer is empty ({target})"
+        else:
+            prompts[line] = Prompt(task.prompt(list(texts.values())), answer or None)
+            for column in (name for name, text in texts.items() if not text):
+                gaps.setdefault(column, []).append(line)
+    for column, lines in gaps.items():
+        sheet.warn(f'the input "{column}" is empty in {lines_of(lines)}, so the model sees only the other inputs.')
+    return prompts, left_out

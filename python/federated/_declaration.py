@@ -1,0 +1,66 @@
+"""Defines the task that a chat workload declares, and builds its prompts for training and for every later use."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from .errors import FederatedError
+
+RELEASE = "0.9.0"
+OPTIONS = ("inputs", "target", "system")
+DEFAULT_MAX_LENGTH = 512
+# Every warning about a guessed task ends with this.
+ADVICE = "A workload that declares its task (--like FILE --target COLUMN) needs no guesses."
+
+
+@dataclass(frozen=True)
+class Declaration:
+    """Names the input columns in order, the answer column, and the system message, which may be empty."""
+
+    inputs: tuple[str, ...]
+    target: str
+    system: str = ""
+    max_length: int = DEFAULT_MAX_LENGTH
+
+    @classmethod
+    def parse(cls, options: Mapping[str, Any]) -> Declaration | None:
+        """Return the declaration in a workload's options, or None if they have none."""
+        if not (given := [name for name in OPTIONS if name in options]):
+            return None
+        if "inputs" not in options or "target" not in options:
+            raise FederatedError(
+                f'the option "{given[0]}" needs a declared task: draft one with --like FILE --target COLUMN, or give'
+                ' both of the options "inputs" and "target"'
+            )
+        inputs, target, system = input_names(options["inputs"]), options["target"], options.get("system", "")
+        if not isinstance(target, str) or not target.strip() or target in inputs:
+            raise FederatedError(f'option "target" is {target!r:.80}, but must name a column that is not an input')
+        if not isinstance(system, str):
+            raise FederatedError(f'option "system" is {system!r:.80}, but must be a text')
+        return cls(inputs, target, system, options.get("max_length", DEFAULT_MAX_LENGTH))
+
+    @property
+    def columns(self) -> tuple[str, ...]:
+        return (*self.inputs, self.target)
+
+    def prompt(self, texts: Sequence[str]) -> list[dict[str, Any]]:
+        """Return the messages that ask for an answer. Several inputs each follow their name."""
+        named = (f"{name}:\n{text}" for name, text in zip(self.inputs, texts, strict=True))
+        question = {"role": "user", "content": texts[0] if len(self.inputs) == 1 else "\n\n".join(named)}
+        return [{"role": "system", "content": self.system}, question] if self.system else [question]
+
+    @property
+    def form(self) -> str:
+        """The user's message, with a placeholder for each input."""
+        return str(self.prompt([f"{{{name}}}" for name in self.inputs])[-1]["content"])
+
+
+def input_names(given: Any) -> tuple[str, ...]:
+    """Parse the option "inputs", which is a list or a text with commas."""
+    names = [name.strip() for name in given.split(",")] if isinstance(given, str) else given
+    are_names = isinstance(names, (list, tuple)) and all(isinstance(name, str) and name.strip() for name in names)
+    if not are_names or not names or len(set(names)) < len(names):
+        raise FederatedError(f'option "inputs" is {given!r:.80}, but must list one or more different column names')
+    return tuple(names)

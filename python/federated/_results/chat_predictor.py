@@ -1,0 +1,128 @@
+"""Answers texts, rows and files with a language model, for programs and for fed ask."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from os.path import exists
+from pathlib import Path
+from typing import Any
+
+from .._bases.contents import json_object
+from .._models.model import is_a
+from .._tables import Table
+from .._training import TrainingSpec
+from ..errors import FederatedError
+from .answers import Answer, Answerer
+from .predictions import sheet_of_records
+from .prompts import PromptReader
+from .unmerged import UNMERGED
+
+
+def has_language_model(folder: Path) -> bool:
+    kinds = json_object(folder / "config.json").get("architectures") or [""]
+    return (folder / UNMERGED).exists() or kinds[0].endswith(("CausalLM", "LMHeadModel", "ConditionalGeneration"))
+
+
+def cut_note(answer: Answer) -> str:
+    return f"the answer was cut off after {answer.cut_after} tokens"
+
+
+@dataclass
+class Answers:
+    """Holds one model's answers by line, and the reason for each prompt that got none."""
+
+    texts: dict[int, str] = field(default_factory=dict)
+    refused: dict[int, str] = field(default_factory=dict)
+    cut: dict[int, str] = field(default_factory=dict)
+
+    def summary(self, option: str) -> Iterator[str]:
+        if self.cut:
+            yield (
+                f"{len(self.cut):,} of {len(self.texts):,} answers were cut off at the limit on their length."
+                f" Raise {option}, as far as the model's context allows."
+            )
+
+
+def answer_all(
+    answerer: Answerer,
+    questions: Mapping[int, Any],
+    max_new_tokens: int,
+    on_progress: Callable[[int, int], None] = lambda done, total: None,
+) -> Answers:
+    result, encoded = Answers(), {}
+    for line, question in questions.items():
+        try:
+            encoded[line] = answerer.encode(question)
+        except FederatedError as error:
+            result.refused[line] = str(error)
+    for line, answer in answerer.answers(encoded, max_new_tokens):
+        result.texts[line] = str(answer)
+        if answer.cut_after:
+            result.cut[line] = cut_note(answer)
+        on_progress(len(result.texts), len(encoded))
+    return result
+
+
+class ChatPredictor:
+    """Generates answers as `fed ask` does. `load()` returns one for a chat model.
+
+    Attributes:
+        target: The key of the answer in each result: the declared answer column, or else "answer".
+        net: The transformers model.
+        tokenizer: Its tokenizer.
+    """
+
+    def __init__(self, training: Mapping[str, Any], net: Any, tokenizer: Any) -> None:
+        task = TrainingSpec.parse(training).declaration
+        self._answerer, self._reader = Answerer(net, tokenizer, keeps_space=task is not None), PromptReader(task)
+        self.net, self.tokenizer = self._answerer.net, tokenizer
+        # Each result has a "note" of its own.
+        self.target = task.target if task and task.target != "note" else "answer"
+        self.class_names: list[str] = []
+
+    def predict(self, rows: Any, *, answers: Mapping[str, str] | None = None, max_new_tokens: int | None = None) -> Any:
+        """Answer each text or row.
+
+        Args:
+            rows: A list of texts, a list of dicts, a pandas DataFrame, or the path of a data file.
+            answers: Answers to questions about the columns or the file's format, as for `fed ask --answer`.
+            max_new_tokens: The longest answer. Defaults to the `max_length` of a declared task, and otherwise to 200.
+
+        Returns:
+            A row for each input, with the answer and a `note` that says if it was cut off or why it is None. For a
+            DataFrame the result is a DataFrame with the same index, and otherwise a list of dicts.
+        """
+        limit = self._reader.max_new_tokens if max_new_tokens is None else max_new_tokens
+        if not isinstance(limit, int) or limit < 1:
+            raise FederatedError(f"max_new_tokens must be an integer of at least 1, but is {limit!r:.40}")
+        is_frame = is_a(rows, "pandas", "DataFrame")
+        given = rows.astype(object).where(rows.notna(), None).to_dict("records") if is_frame else rows
+        questions, reasons = self._questions(given, answers or {})
+        result = answer_all(self._answerer, questions, limit)
+        for problem in result.summary("max_new_tokens"):
+            warnings.warn(problem, stacklevel=2)
+        notes = reasons | result.refused | result.cut
+        lines = sorted({*questions, *reasons})
+        table = Table({self.target: result.texts.get(line), "note": notes.get(line, "")} for line in lines)
+        return table.frame().set_axis(rows.index) if is_frame else table
+
+    def _questions(self, rows: Any, answers: Mapping[str, str]) -> tuple[dict[int, Any], dict[int, str]]:
+        if isinstance(rows, Mapping) or (isinstance(rows, str) and not exists(rows)):
+            raise FederatedError(f"{rows!r:.60} is no file; to answer one text or row, pass it in a list")
+        task, rows = self._reader.task, rows if isinstance(rows, (str, Path)) else list(rows)
+        if isinstance(rows, (str, Path)):
+            sheet = self._reader.read(Path(rows), answers)
+        elif not all(isinstance(row, str) for row in rows):
+            sheet = sheet_of_records(rows, answers)
+        elif rows and task and len(task.inputs) == 1:
+            sheet = sheet_of_records([{task.inputs[0]: text} for text in rows], answers)
+        else:
+            return dict(enumerate(map(self._reader.question, rows))), {}
+        prompts, reasons = self._reader.prompts(sheet)
+        for note in sheet.warnings:
+            warnings.warn(note, stacklevel=3)
+        if not self._answerer.chats:
+            raise FederatedError("the model has no chat template, so it takes only a list of texts")
+        return {line: prompt.messages for line, prompt in prompts.items()}, reasons

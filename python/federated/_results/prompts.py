@@ -1,0 +1,82 @@
+"""Turns questions and files into a chat model's prompts, in the way in which its training data were read."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from .._data import Row, Sheet
+from .._data.conversations.prompts import Prompt, prompts_of
+from .._data.declared import answer_key, declared_prompts, read_declared
+from .._data.documents.formats import DOCUMENT_SUFFIXES, PLAIN_SUFFIXES
+from .._data.file_sheet import FileSheet
+from .._data.folders import is_parquet_folder
+from .._data.lists import parsed
+from .._data.questions import TITLES, with_header
+from .._data.sheet import INTERNAL, MAP
+from .._data.text_files import CONTENT, texts_to_classify
+from .._declaration import Declaration
+from ..errors import FederatedError
+
+MAX_NEW_TOKENS = 200
+
+
+@dataclass(frozen=True)
+class PromptReader:
+    task: Declaration | None = None
+    # The answers with which a site or a simulation read its training data.
+    saved: Mapping[str, str] = field(default_factory=dict)
+    tidies: bool = True
+
+    @property
+    def max_new_tokens(self) -> int:
+        return self.task.max_length if self.task else MAX_NEW_TOKENS
+
+    def read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        is_document = path.suffix.lower() in set(DOCUMENT_SUFFIXES) - set(PLAIN_SUFFIXES)
+        if self.task and not is_document and (not path.is_dir() or is_parquet_folder(path)):
+            return read_declared(path, self.task.columns, answers)
+        sheet = texts_to_classify(path, TITLES, answers)
+        return sheet if isinstance(sheet, FileSheet) else with_header(sheet)
+
+    def question(self, text: str) -> Any:
+        """Return the prompt for one text. For a task with several inputs, it must be a JSON object with all."""
+        if self.task is None:
+            return text
+        row = {self.task.inputs[0]: text} if len(self.task.inputs) == 1 else parsed(text)
+        if not isinstance(row, dict):
+            raise FederatedError(
+                f"the model takes the inputs {', '.join(self.task.inputs)}; give a JSON object or a file with them"
+            )
+        prompts, reasons = declared_prompts(Sheet(list(row), [Row(1, row)]), self.task, needs_target=False)
+        if reasons:
+            raise FederatedError(reasons[1])
+        return prompts[1].messages
+
+    def prompts(self, sheet: Sheet) -> tuple[dict[int, Prompt], dict[int, str]]:
+        """Return each line's prompt with its expected answer, and the reason for each line that has no prompt."""
+        rejected = {row.line: reason for row, reason in sheet.rejected}
+        if isinstance(sheet, FileSheet):
+            return {line: Prompt(self.question(row[CONTENT]), None) for line, row in sheet.rows}, rejected
+        view = replace(sheet, answers={**self.answers_for(sheet), **sheet.answers})
+        if self.task:
+            prompts, reasons = declared_prompts(view, self.task, needs_target=False)
+        else:
+            prompts, reasons = prompts_of(view, self.tidies)
+        view.refuse_unused_answers(sheet.answers)
+        return prompts, rejected | reasons
+
+    def answers_for(self, sheet: Sheet) -> dict[str, str]:
+        """Return those of the saved answers that fit this file."""
+        if self.task:
+            own = {key: self.saved[key] for key in map(answer_key, self.task.columns) if key in self.saved}
+            return {key: name for key, name in own.items() if sheet.matches(name) or sheet.matches(name.split(".")[0])}
+        if sheet.answers.keys() & set(TITLES):
+            return {}
+        return {
+            key: value
+            for key, value in self.saved.items()
+            if value in (*sheet.columns, "none") or key.startswith((MAP, INTERNAL, "strip"))
+        }

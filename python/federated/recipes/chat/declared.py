@@ -1,0 +1,110 @@
+"""Makes the examples of a declared task. They share the split and redaction, but none of the helpdesk rules."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from ..._data import Sheet
+from ..._data.conversations.formats import Talk
+from ..._data.conversations.id_columns import candidates, columns_of
+from ..._data.conversations.layout import NONE
+from ..._data.conversations.messages import with_system
+from ..._data.conversations.units import PERSON
+from ..._data.declared import answer_key, declared_prompts, unnest
+from ..._data.encodings import HALF_PAIR, has_half_pair
+from ..._declaration import Declaration
+from ...errors import FederatedError
+from ..examples import Examples, RowSources
+from .encoding import ChatEncoding, TooLong
+from .examples import ExampleMaker
+from .mask import Unlearnable
+from .redaction.redactor import Redactor
+from .sources import with_customers
+from .sources.conversations import ConversationFinder
+
+
+def declared_talks(sheet: Sheet, task: Declaration) -> tuple[dict[int, Talk], dict[int, str]]:
+    """Return each row's messages, and the reason for each row that has none."""
+    prompts, left_out = declared_prompts(sheet, task, needs_target=True)
+    talks = {}
+    for line, (prompt, answer) in prompts.items():
+        messages = [*prompt, {"role": "assistant", "content": answer}]
+        if has_half_pair(messages):
+            left_out[line] = HALF_PAIR
+            continue
+        talks[line] = Talk(messages, messages)
+        # The several answers to one input stay on one side of the split.
+        talks[line].origin = ["input", *prompt[-1]["content"].split()]
+    return talks, left_out
+
+
+class DeclaredExampleMaker(ExampleMaker):
+    def __init__(self, recipe: ChatEncoding, redactor: Redactor, task: Declaration) -> None:
+        super().__init__(recipe, redactor)
+        self.task = task
+        self.excess_lengths: list[int] = []
+        self.answer_tokens = self.lost_tokens = 0.0
+
+    def from_conversations(self, sheet: Sheet) -> Examples:
+        try:
+            return super().from_conversations(sheet)
+        except FederatedError as error:
+            if type(error) is FederatedError and self.excess_lengths:
+                raise FederatedError(f"{error}. {self.length_advice()}") from None
+            raise
+
+    def read(self, sheet: Sheet) -> tuple[dict[int, Talk], dict[int, str]]:
+        sheet.found.clear()
+        unnest(sheet, [*self.task.columns, *sheet.answers.values(), self.recipe.given["group"]])
+        return declared_talks(sheet, self.task)
+
+    def sources(self, sheet: Sheet, talks: dict[int, Talk]) -> RowSources:
+        """Join rows into conversations only if the site has named their column."""
+        self.recipe.group_column(sheet)
+        sheet.found.update({key: "" for key in ("conversation", PERSON) if key in sheet.answers})
+        if not talks:
+            return RowSources()
+        columns = columns_of(sheet, talks)
+        inputs = [columns[sheet.found[answer_key(name)]] for name in self.task.inputs]
+        ids = candidates(sheet, columns) + [one for one in inputs if one.has_ids_of_sources]
+        sources = RowSources()
+        if answer := sheet.answers.get("conversation"):
+            # The finder splits by its unit, which for single rows would separate the answers to one input.
+            own = {line: Talk(talk, talk) for line, talk in talks.items()} if answer == NONE else talks
+            sources = replace(ConversationFinder(sheet, own, columns, ids, self.context).sources(), offered_key=None)
+        return with_customers(sources, self.recipe, sheet, talks, columns, ids)
+
+    def fitted(self, talk: Sequence[Any]) -> tuple[list[Any], list[str]]:
+        messages = with_system(list(talk), self.context.system)
+        reason = self.encoding_problem(messages)
+        if not reason or isinstance(reason, TooLong):
+            self.answer_tokens += self.recipe.example_weight(messages)
+        if isinstance(reason, TooLong):
+            self.lost_tokens += self.recipe.example_weight(messages)
+            self.excess_lengths.append(reason.length)
+        if reason:
+            raise Unlearnable(str(reason))
+        return messages, []
+
+    def notes(self, sheet: Sheet, talks: list[list[Any]], remarks: Counter[str]) -> list[str]:
+        return []
+
+    def warn(self, sheet: Sheet, talks: dict[int, Talk], held_lines: Sequence[int]) -> None:
+        if self.excess_lengths:
+            sheet.warn(
+                f"rows that are too long are left out: {len(self.excess_lengths):,}, with"
+                f" {self.lost_tokens / self.answer_tokens:.1%} of the answers' tokens. {self.length_advice()}"
+            )
+        indented = next((talk for talk in talks.values() if talk[-1]["content"].startswith(("  ", "\t"))), None)
+        if indented and indented[-1]["content"].rstrip() not in self.recipe.encoder.completion(indented):
+            sheet.warn("the base's chat template removes the indentation of an answer's first line.")
+
+    def length_advice(self) -> str:
+        longest, context = max(self.excess_lengths), self.recipe.context_length
+        advice = f"All would fit a workload with --option max_length={longest}"
+        return (
+            f"{advice}, on a base with a context of more than {context} tokens." if longest > context else f"{advice}."
+        )
