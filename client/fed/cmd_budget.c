@@ -6,7 +6,7 @@
 
 #include "commands.h"
 #include "options.h"
-#include "round/record_budget.h"
+#include "round/budget/account.h"
 #include "round/record_privacy.h"
 
 static const char usage[] =

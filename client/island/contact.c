@@ -13,7 +13,7 @@
 #include "common/log.h"
 #include "common/stop.h"
 #include "common/text.h"
-#include "round/record_budget.h"
+#include "round/budget/account.h"
 #include "round/rounds.h"
 
 void

@@ -15,7 +15,7 @@
 #include "model/download.h"
 #include "model/modelfile.h"
 #include "round/feedback.h"
-#include "round/record_budget.h"
+#include "round/budget/account.h"
 #include "round/record_privacy.h"
 #include "server/session.h"
 

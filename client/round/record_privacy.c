@@ -15,7 +15,7 @@
 
 #include "common/file.h"
 #include "common/json.h"
-#include "round/record_budget.h"
+#include "round/budget/account.h"
 
 #define OPTION "--record-privacy"
 #define MAX_TERMS 65536

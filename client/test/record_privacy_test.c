@@ -10,9 +10,9 @@
 
 #include "check.h"
 #include "common/file.h"
-#include "round/record_budget.h"
+#include "round/budget/account.h"
 #include "round/record_privacy.h"
-#include "round/record_shared.h"
+#include "round/budget/shared.h"
 
 static char dir[] = "/tmp/fed-record-privacy-XXXXXX";
 

@@ -62,7 +62,7 @@ MOVED = {
     "server": "_client.server",
     "simulation": "_simulation.simulate",
     "site": "",
-    "site.budget": "_site.consent.budget _site.consent.ledger",
+    "site.budget": "_site.budget.accounts _site.budget.caps _site.budget.describe _site.budget.ledger",
     "site.comparing": "_site.model.compare",
     "site.consent": "_site.consent.changes _site.consent.policy _site.consent.screen",
     "site.dataset": "_site.dataset",
@@ -97,7 +97,7 @@ RENAMED = {
     "_simulation.simulate": {"Site": "SimulatedSite"},
     "_simulation.sites": {"Site": "SimulatedSite"},
     "_site.consent.dry_run": {"Rehearsal": "DryRun", "Trial": "DryRunTask", "rehearse": "dry_run"},
-    "_site.consent.ledger": {"ledger": "path"},
+    "_site.budget.ledger": {"ledger": "path"},
     "_site.invitation": {"address": "normalize_address", "authority": "fetch_ca", "digest": "code_digest"},
     "_site.model.install": {"kept": "installed", "write": "write_model"},
 }

@@ -18,7 +18,7 @@ from test_web import token
 import federated
 from federated._client.invitations import create_invitation
 from federated._site import runner
-from federated._site.consent import ledger
+from federated._site.budget import ledger
 from federated._site.gate import Gate
 from federated._site.site import open_site
 

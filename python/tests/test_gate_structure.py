@@ -80,7 +80,7 @@ VALUES_IN_REASONS = {
     "masks/refuse.c": "the protocol's messages",
     "round/gate.c": "a fixed reason",
     "round/policy.c": "the policy and the task",
-    "round/record_budget.c": "the site's budget and the task",
+    "round/budget/account.c": "the site's budget and the task",
     "trainer/child.c": "the exit status or signal",
     "trainer/region.c": "a fixed reason",
     "trainer/trainer.c": "the timeout",

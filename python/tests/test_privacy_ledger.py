@@ -13,7 +13,8 @@ from test_tenants import TABLE, own_home  # noqa: F401
 
 from federated import FederatedError
 from federated._site import dataset, lifecycle
-from federated._site.consent import budget, gaps, guarantees, ledger
+from federated._site.budget import accounts, caps, describe, ledger, repair
+from federated._site.consent import gaps, guarantees
 from federated._site.settings import Budget
 from federated.recipes import recipe_of, with_privacy
 
@@ -30,7 +31,9 @@ def spent(charges, asked):
     ledger.path().parent.mkdir(parents=True, exist_ok=True)
     ledger.path().write_text("".join(f"{json.dumps({**ROUND, **charge})}\n" for charge in charges))
     own = {key: asked[key] for key in asked.keys() & {"dataset", "by"}}
-    return budget.spent({**PRIVATE["privacy"], "ledger": str(ledger.path()), "workload": "risk", "dataset": "", **own})
+    return accounts.spent(
+        {**PRIVATE["privacy"], "ledger": str(ledger.path()), "workload": "risk", "dataset": "", **own}
+    )
 
 
 RULES = {
@@ -65,9 +68,9 @@ def test_another_workload_counts_only_for_the_site():
 
 @pytest.mark.parametrize(("first", "second", "limit"), [("", "ward", 3), ("ward", "", 3), ("ward", "lab", 10)])
 def test_a_later_workload_does_not_raise_the_budget_of_overlapping_data(first, second, limit):
-    budget.save_limit(saved_site("a", training=PRIVATE, budget=Budget(first)).settings)
+    caps.save_limit(saved_site("a", training=PRIVATE, budget=Budget(first)).settings)
     later = saved_site("b", training=with_privacy(TABLE, 10, {}), budget=Budget(second))
-    assert budget.terms(later.settings, second)["site_epsilon"] == limit
+    assert accounts.terms(later.settings, second)["site_epsilon"] == limit
 
 
 def test_an_old_ledger_gets_the_rounds_of_the_journal_once():
@@ -77,10 +80,10 @@ def test_an_old_ledger_gets_the_rounds_of_the_journal_once():
     ledger.path().write_text(ledger.path().read_text() + '{"cut off')
     for number in (1, 2, 2, 3):
         site.journal.record("sending", **session, round=number, record_noise_multiplier=3.2)
-    assert "lacks 2 rounds" in next(gaps.stale_ledger(site))
+    assert "lacks 2 rounds" in next(repair.stale_ledger(site))
     for _ in range(2):
-        gaps.repair_ledger(site)
-        assert budget.account(site.settings, "")["spent"] == pytest.approx(expected)
+        repair.repair_ledger(site)
+        assert accounts.account(site.settings, "")["spent"] == pytest.approx(expected)
 
 
 def reading_of(name, rows_each=1):
@@ -102,7 +105,7 @@ def test_the_same_data_get_no_second_name():
 def test_the_screen_warns_of_a_weak_or_void_guarantee():
     for epsilon in (8, 9):
         private = saved_site(f"e{epsilon}", training=with_privacy(TABLE, epsilon, {}), file="a.csv")
-        assert ("next to nothing" in "".join(budget.describe(private.settings, ""))) == (epsilon == 9)
+        assert ("next to nothing" in "".join(describe.describe(private.settings, ""))) == (epsilon == 9)
     assert not list(gaps.voided_guarantees(private, reading_of("a.csv")))
     plain = saved_site("plain", training=TABLE, file="a.csv")
     for site in (plain, private):
@@ -128,7 +131,7 @@ def test_leaving_releases_only_the_sites_own_reservations_and_no_charge():
     file.write_text(json.dumps([{"workload": "risk", "host_id": "north"}, *others]))
     lifecycle.leave(site)
     assert json.loads(file.read_text()) == others
-    assert budget.account(site.settings, "")["spent"] == before["spent"]
+    assert accounts.account(site.settings, "")["spent"] == before["spent"]
 
 
 def test_status_explains_a_charge_for_a_session_that_has_released_nothing():

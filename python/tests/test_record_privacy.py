@@ -22,7 +22,8 @@ torch = pytest.importorskip("torch")
 
 from federated._connections.coordinator import Database  # noqa: E402
 from federated._data import read  # noqa: E402
-from federated._site.consent import budget, policy  # noqa: E402
+from federated._site.budget import accounts, caps  # noqa: E402
+from federated._site.consent import policy  # noqa: E402
 from federated._site.report import outlook  # noqa: E402
 from federated._site.settings import Bounds, Budget  # noqa: E402
 from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of, split, with_privacy  # noqa: E402
@@ -219,8 +220,8 @@ def test_a_conversation_has_the_messages_of_one_person(tmp_path):
 def test_only_the_site_raises_its_budget(tmp_path, monkeypatch):
     def consent(epsilon, max_epsilon, dataset):
         training = {"privacy": {"epsilon": epsilon, "unit": "row"}}
-        settings = budget.save_limit(settings_with(training=training, budget=Budget(dataset or "", max_epsilon)))
-        return budget.terms(settings, "")["site_epsilon"]
+        settings = caps.save_limit(settings_with(training=training, budget=Budget(dataset or "", max_epsilon)))
+        return accounts.terms(settings, "")["site_epsilon"]
 
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     saved_site("north")
@@ -337,9 +338,9 @@ def test_status_promises_no_session_when_the_shares_are_used_up(cluster, server,
 def test_every_place_lists_the_same_exceptions(cluster, server, tmp_path):
     study = Study(cluster, server, tmp_path, "record-exceptions")
     assert study.run() is None
-    assert study.last.document["privacy"]["outside_epsilon"] == list(budget.EXCEPTIONS)
+    assert study.last.document["privacy"]["outside_epsilon"] == list(accounts.EXCEPTIONS)
     for text in (study.last.last().card.replace("\\", ""), PAGE.read_text()):
-        assert all(exception in text for exception in budget.EXCEPTIONS)
+        assert all(exception in text for exception in accounts.EXCEPTIONS)
 
 
 def test_the_site_charges_before_it_trains_and_the_coordinator_at_the_upload(cluster, server, tmp_path):

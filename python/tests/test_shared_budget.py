@@ -15,7 +15,8 @@ from waiting import until
 
 from federated import FederatedError, _program
 from federated._data.sheet import GROUP
-from federated._site.consent import budget, gaps, guarantees, ledger, session_budget, shared_budget
+from federated._site.budget import accounts, caps, describe, ledger, repair
+from federated._site.consent import gaps, guarantees
 from federated._site.folder import root, write_json
 from federated._site.gate import Gate
 from federated._site.options import apply_options
@@ -37,8 +38,7 @@ def home(tmp_path, monkeypatch):
 def joined(name, epsilon=None, dataset=None, **values):
     site = saved_site(name, **{"workload": name, "training": TABLE, **values})
     settings = apply_options(site.settings, {"--max-epsilon": epsilon, "--dataset": dataset}, {})
-    shared_budget.save_limit(settings)
-    site.settings = budget.save_limit(settings)
+    site.settings = caps.save_limit(settings)
     site.save()
     return site
 
@@ -46,21 +46,21 @@ def joined(name, epsilon=None, dataset=None, **values):
 def charge(site, host_id=None, **values):
     host_id = host_id or site.host_id
     site.folder.session_ledgers.mkdir(parents=True, exist_ok=True)
-    with shared_budget.own_ledger(site.folder, host_id).open("a") as file:
+    with ledger.own_ledger(site.folder, host_id).open("a") as file:
         print(json.dumps({**CHARGE_OF_0_7_0, "host_id": host_id, **values}), file=file)
 
 
 def total(site, member=None):
-    return shared_budget.spent(site.settings, member, site.settings.spec.privacy_unit)["site_spent"]
+    return accounts.session_spent(site.settings, member, site.settings.spec.privacy_unit)["site_spent"]
 
 
 def test_the_last_cap_holds_for_its_dataset_and_unit():
     old = [saved_site(f"old{cap}", training=TABLE, budget=Budget(session_epsilon=cap)) for cap in (5, 3)]
     sites = [*old, joined("plain"), joined("ward", 2, "ward"), joined("persons", training=PERSONS)]
-    assert [shared_budget.limit(site.settings) for site in sites] == [3, 3, 3, 2, None]
+    assert [caps.limit(site.settings) for site in sites] == [3, 3, 3, 2, None]
     raising = joined("raising", 7)
-    assert [shared_budget.limit(site.settings) for site in sites] == [7, 7, 7, 2, None]
-    assert Gate(old[1].settings).rules["record_epsilon"] == 3 and not budget.limits()
+    assert [caps.limit(site.settings) for site in sites] == [7, 7, 7, 2, None]
+    assert Gate(old[1].settings).rules["record_epsilon"] == 3 and not caps.limits()
     assert apply_options(raising.settings, {"--max-epsilon": 7}, {}) == raising.settings
 
 
@@ -73,7 +73,7 @@ def test_earlier_charges_count_once_and_outlive_their_folder():
     assert (twice := total(second)) > once > 0 and snapshot(root()) == before
     ledger.session_path().write_text('{"cut off')
     for _ in range(2):
-        shared_budget.catch_up()
+        repair.catch_up()
         assert len(ledger.entries(ledger.session_path())) == 2
     shutil.rmtree(first.folder.path)
     assert total(second) == twice and total(joined("persons", training=PERSONS)) == 0
@@ -91,18 +91,18 @@ def test_a_tenant_has_one_total_under_a_hashed_name():
     charge(first, member.host_id)
     for _ in range(2):
         assert total(second, second.members.get("acme")) > total(second, second.members.get("other")) == 0
-        shared_budget.catch_up()
+        repair.catch_up()
     before = total(second)
     shutil.rmtree(member.folder.path)
-    shared_budget.catch_up()
+    repair.catch_up()
     assert total(second) == total(second, second.members.get("acme")) == before
     assert "acme" not in ledger.session_path().read_text()
 
 
 def description(site):
     (member,) = site.members.known()
-    in_sessions = session_budget.describe(site, member, session_budget.account(site, member))
-    return [*budget.describe(site.settings, member.dataset, member), *in_sessions]
+    in_sessions = describe.describe_sessions(site, member, accounts.session_account(site, member))
+    return [*describe.describe(site.settings, member.dataset, member), *in_sessions]
 
 
 def test_both_kinds_have_the_same_warnings_and_name_both_totals():
@@ -160,7 +160,7 @@ def island(machine, tmp_path):  # noqa: F811
         policy = Gate(site.settings).write_policy(site.folder)
         if is_of_0_7_0:
             write_json(policy, Gate(site.settings).rules)
-        shared_budget.write_terms(site, site.members.known())
+        accounts.write_terms(site, site.members.known())
         client.options.update(policy=policy, dp_sgd="row", state_dir=site.folder.fed_state)
         machine.commands[name] = [_program.path(), *client._arguments(workload), "--train", TRAINER]
         if is_held:
@@ -187,7 +187,7 @@ def test_a_killed_site_keeps_its_share_of_the_cap(machine, island):  # noqa: F81
     machine.start(holder.name)
     assert ended(run)["status"] == ended(machine.session(lab.name, **RECORD))["status"] == "completed"
     assert "budget for all workloads" in ended(machine.session(other.name, **small))["reason"]
-    shared_budget.catch_up()
+    repair.catch_up()
     assert len(ledger.entries(ledger.session_path())) == 8 and 2.99 < total(other) <= 3
 
 
@@ -205,7 +205,7 @@ def test_rounds_that_0_7_0_has_reserved_finish(machine, island):  # noqa: F811
         machine.kill(site.name)
         Path(f"{site.name}.held").unlink()
         Gate(site.settings).write_policy(site.folder)
-        shared_budget.catch_up()
+        repair.catch_up()
         machine.start(site.name)
     assert [ended(run)["status"] for run in runs] == ["completed"] * 2
     assert len(ledger.entries(ledger.session_path())) == 8 and total(sites[0]) > 4
@@ -214,9 +214,9 @@ def test_rounds_that_0_7_0_has_reserved_finish(machine, island):  # noqa: F811
 
 def test_neighbours_decline_before_any_charge(machine, island):  # noqa: F811
     first = island("a")
-    assert not list(session_budget.neighbours(first))
+    assert not list(describe.neighbours(first))
     island("b", first.name)
-    assert "--dataset" in next(session_budget.neighbours(first))
+    assert "--dataset" in next(describe.neighbours(first))
     assert "--dataset" in ended(machine.session(first.name, 2, **RECORD))["reason"] and total(first) == 0
 
 

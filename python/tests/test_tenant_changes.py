@@ -18,7 +18,8 @@ from federated import _commands as commands
 from federated._island.conversation import Interruptible
 from federated._simulation.cluster import Cluster
 from federated._site import runner
-from federated._site.consent import budget, ledger, screen
+from federated._site.budget import accounts, ledger
+from federated._site.consent import screen
 from federated._site.folder import Folder, root
 from federated._site.runner import CheckedTasks
 from federated._site.tenants.data import TenantData
@@ -258,7 +259,7 @@ def test_erasing_leaves_only_the_opt_out_and_the_spent_budget(capsys: pytest.Cap
     assert served(TenantData(site)) == served(TenantData(other)) == ["kept"] and files_with(ERASED) == []
 
     # A tenant that returns has no new budget, and none at all if the key is lost.
-    assert budget.account(site.settings, member.dataset)["site_spent"] == pytest.approx(3, abs=0.01)
+    assert accounts.account(site.settings, member.dataset)["site_spent"] == pytest.approx(3, abs=0.01)
     assert commands.run(["join", "--resume", "acme", "--tenant", ERASED, "--yes"]) == 0
     key = ledger.key_file().rename("key")
     with pytest.raises(FederatedError, match="has erased tenants"):

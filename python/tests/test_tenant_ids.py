@@ -17,7 +17,8 @@ from test_tenants import own_home, provider  # noqa: F401 - a fixture
 
 from federated import FederatedError
 from federated import _commands as commands
-from federated._site.consent import ledger, screen
+from federated._site.budget import ledger
+from federated._site.consent import screen
 from federated._site.tenants.members import find_tenant
 
 ONE, TWO = UUID("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"), UUID("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a12")

@@ -32,7 +32,7 @@ from federated import _commands as commands
 from federated._commands import serve
 from federated._serve.trial import TrialCoordinator
 from federated._simulation.cluster import Cluster
-from federated._site.consent import ledger
+from federated._site.budget import ledger
 from federated._site.consent.changes import source_changes
 from federated._site.enrollment import invited_site
 from federated._site.model.compare import pending_comparisons

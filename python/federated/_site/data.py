@@ -29,7 +29,8 @@ from ..errors import FederatedError
 from ..recipes import recipe_in
 from ..recipes.context import rebind
 from . import dataset, new_rows
-from .consent import budget, units
+from .budget import accounts
+from .consent import units
 from .consent.changes import data_changes, usable
 from .context import context_of
 from .gate import Gate
@@ -308,7 +309,7 @@ class SiteData:
     def fed_options(self) -> dict[str, Any]:
         """Return the options of fed island run that describe the members."""
         member = self.largest.member
-        terms = budget.terms(self.site.settings, member.dataset)
+        terms = accounts.terms(self.site.settings, member.dataset)
         files = {"journal": member.folder.journal, "identity": member.folder.identity}
         return {**files, "record_privacy": terms and json.dumps(terms)}
 

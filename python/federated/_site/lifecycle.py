@@ -17,7 +17,8 @@ from .._data.sheet import GROUP, MAP
 from .._text import one_line, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, new_rows, runner, service
-from .consent import budget, gaps, ledger, policy, screen, session_budget, shared_budget, units
+from .budget import accounts, caps, ledger
+from .consent import gaps, policy, screen, units
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
@@ -377,8 +378,7 @@ def confirm(request: Request) -> bool:
 
 def save_consent(site: Site, changes: Sequence[str] = ()) -> None:
     """Save what the owner has agreed to, and take the site to JOINED from any state."""
-    shared_budget.save_limit(site.settings)
-    site.settings = settings = budget.save_limit(site.settings)
+    site.settings = settings = caps.save_limit(site.settings)
     site.save()
     site.update_status(state=State.JOINED, leave_pending=None, problem=None, withheld=None)
     facts = {"told": Gate(settings).summary(), **({"changes": changes} if changes else {})}
@@ -397,7 +397,7 @@ def ensure_not_running(site: Site, request: Request) -> None:
 
 
 def start(data: SiteData, request: Request) -> None:
-    session_budget.store_approval(data.site)
+    accounts.store_approval(data.site)
     return service.install(data.site) if request.background else runner.run(data)
 
 

@@ -9,7 +9,7 @@ from typing import Any
 from .._data.sheet import MAP
 from .._data.tenants import PLACEHOLDER
 from ..errors import FederatedError
-from .consent import budget, shared_budget
+from .budget import accounts, caps
 from .dataset import is_query
 from .gate import Gate
 from .settings import SHARES, Budget, Settings, Tenancy, options_of, with_options
@@ -51,7 +51,7 @@ def with_session_epsilon(settings: Settings) -> Settings:
     if not (epsilon := settings.budget.max_epsilon):
         return settings
     unchanged = replace(settings, budget=replace(settings.budget, max_epsilon=None))
-    if epsilon == settings.budget.session_epsilon and epsilon == shared_budget.limit(unchanged):
+    if epsilon == settings.budget.session_epsilon and epsilon == caps.limit(unchanged):
         return unchanged
     return replace(settings, budget=replace(settings.budget, session_epsilon=epsilon))
 
@@ -114,7 +114,7 @@ def with_default_share(settings: Settings) -> Settings:
 def check_tenancy(settings: Settings, tenancy: Tenancy, saved_column: str) -> None:
     if not tenancy.column:
         raise FederatedError("the invitation is for many Islands; name the column of your tenants with --by COLUMN")
-    if saved_column not in ("", tenancy.column) and budget.tenants_have_spent(settings.workload):
+    if saved_column not in ("", tenancy.column) and accounts.tenants_have_spent(settings.workload):
         raise FederatedError(
             f'--by cannot change from "{saved_column}" to "{tenancy.column}": the tenants have spent privacy under'
             " their IDs, and new IDs would give the same rows a new budget"

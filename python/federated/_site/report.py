@@ -14,7 +14,8 @@ from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
 from . import keys, lifecycle, memorised, new_rows
-from .consent import budget, gaps, guarantees, session_budget, wording
+from .budget import accounts, describe, repair
+from .consent import gaps, guarantees, wording
 from .consent.changes import workload_change
 from .gate import hides_labels, labels_notice
 from .members import Member
@@ -150,16 +151,16 @@ class SiteReport:
     def session_account(self) -> dict[str, Any] | None:
         # budget_lines() reports a damaged file.
         with contextlib.suppress(FederatedError):
-            return session_budget.account(self.site, self.own_member)
+            return accounts.session_account(self.site, self.own_member)
         return None
 
     def budget_lines(self) -> Iterator[str]:
         """Describe both budgets, and then the exceptions to all guarantees of the report."""
         settings, member = self.site.settings, self.own_member
-        yield from budget.describe(settings, member.dataset, member) if member else ()
+        yield from describe.describe(settings, member.dataset, member) if member else ()
         try:
-            account = self.session_account or session_budget.account(self.site, member)
-            yield from session_budget.describe(self.site, member, account)
+            account = self.session_account or accounts.session_account(self.site, member)
+            yield from describe.describe_sessions(self.site, member, account)
         except FederatedError as error:
             # The file may be that of another workload, so the rest of the report still stands.
             yield f"Warning: the total epsilon of all workloads is unknown: {error}."
@@ -242,11 +243,11 @@ class SiteReport:
             yield f"To add an option, run fed join --resume {site.name} with it."
         if self.status.withheld and self.status.state is not State.LEFT:
             yield lifecycle.reading_offer(site, self.status.withheld)
-        yield from gaps.stale_ledger(site)
+        yield from repair.stale_ledger(site)
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
         if hides_labels(site.settings) and site.status.state is not State.LEFT:
             yield labels_notice(site.name)
-        yield from session_budget.abstention(site) if site.status.state is not State.LEFT else ()
+        yield from describe.abstention(site) if site.status.state is not State.LEFT else ()
         yield from self.budget_lines()
         if isinstance(members, Tenants):
             yield from tenant_report.overview(site, tenant_report.facts_of(members))
@@ -274,7 +275,7 @@ class SiteReport:
             "version": model.get("version"),
             "folder": model.get("folder"),
             "comparison": Comparison(site, own, model).shareable() if own and model else None,
-            "privacy": own and budget.account(site.settings, own.dataset),
+            "privacy": own and accounts.account(site.settings, own.dataset),
             "session_privacy": self.guarantees,
             "session_budget": self.session_account,
             "messages": self.lines(),

@@ -26,7 +26,7 @@ from .._signals import resending_lost
 from .._text import one_line, say
 from ..errors import FederatedError
 from . import keys, service
-from .consent import gaps, session_budget, shared_budget
+from .budget import accounts, describe, repair
 from .consent.changes import workload_change
 from .data import MissingFile, SiteData, is_private
 from .gate import GateRefusal
@@ -66,7 +66,7 @@ def run(data: SiteData) -> None:
             site.save()
         data.record()
         data.journal(None, data.members.values())
-        gaps.repair_ledger(site)
+        repair.repair_ledger(site)
         keys.enroll_key(site)
         # Downloads of a killed process, and results that fed would otherwise wait for.
         for folder in (*site.folder.path.glob("download-*"), site.folder.fed_state / "awaited"):
@@ -74,8 +74,8 @@ def run(data: SiteData) -> None:
         remove_leftovers(site.folder.models)
         try:
             update_budget(data, with_charges=True)
-            if not site.settings.tenants and (account := session_budget.account(site, data.largest.member)):
-                say(*session_budget.exhaustion(account))
+            if not site.settings.tenants and (account := accounts.session_account(site, data.largest.member)):
+                say(*describe.exhaustion(account))
         except (FederatedError, OSError) as error:
             say(one_line(f"Warning: {site.name} declines sessions with dp_mode record: {error}"))
         tasks = CheckedTasks(data)
@@ -86,9 +86,9 @@ def run(data: SiteData) -> None:
 def update_budget(data: SiteData, with_charges: bool = False) -> None:
     """Give fed the present cap of all workloads, and optionally the charges that their shared ledger lacks."""
     if data.gate.dp_sgd_unit:
-        shared_budget.write_terms(data.site, (one.member for one in data.members.values()))
+        accounts.write_terms(data.site, (one.member for one in data.members.values()))
         if with_charges:
-            shared_budget.catch_up()
+            repair.catch_up()
 
 
 @contextlib.contextmanager
@@ -298,7 +298,7 @@ class CheckedTasks(Conversation):
         before = self.site.status
         try:
             if session_id:
-                gaps.repair_ledger(self.site)
+                repair.repair_ledger(self.site)
             self.data.read(in_session=in_session)
             change = next(iter(self.data.changes), None)
             # fed must know the dataset of a new tenant before it serves it.

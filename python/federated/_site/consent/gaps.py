@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from ..._data.conversations.units import PERSON_SPLIT
 from ..._data.numbers import is_missing
 from ..._data.sheet import GROUP
-from ..._text import say, shell_words
+from ..._text import shell_words
 from ...errors import FederatedError
+from ..budget import ledger
 from ..dataset import Reading, is_query
 from ..settings import NewerSettings
 from ..site import Site, all_sites, readable_sites
 from ..status import State
-from . import budget, ledger
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
@@ -107,32 +107,3 @@ def refuse_second_name(site: Site, reading: Reading) -> None:
                 f'{other.name} has the same data as the dataset "{name}", and a second name would double their privacy'
                 f" budget. Use --dataset {shell_words(name)}, and raise its budget with --max-epsilon if you mean to"
             )
-
-
-def uncharged_rounds() -> list[dict[str, Any]]:
-    """Return the charges for updates that the journals show, but that a lost or restored ledger lacks."""
-    charges = []
-    for site in (
-        one for one in readable_sites(lambda newer: newer.may_have_epsilon) if one.settings.has_record_privacy
-    ):
-        for member in site.members.known():
-            terms = budget.terms(site.settings, member.dataset) or {}
-            own = {
-                key: terms[key]
-                for key in terms.keys() & {"workload", "unit", "dataset", "by", "sampling_rate", "steps"}
-            }
-            for line in (one for one in member.journal.events() if "record_noise_multiplier" in one):
-                sent = {key: line[key] for key in ("time", "host_id", "session_id", "round")}
-                charges.append({**own, **sent, "noise_multiplier": line["record_noise_multiplier"]})
-    return ledger.lacking(charges, ledger.entries())
-
-
-def stale_ledger(site: Site) -> Iterator[str]:
-    if site.settings.has_record_privacy and (charges := uncharged_rounds()):
-        yield f"Warning: the privacy ledger lacks {len(charges):,} rounds of the journals. A start charges them again."
-
-
-def repair_ledger(site: Site) -> None:
-    if site.settings.has_record_privacy and (charges := uncharged_rounds()):
-        ledger.add_lacking(charges)
-        say(f"The privacy ledger was older than the journals, so {len(charges):,} rounds were charged again.")

@@ -16,12 +16,13 @@ from ..._data.sheet import WARNING
 from ..._text import one_line, say, size_text
 from ..._training import RECIPE_CONTENTS, TrainingSpec
 from ...errors import FederatedError
+from ..budget import accounts, describe, repair
 from ..data import SiteData
 from ..dataset import Reading, account
 from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
-from . import budget, gaps, policy, public, session_budget, wording
+from . import gaps, policy, public, wording
 from .sent import Sent
 from .units import unit_word
 
@@ -137,17 +138,17 @@ def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str
     site, recipe, reading = data.site, data.recipe, data.largest.reading
     # Each member has a budget of its own, so the screen shows the one that has the least left.
     by_dataset = {one.member.dataset: one.member for one in data.members.values()}
-    member = only or by_dataset.get(budget.most_spent(by_dataset) or "") if recipe.privacy else None
-    yield from budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset, member)
+    member = only or by_dataset.get(accounts.most_spent(by_dataset) or "") if recipe.privacy else None
+    yield from describe.describe(site.settings, member.dataset if member else site.settings.budget.dataset, member)
     own = only if site.settings.tenants else data.largest.member
-    in_sessions = session_budget.account(site, own, is_proposal=only is None)
-    yield from session_budget.describe(site, own, in_sessions)
+    in_sessions = accounts.session_account(site, own, is_proposal=only is None)
+    yield from describe.describe_sessions(site, own, in_sessions)
     if recipe.privacy or in_sessions:
         yield from wording.exceptions(wording.exceptions_of(site.settings))
     yield from guarantees(recipe, sent)
     protects_rows = in_sessions is not None and in_sessions["unit"] == "row"
     yield from (*gaps.repeated_people(recipe, reading, protects_rows), *gaps.voided_guarantees(site, reading))
-    yield from (*gaps.stale_ledger(site), *gaps.shared_budget(site))
+    yield from (*repair.stale_ledger(site), *gaps.shared_budget(site))
     if path := site.settings.policy:
         yield f"Your policy in {path} applies: {json.dumps(policy.read(path), ensure_ascii=False)}"
 

@@ -25,7 +25,7 @@ from ..._text import one_line, say
 from ...errors import FederatedError
 from ...recipes.context import rebind
 from .. import dataset
-from ..consent import budget, ledger
+from ..budget import accounts, ledger
 from ..consent.changes import usable
 from ..context import layout_of
 from ..data import MemberData, SiteData
@@ -257,7 +257,7 @@ class TenantData(SiteData):
 
     def entry(self, data: MemberData) -> dict[str, Any]:
         """Return a tenant's entry in the members file."""
-        folder, terms = data.member.folder, budget.terms(self.site.settings, data.member.dataset)
+        folder, terms = data.member.folder, accounts.terms(self.site.settings, data.member.dataset)
         entry = {"journal": str(folder.journal), "state_dir": str(folder.fed_state), "identity": str(folder.identity)}
         return {**entry, **({"record_privacy": terms} if terms else {"samples": len(data.reading.examples)})}
 

@@ -9,7 +9,8 @@ from ..._data.tenant_ids import id_key, true_id
 from ..._text import one_line, say
 from ...errors import FederatedError
 from .. import lifecycle
-from ..consent import ledger, screen
+from ..budget import ledger
+from ..consent import screen
 from ..consent.changes import source_changes
 from ..members import Member
 from ..model.install import remove_leftovers

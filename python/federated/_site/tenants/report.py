@@ -12,7 +12,9 @@ from ..._tables import Table
 from ..._text import one_line
 from ...errors import FederatedError
 from .. import memorised, new_rows
-from ..consent import budget, guarantees, session_budget, wording
+from ..budget import accounts
+from ..budget import describe as budget_lines
+from ..consent import guarantees, wording
 from ..members import Member
 from ..model.compare import Comparison, pending_comparisons
 from ..model.install import installed
@@ -58,7 +60,7 @@ def facts_of(tenants: Tenants, only: Member | None = None) -> list[dict[str, Any
                 "model": comparison and comparison.in_use,
                 "journal": str(member.folder.journal),
                 "comparison": comparison and comparison.shareable(),
-                "privacy": budget.account(site.settings, member.dataset) if only else None,
+                "privacy": accounts.account(site.settings, member.dataset) if only else None,
             }
         )
     # Shorter IDs come first, so that numbers are in order.
@@ -118,8 +120,8 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
         guarantee = guarantees.last_known(tenants.folder, model)
         yield from guarantees.model_lines("this tenant", model["version"], guarantee, facts["model"] == "tuned")
     site = Site(tenants.folder, tenants.settings)
-    yield from budget.describe(site.settings, member.dataset, member)
-    yield from session_budget.describe(site, member, in_sessions := session_budget.account(site, member))
+    yield from budget_lines.describe(site.settings, member.dataset, member)
+    yield from budget_lines.describe_sessions(site, member, in_sessions := accounts.session_account(site, member))
     if in_sessions or site.settings.has_record_privacy:
         yield from wording.exceptions(wording.exceptions_of(site.settings))
     yield from memorised.describe(member.folder)

@@ -1,12 +1,12 @@
 /*
- * record_ledger.h
+ * ledger.h
  *		A site's own account of record-level differential privacy.
  *
  * One file of JSON lines, which all Islands of a site share. A line is a round of
  * DP-SGD, or the evaluation that ends a session. The coordinator has no say in it.
  */
-#ifndef FED_ROUND_RECORD_LEDGER_H
-#define FED_ROUND_RECORD_LEDGER_H
+#ifndef FED_ROUND_BUDGET_LEDGER_H
+#define FED_ROUND_BUDGET_LEDGER_H
 
 #include <jansson.h>
 
@@ -43,4 +43,4 @@ extern double fed_ledger_epsilon(const FedLedger *ledger, const json_t *next, co
  */
 extern double fed_ledger_evaluation_noise(const FedLedger *ledger, const json_t *evaluation);
 
-#endif							/* FED_ROUND_RECORD_LEDGER_H */
+#endif							/* FED_ROUND_BUDGET_LEDGER_H */

@@ -1,12 +1,12 @@
 /*
- * record_neighbours.h
+ * neighbours.h
  *		The running Islands that share a privacy ledger.
  *
  * Reservations alone would let the first of several Islands pay for a round of a session that the others then have to
  * decline. So each Island lists itself in the directory LEDGER.running, in a file that it keeps locked until it exits.
  */
-#ifndef FED_ROUND_RECORD_NEIGHBOURS_H
-#define FED_ROUND_RECORD_NEIGHBOURS_H
+#ifndef FED_ROUND_BUDGET_NEIGHBOURS_H
+#define FED_ROUND_BUDGET_NEIGHBOURS_H
 
 #include <jansson.h>
 
@@ -18,4 +18,4 @@ extern bool fed_neighbours_join(const json_t *terms, const FedOwner *owner, cons
 /* Returns the terms, by host id, of the other running Islands that the task's session can invite. */
 extern json_t *fed_neighbours_in_session(const char *ledger, const FedOwner *owner, const FedTask *task);
 
-#endif							/* FED_ROUND_RECORD_NEIGHBOURS_H */
+#endif							/* FED_ROUND_BUDGET_NEIGHBOURS_H */

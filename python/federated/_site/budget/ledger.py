@@ -18,8 +18,11 @@ from pathlib import Path
 from typing import IO, Any
 
 from ... import _program
+from ..._data.sheet import plain_name
 from ...errors import FederatedError
-from ..folder import root, write_file
+from ..folder import Folder, root, write_file
+from ..members import Member
+from ..settings import Settings
 
 HASHED = re.compile("tenant #[0-9a-f]{64}")
 # All budgets of a site have this delta.
@@ -31,7 +34,7 @@ def path() -> Path:
 
 
 def session_path() -> Path:
-    """Return the ledger of the sessions that choose record-level privacy, which shared_budget.py keeps."""
+    """Return the ledger of the sessions that choose record-level privacy."""
     return root() / "session-ledger.jsonl"
 
 
@@ -180,3 +183,16 @@ def release(workload: str, host_ids: Collection[str]) -> None:
             plans = reservations(ledger)
             kept = [plan for plan in plans if plan["workload"] != workload or plan["host_id"] not in host_ids]
             save_reservations(ledger, kept)
+
+
+def dataset_of(member: Member) -> str:
+    """Return a member's name in the shared ledger. A tenant's is hashed, so that erasing it need not rewrite that."""
+    return hashed(member.dataset) if member.tenant is not None and key_file().exists() else member.dataset
+
+
+def scope_of(settings: Settings) -> dict[str, str]:
+    return {"workload": settings.workload} | ({"by": plain_name(settings.tenants.column)} if settings.tenants else {})
+
+
+def own_ledger(folder: Folder, host_id: str) -> Path:
+    return folder.session_ledgers / f"{host_id}.jsonl"

@@ -1,8 +1,8 @@
 /*
- * record_ledger.c
+ * ledger.c
  *		A site's own account of record-level differential privacy.
  */
-#include "round/record_ledger.h"
+#include "round/budget/ledger.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,56 +1,50 @@
-"""Describes what a site has approved and spent in sessions that choose record-level privacy. fed enforces it.
-
-These sessions have ledgers of their own, so they never touch the budget in budget.py.
-"""
+"""Describes a site's accounts of both kinds, for the consent screen and for fed status."""
 
 from __future__ import annotations
 
 import contextlib
 import math
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from typing import Any
 
-from ..._text import epsilon_text, say
+from ..._text import epsilon_text
 from ...errors import FederatedError
+from ..consent import policy, wording
 from ..gate import Gate
 from ..members import Member
+from ..settings import Settings
 from ..site import Site, all_sites
 from ..status import State
-from . import ledger, policy, shared_budget, wording
+from . import ledger
+from .accounts import account, session_spent
 
 
-def account(site: Site, member: Member | None, is_proposal: bool = False) -> dict[str, Any] | None:
-    """Return the limits and totals of a member, or of the busiest one. It is None if there is nothing to tell."""
-    settings, unit = site.settings, site.settings.spec.privacy_unit
-    if not settings.spec.leaves_privacy_to_sessions:
-        return None
-    cap, epsilon = shared_budget.limit(settings), None
-    # Other lines report a policy that cannot be read.
-    with contextlib.suppress(FederatedError):
-        if (gate := Gate(settings, is_proposal)).dp_sgd_unit:
-            epsilon = min(filter(None, (gate.rules.get("record_epsilon"), cap)), default=None)
-    totals = shared_budget.spent(settings, member, unit)
-    if member:
-        # The Island's limit does not count its neighbours in the same workload.
-        totals["spent"] = ledger.totals(shared_budget.own_ledger(site.folder, member.host_id), unit)["spent"]
-    if not (epsilon or totals["site_spent"] or settings.requires_record_noise):
-        return None
-    dataset = member.dataset if member else settings.budget.dataset
-    return {"unit": unit, "epsilon": epsilon, "delta": ledger.DELTA, "site_epsilon": cap, "dataset": dataset, **totals}
+def describe(settings: Settings, dataset: str, member: Member | None = None) -> Iterator[str]:
+    """Describe a member's account in a workload with --epsilon."""
+    if found := account(settings, dataset):
+        charges = [one for one in ledger.entries() if found["spent"] and one["workload"] == settings.workload]
+        yield from account_lines(settings, found, wording.protected_unit(settings, member, charges))
 
 
-def describe(site: Site, member: Member | None, found: Mapping[str, Any] | None) -> Iterator[str]:
-    """Describe an account for the consent screen and for fed status. Without one, only other totals are named."""
+def account_lines(settings: Settings, found: Mapping[str, Any], unit: str) -> Iterator[str]:
+    extent, replaces_noise = f"epsilon {found['epsilon']:g} over all sessions", False
+    if not settings.has_record_privacy:
+        extent, replaces_noise = f"up to {extent} with dp_mode record", policy.demands_noise(policy.in_force(settings))
+    yield wording.guarantee(unit, extent, found)
+    yield from wording.warnings(settings, found["epsilon"], replaces_noise)
+    if found["site_epsilon"]:
+        yield from wording.site_budget(found)
+
+
+def describe_sessions(site: Site, member: Member | None, found: Mapping[str, Any] | None) -> Iterator[str]:
+    """Describe the account of sessions with dp_mode record, if there is one, and name the other totals."""
     settings = site.settings
     if found and found["epsilon"]:
         own = [member] if member else site.members.known()
-        charges = [entry for one in own for entry in ledger.entries(shared_budget.own_ledger(site.folder, one.host_id))]
-        extent = f"up to epsilon {found['epsilon']:g} over all sessions with dp_mode record"
-        yield wording.guarantee(wording.protected_unit(settings, member, charges), extent, found)
-        yield from wording.warnings(settings, found["epsilon"], policy.demands_noise(policy.in_force(settings)))
+        charges = [entry for one in own for entry in ledger.entries(ledger.own_ledger(site.folder, one.host_id))]
+        yield from account_lines(settings, found, wording.protected_unit(settings, member, charges))
         if found["site_epsilon"]:
-            yield from (*wording.site_budget(found), *neighbours(site))
+            yield from neighbours(site)
     elif found:
         if settings.requires_record_noise:
             yield "Warning: each session chooses its own epsilon, however large. Set a total with --max-epsilon E."
@@ -72,11 +66,11 @@ def other_totals(site: Site, member: Member | None) -> Iterator[str]:
         is_own = unit == settings.spec.privacy_unit
         if not (is_own and settings.has_record_privacy):
             names = ledger.names_of(member.dataset if member else settings.budget.dataset)
-            scope = shared_budget.scope_of(settings)
+            scope = ledger.scope_of(settings)
             total = max(ledger.totals(ledger.path(), unit, **scope, dataset=name)["site_spent"] for name in names)
             yield from wording.counted_apart("Workloads with --epsilon", total, unit)
         if not (is_own and settings.spec.leaves_privacy_to_sessions):
-            total = shared_budget.spent(settings, member, unit)["site_spent"]
+            total = session_spent(settings, member, unit)["site_spent"]
             yield from wording.counted_apart("Sessions with dp_mode record", total, unit)
 
 
@@ -101,23 +95,6 @@ def exhaustion(found: Mapping[str, Any]) -> Iterator[str]:
                 f" is spent and you have approved {approved:g} in total. To take part, raise --max-epsilon."
             )
             return
-
-
-def store_approval(site: Site) -> None:
-    """Store the epsilon that replaces a safeguard if no screen has, so that a later policy cannot raise it unasked."""
-    settings = site.settings
-    if settings.budget.agreed_epsilon is not None:
-        return
-    rules = policy.in_force(settings)
-    if (epsilon := policy.replacing_epsilon(settings, rules)) is None:
-        return
-    if epsilon:
-        say(f"{site.name} takes part in sessions with dp_mode record, up to epsilon {epsilon:g}.")
-        say(*wording.warnings(settings, epsilon, policy.demands_noise(rules)))
-    site.settings = replace(settings, budget=replace(settings.budget, agreed_epsilon=epsilon))
-    # An Island can restart on a full disk.
-    with contextlib.suppress(OSError):
-        site.save()
 
 
 def abstention(site: Site) -> Iterator[str]:

@@ -1,5 +1,5 @@
 /*
- * record_budget.c
+ * account.c
  *		Decides what a site can afford under record-level privacy.
  *
  * A plan is a ledger entry with the steps of several rounds, and with the limits of its Island.
@@ -7,21 +7,31 @@
  * The coordinator gets the reason of a refusal, so only the hint names other Islands or workloads. Refusals are of the
  * kind FED_ERR_TRAINER, with which a masked round is declined too.
  */
-#include "round/record_budget.h"
+#include "round/budget/account.h"
 
-#include <limits.h>
 #include <math.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/json.h"
 #include "common/log.h"
 #include "core/privacy/accountant.h"
-#include "round/record_ledger.h"
-#include "round/record_neighbours.h"
-#include "round/record_shared.h"
+#include "round/budget/ledger.h"
+#include "round/budget/neighbours.h"
+#include "round/budget/reservations.h"
+#include "round/budget/shared.h"
 
-#define RESERVATIONS "%s.reserved"
+/* A task has the Island's own account, and with dp_mode record also that of all the site's workloads. */
+#define MAX_ACCOUNTS 2
+
+/* An account is a locked ledger with a workload's limit and a site's cap, and what one task would add to it. */
+typedef struct Account
+{
+	json_t	   *terms;
+	FedLedger	ledger;
+	bool		is_shared;
+	json_t	   *entry;
+	double		later_rounds;	/* to reserve */
+} Account;
 
 /* The rounds that count towards each budget, if their data may overlap. Units of different kinds are never added. */
 static const char *const of_workload[] = {"unit", "workload", NULL};
@@ -88,52 +98,6 @@ contains(const json_t *entries, const json_t *like, const char *const *keys)
 			return true;
 	}
 	return false;
-}
-
-/* Returns the reserved plans, without an earlier form of the plan own, which may be NULL. */
-static json_t *
-load_reservations(const char *ledger, const json_t *own)
-{
-	char		path[PATH_MAX];
-	json_t	   *saved;
-	json_t	   *plans = json_array();
-
-	snprintf(path, sizeof(path), RESERVATIONS, ledger);
-	saved = json_load_file(path, 0, NULL);
-	for (size_t i = 0; i < json_array_size(saved); i++)
-	{
-		json_t	   *plan = json_array_get(saved, i);
-		bool		is_valid = fed_entry_is_valid(plan) && number(plan, "delta") > 0 &&
-			fed_json_text(plan, "host_id") != NULL && fed_json_text(plan, "session_id") != NULL;
-
-		if (is_valid && !fed_entries_agree(plan, own, same_plan))
-			json_array_append(plans, plan);
-	}
-	json_decref(saved);
-	return plans;
-}
-
-static bool
-save_reservations(const FedLedger *ledger, const json_t *plans, FedError *err)
-{
-	char		path[PATH_MAX];
-
-	snprintf(path, sizeof(path), RESERVATIONS, ledger->path);
-	return fed_json_save(path, plans, err);
-}
-
-static bool
-reserve_rounds(const json_t *terms, const char *host_id, const FedTask *task, double rounds, const FedLedger *ledger,
-			   FedError *err)
-{
-	json_t	   *plan = new_plan(terms, host_id, task, rounds);
-	json_t	   *plans = load_reservations(ledger->path, plan);
-	bool		ok = (rounds == 0 || json_array_append(plans, plan) == 0 || fed_error_memory(err)) &&
-		save_reservations(ledger, plans, err);
-
-	json_decref(plans);
-	json_decref(plan);
-	return ok;
 }
 
 /* Returns whether the ledger has reached the limit even without the steps of this entry. */
@@ -255,7 +219,7 @@ refuse_conflict(const FedLedger *ledger, const FedTask *task, const json_t *othe
 	fed_error_set(err, FED_ERR_TRAINER, "this session would exceed the site's budget, of which another session has"
 				  " reserved a part. Use a smaller epsilon_budget, or ask the site to raise its --max-epsilon");
 	return fed_error_hint(err, "Island \"%s\" holds the reservation, for session %s. If that has ended, start that"
-						  " Island or remove \"" RESERVATIONS "\"", host_id, session_id, ledger->path);
+						  " Island or remove \"" FED_RESERVATIONS "\"", host_id, session_id, ledger->path);
 }
 
 /* An Island that could not finish a session declines its first task, before it has spent anything on it. */
@@ -263,7 +227,7 @@ static bool
 admit(const json_t *terms, const FedOwner *owner, const FedTask *task, const FedLedger *ledger, FedError *err)
 {
 	json_t	   *own = new_plan(terms, owner->host_id, task, later_rounds(task) + 1);
-	json_t	   *others = load_reservations(ledger->path, own);
+	json_t	   *others = fed_reservations_load(ledger->path, own);
 	const json_t *conflict;
 	bool		ok = check_limits(terms, ledger, own, "session", err);
 
@@ -314,28 +278,6 @@ check_evaluation(const FedLedger *ledger, json_t *entry, FedError *err)
 	return json_object_set_new(entry, "noise_multiplier", json_real(noise)) == 0 || fed_error_memory(err);
 }
 
-static double
-account(const json_t *terms, const FedOwner *owner, const FedTask *task, double applied, FedError *err)
-{
-	FedLedger	ledger;
-	json_t	   *entry = new_entry(terms, owner->host_id, task);
-	double		noise;
-	bool		ok;
-
-	ok = fed_ledger_open(&ledger, fed_json_text(terms, "ledger"), err) && (entry != NULL || fed_error_memory(err)) &&
-		(task->evaluate_only ? check_evaluation(&ledger, entry, err)
-		 : check_round(terms, owner, task, &ledger, entry, err));
-	noise = number(entry, "noise_multiplier");
-	if (ok && applied > 0 && applied < noise)
-		ok = fed_error_set(err, FED_ERR_TRAINER, "the privacy ledger changed during the evaluation");
-	if (ok && applied > 0)
-		ok = (task->evaluate_only || reserve_rounds(terms, owner->host_id, task, later_rounds(task), &ledger, err)) &&
-			fed_ledger_append(&ledger, entry, err);
-	json_decref(entry);
-	fed_ledger_close(&ledger);
-	return ok ? noise : 0;
-}
-
 /* Returns the reservation that has room for this round at the same cost, or NULL. */
 static const json_t *
 find_reservation(const json_t *plans, const json_t *entry)
@@ -354,66 +296,102 @@ find_reservation(const json_t *plans, const json_t *entry)
 }
 
 /*
- * Checks a round against the shared ledger, and optionally charges it. Reserved rounds keep the cap under which they
- * were admitted. Their reservation therefore only shrinks, however many rounds a later task announces.
+ * Reserved rounds keep the cap under which they were admitted. Their reservation therefore only shrinks, however many
+ * rounds a later task announces.
  */
 static bool
-account_shared(json_t *shared, const FedOwner *owner, const FedTask *task, FedLedger *ledger, bool charges,
-			   FedError *err)
+check_shared_round(Account *account, const FedOwner *owner, const FedTask *task, FedError *err)
 {
-	json_t	   *entry = new_entry(shared, owner->host_id, task);
-	json_t	   *plans = load_reservations(ledger->path, NULL);
-	const json_t *reserved = find_reservation(plans, entry);
-	double		rounds = later_rounds(task);
-	bool		ok;
+	json_t	   *plans = fed_reservations_load(account->ledger.path, NULL);
+	const json_t *reserved = find_reservation(plans, account->entry);
+	bool		is_reserved = reserved != NULL;
 
-	if (reserved != NULL)
+	if (is_reserved)
 	{
-		double		cap = fmax(number(shared, "site_epsilon"), number(reserved, "site_epsilon"));
+		double		cap = fmax(number(account->terms, "site_epsilon"), number(reserved, "site_epsilon"));
+		double		rounds = floor(number(reserved, "steps") / number(account->entry, "steps"));
 
-		rounds = fmin(rounds, floor(number(reserved, "steps") / number(entry, "steps")) - 1);
-		json_object_set_new(shared, "site_epsilon", json_real(cap));
+		account->later_rounds = fmin(account->later_rounds, rounds - 1);
+		json_object_set_new(account->terms, "site_epsilon", json_real(cap));
 	}
-	ok = (entry != NULL || fed_error_memory(err)) && (reserved != NULL || admit(shared, owner, task, ledger, err)) &&
-		check_limits(shared, ledger, entry, "round", err);
-	if (ok && charges)
-		ok = reserve_rounds(shared, owner->host_id, task, rounds, ledger, err) && fed_ledger_append(ledger, entry, err);
 	json_decref(plans);
-	json_decref(entry);
-	return ok;
+	return (is_reserved || admit(account->terms, owner, task, &account->ledger, err)) &&
+		check_limits(account->terms, &account->ledger, account->entry, "round", err);
 }
 
-/* The shared ledger is locked throughout and charged first, so a crash never leaves it behind the Island's own. */
-static double
-account_both(const json_t *terms, json_t *shared, const FedOwner *owner, const FedTask *task, double applied,
-			 FedError *err)
+static bool
+check_account(Account *account, const FedOwner *owner, const FedTask *task, FedError *err)
 {
-	FedLedger	ledger;
-	json_t	   *own = json_deep_copy(terms);
-	bool		ok = fed_ledger_open(&ledger, fed_json_text(shared, "ledger"), err) &&
-		(json_object_set(own, "shared_dataset", json_object_get(shared, "dataset")) == 0 || fed_error_memory(err)) &&
-		account(own, owner, task, 0, err) > 0 && account_shared(shared, owner, task, &ledger, applied > 0, err);
+	if (task->evaluate_only)
+		return check_evaluation(&account->ledger, account->entry, err);
+	if (account->is_shared)
+		return check_shared_round(account, owner, task, err);
+	return check_round(account->terms, owner, task, &account->ledger, account->entry, err);
+}
 
-	if (ok && applied > 0)
-		ok = account(own, owner, task, applied, err) > 0;
-	json_decref(own);
-	fed_ledger_close(&ledger);
-	return ok ? task->record_noise : 0;
+/* Takes over the terms. The caller closes the account even after a failure. */
+static bool
+open_account(Account *account, json_t *terms, bool is_shared, const char *host_id, const FedTask *task, FedError *err)
+{
+	*account = (Account) {.terms = terms, .is_shared = is_shared, .later_rounds = later_rounds(task)};
+	account->entry = new_entry(terms, host_id, task);
+	return fed_ledger_open(&account->ledger, fed_json_text(terms, "ledger"), err) &&
+		(account->entry != NULL || fed_error_memory(err));
+}
+
+/* The shared ledger comes first, so that it is locked first, and no crash leaves it behind the Island's own. */
+static bool
+open_accounts(Account *accounts, int *count, const json_t *terms, const char *host_id, const FedTask *task,
+			  FedError *err)
+{
+	json_t	   *shared = NULL;
+	json_t	   *own;
+
+	if (!task->evaluate_only && !fed_shared_terms(terms, &shared, err))
+		return false;
+	if (shared != NULL && !open_account(&accounts[(*count)++], shared, true, host_id, task, err))
+		return false;
+	if ((own = json_deep_copy(terms)) == NULL)
+		return fed_error_memory(err);
+	if (shared != NULL)
+		json_object_set(own, "shared_dataset", json_object_get(shared, "dataset"));
+	return open_account(&accounts[(*count)++], own, false, host_id, task, err);
+}
+
+static bool
+charge(Account *account, const char *host_id, const FedTask *task, FedError *err)
+{
+	json_t	   *plan = new_plan(account->terms, host_id, task, account->later_rounds);
+	bool		ok = (task->evaluate_only || fed_reservations_renew(&account->ledger, plan, err)) &&
+		fed_ledger_append(&account->ledger, account->entry, err);
+
+	json_decref(plan);
+	return ok;
 }
 
 double
 fed_budget_account(const json_t *terms, const FedOwner *owner, const FedTask *task, double applied, FedError *err)
 {
-	json_t	   *shared = NULL;
+	Account		accounts[MAX_ACCOUNTS];
+	int			count = 0;
+	bool		ok = open_accounts(accounts, &count, terms, owner->host_id, task, err);
 	double		noise;
 
-	if (!task->evaluate_only && !fed_shared_terms(terms, &shared, err))
-		return 0;
-	if (shared == NULL)
-		return account(terms, owner, task, applied, err);
-	noise = account_both(terms, shared, owner, task, applied, err);
-	json_decref(shared);
-	return noise;
+	/* The Island's own limit gives the more specific refusal. */
+	for (int i = count - 1; ok && i >= 0; i--)
+		ok = check_account(&accounts[i], owner, task, err);
+	noise = ok ? number(accounts[count - 1].entry, "noise_multiplier") : 0;
+	if (applied > 0 && applied < noise)
+		ok = fed_error_set(err, FED_ERR_TRAINER, "the privacy ledger changed during the evaluation");
+	for (int i = 0; ok && applied > 0 && i < count; i++)
+		ok = charge(&accounts[i], owner->host_id, task, err);
+	while (count-- > 0)
+	{
+		fed_ledger_close(&accounts[count].ledger);
+		json_decref(accounts[count].entry);
+		json_decref(accounts[count].terms);
+	}
+	return ok ? noise : 0;
 }
 
 bool
@@ -429,58 +407,14 @@ fed_budget_is_charged(const json_t *terms, const char *host_id, const FedTask *t
 	return found;
 }
 
-static void
-release_session(const char *path, const char *session_id)
-{
-	FedLedger	ledger;
-	FedError	why = {0};
-	bool		is_locked = fed_ledger_open(&ledger, path, &why);
-	json_t	   *plans = load_reservations(path, NULL);
-
-	for (size_t i = json_array_size(plans); i-- > 0;)
-	{
-		if (strcmp(fed_json_text(json_array_get(plans, i), "session_id"), session_id) == 0)
-			json_array_remove(plans, i);
-	}
-	if (!is_locked || !save_reservations(&ledger, plans, &why))
-		fed_log_warning("could not release the privacy budget reserved for session %s: %s", session_id, why.message);
-	json_decref(plans);
-	fed_ledger_close(&ledger);
-}
-
-/* The file is replaced atomically, so it can be read without the lock, which must not wait for the network. */
-static void
-release_ended(const json_t *terms, const char *host_id, FedSessionEnded ended, void *arg)
-{
-	const char *path = fed_json_text(terms, "ledger");
-	json_t	   *plans = load_reservations(path, NULL);
-	json_t	   *asked = json_object();
-
-	for (size_t i = 0; i < json_array_size(plans); i++)
-	{
-		const json_t *plan = json_array_get(plans, i);
-		const char *session_id = fed_json_text(plan, "session_id");
-		bool		is_wanted = host_id == NULL || (strcmp(fed_json_text(plan, "host_id"), host_id) == 0 &&
-													fed_entries_agree(plan, terms, of_workload));
-
-		if (!is_wanted || json_object_get(asked, session_id) != NULL)
-			continue;
-		json_object_set_new(asked, session_id, json_true());
-		if (ended(arg, session_id))
-			release_session(path, session_id);
-	}
-	json_decref(asked);
-	json_decref(plans);
-}
-
 void
 fed_budget_release(const json_t *terms, const char *host_id, FedSessionEnded ended, void *arg)
 {
 	json_t	   *shared = NULL;
 
-	release_ended(terms, host_id, ended, arg);
+	fed_reservations_release(terms, host_id, ended, arg);
 	if (fed_shared_terms(terms, &shared, NULL) && shared != NULL)
-		release_ended(shared, host_id, ended, arg);
+		fed_reservations_release(shared, host_id, ended, arg);
 	json_decref(shared);
 }
 

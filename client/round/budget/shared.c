@@ -1,8 +1,8 @@
 /*
- * record_shared.c
+ * shared.c
  *		The budget that a user's sites share for sessions that choose record-level privacy.
  */
-#include "round/record_shared.h"
+#include "round/budget/shared.h"
 
 #include <float.h>
 

@@ -1,15 +1,12 @@
 /*
- * record_budget.h
+ * account.h
  *		Decides what a site can afford under record-level privacy.
  *
  * An Island is admitted to a session only if all remaining rounds fit its limits, beside the rounds that other Islands
  * of the same ledger still need. Each charge renews its reservation of the rounds after it.
- *
- * Reservations are kept in LEDGER.reserved, under the ledger's lock: earlier releases would take them for damage in the
- * ledger itself. They only keep sessions from running out of budget. The limits hold without them.
  */
-#ifndef FED_ROUND_RECORD_BUDGET_H
-#define FED_ROUND_RECORD_BUDGET_H
+#ifndef FED_ROUND_BUDGET_ACCOUNT_H
+#define FED_ROUND_BUDGET_ACCOUNT_H
 
 #include <jansson.h>
 
@@ -35,4 +32,4 @@ extern void fed_budget_release(const json_t *terms, const char *host_id, FedSess
 /* Reads what the workload of these terms, and all workloads together, have spent on their data. */
 extern bool fed_budget_spent(json_t *terms, double *by_workload, double *by_site, FedError *err);
 
-#endif							/* FED_ROUND_RECORD_BUDGET_H */
+#endif							/* FED_ROUND_BUDGET_ACCOUNT_H */

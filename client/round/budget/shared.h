@@ -1,5 +1,5 @@
 /*
- * record_shared.h
+ * shared.h
  *		The budget that a user's sites share for sessions that choose record-level privacy.
  *
  * Such a round is charged to the Island's own ledger, which the policy's record_epsilon limits, and to a ledger of all
@@ -9,8 +9,8 @@
  *
  * The last two keys are optional.
  */
-#ifndef FED_ROUND_RECORD_SHARED_H
-#define FED_ROUND_RECORD_SHARED_H
+#ifndef FED_ROUND_BUDGET_SHARED_H
+#define FED_ROUND_BUDGET_SHARED_H
 
 #include <jansson.h>
 
@@ -22,4 +22,4 @@ extern bool fed_shared_link(json_t *terms, const char *path, const char *host_id
 /* Reads the present terms for the shared ledger. *shared is NULL after a failure, or if the terms have no link. */
 extern bool fed_shared_terms(const json_t *terms, json_t **shared, FedError *err);
 
-#endif							/* FED_ROUND_RECORD_SHARED_H */
+#endif							/* FED_ROUND_BUDGET_SHARED_H */

@@ -1,8 +1,8 @@
 /*
- * record_neighbours.c
+ * neighbours.c
  *		The running Islands that share a privacy ledger.
  */
-#include "round/record_neighbours.h"
+#include "round/budget/neighbours.h"
 
 #include <dirent.h>
 #include <errno.h>
