@@ -1,0 +1,43 @@
+-- The rules of auto_settings, on both sides of each limit. The values follow from docs/reference/auto-settings.md.
+\pset format unaligned
+\pset tuples_only on
+SET client_min_messages = error;
+-- Islands a, b and c declare their sizes. Returns the choice of a plan, without the schedule.
+CREATE FUNCTION test.chosen(workload bigint, sizes bigint[], rounds integer, config jsonb = '{}') RETURNS jsonb
+LANGUAGE sql
+AS $$
+	SELECT test.accept(workload, chr(96 + n::integer), size) FROM unnest(sizes) WITH ORDINALITY s (size, n);
+	SELECT (plan::jsonb #> '{settings_note,chosen}') - 'learning_rate_schedule'
+	FROM federated_plan_session(workload, rounds, '{"auto_settings": true}' || config) plan;
+$$;
+SELECT test.workload('chat', 0) AS chat, test.workload('table', 0) AS tab, federated_create_workload('number') AS number
+\gset
+SELECT federated_import_model(:number, test.safetensors(
+	'{"linear.bias":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}', test.f32(0))) \gset
+SELECT federated_set_training(:chat, '{"recipe": "chat", "recipe_revision": 2,
+	"config": {"local_epochs": 1, "learning_rate": 0.0005, "batch_size": 4}}') \gset
+SELECT count(federated_set_training(w, '{"recipe": "table", "recipe_revision": 3,
+	"config": {"local_epochs": 5, "learning_rate": 0.002, "batch_size": 32}}')) FROM unnest(ARRAY[:tab, :number]) w;
+
+-- Rounded sizes may differ by a factor of two: 2,828 rounds to 2,000, and 2,829 to 4,000. Two epochs of 250 batches in
+-- ten rounds make 50 steps.
+SELECT size, test.chosen(:chat, ARRAY[1000, 1000, size], 10) FROM unnest('{2828,2829}'::bigint[]) size;
+
+-- Only invited Islands count, and only with their size for this workload.
+SELECT test.accept(:tab, 'a', 64000) \gset
+SELECT islands, test.chosen(:chat, '{1000,1000,64000}', 10, jsonb_build_object('islands', islands))
+FROM jsonb_array_elements('[["island-a", "island-b"], ["island-a", "island-c"]]') islands;
+
+-- The rate of 0.002 is halved beyond 100 steps, and is 0.0005 if the server optimizer amplifies updates.
+SELECT config, test.chosen(:chat, '{1000,1000,1000}', 10, config) FROM jsonb_array_elements('[
+	{"local_steps": 100}, {"local_steps": 101},
+	{"local_epochs": 2, "batch_size": 20}, {"local_epochs": 3, "batch_size": 30},
+	{"server_optimizer": "scaffold"}, {"server_optimizer": "fed_adam"},
+	{"server_learning_rate": 1}, {"server_learning_rate": 1.01},
+	{"algorithm": "fed_prox"}, {"algorithm": "fed_prox", "server_optimizer": "fed_dyn"}]') config;
+
+-- An epoch has four batches here. A table gets 5 to 10 epochs to reach 300 steps, or 150 for a numeric target.
+SELECT rounds, test.chosen(:tab, '{125,125,125}', rounds), test.chosen(:number, '{125,125,125}', rounds)
+FROM unnest('{3,6,9,14,15}'::integer[]) rounds;
+-- The rules for long rounds and for the proximal term apply only to chat.
+SELECT test.chosen(:tab, '{125,125,125}', 10, '{"local_steps": 101, "algorithm": "fed_prox"}');
