@@ -11,7 +11,7 @@ from tickets import exchange, read, said, site_recipe, write_tickets
 
 from federated._commands import ask
 from federated._results.answer_scores import answer_scores
-from federated._results.answers import Answerer
+from federated._results.answers import Answerer, Completion
 
 
 @pytest.fixture(scope="module")
@@ -107,7 +107,7 @@ def asked(base, monkeypatch, capsys):
 
         def generate(self, rows, _):
             prompts.extend(map(self.tokenizer.decode, rows))
-            return ["Yes"] * len(rows)
+            return [Completion("Yes")] * len(rows)
 
         monkeypatch.setattr(Answerer, "generate", generate)
         ask.command([str(base), "--json", *map(str, arguments)])

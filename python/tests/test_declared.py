@@ -190,7 +190,7 @@ def test_a_site_cannot_replace_the_system_message():
         (lambda n: {"text": f"The council met on day {n}.", "entities": json.dumps({"day": n})}, '"entities"'),
         (lambda n: {"text": f"The council met on day {n}.", "zh": f"市议会开会讨论了公园{n}"}, '"zh"'),
         (lambda n: {"input": MAIL.format(n), "output": '{"name": "Alex Birch"}'}, "repeat text that was stripped"),
-        (lambda n: {"input": MAIL.format(n), "output": f"Hei, tarjous {n}."}, "only one side"),
+        (lambda n: {"input": MAIL.format(n), "output": "Hei,\n\nTarjous.\n\nTerveisin\nA\nB\nC"}, "only one side"),
         (lambda n: {"prompt": f"def f{n}():", "completion": "    x = 1\n    return x"}, "indentation"),
         (lambda n: {"input": f"pub {n % 4}", "output": f"A pub, number {n}."}, "also trained on"),
         (lambda n: {"question": f"Where is {n}?", "answer": "Here.", "agent": f"Ann Lee{n}", "at": n}, None),

@@ -20,7 +20,7 @@ BATCH_ROWS, BATCH_TOKENS = 16, 4096
 ROUNDING = {4: 1e-4, 2: 0.05}
 
 
-class Answer(str):
+class Completion(str):
     """Holds a generated text. If the model had not finished, `cut_after` is its number of tokens."""
 
     cut_after: int | None = None
@@ -44,14 +44,14 @@ class Answerer:
     def chats(self) -> bool:
         return bool(self.net.can_generate() and self.tokenizer.chat_template)
 
-    def answer(self, question: Any, max_new_tokens: int) -> Answer:
+    def answer(self, question: Any, max_new_tokens: int) -> Completion:
         """Answer a text or, if the model chats, a list of messages."""
         return dict(self.answers({0: self.encode(question)}, max_new_tokens))[0]
 
-    def answers(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[tuple[int, Answer]]:
+    def answers(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[tuple[int, Completion]]:
         """Yield each encoded prompt's key with its answer, the shortest prompts first."""
         if not self.net.can_generate():
-            yield from ((key, Answer(self.label(ids))) for key, ids in prompts.items())
+            yield from ((key, Completion(self.label(ids))) for key, ids in prompts.items())
             return
         for batch in self.batches(prompts, max_new_tokens):
             yield from zip(batch, self.complete([prompts[key] for key in batch], max_new_tokens), strict=True)
@@ -125,7 +125,7 @@ class Answerer:
         tensors = {"input_ids": ids, "attention_mask": mask}
         return {name: self.torch.tensor(values, device=self.device) for name, values in tensors.items()}
 
-    def complete(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[Answer]:
+    def complete(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[Completion]:
         """Answer a batch, or one prompt at a time if the batch does not fit in the device's memory."""
         try:
             return self.generate(rows, max_new_tokens)
@@ -134,7 +134,7 @@ class Answerer:
                 raise
         return [self.generate([row], max_new_tokens)[0] for row in rows]
 
-    def generate(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[Answer]:
+    def generate(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[Completion]:
         """Generate text greedily, so that the output of two model versions can be compared."""
         inputs = self.padded(rows)
         options = {"eos_token_id": self.stops} if self.stops else {}
@@ -151,13 +151,13 @@ class Answerer:
             return stop_ids(self.tokenizer, own)
         return [own] if isinstance(own, int) else list(own or ())
 
-    def decode(self, ids: list[int]) -> Answer:
+    def decode(self, ids: list[int]) -> Completion:
         text, has_ended = self.until_end(ids)
         if self.keeps_space:
             before, after = self.template_space
-            answer = Answer(text.removeprefix(before).removesuffix(after))
+            answer = Completion(text.removeprefix(before).removesuffix(after))
         else:
-            answer = Answer(text.strip())
+            answer = Completion(text.strip())
         answer.cut_after = None if has_ended else len(ids)
         return answer
 

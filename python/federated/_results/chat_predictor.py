@@ -14,7 +14,7 @@ from .._models.model import is_a
 from .._tables import Table
 from .._training import TrainingSpec
 from ..errors import FederatedError
-from .answers import Answer, Answerer
+from .answers import Answerer, Completion
 from .predictions import sheet_of_records
 from .prompts import PromptReader
 from .unmerged import UNMERGED
@@ -25,7 +25,7 @@ def has_language_model(folder: Path) -> bool:
     return (folder / UNMERGED).exists() or kinds[0].endswith(("CausalLM", "LMHeadModel", "ConditionalGeneration"))
 
 
-def cut_note(answer: Answer) -> str:
+def cut_note(answer: Completion) -> str:
     return f"the answer was cut off after {answer.cut_after} tokens"
 
 
@@ -72,6 +72,7 @@ class ChatPredictor:
         target: The key of the answer in each result: the declared answer column, or else "answer".
         net: The transformers model.
         tokenizer: Its tokenizer.
+        class_names: An empty list, as for every model that is no classifier.
     """
 
     def __init__(self, training: Mapping[str, Any], net: Any, tokenizer: Any) -> None:

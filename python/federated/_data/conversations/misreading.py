@@ -64,6 +64,12 @@ def stripped_phrases(role: str, talk: Talk, length: int) -> set[tuple[str, ...]]
     return set() if before == after else phrases(re.sub(r"<[^<>]*>", " ", before), length) - phrases(after, length)
 
 
+def is_parallel(talk: Talk) -> bool:
+    """Return whether both sides had about as many lines, as a translated or rewritten mail has, but a reply seldom."""
+    asked, answered = (len(re.findall(r"\S.*", text_by(role, talk.uncorrected))) for role in ("user", "assistant"))
+    return min(asked, answered) > 1 and abs(asked - answered) <= 1
+
+
 def lost_texts(talks: Collection[Talk]) -> Iterator[str]:
     pairs = [talk for talk in talks if [part["role"] for part in talk.uncorrected].count("assistant") == 1]
     repeated = one_sided = 0
@@ -72,7 +78,8 @@ def lost_texts(talks: Collection[Talk]) -> Iterator[str]:
         # A reply may greet the customer with the two words of a signature, which is no sign of another task.
         length = 1 if isinstance(parsed(answer), (dict, list)) else min(3, max(1, len(answer.split())))
         repeated += bool(stripped_phrases("user", talk, length) & phrases(answer, length))
-        one_sided += bool(stripped_phrases("user", talk, 1)) != bool(stripped_phrases("assistant", talk, 1))
+        if is_parallel(talk):
+            one_sided += bool(stripped_phrases("user", talk, 1)) != bool(stripped_phrases("assistant", talk, 1))
     remedy = "To keep it, add --answer strip=no."
     if repeated:
         yield f"{repeated:,} answers repeat text that was stripped from their input, which teaches to invent. {remedy}"
