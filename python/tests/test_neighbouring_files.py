@@ -249,6 +249,7 @@ WITHOUT_IDS = {"log with links": log_of(logs.tweets), "log without IDs": talk}
 ANSWERS = {
     "answers by a chosen column": {"conversation": "Vorgang"},
     "log by a chosen column": {"conversation": "Vorgang"},
+    "log with merged cells": {"missing-ids": "continue"},
     "branches": {"conversation": "opening"},
 }
 
@@ -306,6 +307,22 @@ def test_one_conversation_or_person_adds_one_unit_in_every_layout(chats, tmp_pat
         after = counted(units_in(recipe, None, write_units(path, units), answers)[1])
         assert before <= after and (after - before).total() == 1
         before = after
+
+
+@pytest.mark.usefixtures("even_split")
+def test_messages_without_an_id_join_no_other_ticket(chats, tmp_path):
+    def log(n, ticket):
+        return [{"ticket_id": ticket, **one} for one in talk(n)]
+
+    units = [log(n, f"T-{n}" if n % 5 else "") for n in range(1, 20)]
+    recipe = joined(chats["session"], path := write_units(tmp_path / "rows.jsonl", units), {})
+    before = counted(units_in(recipe, None, path, {})[1])
+    assert before.total() == 16 and "missing-ids=continue" in dataset.load(recipe, path, {})[0].warnings[0]
+    units[9:9], units[4:4] = [log(33, "77")], [log(34, "77.0")]
+    after = counted(units_in(recipe, None, write_units(path, units), {})[1])
+    assert before <= after and (after - before).total() == 1
+    with pytest.raises(Declined, match="no_units"):
+        units_in(joined(chats["session"], path, {}, DEFAULT_RULES), None, path, {})
 
 
 @pytest.mark.parametrize("layout", WITHOUT_IDS)

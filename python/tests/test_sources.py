@@ -13,7 +13,9 @@ from test_site import clinic  # noqa: F401 - a fixture
 from tickets import exchange, read, said, site_recipe, write_tickets
 
 from federated import FederatedError
+from federated._data.conversations.decisions import BASIS, completed
 from federated._data.conversations.rules import NEW_SITE_RULES
+from federated._data.conversations.units import stored_unit
 from federated._data.sheet import GROUP
 from federated._island.worker import Declined
 from federated._site.consent.gaps import repeated_people
@@ -122,6 +124,34 @@ def test_none_settles_a_doubt_but_overrules_no_clear_values(reading_of, layout, 
 def test_an_answer_must_name_a_column(reading_of, key):
     with pytest.raises(FederatedError, match='no column "nope"'):
         reading_of(answer_rows, **{key: "nope"})
+
+
+def test_a_failed_search_settles_nothing(chat, reading_of):
+    def key_of(**answers):
+        return reading_of(lambda n: pair(n, "Yes"), **answers).examples.sources.conversation_key
+
+    assert key_of() is None and key_of(conversation="none") == "none"
+    rebind(chat, layout={"unit": "none", "decided:fits:none": "yes"})
+    assert key_of() == "none"
+
+
+def test_a_group_does_not_hide_the_tickets(chat, reading_of):
+    rows_of, group = LAYOUTS["answers by ticket_id"], {"group-column": "ticket_id"}
+    new = reading_of(rows_of, **group)
+    assert new.examples.sources.conversation_key == "ticket_id"
+    of_0_8_0 = {"unit": "none", "decided:fits:none": "yes", BASIS: new.sheet.layout[BASIS]}
+    rebind(chat, layout=of_0_8_0)
+    old = reading_of(rows_of, **group)
+    assert old.examples.sources.conversation_key is stored_unit(completed(of_0_8_0, old.sheet.layout)) is None
+    assert "only single rows" in old.sheet.warnings[0] and old.examples.held_out == new.examples.held_out
+
+
+def test_merged_cells_need_the_sites_word(chat, reading_of):
+    answers = {"conversation": "ticket_id", "missing-ids": "continue"}
+    examples = reading_of(UNSETTLED["merged cells"][0], recipe=chat._with_privacy(), **answers).examples
+    assert examples.sources.conversation_key == "ticket_id" and len(unit_sizes(examples)) == 30
+    with pytest.raises(FederatedError, match="must be continue or omit"):
+        reading_of(answer_rows, **{"missing-ids": "yes"})
 
 
 def test_a_later_overlap_only_warns(chat, reading_of):

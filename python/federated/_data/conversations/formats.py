@@ -12,6 +12,7 @@ from .. import Question, Row, Sheet
 from ..dates import first_part
 from ..lists import parsed
 from ..sheet import ONLY_NOTES, plain_name
+from . import missing_ids
 from .cleaning import Cleaner, is_blank, is_event
 from .decisions import decide, decide_whether
 from .grouping import Grouping, texts_of
@@ -468,7 +469,7 @@ def ordered_groups(
         return sort_key(row.values.get(position), first) if position else None
 
     rejected = {row.line for row, _ in sheet.rejected}
-    groups, left_out = {}, {}
+    groups, left_out = {}, dict.fromkeys(grouping.keyless, missing_ids.REASON)
     for rows in grouping.conversations(time_of):
         lines = [line for line, _ in rows if line not in rejected]
         messages = grouping.without_events(rows)

@@ -11,6 +11,7 @@ from ..._text import shell_words
 from ...errors import FederatedError
 from .. import Question, Row, Sheet
 from ..sheet import GROUP, yes_or_no
+from . import missing_ids
 from .cleaning import is_event
 from .layout import NONE, Layout, doubt
 from .links import Links, chains, find_links, parents_of
@@ -38,6 +39,7 @@ class Grouping:
         if "conversation" not in sheet.answers:
             self.column = self.choose_column()
         self.is_reversed = not self.column and not self.links and self.choose_direction()
+        self.keyless = self.set_keyless_aside()
         self.record()
         self.check_answers()
 
@@ -69,6 +71,23 @@ class Grouping:
         rows = self.rows
         repeating = [name for name in sheet.columns if len({text_of(row.get(name)) for _, row in rows}) < len(rows)]
         return replace(sheet, columns=repeating).named("conversation", ("conversation", *ID_NAMES))
+
+    def set_keyless_aside(self) -> list[int]:
+        """Remove the rows whose own cells name no unit of privacy, and return their lines."""
+        if missing_ids.continues_above(self.sheet) or not self.column or self.person:
+            return []
+        lines = [line for line, row in self.sheet.rows if is_empty(row.get(self.column))]
+        missing_ids.report(self.sheet, self.column, lines)
+        if not self.layout.is_private:
+            return []
+        if lines and not self.layout.rules.splits_by_origin:
+            raise missing_ids.required_answer(self.column, lines)
+        self.people[""] = [row for row in self.rows if not is_empty(row.values.get(self.column))]
+        return lines
+
+    def key_of(self, cell: object) -> str:
+        """Return a conversation's key. Under privacy, 17 and 17.0 are one unit, as they are one ID for the split."""
+        return id_text(cell) if self.layout.is_private and self.layout.rules.splits_by_origin else text_of(cell)
 
     def choose_links(self) -> Links | None:
         sheet, given = self.sheet, self.sheet.answers.get("reply-to")
@@ -216,7 +235,7 @@ class Grouping:
         for row in rows:
             if column is not None and not is_empty(row.values.get(column)):
                 # An empty cell continues the conversation above it, as merged cells do.
-                key = text_of(row.values[column])
+                key = self.key_of(row.values[column])
             elif column is None:
                 role = role_of(row.values.get(self.role))
                 key = row.line if is_answered and role in ("user", "system") else key

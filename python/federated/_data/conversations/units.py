@@ -17,6 +17,8 @@ PERSON = "person"
 PERSON_SPLIT = "split-person"
 # Lists the columns by which redaction counts without that answer.
 COUNTED = "counted"
+# Whether the site's --group joins rows that version 0.8.0 had taken for whole conversations.
+GROUP_JOINS = f"{DECIDED}group-joins"
 
 
 def fit_key(unit: str) -> str:
@@ -29,4 +31,6 @@ def stored_unit(layout: Mapping[str, str]) -> str | None:
     if "role" in layout:
         return None if (column := layout.get("conversation")) == NONE else column
     unit = layout.get(UNIT)
+    if unit == NONE and layout.get(GROUP_JOINS) == "yes":
+        return None
     return unit if unit and layout.get(fit_key(unit)) != "no" else None

@@ -6,11 +6,12 @@ import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from ..._data.conversations.layout import NONE
 from ..._data.sheet import GROUP
 from ..._text import epsilon_text
 from ..members import Member
 from ..settings import Settings
-from .units import spent_word, unit_word
+from .units import conversation_key, spent_word, unit_word
 
 # The coordinator has the same list in federated.record_exceptions().
 EXCEPTIONS = (
@@ -35,7 +36,10 @@ def protected_unit(settings: Settings, member: Member | None, charges: list[dict
     """Return the unit for which an epsilon holds, given the charges that it includes."""
     if not charges:
         return unit_word(settings, member.baseline if member else None)
-    return spent_word(settings, member.journal, charges) if member else settings.spec.privacy_unit
+    word = spent_word(settings, member.journal, charges) if member else settings.spec.privacy_unit
+    # Where rows are grouped, a further row changes a unit instead of adding one, which costs more.
+    groups_rows = conversation_key(settings) not in (None, NONE)
+    return "row, or one whole conversation in sessions that group its rows" if word == "row" and groups_rows else word
 
 
 def guarantee(unit: str, extent: str, account: Mapping[str, Any]) -> str:

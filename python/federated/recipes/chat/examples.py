@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ..._data import Sheet
+from ..._data.conversations import missing_ids
 from ..._data.conversations.formats import Talk, conversations
 from ..._data.conversations.messages import learned, problem, with_system
 from ..._data.conversations.misreading import warn_of_misreading
@@ -78,7 +79,7 @@ class ExampleMaker:
         sources = self.sources(sheet, read)
         units = sources.conversations if recipe.privacy and not recipe.protects_persons else {}
         # Such rows could belong to any conversation.
-        left_out |= {line: "its conversation's ID is missing" for line, key in units.items() if key == ""}
+        left_out |= {line: missing_ids.REASON for line, key in units.items() if key == ""}
         read = {line: talk for line, talk in read.items() if line not in left_out}
         recipe.encoded.clear()
         found, keys, remarks = {}, {}, Counter[str]()

@@ -11,15 +11,16 @@ from functools import cached_property
 from itertools import accumulate
 
 from ...._data import Question, Sheet
-from ...._data.conversations.decisions import DECIDED
+from ...._data.conversations import missing_ids
+from ...._data.conversations.decisions import BASIS, DECIDED
 from ...._data.conversations.formats import Talk
 from ...._data.conversations.id_columns import IdColumn, answered_column, column_named
 from ...._data.conversations.layout import NONE
 from ...._data.conversations.messages import problem
 from ...._data.conversations.origins import MIN_IDS, opening_of, origin_of, raw_texts
 from ...._data.conversations.thread_ids import filled_down
-from ...._data.conversations.units import OPENING, UNIT, fit_key
-from ...._data.sheet import FILTER
+from ...._data.conversations.units import GROUP_JOINS, OPENING, UNIT, fit_key
+from ...._data.sheet import FILTER, GROUP
 from ...._text import shell_words
 from ...context import SiteContext
 from ...examples import RowSources
@@ -41,8 +42,12 @@ def divided_rows(groups: Keys, keys: Keys) -> set[int]:
 
 def groups_of(column: IdColumn) -> Keys:
     """Return the groups that a column suggests. Merged cells leave a ticket's ID only in its first row."""
-    cells = accumulate(column.cells.values(), filled_down) if column.names_tickets else column.cells.values()
-    return {line: cell for line, cell in zip(column.cells, cells, strict=True) if cell}
+    cells = filled(column) if column.names_tickets else column.cells
+    return {line: cell for line, cell in cells.items() if cell}
+
+
+def filled(column: IdColumn) -> Keys:
+    return dict(zip(column.cells, accumulate(column.cells.values(), filled_down), strict=True))
 
 
 class ConversationFinder:
@@ -60,6 +65,9 @@ class ConversationFinder:
         self.stored, self.answer = context.layout or {}, sheet.answers.get("conversation")
         # A site that replaces its message log by such a file has to consent again.
         self.is_open = context.layout is None or "role" in self.stored
+        self.group, self.fills_down = columns.get(sheet.found.get(GROUP, "")), missing_ids.continues_above(sheet)
+        # A site's --group may be the ticket's ID.
+        unused = [*unused, self.group] if self.group else unused
         # A ticket's number repeats more than that of a row.
         self.tickets = sorted((one for one in unused if one.names_tickets), key=lambda one: len(one.counts))
         self.suspects = [one for one in unused if one.may_join_rows]
@@ -68,10 +76,11 @@ class ConversationFinder:
         unit = self.chosen_unit()
         if self.rules.splits_by_origin:
             self.set_origins(unit)
-        if unit is None:
-            self.ask(NONE)
-            return RowSources(offered_key=self.inferred_unit)
+        if unit is None or not self.has_evidence(unit):
+            return self.unsettled()
         was_settled, fits = self.stored.get(fit_key(unit)) == "yes", self.fits(unit)
+        if unit == NONE and self.group_joins_rows():
+            was_settled = fits = False
         self.record(unit, was_settled or fits)
         if not fits:
             self.ask(unit, was_settled)
@@ -85,6 +94,25 @@ class ConversationFinder:
             offered_key=unit if fits and not was_settled and not self.is_open else None,
             conversations={} if unit == NONE else self.keys(unit),
         )
+
+    def has_evidence(self, unit: str | None) -> bool:
+        """Return whether more than a failed search for IDs speaks for a unit. A list of messages is a conversation."""
+        return unit != NONE or NONE in (self.answer, self.stored.get(UNIT)) or "messages" in self.sheet.found
+
+    def unsettled(self) -> RowSources:
+        self.ask(NONE)
+        if self.has_evidence(self.inferred_unit):
+            return RowSources(offered_key=self.inferred_unit)
+        self.sheet.notes.append(f"No column identifies a conversation, so any epsilon is for one row. {EACH_ROW}")
+        return RowSources()
+
+    def group_joins_rows(self) -> bool:
+        """Decide once whether the group contradicts single rows as the unit, so that no later row changes that."""
+        if self.group is None:
+            return False
+        stored = self.stored.get(GROUP_JOINS) if self.stored.get(BASIS) == self.sheet.layout.get(BASIS) else None
+        self.sheet.layout[GROUP_JOINS] = stored or ("yes" if self.group.name in self.conflicts(NONE)[0] else "no")
+        return self.sheet.layout[GROUP_JOINS] == "yes"
 
     def column(self, unit: str | None) -> IdColumn | None:
         return None if unit is None or unit in (NONE, OPENING) else column_named(self.sheet, self.columns, unit)
@@ -112,7 +140,7 @@ class ConversationFinder:
     def keys(self, unit: str) -> Keys:
         """Return each row's conversation, which is empty for a row that lacks its ID."""
         if column := self.column(unit):
-            return column.cells
+            return filled(column) if self.fills_down else column.cells
         if unit == OPENING:
             return {line: tuple(opening_of(talk.uncorrected)) for line, talk in self.talks.items()}
         return {line: (line,) for line in self.talks}
@@ -173,6 +201,7 @@ class ConversationFinder:
         sheet.layout.update({UNIT: unit, fit_key(unit): "yes" if is_settled else "no"})
         if column := self.column(unit):
             sheet.found[f"{FILTER}{column.name}"] = column.name
+            missing_ids.report(sheet, column.name, [line for line, cell in column.cells.items() if not cell])
         if unit != NONE:
             shared = f'"{column.name}"' if column else "first question and answer"
             sheet.notes.append(f"Rows with the same {shared} are one conversation.")
