@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 
 from .ordinary import DAY, YEAR
 
@@ -42,8 +41,3 @@ def year_of(date: str) -> int:
         return int(year[0])
     short = int(date[-2:])
     return short + (2000 if short < 35 else 1900)
-
-
-def old_dates(text: str) -> Iterator[re.Match[str]]:
-    """Yield what may be a date of birth without any word that says so, as in "Ann Lee, 3 May 1961"."""
-    return (date for date in FULL_DATES.finditer(text) if year_of(date[0]) < FIRST_RECENT_YEAR)

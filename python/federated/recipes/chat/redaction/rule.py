@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from random import Random
 
+from ...._data.birth_dates import FIRST_RECENT_YEAR
 from ...._data.conversations.messages import Message, learned
 from ...._data.sheet import WARNING
 from ..mask import IGNORED, Encoder, Tokens
@@ -84,7 +85,9 @@ class Redaction:
         if self.substitution.spares_values:
             yield (
                 "The model reads quantities, dates, versions and product codes unchanged if fed recognises them. It"
-                " knows symbols such as mg, but mostly English words for units and months. Dates of birth are replaced."
+                " knows symbols such as mg, but mostly English words for units and months."
+                ' A date of birth is replaced only beside a word such as "born", or if it is a rare full date that'
+                f" stands beside a capitalised name or lies before {FIRST_RECENT_YEAR}."
             )
         yield "A rare name of a drug or a product is replaced too. If answers depend on it, add --keep TEXT."
         if self.public.answers:

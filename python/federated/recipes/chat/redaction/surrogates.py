@@ -15,7 +15,7 @@ from itertools import count
 from random import Random
 from typing import Any
 
-from ...._data.birth_dates import old_dates
+from ...._data.birth_dates import FULL_DATES
 from ...._data.conversations.messages import Message
 from ...._data.identifiers import blanked, occurrences, without_escapes
 from ...._data.ordinary import ORDINARY
@@ -24,7 +24,7 @@ from .masking import ANSWERING, MaskedTalk, rewritten, with_valid_json
 from .names import WORDS, NameFinder, Run, is_mid_sentence, preceding, script_of
 from .phrases import UNSPACED, WORD
 from .public import PublicAnswers
-from .values import DIGIT, value_places
+from .values import DIGIT, personal_dates, value_places
 
 NAME, CODE, NUMBER, DATE = "[NAME]", "[CODE]", "[NUMBER]", "[DATE]"
 # A number such as 1,250.75 is replaced whole.
@@ -125,6 +125,7 @@ class Texts:
     """Holds the texts of one conversation for searching, with and without its values."""
 
     def __init__(self, messages: Iterable[Message], spared: Collection[str], vocabulary: Collection[str]) -> None:
+        self.vocabulary = vocabulary
         self.whole = {text: searchable(text, spared) for text in texts_of(messages)}
         places = {text: list(value_places(whole, vocabulary)) for text, whole in self.whole.items()}
         values = " ".join(self.whole[text][start:end] for text, own in places.items() for start, end in own)
@@ -147,7 +148,7 @@ class Texts:
         for text, whole in self.whole.items():
             yield from finder.runs(self.without_values[text])
             if DIGIT.search(whole):
-                yield from ([date] for date in old_dates(whole))
+                yield from ([date] for date in personal_dates(whole, self.vocabulary))
 
 
 def compound_key(run: Run) -> int:
@@ -280,7 +281,7 @@ class Rewriter:
             yield name, WORDS.sub(self.surrogate, name[0]) if is_prompted else NAME
         if is_public or not (self.hidden or self.rare.dates):
             return
-        dates = [date for date in old_dates(whole) if date[0] in self.rare.dates] if self.rare.dates else []
+        dates = [date for date in FULL_DATES.finditer(whole) if date[0] in self.rare.dates] if self.rare.dates else []
         yield from ((date, DATE) for date in dates)
         for term in TERMS.finditer(blanked(text, (match.span() for match in (*names, *dates)))):
             if new := self.replacement(term):

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator
+from itertools import takewhile
 
-from ...._data.birth_dates import DAY_AND_MONTH, FULL_DATE, MONTH_NAME, old_dates
+from ...._data.birth_dates import DAY_AND_MONTH, FIRST_RECENT_YEAR, FULL_DATE, FULL_DATES, MONTH_NAME, year_of
 from ...._data.identifiers import HARMLESS, blanked
 from ...._data.ordinary import COUNT, DAY, MONEY, ORDINARY, UNITS
 
@@ -27,6 +28,25 @@ DAY_OR_MONTH = re.compile(
 )
 VALUE_WORD = re.compile(rf"(?i){MONTH_NAME}|{UNITS}|{MONEY}|version|firmware|release|build|model|error")
 DIGIT = re.compile(r"\d")
+# One or two words, which only punctuation separates from a date.
+NEIGHBOURS, GAP = r"([^\W\d_]+)(?:(?:[.,]? |['-])([^\W\d_]+))?", r"[\s,;:|/*()\u2013-]{1,4}"
+WORDS_BEFORE, WORDS_AFTER = re.compile(rf"{NEIGHBOURS}{GAP}$"), re.compile(GAP + NEIGHBOURS)
+
+
+def personal_dates(text: str, vocabulary: Collection[str]) -> Iterator[re.Match[str]]:
+    """Yield the full dates that may be of a birth although no word says so: old ones, and any beside a name."""
+    for date in FULL_DATES.finditer(text):
+        before = WORDS_BEFORE.search(text, max(0, date.start() - 60), date.start())
+        after = WORDS_AFTER.match(text, date.end())
+        sides = [before.groups()[::-1] if before else (), after.groups() if after else ()]
+        if year_of(date[0]) < FIRST_RECENT_YEAR or any(is_name([*filter(None, side)], vocabulary) for side in sides):
+            yield date
+
+
+def is_name(words: list[str], vocabulary: Collection[str]) -> bool:
+    """Return whether a date's neighbours, the nearest first, are two capitalised words or one unusual one."""
+    capitals = list(takewhile(lambda word: word[0].isupper() and not DAY_OR_MONTH.fullmatch(word), words))
+    return len(capitals) > 1 or any(len(word) > 2 and word.casefold() not in vocabulary for word in capitals)
 
 
 def value_places(text: str, vocabulary: Collection[str]) -> Iterator[tuple[int, int]]:
@@ -34,7 +54,7 @@ def value_places(text: str, vocabulary: Collection[str]) -> Iterator[tuple[int, 
     yield from (match.span() for match in DAY_OR_MONTH.finditer(text))
     if not DIGIT.search(text):
         return
-    text = blanked(text, (date.span() for date in old_dates(text)))
+    text = blanked(text, (date.span() for date in personal_dates(text, vocabulary)))
     yield from (match.span() for pattern in (HARMLESS, SHORT_VALUE, WRITTEN_DATE) for match in pattern.finditer(text))
     for match in ORDINARY.finditer(text):
         # That pattern takes "Mary 2019" for a date, and "for Jsmith84" for a product.
