@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
@@ -18,7 +19,7 @@ from federated._data.sheet import GROUP
 from federated._site.budget import accounts, caps, describe, ledger, repair
 from federated._site.consent import gaps, guarantees
 from federated._site.folder import root, write_json
-from federated._site.gate import Gate
+from federated._site.gate import Gate, as_agreed, sends_unnamed_pairs
 from federated._site.options import apply_options
 from federated._site.settings import Budget, Tenancy
 
@@ -57,11 +58,38 @@ def total(site, member=None):
 def test_the_last_cap_holds_for_its_dataset_and_unit():
     old = [saved_site(f"old{cap}", training=TABLE, budget=Budget(session_epsilon=cap)) for cap in (5, 3)]
     sites = [*old, joined("plain"), joined("ward", 2, "ward"), joined("persons", training=PERSONS)]
-    assert [caps.limit(site.settings) for site in sites] == [3, 3, 3, 2, None]
+    assert [caps.limit(site.settings) for site in sites] == [3, 3, 3, 2, 3]
     raising = joined("raising", 7)
-    assert [caps.limit(site.settings) for site in sites] == [7, 7, 7, 2, None]
+    assert [caps.limit(site.settings) for site in sites] == [7, 7, 7, 2, 7]
     assert Gate(old[1].settings).rules["record_epsilon"] == 3 and not caps.limits()
     assert apply_options(raising.settings, {"--max-epsilon": 7}, {}) == raising.settings
+
+
+def test_a_unit_keeps_a_cap_of_its_own():
+    rows, persons = joined("rows", 3), joined("persons", 5, training=PERSONS)
+    assert (caps.limit(rows.settings), caps.limit(persons.settings)) == (3, 5)
+
+
+@pytest.mark.parametrize("training", [TABLE, {**TABLE, "privacy": TERMS}])
+def test_only_a_new_value_moves_a_cap(training, capsys):
+    first, second = joined("first", 8, training=training), joined("second", 2, training=training)
+
+    def restart(site, epsilon):
+        site.settings = apply_options(site.settings, {"--max-epsilon": epsilon}, {})
+        caps.save_and_tell(site)
+        site.save()
+        return caps.limit(site.settings)
+
+    assert restart(first, 8) == 2 and "--max-epsilon 2 of second also caps first" in " ".join(description(first))
+    assert restart(first, 7) == 7 and "the cap of second from 2 to 7" in capsys.readouterr().out
+    assert restart(second, 2) == 7 and "also caps" not in " ".join(description(first) + description(second))
+
+
+def test_a_site_is_told_of_paired_sums_until_it_has_seen_them():
+    settings = as_agreed(joined("site", share=("counts",), summary={"sum_slots": 9}).settings)
+    of_0_8_0 = replace(settings, agreed=[name for name in settings.agreed if name != "paired_sums"])
+    assert sends_unnamed_pairs(of_0_8_0) and not sends_unnamed_pairs(settings)
+    assert not sends_unnamed_pairs(replace(of_0_8_0, share=()))
 
 
 def test_earlier_charges_count_once_and_outlive_their_folder():
@@ -114,7 +142,9 @@ def test_both_kinds_have_the_same_warnings_and_name_both_totals():
     charge(chosen)
     ledger.add_lacking([{**CHARGE_OF_0_7_0, "workload": "fixed", "steps": 40}])
     figures = [set(re.findall(r"\d\.\d\d\b", " ".join(description(site)))) for site in (fixed, chosen)]
-    assert figures[0] == figures[1] and len(figures[0]) == 2
+    assert figures[0] == figures[1] and len(figures[0]) == 3
+    low, high, both = sorted(map(float, figures[0]))
+    assert both == pytest.approx(low + high, abs=0.011)
 
 
 @pytest.mark.parametrize(

@@ -319,6 +319,19 @@ check_shared_round(Account *account, const FedOwner *owner, const FedTask *task,
 		check_limits(account->terms, &account->ledger, account->entry, "round", err);
 }
 
+/* Another Island may have lowered the site's cap since this one started. */
+static void
+lower_cap(json_t *terms)
+{
+	const json_t *link = json_object_get(terms, "cap");
+	json_t	   *caps = link != NULL ? json_load_file(fed_json_text(link, "file"), 0, NULL) : NULL;
+	double		cap = number(json_object_get(caps, fed_json_text(terms, "unit")), fed_json_text(link, "dataset"));
+
+	if (cap > 0 && cap < number(terms, "site_epsilon"))
+		json_object_set_new(terms, "site_epsilon", json_real(cap));
+	json_decref(caps);
+}
+
 static bool
 check_account(Account *account, const FedOwner *owner, const FedTask *task, FedError *err)
 {
@@ -326,6 +339,8 @@ check_account(Account *account, const FedOwner *owner, const FedTask *task, FedE
 		return check_evaluation(&account->ledger, account->entry, err);
 	if (account->is_shared)
 		return check_shared_round(account, owner, task, err);
+	if (!contains(account->ledger.entries, account->entry, same_plan))
+		lower_cap(account->terms);
 	return check_round(account->terms, owner, task, &account->ledger, account->entry, err);
 }
 

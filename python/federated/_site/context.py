@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
 from .._data.conversations.rules import Rules
+from ..errors import FederatedError
 from ..recipes.context import SiteContext
+from .gate import Gate
 from .settings import Baseline, Settings
 
 
 def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContext:
+    adjusts, needs_crowd = adjustment_of(settings)
     return SiteContext(
         rules=Rules(settings.reading_rules, settings.split_rules),
         tidies=settings.tidies,
@@ -24,7 +28,17 @@ def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContex
         public_answers=settings.public_answers or (),
         redacts_tuning=settings.redact_tuning,
         small_cells=settings.small_cells,
+        adjusts=adjusts,
+        needs_crowd=needs_crowd,
     )
+
+
+def adjustment_of(settings: Settings) -> tuple[bool, bool]:
+    """Ask the gate only for a recipe that can adjust for site. A policy that cannot be read allows nothing."""
+    if settings.spec.descriptor.is_exact or settings.spec.is_custom:
+        with suppress(FederatedError):
+            return Gate(settings).adjustment
+    return False, False
 
 
 def layout_of(settings: Settings, member: Baseline | None) -> dict[str, str] | None:

@@ -363,6 +363,7 @@ class SiteData:
         data = data.for_task(task)
         turn = Turn(self.site.settings, data.member.folder, data.recipe, data.reading, task)
         turn.check()
+        # The recipe may be older than the consent.
         adjusts, needs_crowd = self.gate.adjustment
         rebind(data.recipe, adjusts=adjusts, needs_crowd=needs_crowd)
         self.reload(worker)

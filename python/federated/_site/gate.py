@@ -27,6 +27,8 @@ BASIC_METRICS = ("loss", "accuracy", "error")
 TENANT_LABELS = "tenant_labels"
 # A chat site's consent has this name if its screen listed sums. Up to version 0.7.0 it had "counts" without them.
 LOSS_SUMS = "loss_sums"
+# Any other site's consent has this name if its screen named the paired sums, which version 0.8.0 sent unannounced.
+PAIRED_SUMS = "paired_sums"
 
 
 class GateRefusal(FederatedError):
@@ -76,6 +78,19 @@ def offers_pairs(settings: Settings) -> bool:
     if has_only_loss_sums(settings):
         return LOSS_SUMS in settings.agreed
     return bool(settings.summary.get("sum_slots")) and not settings.spec.descriptor.is_exact
+
+
+def sends_unnamed_pairs(settings: Settings) -> bool:
+    is_named = has_only_loss_sums(settings) or PAIRED_SUMS in settings.agreed
+    return not is_named and offers_pairs(settings) and "counts" in Gate(settings).shared
+
+
+def pairs_notice(name: str) -> str:
+    return (
+        f"{name} sends paired sums of its held-out losses, which its consent screen did not name. With few held-out"
+        f" rows or persons, they can reveal each one's change in loss. To agree, run fed join --resume {name}"
+        ' --accept-changes. To stop them, pass --share without "counts".'
+    )
 
 
 def labels_notice(name: str) -> str:
@@ -179,8 +194,13 @@ class Gate:
 
     def summary(self, folder: Folder | None = None, evaluations_used: int | None = None) -> dict[str, Any]:
         """Return what the coordinator is told of the site's data and terms."""
-        figures = {key: value for key, value in self.settings.summary.items() if key != "terms"}
-        slots = figures.pop("sum_slots", 0) * ("counts" in self.shared)
+        figures = {key: value for key, value in self.settings.summary.items() if key not in ("terms", "sum_slots")}
+        terms = self.terms(evaluations_used)
+        return self.release(figures, folder) | ({"terms": terms} if terms else {})
+
+    def terms(self, evaluations_used: int | None) -> dict[str, Any]:
+        """Return the conditions that the coordinator needs for planning. The consent screen names each key."""
+        slots = self.settings.summary.get("sum_slots", 0) * ("counts" in self.shared)
         terms = {"share": self.shared, "sum_slots": slots, "validate_only": self.settings.validate_only}
         if "counts" in self.shared and offers_pairs(self.settings):
             terms["pairs"] = True
@@ -193,7 +213,7 @@ class Gate:
             terms["epsilon_left"] = self.rules["record_epsilon"]
         if units.unit_word(self.settings) == "conversation":
             terms["conversations"] = True
-        return self.release(figures, folder) | ({"terms": terms} if terms else {})
+        return terms
 
     def send_summary(self, coordinator: Coordinator, folder: Folder, evaluations_used: int) -> None:
         replace_summary(coordinator, folder.host_id, self.settings.workload, self.summary(folder, evaluations_used))
@@ -231,7 +251,9 @@ def not_agreed(settings: Settings) -> list[str]:
 
 
 def unshown_sums(settings: Settings) -> list[str]:
-    """Describe the sums that a new consent screen would add at a chat site of an earlier release."""
+    """Describe the sums that a new consent screen would add at a site of an earlier release."""
+    if sends_unnamed_pairs(settings):
+        return ["the paired sums that its last screen did not name"]
     is_new = has_only_loss_sums(settings) and not offers_pairs(settings)
     return ["sums of held-out losses"] if is_new and offers_pairs(as_agreed(settings)) else []
 
@@ -241,7 +263,7 @@ def as_agreed(settings: Settings) -> Settings:
     proposal = Gate(settings, is_proposal=True)
     limits = policy.limits_of(proposal.rules)
     names = (*proposal.contents, *({TENANT_LABELS} & set(settings.agreed)))
-    if has_only_loss_sums(settings) and "counts" in names:
-        names = (*names, LOSS_SUMS)
+    if "counts" in names:
+        names = (*names, LOSS_SUMS if has_only_loss_sums(settings) else PAIRED_SUMS)
     budget = replace(settings.budget, agreed_epsilon=policy.replacing_epsilon(settings, proposal.rules))
     return replace(settings, agreed=names, agreed_limits=limits, budget=budget, sends_all_metrics=True)

@@ -28,6 +28,8 @@ from .gate import (
     hides_labels,
     labels_notice,
     not_agreed,
+    pairs_notice,
+    sends_unnamed_pairs,
     unshown_sums,
     with_tenant_labels,
     withdraw_summary,
@@ -294,6 +296,8 @@ def wider_consent(site: Site, is_asked: bool, is_wanted: bool) -> list[str]:
     if is_asked or (more and is_wanted):
         more += ["all metrics of the recipe"] * (not site.settings.sends_all_metrics)
         return [f"it would also send {', '.join(more)}"] if more else []
+    if sends_unnamed_pairs(site.settings):
+        say(pairs_notice(site.name))
     if more:
         say(
             f"{site.name} does not send {', '.join(more)}, because your consent does not cover that."
@@ -378,7 +382,8 @@ def confirm(request: Request) -> bool:
 
 def save_consent(site: Site, changes: Sequence[str] = ()) -> None:
     """Save what the owner has agreed to, and take the site to JOINED from any state."""
-    site.settings = settings = caps.save_limit(site.settings)
+    caps.save_and_tell(site)
+    settings = site.settings
     site.save()
     site.update_status(state=State.JOINED, leave_pending=None, problem=None, withheld=None)
     facts = {"told": Gate(settings).summary(), **({"changes": changes} if changes else {})}

@@ -9,7 +9,7 @@ from typing import Any
 from .._data.sheet import MAP
 from .._data.tenants import PLACEHOLDER
 from ..errors import FederatedError
-from .budget import accounts, caps
+from .budget import accounts
 from .dataset import is_query
 from .gate import Gate
 from .settings import SHARES, Budget, Settings, Tenancy, options_of, with_options
@@ -29,9 +29,9 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
             f"{names[0]} needs an invitation for many Islands."
             " Ask an administrator of the coordinator for one: fed workload invite WORKLOAD NAME --max-islands N"
         )
-    if new.spec.leaves_privacy_to_sessions:
-        new = with_session_epsilon(new)
-    elif not new.has_record_privacy and (names := [name for name in given if name in options_of(Budget())]):
+    if new.spec.leaves_privacy_to_sessions or new.has_record_privacy:
+        new = with_own_epsilon(new, settings.budget)
+    elif names := [name for name in given if name in options_of(Budget())]:
         raise FederatedError(
             f"{names[0]} needs a workload with record-level privacy, but this one has none."
             " To decline sessions without noise, use --require noise"
@@ -46,14 +46,16 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
     return new
 
 
-def with_session_epsilon(settings: Settings) -> Settings:
-    """Make --max-epsilon the workload's own limit too. A restart script that repeats it changes nothing."""
-    if not (epsilon := settings.budget.max_epsilon):
+def with_own_epsilon(settings: Settings, saved: Budget) -> Settings:
+    """Store --max-epsilon with the site. Repeating it changes nothing, even if another Island has moved the cap."""
+    budget, epsilon = settings.budget, settings.budget.max_epsilon
+    if not epsilon:
         return settings
-    unchanged = replace(settings, budget=replace(settings.budget, max_epsilon=None))
-    if epsilon == settings.budget.session_epsilon and epsilon == caps.limit(unchanged):
-        return unchanged
-    return replace(settings, budget=replace(settings.budget, session_epsilon=epsilon))
+    if settings.has_record_privacy:
+        budget = replace(budget, given_epsilon=epsilon)
+    else:
+        budget = replace(budget, session_epsilon=epsilon)
+    return replace(settings, budget=saved if replace(budget, max_epsilon=None) == saved else budget)
 
 
 def check_record_noise(settings: Settings) -> None:

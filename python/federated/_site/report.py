@@ -17,7 +17,7 @@ from . import keys, lifecycle, memorised, new_rows
 from .budget import accounts, describe, repair
 from .consent import gaps, guarantees, wording
 from .consent.changes import workload_change
-from .gate import hides_labels, labels_notice
+from .gate import hides_labels, labels_notice, pairs_notice, sends_unnamed_pairs
 from .members import Member
 from .model.compare import Comparison, pending_comparisons
 from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
@@ -165,7 +165,7 @@ class SiteReport:
             # The file may be that of another workload, so the rest of the report still stands.
             yield f"Warning: the total epsilon of all workloads is unknown: {error}."
         own = wording.exceptions_of(settings) if settings.has_record_privacy or self.session_account else ()
-        stated = [line for one in (self.model_guarantee, *self.guarantees) for line in one.get("outside_epsilon", ())]
+        stated = [line for one in (self.model_guarantee, *self.guarantees) for line in guarantees.exceptions(one)]
         yield from wording.exceptions([*own, *stated])
 
     def compare_model(
@@ -247,6 +247,10 @@ class SiteReport:
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
         if hides_labels(site.settings) and site.status.state is not State.LEFT:
             yield labels_notice(site.name)
+        # Other lines report a policy that cannot be read.
+        with contextlib.suppress(FederatedError):
+            if site.status.state is not State.LEFT and sends_unnamed_pairs(site.settings):
+                yield pairs_notice(site.name)
         yield from describe.abstention(site) if site.status.state is not State.LEFT else ()
         yield from self.budget_lines()
         if isinstance(members, Tenants):

@@ -119,6 +119,8 @@ SAFEGUARDS = (
 
 NO_SAFEGUARD = (
     *("url", "workload", "file", "split_salt", "system"),
+    # The cap itself is in a file that every release reads.
+    "budget.given_epsilon",
     # A release that ignores them only redacts more.
     "public_answers",
     # These concern only what happens at the site.

@@ -49,6 +49,8 @@ class Budget:
     max_epsilon: float | None = option("--max-epsilon")
     # That option in a workload without an epsilon: the most that its own sessions with dp_mode record may spend.
     session_epsilon: float | None = None
+    # That option as it was last given in a workload with an epsilon, so that a restart can repeat it without effect.
+    given_epsilon: float | None = None
     # The epsilon, from that option or the policy, that the site has accepted in place of a safeguard, or 0.
     agreed_epsilon: float | None = None
 

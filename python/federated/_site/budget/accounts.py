@@ -28,7 +28,8 @@ def terms(settings: Settings, dataset: str) -> dict[str, Any] | None:
     """Return the value of `fed island run --record-privacy` for a member, or None without record-level privacy."""
     if not (privacy := settings.training.get("privacy")):
         return None
-    own = {"ledger": str(ledger.path()), "site_epsilon": caps.limit(settings), "dataset": dataset}
+    own: dict[str, Any] = {"ledger": str(ledger.path()), "site_epsilon": caps.limit(settings), "dataset": dataset}
+    own["cap"] = {"file": str(caps.limits_file()), "dataset": settings.budget.dataset}
     return {**privacy, **own, **scope_of(settings)}
 
 

@@ -15,7 +15,8 @@ from ...errors import FederatedError
 from ..consent import wording
 from ..folder import read_json, root, write_file
 from ..settings import Settings
-from ..site import readable_sites
+from ..site import Site, readable_sites
+from ..status import State
 from . import ledger
 
 
@@ -52,8 +53,40 @@ def limit(settings: Settings) -> float | None:
         return budget.max_epsilon
     if settings.has_record_privacy:
         # The first workload sets the cap. Only the site can change it afterwards.
-        return cap_on(budget.dataset, limits().get(unit, {})) or settings.spec.privacy["epsilon"]
-    return cap_on(budget.dataset, session_caps(settings, unit))
+        return (
+            cap_on(budget.dataset, limits().get(unit, {})) or budget.given_epsilon or settings.spec.privacy["epsilon"]
+        )
+    # The totals of the two units are never added, but a unit without a cap of its own inherits the other's.
+    other = "row" if unit == "person" else "person"
+    return cap_on(budget.dataset, session_caps(settings, unit)) or cap_on(budget.dataset, session_caps(settings, other))
+
+
+def own_option(settings: Settings) -> float | None:
+    """Return the --max-epsilon that this site was last given."""
+    return settings.budget.given_epsilon if settings.has_record_privacy else settings.budget.session_epsilon
+
+
+def peers(site: Site) -> list[Site]:
+    """Return this user's other active sites that have a budget of the same kind on overlapping data."""
+    own = site.settings
+    return [
+        other
+        for other in readable_sites()
+        if other.name != site.name
+        and other.status.state is not State.LEFT
+        and (other.settings.has_record_privacy or other.settings.spec.leaves_privacy_to_sessions)
+        and other.settings.has_record_privacy == own.has_record_privacy
+        and len({own.budget.dataset, other.settings.budget.dataset} - {""}) < 2
+    ]
+
+
+def save_and_tell(site: Site) -> None:
+    """Save a site's cap, and name the other Islands for which that changes it."""
+    before = [(other, limit(other.settings)) for other in peers(site)] if site.settings.budget.max_epsilon else []
+    site.settings = save_limit(site.settings)
+    for other, old in before:
+        if (new := limit(other.settings)) != old:
+            say(f"This also changes the cap of {other.name} from {f'{old:g}' if old else 'none'} to {new:g}.")
 
 
 def save_limit(settings: Settings) -> Settings:

@@ -15,7 +15,7 @@ from ..members import Member
 from ..settings import Settings
 from ..site import Site, all_sites
 from ..status import State
-from . import ledger
+from . import caps, ledger
 from .accounts import account, session_spent
 
 
@@ -56,7 +56,26 @@ def describe_sessions(site: Site, member: Member | None, found: Mapping[str, Any
             f" on {wording.data_name(found['dataset'])}, in all workloads. This does not cover any other session."
         )
         yield from exhaustion(found)
+    yield from foreign_cap(site)
     yield from other_totals(site, member)
+
+
+def foreign_cap(site: Site) -> Iterator[str]:
+    """Warn if another Island has set a cap below what this site was given, or below its workload's epsilon."""
+    settings = site.settings
+    if not (settings.has_record_privacy or settings.spec.leaves_privacy_to_sessions):
+        return
+    cap, own = caps.limit(settings), caps.own_option(settings)
+    if not cap or cap >= (own or settings.spec.privacy.get("epsilon", math.inf)):
+        return
+    names = [other.name for other in caps.peers(site) if caps.own_option(other.settings) == cap]
+    if names or own:
+        repeated = f" (other than {own:g}, which a restart may repeat)" if own else ""
+        yield (
+            f"Warning: the --max-epsilon {cap:g} of {' and '.join(names) or 'another Island'} also caps {site.name},"
+            f" which declines sessions beyond it. To raise it, run fed join --resume {site.name} --max-epsilon"
+            f" E{repeated}. Data on other people can have their own --dataset NAME."
+        )
 
 
 def other_totals(site: Site, member: Member | None) -> Iterator[str]:
@@ -64,14 +83,16 @@ def other_totals(site: Site, member: Member | None) -> Iterator[str]:
     settings = site.settings
     for unit in ("row", "person"):
         is_own = unit == settings.spec.privacy_unit
+        names, scope = ledger.names_of(member.dataset if member else settings.budget.dataset), ledger.scope_of(settings)
+        in_workloads = max(ledger.totals(ledger.path(), unit, **scope, dataset=name)["site_spent"] for name in names)
+        in_sessions = session_spent(settings, member, unit)["site_spent"]
         if not (is_own and settings.has_record_privacy):
-            names = ledger.names_of(member.dataset if member else settings.budget.dataset)
-            scope = ledger.scope_of(settings)
-            total = max(ledger.totals(ledger.path(), unit, **scope, dataset=name)["site_spent"] for name in names)
-            yield from wording.counted_apart("Workloads with --epsilon", total, unit)
+            yield from wording.counted_apart("Workloads with --epsilon", in_workloads, unit)
         if not (is_own and settings.spec.leaves_privacy_to_sessions):
-            total = session_spent(settings, member, unit)["site_spent"]
-            yield from wording.counted_apart("Sessions with dp_mode record", total, unit)
+            yield from wording.counted_apart("Sessions with dp_mode record", in_sessions, unit)
+        if in_workloads and in_sessions:
+            total = epsilon_text(in_workloads + in_sessions)
+            yield f"Both kinds together have spent at most epsilon {total} per {unit} (delta {2 * ledger.DELTA:g})."
 
 
 def neighbours(site: Site) -> Iterator[str]:

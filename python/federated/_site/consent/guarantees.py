@@ -27,6 +27,10 @@ def of_session(coordinator: Coordinator, session: Mapping[str, Any]) -> dict[str
 def of_version(coordinator: Coordinator, version: Mapping[str, Any]) -> dict[str, Any]:
     """Return the coordinator's statement on a version with any kind of privacy, or with none."""
     facts = coordinator.ask("statement", version_id=version["version_id"])
+    if guarantee := facts.get("guarantee"):
+        prefix = "none. " if guarantee["epsilon"] is None else ""
+        return {**guarantee, "statement": prefix + guarantee["statement"]}
+    # A coordinator before 0.9.0 computes no guarantee.
     if (privacy := facts.get("privacy")) and privacy.get("statement"):
         return dict(privacy)
     cause = "imported, so its training data are unknown" if facts["imported"] else "trained without noise"
@@ -62,7 +66,14 @@ def last_known(folder: Folder, model: Mapping[str, Any] | None) -> dict[str, Any
     return kept(folder, model, KEPT_VERSION) or kept(folder, model, KEPT_SESSION) or {"statement": UNKNOWN}
 
 
+def exceptions(guarantee: Mapping[str, Any]) -> list[str]:
+    return list(guarantee.get("exceptions") or guarantee.get("outside_epsilon", ()))
+
+
 def model_lines(user: str, version: int, guarantee: Mapping[str, Any], is_tuned: bool) -> Iterator[str]:
+    if guarantee.get("unit") == "participant" and "exceptions" not in guarantee:
+        # A coordinator before 0.9.0 has stated this without looking at the lineage.
+        guarantee = {"statement": f"unknown. Its last session alone: {guarantee['statement']}"}
     if is_tuned:
         yield f"Privacy of the model that {user} uses: none. It is version {version}, tuned here without noise."
         yield f"Privacy of version {version} before tuning: {guarantee['statement']}"

@@ -11,7 +11,7 @@ from ..._text import size_text
 from ..._training import DESCRIPTORS, RECIPE_CONTENTS
 from ...recipes.kinds import ExactFit
 from ..data import SiteData
-from ..gate import Disclosure, Gate, has_only_loss_sums
+from ..gate import Disclosure, Gate, has_only_loss_sums, offers_pairs
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
@@ -19,9 +19,20 @@ if TYPE_CHECKING:
 
 ANSWER_SCORES = ("token_accuracy", "exact_match")
 LOSS_SUMS_NOTE = (
-    "Each evaluation sends sums of your held-out examples' losses and relative lengths, and of the changes in loss"
-    " since the session began. With few examples they can reveal a single one's loss, but no text."
+    "Each evaluation sends sums of your held-out examples' losses and relative lengths, and paired sums of the changes"
+    " in loss since the session began. With few examples they can reveal a single one's loss, but no text."
 )
+PAIRS_NOTE = (
+    "It also sends paired sums of the changes in loss since the session began. With few held-out rows or persons, they"
+    " can reveal each one's change."
+)
+# The words for each key of the terms that a site sends with its summary. An unknown key fails the screen.
+TERMS = {
+    **dict.fromkeys(("share", "sum_slots", "validate_only", "pairs"), "your terms (such as --share)"),
+    "evaluations_left": "how many evaluations are left",
+    "epsilon_left": "your limit on epsilon, as the most that is left",
+    "conversations": "whether epsilon protects your conversations or only rows",
+}
 
 
 def calibration_cells(found: DryRun) -> int:
@@ -86,6 +97,8 @@ class Sent:
         table = [one for one in gate.table(keys) if self.details.get(one.name, True)]
         if has_only_loss_sums(gate.settings):
             table = [replace(one, note=LOSS_SUMS_NOTE) if one.name == "counts" else one for one in table]
+        elif offers_pairs(replace(gate.settings, summary=data.summary(found.seconds))):
+            table = [replace(one, note=f"{one.note} {PAIRS_NOTE}") if one.name == "counts" else one for one in table]
         self.contents = [one for one in table if one.is_sent]
         self.withheld = [one for one in table if not one.is_sent]
         # A content reveals label counts if the safeguard that hides them would remove all or part of it.
@@ -143,11 +156,11 @@ class Sent:
             yield "With fewer than four sites, you withhold the sums that adjust for site, unless you add --adjust yes."
         elif self.details["adjusted_sums"] and self.has("hessian") and not self.has("adjusted_sums"):
             yield "Without your sums that adjust for site, all sites get only the pooled fit (--adjust)."
-        others = ["a new public key", "the keys that you verify"]
-        if self.gate.shared:
-            others.append("the conditions that you set (such as --share)")
-        if "validation" in self.gate.shared:
-            others.append("how many evaluations are left")
+        keys = list(self.gate.terms(evaluations_used=0))
+        if self.gate.settings.reads_conversations:
+            # The absence of this key tells as much as its presence.
+            keys.append("conversations")
+        others = ["a new public key", "the keys that you verify", *dict.fromkeys(TERMS[key] for key in keys)]
         yield f"Also sent: {', '.join(others)}."
 
     def shares(self) -> Iterator[str]:
