@@ -97,6 +97,9 @@ pass_on(const char *text)
 {
 	size_t		used = strlen(start_notices);
 
+	/* The start repeats the notices of a plan that spends all epsilon. */
+	if (strstr(start_notices, text) != NULL)
+		return;
 	fed_print_lines(stderr, text, NOTICE_INDENT);
 	snprintf(start_notices + used, sizeof(start_notices) - used, "%s", text);
 }
@@ -176,6 +179,17 @@ unwrap_settings(Request *request, FedError *err)
 	return request->config != NULL || fed_error_set(err, FED_ERR_LOCAL, "out of memory");
 }
 
+static void
+print_planned(const char *notice)
+{
+	char		line[2048];
+
+	if (notice == NULL)
+		return;
+	snprintf(line, sizeof(line), "NOTICE:  %s\n", notice);
+	pass_on(line);
+}
+
 /* A plan that fails is ignored, because the start reports the same error. */
 static bool
 warn_of_budget(FedTransport *t, int64_t workload_id, int64_t rounds, const char *config, FedError *err)
@@ -185,9 +199,12 @@ warn_of_budget(FedTransport *t, int64_t workload_id, int64_t rounds, const char 
 	FedError	ignored = {0};
 	char	   *document = NULL;
 	json_t	   *plan = fed_named_call(t, &call, &document, &ignored) && document != NULL ? json_loads(document, 0, NULL) : NULL;
+	const json_t *notices = json_object_get(plan, "notices");
 	bool		spends_all = json_is_true(json_object_get(plan, "spends_all"));
 	bool		waits = spends_all && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 
+	for (size_t i = 0; spends_all && i < json_array_size(notices); i++)
+		print_planned(json_string_value(json_array_get(notices, i)));
 	if (spends_all)
 		fprintf(stderr, "fed: warning: this session will spend all of the privacy budget that the workload has left."
 				" To keep some, set \"epsilon_budget\" in --config.%s\n", waits ? " It starts in 10 seconds; press Ctrl-C to stop." : "");
