@@ -245,7 +245,8 @@ describe_secagg(const json_t *secagg, const json_t *config, char *out, size_t si
 static char *
 privacy_statement(const json_t *privacy)
 {
-	const char *statement = fed_json_text(privacy, "statement");
+	const json_t *guarantee = json_object_get(privacy, "guarantee");
+	const char *statement = fed_json_text(json_is_object(guarantee) ? guarantee : privacy, "statement");
 	const char *warning = fed_json_text(privacy, "warning");
 	size_t		size = (statement == NULL ? 0 : strlen(statement)) + (warning == NULL ? 0 : strlen(warning)) + 16;
 	char	   *text = statement == NULL ? NULL : malloc(size);

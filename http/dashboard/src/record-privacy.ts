@@ -27,12 +27,6 @@ export function recordFacts(privacy: SessionPrivacy): [name: string, value: stri
   ];
 }
 
-// The epsilon of one session says nothing about a model whose base was trained without noise.
-export function modelEpsilonWords({ scope, unit, lineage_epsilon, workload_epsilon }: SessionPrivacy): string {
-  const total = scope === 'session' ? lineage_epsilon : workload_epsilon;
-  return total == null ? 'no epsilon is claimed for the model' : `epsilon ${formatEpsilon(total)} per ${unit}`;
-}
-
 // The coordinator refuses these keys and values for such a workload, or replaces them with the workload's own.
 // A browser test compares both lists with its rules.
 const UNAVAILABLE_KEYS = new RegExp(

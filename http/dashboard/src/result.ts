@@ -5,7 +5,7 @@ import { formatCount, formatEpsilon, plural, sentence } from './format';
 import { roundsTrained } from './metrics';
 import { roundsDone } from './phase';
 import { isPrivate } from './privacy-words';
-import { isRecordLevel, modelEpsilonWords } from './record-privacy';
+import { isRecordLevel } from './record-privacy';
 import type { Message, Round, Session, SessionPrivacy, Version } from './types';
 
 const isEvaluated = (round: Round): boolean => Object.keys(round.evaluation).length > 0;
@@ -23,9 +23,10 @@ export const evaluatorCount = (round: Round): number | null => round.evaluators?
 
 export function protectionWords(privacy: SessionPrivacy | null | undefined, isMasked: boolean): string {
   if (!privacy || !isPrivate(privacy) || privacy.insecure_seed) return isMasked ? 'with secure aggregation, but without differential privacy' : 'without differential privacy or secure aggregation';
-  const level = isRecordLevel(privacy)
-    ? `record-level differential privacy (${modelEpsilonWords(privacy)})`
-    : `participant-level differential privacy (epsilon ${formatEpsilon(privacy.epsilon)})`;
+  const { epsilon, unit } = privacy.guarantee ?? {};
+  const total =
+    epsilon == null ? 'no epsilon is claimed for the model' : `epsilon ${formatEpsilon(epsilon)} per ${unit}`;
+  const level = `${isRecordLevel(privacy) ? 'record' : 'participant'}-level differential privacy (${total})`;
   return `with ${level}${isMasked ? ' and secure aggregation' : ''}`;
 }
 

@@ -192,10 +192,19 @@ export interface SecaggAttempt {
 // What Islands have bound themselves to; null where it is not fixed yet.
 export type SecaggHashes = Record<'base' | 'c0' | 'ctx' | 'sets', string | null>;
 
+// The coordinator computes this from a version's whole lineage.
+export interface Guarantee {
+  unit: string | null;
+  epsilon: number | null;
+  statement: string;
+  exceptions: string[];
+}
+
 // Of differential privacy; mode "none" has a statement and nothing else.
 export interface SessionPrivacy {
   mode: string;
   statement: string;
+  guarantee?: Guarantee | null;
   warning?: string | null;
   notices?: string[] | null;
   epsilon?: number;
@@ -403,6 +412,7 @@ export interface Provenance {
   evaluations: { session_id: string; session: string; at: string; original: boolean; noisy?: boolean; metrics: Metrics; islands: string[] | null }[];
   held_out: Metrics | null;
   privacy: SessionPrivacy | null;
+  guarantee: Guarantee;
   secure_aggregation: boolean | null;
 }
 

@@ -51,15 +51,18 @@ test('a reason names a button instead of SQL, and does not quote each Island', (
 
 test('noise from a test seed is not called differential privacy', () => {
   const privacy = { mode: 'central', statement: '', epsilon: 2 };
-  assert.equal(protectionWords(privacy, false), 'with participant-level differential privacy (epsilon 2)');
+  assert.match(protectionWords(privacy, false), /^with participant-level differential privacy/);
   assert.match(protectionWords({ ...privacy, insecure_seed: true }, false), /^without differential privacy/);
 });
 
-test('a model has the record-level epsilon of its workload or lineage, never that of one session', () => {
-  const words = (more: object) => protectionWords({ mode: 'record', statement: '', unit: 'row', epsilon: 1, ...more }, false);
-  assert.match(words({ workload_epsilon: 2.991 }), /\(epsilon 2\.991 per row\)/);
-  assert.match(words({ scope: 'session', lineage_epsilon: 1.5 }), /\(epsilon 1\.5 per row\)/);
-  assert.match(words({ scope: 'session', lineage_epsilon: null }), /\(no epsilon is claimed for the model\)/);
+test('a model has the epsilon of its guarantee, never that of one session', () => {
+  const words = (mode: string, unit: string | null, epsilon: number | null) => {
+    const guarantee = { unit, epsilon, statement: '', exceptions: [] };
+    return protectionWords({ mode, statement: '', epsilon: 1, guarantee }, false);
+  };
+  assert.match(words('record', 'row', 2.991), /record-level .*\(epsilon 2\.991 per row\)/);
+  assert.match(words('local', 'participant', 1.5), /participant-level .*\(epsilon 1\.5 per participant\)/);
+  assert.match(words('central', null, null), /\(no epsilon is claimed for the model\)/);
 });
 
 test('a noisy accuracy has no interval', () => {

@@ -228,20 +228,10 @@ CREATE OR REPLACE FUNCTION federated.privacy_text(facts jsonb) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT CASE
-		WHEN federated.is_simulation() THEN 'This training was simulated: no privacy guarantee. One machine had all the'
-			' data, and no privacy ledger was charged.'
-		WHEN facts #> '{lineage,-1}' ? 'public_examples'
-			THEN 'Its owner has trained this version on public examples, without noise.'
-		WHEN (facts -> 'imported')::boolean THEN 'This version was imported, so nothing is known here about its training data.'
-		WHEN jsonb_typeof(facts -> 'privacy') = 'object' THEN concat_ws(' ', facts #>> '{privacy,statement}',
-			(SELECT 'Outside the guarantee: ' || string_agg(format('(%s) %s.', e.place, e.item), ' ')
-			 FROM jsonb_array_elements_text(facts #> '{privacy,outside_epsilon}') WITH ORDINALITY e (item, place) WHERE federated.has_noisy_metrics(facts)),
-			facts #>> '{privacy,calibration}')
-		ELSE format('No differential privacy: no noise was added%s. The weights can leak information about the training data.',
-					CASE (facts ->> 'secure_aggregation')::boolean
-						WHEN true THEN '. Secure aggregation hid individual updates from the coordinator'
-						WHEN false THEN ', and updates were not hidden from the coordinator' END) END
+	SELECT concat_ws(' ', facts #>> '{guarantee,statement}',
+		(SELECT 'Outside the guarantee: ' || string_agg(format('(%s) %s.', e.place, e.item), ' ')
+		 FROM jsonb_array_elements_text(facts #> '{guarantee,exceptions}') WITH ORDINALITY e (item, place)),
+		facts #>> '{privacy,calibration}')
 $$;
 COMMENT ON FUNCTION federated.privacy_text(jsonb) IS 'State how the training data of a version were protected';
 
@@ -250,7 +240,8 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT E'## Privacy\n\n' || CASE WHEN jsonb_typeof(facts -> 'privacy') = 'object' AND NOT federated.is_simulation()
-		THEN federated.markdown(federated.privacy_text(facts)) || E'\n\n```json\n' || jsonb_pretty((facts -> 'privacy') - '{statement,outside_epsilon,calibration}'::text[]) || E'\n```'
+		THEN federated.markdown(federated.privacy_text(facts)) || E'\n\nIts last session:\n\n```json\n'
+			|| jsonb_pretty((facts -> 'privacy') - '{statement,outside_epsilon,calibration}'::text[]) || E'\n```'
 		ELSE federated.privacy_text(facts) END
 $$;
 COMMENT ON FUNCTION federated.card_privacy(jsonb) IS

@@ -193,10 +193,14 @@ AS $$
 		'training', federated.stated_training(version), 'metrics', version.metrics,
 		'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(version.metrics) END,
 		'evaluations', federated.stated_evaluations(version),
-		'held_out', version.held_out, 'privacy', (version.provenance -> 'privacy') || federated.record_caveats(version),
+		'held_out', version.held_out, 'guarantee', guarantee,
+		-- Clients before 0.9.0 print this statement as the version's guarantee.
+		'privacy', (version.provenance -> 'privacy') || federated.record_caveats(version)
+			|| jsonb_build_object('statement', guarantee -> 'statement'),
 		'secure_aggregation', (SELECT federated.uses_secagg(s.config) FROM federated.sessions s WHERE s.id = (federated.full_version(version)).session_id))
 		|| federated.stated_columns(federated.training_of(w, version.version) -> 'options')
-	FROM federated.workloads w, federated.evidence_of(version) estimates WHERE w.id = version.workload_id
+	FROM federated.workloads w, federated.evidence_of(version) estimates, federated.guarantee(version) guarantee
+	WHERE w.id = version.workload_id
 $$;
 COMMENT ON FUNCTION federated.statement(federated.model_versions) IS 'All facts about a version that the caller may know';
 

@@ -191,8 +191,7 @@ CREATE OR REPLACE FUNCTION federated.unprotected_base(session federated.sessions
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format('it continues version %s, whose lineage has a session without record-level noise per %s',
-				  v.version, session.config #>> '{dp_record,unit}')
+	SELECT federated.unprotected_lineage(v.version, session.config #>> '{dp_record,unit}')
 	FROM federated.model_versions v WHERE v.id = session.base_version_id
 $$;
 COMMENT ON FUNCTION federated.unprotected_base(federated.sessions) IS
@@ -206,17 +205,14 @@ DECLARE
 	plan CONSTANT jsonb := session.config -> 'dp_record';
 	lineage CONSTANT jsonb := federated.record_lineage(session, rounds);
 	total CONSTANT float8 := federated.lineage_epsilon(lineage);
+	delta CONSTANT float8 := plan ->> 'delta';
 	statement text;
 BEGIN
 	IF rounds > 0 AND lineage IS NULL THEN
-		statement := format(
-			'No epsilon is claimed for this model: %s. Only what the sites sent in this session has record-level'
-			' (epsilon = %s, delta = %s) differential privacy per %s. The accuracy and its number of examples include'
-			' noise.', federated.unprotected_base(session),
-			federated.short_bound(federated.record_epsilon(plan, rounds)),
-			federated.short_bound((plan -> 'delta')::float8), federated.planned_unit(plan));
+		statement := federated.session_only_statement(federated.unprotected_base(session),
+			federated.stated_unit(session.workload_id, ARRAY[plan]), federated.record_epsilon(plan, rounds), delta);
 	ELSIF rounds > 0 THEN
-		statement := federated.record_statement(session, 'all sessions in this version''s lineage', total);
+		statement := federated.record_sentence(federated.total_unit(session), total, delta, 'lineage');
 	END IF;
 	RETURN jsonb_build_object('lineage', lineage, 'lineage_epsilon', total, 'statement', statement);
 END

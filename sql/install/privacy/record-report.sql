@@ -90,27 +90,26 @@ CREATE OR REPLACE FUNCTION federated.unit_text(session federated.sessions) RETUR
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT federated.one_unit(federated.planned_unit(session.config -> 'dp_record'))
+	SELECT federated.one_unit(federated.stated_unit(session.workload_id, ARRAY[session.config -> 'dp_record']))
 $$;
 COMMENT ON FUNCTION federated.unit_text(federated.sessions) IS
 	'Describe the unit that a session''s record-level privacy protects';
 
-CREATE OR REPLACE FUNCTION federated.record_statement(session federated.sessions, scope text, epsilon float8)
-RETURNS text
-LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION federated.record_sentence(unit text, epsilon float8, delta float8, scope text) RETURNS text
+LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format('Record-level (epsilon = %1$s, delta = %2$s) differential privacy per %3$s, over %6$s: adding or removing %4$s '
-				  'at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s), except with probability %2$s. With the exceptions that the model card lists, it covers the updates, '
-				  'the models and the final accuracy, also against the coordinator. It does not hide facts about a site or about groups. '
-				  'The accuracy and its number of examples include noise.',
-				  federated.short_bound(epsilon), federated.short_bound((session.config #> '{dp_record,delta}')::float8),
-				  unit, federated.one_unit(unit),
-				  federated.short_bound(federated.odds_factor(epsilon)), scope)
-	FROM federated.total_unit(session) unit
+	SELECT format('Record-level (epsilon = %1$s, delta = %2$s) differential privacy per %3$s, over all sessions %6$s:'
+		' adding or removing %4$s at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s),'
+		' except with probability %2$s. With the exceptions that the model card lists, it covers the updates, the'
+		' models and the final accuracy, also against the coordinator. It does not hide facts about a site or about'
+		' groups. The accuracy and its number of examples include noise.',
+		federated.short_bound(epsilon), federated.short_bound(delta), unit, federated.one_unit(unit),
+		federated.short_bound(federated.odds_factor(epsilon)),
+		CASE scope WHEN 'workload' THEN 'of the workload' ELSE 'in this version''s lineage' END)
 $$;
-COMMENT ON FUNCTION federated.record_statement(federated.sessions, text, float8) IS
-	'State the guarantee of record-level privacy over the sessions that scope describes';
+COMMENT ON FUNCTION federated.record_sentence(text, float8, float8, text) IS
+	'State the guarantee of record-level privacy over a workload or a lineage';
 
 -- A site does not take its consent screen from the coordinator, so the Python package has the same list.
 CREATE OR REPLACE FUNCTION federated.record_exceptions(version_id bigint) RETURNS text[]
@@ -142,7 +141,6 @@ AS $$
 		'calibration', 'Clipping makes a model understate rare outcomes. ' || CASE
 			WHEN version.provenance #>> '{privacy,scope}' = 'session' THEN 'This session did not correct that.'
 			ELSE 'Even after a calibration round, probabilities of very rare outcomes stay uncalibrated.' END)
-			|| federated.corrected_statement(version.provenance -> 'privacy')
 		ELSE '{}' END
 $$;
 COMMENT ON FUNCTION federated.record_caveats(federated.model_versions) IS
@@ -163,8 +161,8 @@ BEGIN
 	ELSE
 		total := federated.workload_epsilon(session.workload_id, NULL);
 		SELECT jsonb_build_object('workload_epsilon', total, 'workload_budget', w.training #> '{privacy,epsilon}',
-			'statement', CASE WHEN rounds > 0
-							  THEN federated.record_statement(session, 'all sessions of the workload', total) END)
+			'statement', CASE WHEN rounds > 0 THEN federated.record_sentence(
+				federated.total_unit(session), total, (plan -> 'delta')::float8, 'workload') END)
 		INTO guarantee FROM federated.workloads w WHERE w.id = session.workload_id;
 	END IF;
 	RETURN plan - 'learning_rate' || guarantee || jsonb_build_object(
@@ -184,6 +182,7 @@ AS $$
 						  THEN jsonb_build_object('workload_epsilon_left', federated.epsilon_left(w)) ELSE '{}' END
 		|| jsonb_build_object(
 		'planned_epsilon', spent -> 'epsilon_budget', 'notices', '[]'::jsonb,
+		'guarantee', federated.result_guarantee(session),
 		'warning', federated.privacy_warning(greatest(spent -> 'epsilon_budget', spent -> 'workload_budget',
 													  spent -> 'lineage_epsilon')::float8, NULL),
 		'outside_epsilon', federated.record_exceptions(session.base_version_id),

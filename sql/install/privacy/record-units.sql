@@ -38,8 +38,25 @@ COMMENT ON FUNCTION federated.planned_unit(jsonb) IS 'Return the unit of a dp_re
 CREATE OR REPLACE FUNCTION federated.one_unit(unit text) RETURNS text
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
-AS $$ SELECT CASE unit WHEN 'person' THEN 'all rows of one person' ELSE 'one ' || unit END $$;
+AS $$
+	SELECT CASE unit WHEN 'person' THEN 'all rows of one person'
+		WHEN 'row or conversation' THEN 'one row (or, if the site groups its rows, one whole conversation instead)'
+		ELSE 'one ' || unit END
+$$;
 COMMENT ON FUNCTION federated.one_unit(text) IS 'Describe the rows of one unit';
+
+-- At a site that groups its rows, a further row changes a unit instead of adding one, and can cost twice as much.
+CREATE OR REPLACE FUNCTION federated.stated_unit(workload_id bigint, plans jsonb[]) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE WHEN (SELECT bool_and(p ? 'conversations') FROM unnest(plans) p) THEN 'conversation'
+				WHEN plans[1] ->> 'unit' = 'row' AND w.training ->> 'recipe' = 'chat' THEN 'row or conversation'
+				ELSE plans[1] ->> 'unit' END
+	FROM federated.workloads w WHERE w.id = stated_unit.workload_id
+$$;
+COMMENT ON FUNCTION federated.stated_unit(bigint, jsonb[]) IS
+	'Return the unit for which the epsilon of some sessions holds at every site. The first plan is the newest';
 
 CREATE OR REPLACE FUNCTION federated.total_unit(session federated.sessions) RETURNS text
 LANGUAGE sql STABLE
@@ -54,8 +71,7 @@ AS $$
 		SELECT c.plan FROM federated.record_charges c
 		WHERE NOT federated.chooses_record_privacy(session.config)
 		  AND c.workload_id = session.workload_id AND c.rounds > 0)
-	SELECT CASE WHEN bool_and(plan ? 'conversations') THEN 'conversation' ELSE session.config #>> '{dp_record,unit}' END
-	FROM charged
+	SELECT federated.stated_unit(session.workload_id, array_agg(plan)) FROM charged
 $$;
 COMMENT ON FUNCTION federated.total_unit(federated.sessions) IS
 	'Return the unit that all charges of a session''s lineage or workload protect';
@@ -72,15 +88,3 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.conversation_exceptions(bigint) IS
 	'List what else lies outside the epsilon of a chat model whose unit is not a person; NULL for any other version';
-
--- Version 0.7.0 called every row of a chat workload a conversation. A version's provenance is never rewritten.
-CREATE OR REPLACE FUNCTION federated.corrected_statement(privacy jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT CASE WHEN privacy ? 'conversations' OR NOT privacy ? 'statement' THEN '{}'
-				ELSE jsonb_build_object('statement', replace(privacy ->> 'statement', 'one conversation', 'one row'))
-		   END
-$$;
-COMMENT ON FUNCTION federated.corrected_statement(jsonb) IS
-	'Return the keys that correct the stored guarantee of a version';

@@ -87,7 +87,9 @@ BEGIN
 		coalesce(spent.participants, federated.privacy_population(session.config), (session.config -> 'min_participants')::bigint),
 		session.total_rounds);
 	RETURN json_build_object(
-		'mode', spent.mode, 'statement', federated.privacy_said(session.config, spent.epsilon, spent.delta, spent.rounds, spent.insecure_seed),
+		'mode', spent.mode, 'statement', federated.privacy_said(session.config, spent.epsilon, spent.delta, spent.rounds, spent.insecure_seed)
+			|| CASE WHEN spent.rounds > 0 THEN federated.session_caveat(session) ELSE '' END,
+		'guarantee', federated.result_guarantee(session),
 		'warning', federated.privacy_warning(greatest(spent.epsilon, least(planned.epsilon, spent.epsilon_budget)), spent.noise_multiplier),
 		'notices', federated.privacy_notices(session.config, greatest(spent.epsilon, least(planned.epsilon, spent.epsilon_budget))),
 		'unit', 'participant', 'adjacency', federated.adjacency(session.config),
@@ -114,7 +116,8 @@ BEGIN
 			'mode', p.mode, 'unit', 'participant', 'adjacency', federated.adjacency(session.config), 'epsilon', p.epsilon, 'delta', p.delta,
 			'rounds', p.rounds, 'method', p.method, 'noise_multiplier', p.noise_multiplier, 'clip_norm', p.clip_norms[cardinality(p.clip_norms)],
 			'sampling', p.sampling, 'sampling_rate', p.sampling_rate, 'insecure_seed', p.insecure_seed, 'lost_rounds', p.lost,
-			'statement', federated.privacy_said(session.config, p.epsilon, p.delta, p.rounds, p.insecure_seed))
+			'statement', federated.privacy_said(session.config, p.epsilon, p.delta, p.rounds, p.insecure_seed)
+				|| federated.session_caveat(session))
 			|| federated.distributed_trust(session.config)
 		FROM federated.privacy_spent p WHERE p.session_id = session.id
 	);

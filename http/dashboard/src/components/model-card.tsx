@@ -81,18 +81,17 @@ function Evidence(props: Props) {
   );
 }
 
-function Privacy({ facts: { imported, privacy, secure_aggregation } }: Props) {
-  if (imported) return <p>This version was imported, so nothing is known here about its training data.</p>;
+function Privacy({ facts: { guarantee, imported, privacy, secure_aggregation } }: Props) {
+  if (imported) return <p>{guarantee.statement}</p>;
+  const protection = protectionWords(privacy && { ...privacy, guarantee }, secure_aggregation === true);
   return (
     <>
-      <p>
-        Trained {secure_aggregation === null && !privacy ? 'without differential privacy' : protectionWords(privacy, secure_aggregation === true)}.{!privacy && ' The weights can leak information about the training data.'}
-      </p>
-      {privacy && <p class="muted">{privacy.statement} {privacy.calibration}</p>}
-      {privacy?.outside_epsilon && (
+      <p>Trained {secure_aggregation === null && !privacy ? 'without differential privacy' : protection}.</p>
+      <p class="muted">{guarantee.statement} {privacy?.calibration}</p>
+      {guarantee.exceptions.length > 0 && (
         <>
           <p>Outside the guarantee:</p>
-          <ul class="muted">{privacy.outside_epsilon.map((item) => <li key={item}>{item}</li>)}</ul>
+          <ul class="muted">{guarantee.exceptions.map((item) => <li key={item}>{item}</li>)}</ul>
         </>
       )}
     </>

@@ -77,7 +77,7 @@ function Meaning({ session, privacy }: { session: Session; privacy: SessionPriva
   return (
     <div class="prose">
       {session.result_version != null && <p>This statement is about version {session.result_version}.</p>}
-      <p>{privacy.statement}</p>
+      <p>{(privacy.guarantee ?? privacy).statement}</p>
       {protectionOf(privacy).map((sentence) => (
         <p key={sentence}>{sentence}</p>
       ))}

@@ -1,0 +1,54 @@
+-- A version's guarantee covers its whole lineage, and is the same wherever it is shown.
+\pset format unaligned
+\pset tuples_only on
+SET client_min_messages = error;
+SET federated.island_timeout = '1h';
+SELECT test.workload('lineage', 0, 0, 0, 0) AS w \gset
+SELECT test.accept(:w, 'ab') \gset
+CREATE PROCEDURE test.train(name text, base integer, config jsonb)
+LANGUAGE plpgsql
+AS $$
+DECLARE
+	session CONSTANT uuid := test.start(name, federated_find_workload('lineage'), 1,
+		config || jsonb_build_object('base_version', base::text, 'make_current', 'always'));
+BEGIN
+	COMMIT;
+	CALL test.finish(session, '{1,1,1,1}');
+END
+$$;
+CREATE VIEW test.guarantees AS
+SELECT v.id, v.version, facts, g.*
+FROM federated.model_versions v, federated_statement(v.id) facts,
+	 jsonb_to_record(facts -> 'guarantee') g (unit text, epsilon numeric, delta numeric, scope text, statement text);
+\set central '{"dp_mode": "central", "dp_sigma": 4, "dp_clip_norm": 1, "dp_delta": 1e-5}'
+
+CALL test.train('2', 1, '{}');
+CALL test.train('3', 2, :'central');
+CALL test.train('4', 3, :'central');
+CALL test.train('5', 1, :'central');
+CALL test.train('6', 5, :'central'::jsonb || '{"dp_mode": "local", "dp_sigma": 3}');
+CALL test.train('7', 6, '{}');
+-- An import of a version's weights has that version's history
+SELECT federated_import_model(:w, federated_export_model(:w, 2)) \gset
+CALL test.train('9', 8, :'central');
+CALL test.train('10', 5, :'central'::jsonb || '{"dp_sampling": "fixed", "participation_fraction": 0.9}');
+
+-- Noise multipliers of 4 and 3 compose to one of 2.4. With sampling, the epsilons and deltas add up
+SELECT round(federated_epsilon(4)::numeric, 4), round(federated_epsilon(2.4)::numeric, 4);
+SELECT version, unit, round(epsilon, 4), delta, scope, round((facts #> '{privacy,epsilon}')::numeric, 4) AS of_session,
+	   substring(statement FROM '^.*?(?:\. |: what|$)')
+FROM test.guarantees ORDER BY version;
+SELECT jsonb_array_elements_text(facts #> '{guarantee,exceptions}') FROM test.guarantees WHERE version = 6;
+
+-- The card, the report, the session and the key that older clients print
+SELECT version, position(federated.markdown(statement) IN federated_model_card(g.id)) > 0,
+	   position(left(statement, 40) IN federated_report(g.id)) > 0,
+	   facts #>> '{privacy,statement}' = statement, document #>> '{privacy,guarantee,statement}' = statement,
+	   document #>> '{privacy,statement}' ~ 'only what the session adds'
+FROM test.guarantees g JOIN federated.sessions s ON s.name = version::text, federated_session(s.id) document
+WHERE version IN (3, 5, 6) ORDER BY version;
+
+-- Noise from a test seed protects no descendant
+UPDATE federated.model_versions SET provenance = jsonb_set(provenance, '{privacy,insecure_seed}', 'true')
+WHERE version = 5;
+SELECT version, epsilon, left(statement, 61) FROM test.guarantees WHERE version IN (5, 6) ORDER BY version;

@@ -1,0 +1,196 @@
+-- The privacy guarantee of a version, from its whole lineage. Cards, reports and clients only print it.
+--
+-- Each stage of a lineage (models/version-islands.sql) has the privacy of its own session in its provenance, which
+-- outlasts the session. The functions here take these objects as "stages", the newest first.
+
+CREATE OR REPLACE FUNCTION federated.no_guarantee(statement text) RETURNS jsonb
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT '{"unit": null, "epsilon": null, "delta": null, "scope": null, "exceptions": []}'
+		|| jsonb_build_object('statement', statement)
+$$;
+COMMENT ON FUNCTION federated.no_guarantee(text) IS 'Return the guarantee of a version that has no epsilon';
+
+CREATE OR REPLACE FUNCTION federated.unprotected_lineage(version integer, unit text) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('it continues version %s, whose lineage has a session without %s', version,
+				  CASE unit WHEN 'participant' THEN 'participant-level noise' ELSE 'record-level noise per ' || unit END)
+$$;
+COMMENT ON FUNCTION federated.unprotected_lineage(integer, text) IS 'Say why a version has no epsilon for a unit';
+
+CREATE OR REPLACE FUNCTION federated.session_only_statement(reason text, unit text, epsilon float8, delta float8)
+RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('No epsilon is claimed for this model: %s. ' || CASE unit
+		WHEN 'participant' THEN 'Only what its last session added has (epsilon = %s, delta = %s) differential privacy'
+			' per %s.'
+		ELSE 'Only what the sites sent in this session has record-level (epsilon = %s, delta = %s) differential privacy'
+			' per %s. The accuracy and its number of examples include noise.' END,
+		reason, federated.short_bound(epsilon), federated.short_bound(delta), unit)
+$$;
+COMMENT ON FUNCTION federated.session_only_statement(text, text, float8, float8) IS
+	'State that only the last session of a lineage has an epsilon';
+
+CREATE OR REPLACE FUNCTION federated.record_guarantee(version federated.model_versions, stages jsonb[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	scope CONSTANT text := CASE stages[1] ->> 'scope' WHEN 'session' THEN 'lineage' ELSE 'workload' END;
+	delta CONSTANT float8 := (SELECT min((s ->> 'delta')::float8) FROM unnest(stages) s);
+	epsilon float8;
+	unit text;
+BEGIN
+	IF scope = 'lineage' THEN
+		epsilon := federated.lineage_epsilon(to_jsonb(stages));
+	ELSE
+		epsilon := stages[1] ->> 'workload_epsilon';
+		stages := stages || ARRAY(SELECT c.plan FROM federated.record_charges c
+								  WHERE c.workload_id = version.workload_id AND c.rounds > 0);
+	END IF;
+	unit := federated.stated_unit(version.workload_id, stages);
+	RETURN jsonb_build_object('unit', unit, 'epsilon', epsilon, 'delta', delta, 'scope', scope,
+		'statement', federated.record_sentence(unit, epsilon, delta, scope),
+		'exceptions', federated.record_exceptions(version.id));
+END
+$$;
+COMMENT ON FUNCTION federated.record_guarantee(federated.model_versions, jsonb[]) IS
+	'Return the guarantee of a version whose stages all have record-level privacy for one unit';
+
+CREATE OR REPLACE FUNCTION federated.compose_stages(stages jsonb[], OUT epsilon float8, OUT delta float8)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF cardinality(stages) > 1 AND (SELECT bool_and(s ->> 'sampling' = 'none') FROM unnest(stages) s) THEN
+		delta := (SELECT min((s ->> 'delta')::float8) FROM unnest(stages) s);
+		epsilon := (federated.compose_privacy(ARRAY(
+			SELECT ROW(s ->> 'noise_multiplier', 1, 'none', s ->> 'rounds',
+					   federated.has_exact_curve(s ->> 'mode'))::federated.privacy_cost
+			FROM unnest(stages) s), delta)).epsilon;
+	ELSE
+		-- A repeated round gains nothing from sampling, and a stage does not say how many it had. Sums always hold.
+		SELECT sum((s ->> 'epsilon')::float8), least(1, sum((s ->> 'delta')::float8)) INTO epsilon, delta
+		FROM unnest(stages) s;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.compose_stages(jsonb[]) IS 'Return the total of stages with participant-level noise';
+
+CREATE OR REPLACE FUNCTION federated.participant_guarantee(stages jsonb[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	total CONSTANT record := federated.compose_stages(stages);
+	rounds CONSTANT bigint := (SELECT sum((s ->> 'rounds')::bigint) FROM unnest(stages) s);
+	-- A stage does not say whether its metrics were hidden.
+	configs CONSTANT jsonb[] := ARRAY(
+		SELECT DISTINCT jsonb_build_object('dp_mode', s -> 'mode', 'dp_sampling', s -> 'sampling', 'dp_sigma', 1,
+										   'secure_aggregation', s ->> 'mode' = 'distributed',
+										   'secagg_metrics', 'visible')
+		FROM unnest(stages) s);
+	-- Every adjacency covers that of local noise, which replaces one participant's updates by zeros.
+	common CONSTANT jsonb := CASE cardinality(configs) WHEN 1 THEN configs[1] ELSE '{"dp_mode": "local"}' END;
+BEGIN
+	RETURN jsonb_build_object('unit', 'participant', 'epsilon', total.epsilon, 'delta', total.delta, 'scope', 'lineage',
+		'statement', federated.privacy_statement(common, total.epsilon, total.delta, rounds),
+		'exceptions', ARRAY(SELECT DISTINCT unnest(federated.outside_epsilon(c)) COLLATE "C" FROM unnest(configs) c
+							ORDER BY 1)
+			|| ARRAY(SELECT 'the coordinator, which has seen each update before the noise'
+					 WHERE to_jsonb(stages) @> '[{"mode": "central"}]')
+			|| ARRAY['the data behind the starting weights', 'sessions outside this version''s lineage']);
+END
+$$;
+COMMENT ON FUNCTION federated.participant_guarantee(jsonb[]) IS
+	'Return the guarantee of a version whose stages all have central, local or distributed noise';
+
+CREATE OR REPLACE FUNCTION federated.guarantee(version federated.model_versions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	lineage CONSTANT bigint[] := federated.lineage_stages(version.id);
+	stages jsonb[];
+	numbers integer[];
+	unit text;
+BEGIN
+	SELECT array_agg(v.provenance -> 'privacy' ORDER BY v.id DESC), array_agg(v.version ORDER BY v.id DESC)
+	INTO stages, numbers FROM federated.model_versions v WHERE v.id = ANY (lineage) AND v.parent_id IS NOT NULL;
+	unit := stages[1] ->> 'unit';
+	IF federated.is_simulation() THEN
+		RETURN federated.no_guarantee('This training was simulated: no privacy guarantee. One machine had all the data,'
+									  ' and no privacy ledger was charged.');
+	ELSIF version.source_id IS NULL THEN
+		RETURN federated.no_guarantee(federated.import_statement(version));
+	ELSIF unit IS NULL THEN
+		RETURN federated.no_guarantee(federated.noiseless_statement(version));
+	ELSIF stages[1] @> '{"insecure_seed": true}' THEN
+		RETURN federated.no_guarantee(federated.privacy_said(NULL, NULL, NULL, NULL, insecure_seed => true));
+	ELSIF EXISTS (SELECT FROM unnest(stages) s
+				  WHERE s ->> 'unit' IS DISTINCT FROM unit OR s @> '{"insecure_seed": true}') THEN
+		RETURN federated.no_guarantee(federated.session_only_statement(
+			federated.unprotected_lineage(numbers[2], unit), federated.stated_unit(version.workload_id, stages[:1]),
+			(stages[1] ->> 'epsilon')::float8, (stages[1] ->> 'delta')::float8));
+	ELSIF unit = 'participant' THEN
+		RETURN federated.participant_guarantee(stages);
+	END IF;
+	RETURN federated.record_guarantee(version, stages);
+END
+$$;
+COMMENT ON FUNCTION federated.guarantee(federated.model_versions) IS
+	'Return the unit, epsilon, delta, scope, statement and exceptions of a version''s differential privacy';
+
+CREATE OR REPLACE FUNCTION federated.import_statement(version federated.model_versions) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE WHEN federated.stated_lineage(version) -> -1 ? 'public_examples'
+		THEN 'Its owner has trained this version on public examples, without noise.'
+		ELSE 'This version was imported, so nothing is known here about its training data.' END
+$$;
+COMMENT ON FUNCTION federated.import_statement(federated.model_versions) IS 'Say why an import has no guarantee';
+
+CREATE OR REPLACE FUNCTION federated.noiseless_statement(version federated.model_versions) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format(
+		'No differential privacy: no noise was added%s. The weights can leak information about the training data.',
+		(SELECT CASE WHEN federated.uses_secagg(s.config)
+					 THEN '. Secure aggregation hid individual updates from the coordinator'
+					 ELSE ', and updates were not hidden from the coordinator' END
+		 FROM federated.sessions s WHERE s.id = (federated.full_version(version)).session_id))
+$$;
+COMMENT ON FUNCTION federated.noiseless_statement(federated.model_versions) IS
+	'Say that the session of a version added no noise';
+
+-- Clients before 0.9.0 print a session's statement as that of its model.
+CREATE OR REPLACE FUNCTION federated.session_caveat(session federated.sessions) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN CASE WHEN federated.previous_stage(session.base_version_id) IS NULL THEN '' ELSE
+		' This covers only what the session adds to its base version. The model card has the guarantee of the model.'
+	END;
+END
+$$;
+COMMENT ON FUNCTION federated.session_caveat(federated.sessions) IS
+	'Return the sentences that limit a participant-level statement to its session, if its base has a history';
+
+CREATE OR REPLACE FUNCTION federated.result_guarantee(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT federated.guarantee(v) FROM federated.model_versions v WHERE v.id = session.result_version_id);
+END
+$$;
+COMMENT ON FUNCTION federated.result_guarantee(federated.sessions) IS
+	'Return the guarantee of a session''s result, or NULL if it has none';
