@@ -3,7 +3,7 @@
 #   make dashboard      builds the training dashboard (needs npm); make install then takes it along
 #   make installcheck   regression and isolation tests against a running server
 #   make dist           the archive for PGXN, of what is committed
-#   scripts/test        everything, on a server of its own
+#   scripts/test        the quick tests, on servers of their own
 
 EXTENSION  = federated
 EXTVERSION = $(shell sed -n "s/^default_version *= *'\(.*\)'/\1/p" federated.control)

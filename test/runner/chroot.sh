@@ -89,9 +89,9 @@ in_machine() {
 	return "$status"
 }
 
-# test_in_chroots DIR: the demo and the quick tests in every suite; TAP, and what each said last.
+# test_in_chroots DIR: the demo and the main tests in every suite; TAP, and what each said last.
 test_in_chroots() {
-	local suite script number=0 failed=0 root log
+	local suite script number=0 failed=0 root log arguments
 	for suite in $debian_suites; do
 		root=$1/$suite
 		mkdir -p "$root"
@@ -102,7 +102,13 @@ test_in_chroots() {
 		fi
 		for script in scripts/demo test/demo/first-steps scripts/test; do
 			log=$logs/debian-$suite-${script##*/}.txt # outlives the chroot
-			if in_chroot "$root" "$script" >"$log" 2>&1; then
+			arguments=
+			# Another compiler and other libraries call for more than the quick tests, above all for the sanitizers.
+			if [ "$script" = scripts/test ]; then
+				arguments="$server_tests $(printf -- '--only %s ' regress unit client secagg algorithms trainer)"
+			fi
+			# shellcheck disable=SC2086 # a list of words
+			if in_chroot "$root" "$script" $arguments >"$log" 2>&1; then
 				printf 'ok %d - %s: %s\n' $((number += 1)) "$suite" "$script"
 			else
 				printf 'not ok %d - %s: %s\n' $((number += 1)) "$suite" "$script"

@@ -4,7 +4,7 @@
 #
 # They begin in this order: the longest first, so that none is left alone at the end. The part tap begins later: it
 # and browser both poll, so each costs more CPU time while the other slows it down.
-#   when   quick: always; ci: with --ci and --all; slow: with --all
+#   when   quick: always, by default only the tests that quick.sh selects; ci: with --ci and --all; slow: with --all
 #   needs  installed: the extension; the other words are kinds of packages (install.sh)
 #   files  the tests that can run by name; part_NAME then gets their paths
 parts_table() {
@@ -18,7 +18,7 @@ parts_table() {
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipe table on the public data sets in FEDERATED_DATA
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
 		unit       | quick |                        | test/unit/*_test.c           | C functions of src/core, also with sanitizers
-		client     | quick |                        | client/test/*_test.c         | the client library
+		client     | ci    |                        | client/test/*_test.c         | the client library
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
 		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with another trainer
 		phones     | ci    | installed http browser | test/browser/phones/*.spec.ts | the package federated-island and its example, in Node and in Chromium
@@ -55,7 +55,7 @@ parts_table() {
 		families   | slow  | installed torch        |                              | every supported language model
 		studies    | slow  | installed torch        |                              | all other slow tests of the Python package: null simulations, worked examples
 		oldest     | slow  | installed torch        |                              | the recipes with each library at the lower bound that the Python package declares
-		debian     | slow  | slow                   |                              | build, demo and quick tests in fresh chroots of Debian's suites (FEDERATED_TEST_SUITES)
+		debian     | slow  | slow                   |                              | build, demo and main tests in fresh chroots of Debian's suites (FEDERATED_TEST_SUITES)
 		packages   | slow  | slow browser           |                              | Debian's packages: built, checked, installed, used, upgraded and purged in fresh chroots (FEDERATED_PACKAGE_SUITES); a git clone, installed from source
 		bare       | slow  | slow http              |                              | the same on bare Debian systems (FEDERATED_PACKAGE_SUITES), by a user with neither Python nor a compiler
 		trial      | slow  | torch                  |                              | fed serve and two sites with the wheel, as users without root in three network namespaces
@@ -66,7 +66,7 @@ parts_table() {
 }
 
 # TAP tests of what depends on the machine and the server's version: workers, standbys, crashes, dumps, parallel queries,
-# real Islands. Without --ci and --all the part tap has only these.
+# real Islands. The parts postgres and debian run these.
 server_tests=$(printf 'test/t/%s.pl ' 010_worker_lifecycle 013_standby 020_round_close 021_crash 025_dump_restore \
 	029_parallel 041_aggregation_crash 050_islands 073_webhooks 080_privacy 091_secagg_islands)
 
@@ -98,6 +98,7 @@ list_parts() {
 	local name when
 	for when in quick ci slow; do
 		case $when in
+			quick) printf 'by default, as far as test/runner/quick.sh selects their tests:\n' ;;
 			ci) printf 'with --ci and --all:\n' ;;
 			slow) printf 'with --all:\n' ;;
 		esac

@@ -3,6 +3,7 @@
 #	make check			build and run everything, plain and under sanitizers
 #	make check-plain	only without sanitizers
 #	make check-sanitize	only with AddressSanitizer and UBSan
+#	make check-extension	only with the objects of the extension, which must be built
 #
 # Needs cmocka, jansson and libcrypto (Debian: libcmocka-dev libjansson-dev
 # libssl-dev). The kernels get the flags that the extension gives them.
@@ -23,6 +24,7 @@ CORE_SRC := $(wildcard $(ROOT)/src/core/*.c $(ROOT)/src/core/kernels/*.c \
 	$(ROOT)/src/core/encoding/*.c $(ROOT)/src/core/inspect/*.c $(ROOT)/src/core/lora/*.c $(ROOT)/src/core/model/*.c $(ROOT)/src/core/net/*.c \
 	$(ROOT)/src/core/privacy/*.c $(ROOT)/src/core/robust/*.c $(ROOT)/src/core/secagg/*.c)
 CORE_OBJ := $(notdir $(CORE_SRC:.c=.o))
+EXTENSION_OBJ := $(CORE_SRC:.c=.o)
 
 CPPFLAGS += -I$(ROOT)/src -I. $(shell $(PKG_CONFIG) --cflags cmocka jansson libcrypto)
 # Line numbers are enough for reports, and full debug information almost doubles the time to compile the kernels.
@@ -35,7 +37,7 @@ SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-fra
 vpath %.c . $(ROOT)/src/core $(ROOT)/src/core/kernels $(ROOT)/src/core/encoding $(ROOT)/src/core/inspect $(ROOT)/src/core/lora \
 	$(ROOT)/src/core/model $(ROOT)/src/core/net $(ROOT)/src/core/privacy $(ROOT)/src/core/robust $(ROOT)/src/core/secagg
 
-.PHONY: check check-plain check-sanitize clean
+.PHONY: check check-plain check-sanitize check-extension clean
 .SECONDARY:
 
 check: check-plain check-sanitize
@@ -45,6 +47,16 @@ check-plain: $(TESTS:%=$(BUILD)/plain/%)
 
 check-sanitize: $(TESTS:%=$(BUILD)/sanitize/%)
 	@sh run.sh "address and undefined behaviour sanitizers" $^
+
+check-extension: $(TESTS:%=$(BUILD)/extension/%)
+	@sh run.sh "objects of the extension" $^
+
+$(BUILD)/extension/%: $(BUILD)/plain/%.o $(EXTENSION_OBJ)
+	@mkdir -p $(@D)
+	$(CC) $(CFLAGS) $^ $(LDFLAGS) $(LDLIBS) -o $@
+
+# The built-in rule would compile them with other flags than the extension's.
+$(EXTENSION_OBJ): ;
 
 $(BUILD)/sanitize/%: CFLAGS += $(SANITIZE)
 

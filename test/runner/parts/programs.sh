@@ -4,7 +4,14 @@
 # stems FILE...: their names without folder and ending, in one line.
 stems() { printf '%s\n' "$@" | sed 's|.*/||; s|\..*||' | paste -s -d ' '; }
 
-part_unit() { make -j2 -O -C "$top/test/unit" check ${1:+TESTS="$(stems "$@")"}; }
+# part_unit [FILE... | --extension-objects]: the option needs the part build, and saves compiling src/core twice more.
+part_unit() {
+	if [ "${1:-}" = --extension-objects ]; then
+		make -j2 -O -C "$top/test/unit" check-extension
+	else
+		make -j2 -O -C "$top/test/unit" check ${1:+TESTS="$(stems "$@")"}
+	fi
+}
 
 part_client() { make -j2 -k -O -C "$top/client" check ${1:+TESTS="$(stems "$@" | sed 's|[^ ]*|obj/test/&|g')"}; }
 

@@ -31,7 +31,7 @@ half_secagg() {
 	run_unittest "secagg-$1" test/secagg "${files[@]}"
 }
 
-part_algorithms() { run_unittest algorithms test/algorithms test_algorithms; }
+part_algorithms() { run_unittest algorithms test/algorithms "${@:-test_algorithms}"; }
 
 part_decision() { run_unittest decision test/decision test_decision; }
 
