@@ -16,7 +16,7 @@ my $api = '/api/v1/federated';
 my @views = qw(sessions workloads versions islands events rejections participants rounds contributions tensors cargos version_tree
   version_tags head_moves privacy_spent participant_privacy privacy_charges secagg_progress config_keys algorithms tokens earnings
   webhooks webhook_deliveries balances statements ledger prices aggregation_rules server_optimizers metric_catalog
-  bases);
+  bases version_islands);
 my @device_calls = qw(accept_workload heartbeat next_task decline_task model model_slice begin_update put_slice
   commit_update submit_evaluation check_in submit_update);
 my $origin = 'https://app.example.org';
@@ -46,6 +46,7 @@ my @requests = (
 	"GET $api/rpc/base?workload=a",
 	(map { "GET /rpc/$_" } qw(base?workload=a base_slice?file_id=7&slice=3)),
 	(map { "GET /rpc/$_?file_id=7" } qw(base_data base_data/refresh)),
+	(map { ("POST $_/rpc/cancel_upload", "GET $_/rpc/departures?workload_id=7") } $api, ''),
 	(map { "GET /rpc/$_" } qw(model_slice?version_id=7&slice=3 model_data?version_id=7 members member_tasks)));
 
 my @running;

@@ -37,6 +37,7 @@ sub play
 	manage();
 	gate();
 	$documents{expected_duration} = expected_duration();
+	%documents = (%documents, retraining(), public_examples());
 	my %exits = exits();
 	$http->stop;
 	return {
@@ -193,6 +194,9 @@ sub base_model
 	fed(qw(model import tuned), "$base/model", '--create');
 	$fed->sql("SELECT federated_set_training($workload, '$training')");
 	$found{begin_base} = document(qq{federated_begin_base($workload, '{"model.safetensors": 7}')});
+	$found{cancel_upload} = document("federated_cancel_upload('tuned')");
+	$fed->sql(qq{SELECT federated_begin_base($workload, '{"model.safetensors": 7}')});
+	fed(qw(workload cancel-upload tuned));
 	append_to_file("$base/model.safetensors", 'weights');
 	fed(qw(base upload tuned), $base);
 	fed(qw(base download tuned), "$base/downloaded");
@@ -214,6 +218,53 @@ sub expected_duration
 	my $session = $fed->start_session($workload, 1);
 	$fed->wait_for_round($session, 1);
 	return document("federated_session('$session') -> 'expected_duration'");
+}
+
+# Returns the documents of a model that has clearly improved, and that contains the updates of a departed Island.
+# The calls take a workload's name and a session's short ID.
+sub retraining
+{
+	my $config = $json->encode(
+		{ min_participants => 3, auto_settings => JSON::PP::true, best_metric => 'accuracy', $fed->timeouts });
+	my (@islands, %found);
+
+	fed(qw(model import weekly), "$base/model", '--create');
+	$fed->sql(q{SELECT federated_set_training('weekly',
+		'{"recipe": "table", "recipe_revision": 3, "config": {"local_epochs": 5, "learning_rate": 0.002}}')});
+	for my $number (6 .. 8)
+	{
+		$fed->sql("CREATE ROLE island_$number LOGIN IN ROLE federated_island;
+			SELECT federated_register_island('island-$number', role_name => 'island_$number')");
+		my $island = FederatedTest::Island->new($fed->node, $number);
+		$island->sql("SELECT federated_accept_workload('weekly', 100)");
+		$island->{report} = \&Study::clear_gain;
+		push @islands, $island;
+	}
+	my $session = $fed->sql("SELECT federated_start_session('weekly', 'weekly', 1, '$config')");
+	my $short_id = substr $session, 0, 8;
+	$fed->play($session, @islands);
+	$found{settings_note} = document("federated_session('$short_id') -> 'settings_note'");
+	$found{tested_judgement} = document("judgement FROM federated.versions WHERE workload = 'weekly' AND version = 2");
+
+	$fed->sql("SELECT federated_suspend_island('island-8', 'has left'), federated_rollback('weekly', 1)");
+	my $workload = $fed->sql("SELECT federated_find_workload('weekly')");
+	my $admin = $http->bearer($http->token('operator', 'admin'));
+	my $rollback = $admin->post('rollback', { workload_id => $workload, version => 2 });
+	$found{warnings} = shape($rollback->{json}{warnings} // die 'the rollback has not warned of the departed Island');
+	$found{departures} = document("federated.departures($workload)");
+	$found{plan_session} = document("federated_plan_session('weekly', 1, '$config')");
+	return %found;
+}
+
+# Returns the shape of the facts about a version's public examples.
+sub public_examples
+{
+	my %facts = (file => 'faq.csv', examples => 2, sha256 => sha256_hex('faq'), version => 1, tokens => 2);
+	my $training = $json->encode({ recipe => 'chat', public_examples => { %facts, answers => [qw(yes no)] } });
+
+	$fed->sql("SELECT federated_import_model(federated_create_workload('faq'), federated_model_from_array('{1, 2}'));
+		SELECT federated_set_training('faq', '$training')");
+	return (public_examples => document("public_examples FROM federated.lineage WHERE workload = 'faq'"));
 }
 
 # The commands with which a creator lists and controls workloads and sessions.

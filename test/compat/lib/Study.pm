@@ -28,6 +28,13 @@ sub evaluation
 	return encode_json({ evaluation => { loss => 0.5, num_examples => $tp + $fn + $fp + $tn }, sums => \%sums });
 }
 
+# Returns an Island's report for a session of one round, whose result is significantly more accurate than its base.
+sub clear_gain
+{
+	my ($task) = @_;
+	return encode_json({ evaluation => { accuracy => $task->{kind} eq 'train' ? 0.5 : 0.9, num_examples => 100 } });
+}
+
 # Returns a site's update. The first round fills the first row. The second clears it, and has the converged fit.
 sub update
 {
