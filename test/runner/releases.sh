@@ -9,7 +9,8 @@ releases="0.1.0 3141d86db631511fe68bc4e24b15df9e76f9754d
 0.4.0 5c4aea812f1e0260a346db5cc12245f0c52c0c15
 0.5.0 3db7b0208825b55b7fb81c0958594f7cbaa1416d
 0.6.0 6956254e884d44f77bb1e50bcd1824b8e1aafc80
-0.7.0 cde96bc54f39f1c479ad551bebe8fe39791c7dd9"
+0.7.0 cde96bc54f39f1c479ad551bebe8fe39791c7dd9
+0.8.0 be078bfe8feca35e82df2b28088734c8c68a33fa"
 
 extension_sources="Makefile federated.control src client http sql scripts/check-jansson.c"
 

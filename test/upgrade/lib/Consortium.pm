@@ -60,6 +60,7 @@ sub new
 	if ($self->has('0.5.0')) { $self->$_ for qw(finish_study start_devices) }
 	if ($self->has('0.6.0')) { $self->$_ for qw(delete_evaluation stop_early start_validation reserve_epsilon) }
 	if ($self->has('0.7.0')) { $self->$_ for qw(upload_bases choose_record_privacy) }
+	if ($self->has('0.8.0')) { $self->$_ for qw(finish_better start_automatic) }
 	# Hosts come last, because they poll for as long as they run.
 	$self->$_ for qw(start_open start_masked start_aggregating);
 	# what has to be there afterwards
@@ -69,7 +70,7 @@ sub new
 	$self->{reports} = $self->reports;
 	$self->{additions} = $self->additions if $self->has('0.4.0');
 	# 0.7.0 called one version better on an assumed variance. Its Islands' reports measure none.
-	$self->{additions}{judgements} =~ s/"better"/"not_judged"/ if $self->has('0.7.0');
+	$self->{additions}{judgements} =~ s/"better"/"not_judged"/ if $self->has('0.7.0') && !$self->has('0.8.0');
 	$self->{study} = $self->study if $self->has('0.5.0');
 	return $self;
 }
@@ -101,7 +102,7 @@ sub running
 {
 	return grep { $_[0]->session($_) }
 	  qw(aggregating trained private open masked hidden corrected buffered group record intermittent devices
-	  left_out queued chosen);
+	  left_out queued chosen automatic);
 }
 
 # Those that cannot resume on another cluster until an administrator has charged their lost rounds.
@@ -437,6 +438,39 @@ sub choose_record_privacy
 	$_->sql("SELECT federated_accept_workload($workload, 100, 'row')") for $self->players;
 	$fed->play($fed->start_session($workload, 1, %config), $self->players);
 	my $session = $self->{sessions}{chosen} = $fed->start_session($workload, 2, %config);
+	$self->play_round($session, 1);
+	$fed->wait_for_round($session, 2);
+	return;
+}
+
+# A session has a significant result, which was also evaluated on a central test set.
+sub finish_better
+{
+	my ($self) = @_;
+	my $session = $self->start('better', 1, [ 1 .. PLAYERS ]);
+
+	$_->{report} = \&Study::clear_gain for $self->players;
+	$self->fed->play($session, $self->players);
+	delete $_->{report} for $self->players;
+	$self->fed->sql(qq{SELECT federated_set_held_out(result_version_id, '{"accuracy": 0.88}')
+		FROM federated.sessions WHERE id = '$session'});
+	return;
+}
+
+# A chat workload has public examples. Its session has automatic settings, and is between two rounds.
+sub start_automatic
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $workload = $fed->new_workload($self->players);
+	my %public = (file => 'faq.csv', examples => 2, sha256 => sha256_hex('faq'), version => 1, answers => [qw(yes no)]);
+	my $training = JSON::PP::encode_json({ recipe => 'chat', recipe_revision => 2, public_examples => \%public,
+			config => { local_epochs => 1, learning_rate => 0.0005, batch_size => 4 } });
+
+	$fed->sql("SELECT federated_set_training($workload, '$training')");
+	$_->sql("SELECT federated_accept_workload($workload, 100)") for $self->players;
+	my $session = $fed->start_session($workload, 2, min_participants => PLAYERS, auto_settings => \1);
+	$self->{sessions}{automatic} = $session;
 	$self->play_round($session, 1);
 	$fed->wait_for_round($session, 2);
 	return;
@@ -845,6 +879,18 @@ sub additions
 			WHERE epsilon IS NOT NULL",
 		judgements => "SELECT version_id, judgement -> 'code', judgement -> 'evidence' FROM federated.versions
 			WHERE judgement ? 'evidence' AND published_at IS NOT NULL") if $self->has('0.7.0');
+	%query = (
+		%query,
+		'public examples' => 'SELECT version_id, public_examples, answers FROM federated.lineage
+			JOIN federated.public_answers USING (workload_id) WHERE public_examples IS NOT NULL',
+		'automatic settings' => "SELECT id, federated_session(id) -> 'settings_note' FROM federated.sessions
+			WHERE auto_settings -> 'chosen' ? 'learning_rate'",
+		'frozen evidence' => 'SELECT round_id, cohort, comparison, fit FROM federated.round_evidence WHERE is_final',
+		'significant results' => "SELECT version_id, judgement -> 'test', judgement -> 'tracked' FROM federated.versions
+			WHERE judgement ->> 'code' = 'better' AND judgement ? 'test'",
+		'Islands of versions' => 'SELECT version_id, host_id, departed, gap, since_version
+			FROM federated.version_islands
+			WHERE version_id IN (SELECT result_version_id FROM federated.sessions)') if $self->has('0.8.0');
 	my %found = map { $_ => $self->fed->sql("SELECT * FROM ($query{$_}) q ORDER BY q::text") } keys %query;
 
 	$found{$_} ne '' or die "the database has no $_" for keys %found;
