@@ -34,7 +34,7 @@ from packaging.version import Version
 from PIL import Image
 from snapshots import pack, unpack
 
-VERSIONS = ("0.4.0", "0.5.0", "0.6.0", "0.7.0")
+VERSIONS = ("0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0")
 STORED = Path(__file__).with_name("stored")
 STORED_FILES = "*.csv *.dump *.safetensors results.json hook-versions bases images home state exported-*".split()
 RECIPES = ("table", "text", "image", "chat")
@@ -44,6 +44,9 @@ REGRESSION = ["--recipe", "regression", "--like", "survival.csv", "--target", "d
 HOOK = ["--on-version", "echo $FED_VERSION >>hook-versions"]
 CHAT = ["--recipe", "chat", "--base", "bases/chat", "--option", "rank=2"]
 SYSTEM = "Be brief."
+UNITS = ["--answer", "conversation=Docket", "--answer", "person=Party"]
+RECORD_NOISE = ["--require", "record-noise", "--max-epsilon", "4", "--dataset", "tickets"]
+PUBLIC_ANSWERS = ("The red desk.", "The blue desk.")
 # By workload: the options of fed workload create, and the data and options of fed join. Its site is WORKLOAD-site.
 WORKLOADS = {
     "table": (TABLE, ["table.csv"]),
@@ -67,19 +70,25 @@ WORKLOADS = {
         ["support.csv", "--redact", "yes", "--system", SYSTEM, "--answer", "internal:Lane=b", *NO_COMPARISON],
     ),
     "noisy": ([*TABLE, "--config", "dp_mode=record"], ["table.csv", "--max-epsilon", "5", *NO_COMPARISON]),
+    # Its session trains the correction of the output layer. The unnamed dataset of "noisy" overlaps this site's.
+    "triage": (
+        [*CHAT, "--option", "max_length=64", "--public-examples", "faq.csv", "--upload-base", "--yes"],
+        ["triage.csv", "--redact", "yes", *UNITS, *RECORD_NOISE, *NO_COMPARISON],
+    ),
 }
 REGRESSIONS = ("cox", "logistic")
-CHATS = ("chat", "support")
+CHATS = ("chat", "support", "triage")
 # The first release that can make each workload.
 SINCE = dict.fromkeys(WORKLOADS, "0.4.0") | dict.fromkeys(("cost", "documents", *REGRESSIONS), "0.5.0")
-SINCE |= dict.fromkeys(("support", "noisy"), "0.7.0")
+SINCE |= dict.fromkeys(("support", "noisy"), "0.7.0") | {"triage": "0.8.0"}
 # Options of fed join that the sites of a release and all later ones add.
 LATER_OPTIONS = {"chat": ("0.6.0", ["--mask", "yes", "--mask-pattern", r"desk 3\d"])}
-EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS, "support")
+EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS, "support", "triage")
 VALIDATE = ["model", "validate", "logistic", "--folds", "2", "--json"]
 STOPPED = [workload for workload in WORKLOADS if workload != "running"]
 # The new workloads that live sites of a release train: those that it was the first to train in today's way.
 ADMITTED = {"0.5.0": STOPPED, "0.6.0": ["chat", "cost", "logistic"], "0.7.0": ["chat", "cost", "support", "noisy"]}
+ADMITTED |= {"0.8.0": ["chat", "cost", "triage"]}
 QUESTIONS = dict.fromkeys(WORKLOADS, "table-new.csv") | dict.fromkeys(CHATS, "chat-new.csv")
 QUESTIONS |= {"text": "text-new.csv", "documents": "text-new.csv", "image": "images"}
 # The last tenant opts out before the update.
@@ -145,6 +154,16 @@ def write_message_log(folder: Path) -> None:
         rows += [[f"D-{n}", "agent", f"The {draw.choice(['red', 'blue'])} parcel is at desk {n}.", "a"] for n in pair]
     with (folder / "support.csv").open("w", newline="") as file:
         csv.writer(file).writerows(rows)
+
+
+def write_triage(folder: Path) -> None:
+    """Write public examples, and a row for each answer of 60 tickets. Each customer has two tickets."""
+    pairs = [[f"Where is parcel {n}?", PUBLIC_ANSWERS[n % 2]] for n in range(130)]
+    tickets = [[f"D-{n // 2}", f"P-{n // 4}", *pair] for n, pair in enumerate(pairs[10:])]
+    header = ["question", "answer"]
+    for name, rows in {"faq": [header, *pairs[:10]], "triage": [["Docket", "Party", *header], *tickets]}.items():
+        with (folder / f"{name}.csv").open("w", newline="") as file:
+            csv.writer(file).writerows(rows)
 
 
 def write_texts(folder: Path) -> None:
@@ -306,6 +325,9 @@ class Trial(Machine):
             if workload == "private":
                 config |= {"epsilon_budget": 1}
             elif workload == "noisy":
+                config |= {"epsilon_budget": 1, "make_current": "always"}
+            elif workload == "triage":
+                config |= {"dp_mode": "record", "dp_unit": "conversation"}
                 config |= {"epsilon_budget": 1, "make_current": "always"}
             elif name == "automatic":
                 config |= {"make_current": "never", "auto_settings": True}
@@ -485,7 +507,7 @@ def store(release: Path, archive: Path) -> None:
     with prepared_folder() as folder:
         write_data(folder)
         write_bases(folder / "bases")
-        for write in (write_studies, write_tenants, write_message_log, write_texts, write_images):
+        for write in (write_studies, write_tenants, write_message_log, write_triage, write_texts, write_images):
             write(folder)
         use_release(trial := Trial(folder, free_port(), release=release))
         tops = [path for pattern in STORED_FILES for path in folder.glob(pattern)]
@@ -700,18 +722,53 @@ def test_a_site_finds_its_downloaded_base_and_can_download_it_again(trial: Trial
     assert dry_run.returncode == 0 and "Downloading" in dry_run.output, dry_run.output
 
 
-@pytest.mark.since("0.7.0")
-def test_sessions_with_record_privacy_add_up(trial: Trial, before: Observed, resumed: object) -> None:
+@pytest.mark.parametrize("workload", cases(["noisy", "triage"]))
+def test_sessions_with_record_privacy_add_up(trial: Trial, before: Observed, resumed: Any, workload: str) -> None:
     query = """SELECT federated_session(id) -> 'privacy' FROM federated.sessions
-               WHERE workload_id = federated_find_workload('noisy') AND name = %s"""
-    old, new = (trial.sql(query, session) for session in ("before", "after"))
+               WHERE workload_id = federated_find_workload(%s) AND name = %s"""
+    old, new = (trial.sql(query, workload, session) for session in ("before", "after"))
     assert new["lineage_epsilon"] > 1.2 * old["lineage_epsilon"] > 0
-    (guarantee,) = before.status["noisy"]["session_privacy"]
+    (guarantee,) = before.status[workload]["session_privacy"]
     assert guarantee["epsilon"] == pytest.approx(old["epsilon"])
     # This figure comes from the site's own ledger.
-    status = trial.fed(NEW, ("", ["status", "noisy-site"])).output
-    (spent,) = re.findall(r"have spent epsilon ([\d.]+)", status)
-    assert float(spent) == pytest.approx(new["lineage_epsilon"], abs=0.02)
+    budget = resumed[workload]["session_budget"]
+    assert budget["spent"] == pytest.approx(new["lineage_epsilon"], abs=0.02)
+    if not trial.has("0.8.0"):
+        # The shared ledger is new, and must count the earlier charge exactly once.
+        assert budget["site_spent"] == pytest.approx(budget["spent"])
+
+
+@pytest.mark.since("0.8.0")
+@pytest.mark.parametrize(("workload", "dataset", "cap"), [("noisy", "", 5), ("triage", "tickets", 4)])
+def test_workloads_go_on_sharing_epsilon(before: Observed, resumed: Any, workload: str, dataset: str, cap: int) -> None:
+    old, new = (status[workload]["session_budget"] for status in (before.status, resumed))
+    assert (new["dataset"], new["site_epsilon"]) == (dataset, cap)
+    assert old["site_spent"] > 1.2 * old["spent"] > 0
+    # Four equal sessions cost about 1.4 times as much as two. A lost or repeated charge would change that.
+    assert 1.33 < new["site_spent"] / old["site_spent"] < 1.53
+
+
+@pytest.mark.since("0.8.0")
+def test_a_model_keeps_its_guarantee_per_conversation(trial: Trial, resumed: object) -> None:
+    query = "SELECT federated_statement(federated_find_version('triage')) #>> '{privacy,statement}'"
+    assert "per conversation" in trial.sql(query)
+
+
+@pytest.mark.since("0.8.0")
+def test_a_site_keeps_its_public_answers_units_and_noise(trial: Trial, resumed: object) -> None:
+    screen = trial.fed(NEW, ("triage", ["join", "--resume", "triage-site", "--dry-run"])).output
+    assert all(answer in screen.partition("Public answers:")[2] for answer in PUBLIC_ANSWERS), screen
+    assert "Docket" in screen and "Party" in screen, screen
+    assert "declines all other sessions" in " ".join(screen.split()), screen
+
+
+@pytest.mark.since("0.8.0")
+@pytest.mark.parametrize("workload", ["table", "chat"])
+def test_a_site_goes_on_sending_paired_sums(trial: Trial, resumed: object, workload: str) -> None:
+    query = """SELECT json_object_agg(s.name, e.comparison -> 'test') FROM federated.round_evidence e
+               JOIN federated.rounds r ON r.id = e.round_id JOIN federated.sessions s ON s.id = r.session_id
+               WHERE s.workload_id = federated_find_workload(%s) AND e.is_final"""
+    assert trial.sql(query, workload) == {"before": "paired", "after": "paired"}
 
 
 @pytest.mark.since("0.5.0")
