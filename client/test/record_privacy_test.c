@@ -105,6 +105,30 @@ test_shared_cap(void)
 	check(!pays("lowered", "first", 1, longer), "but the session cannot add rounds");
 }
 
+static void
+test_lowered_cap(void)
+{
+	char		path[200];
+	FedError	err = {0};
+	FedOwner	owner = {.host_id = "running"};
+	FedTask		task = task_of(1, 0.2, 10);
+	json_t	   *session = fed_record_session_terms("row", 100, dir, owner.host_id, &err);
+	json_t	   *terms = fed_record_terms_for(session, &task);
+	json_t	   *caps = json_pack("{s:{s:f}}", "row", "ward", 1.0);
+
+	snprintf(path, sizeof(path), "%s/caps.json", dir);
+	json_object_set_new(terms, "cap", json_pack("{s:s, s:s}", "file", path, "dataset", "ward"));
+	check(fed_budget_account(terms, &owner, &task, 2, &err) > 0, "without a stored cap, the terms decide");
+	task.round = 2;
+	check(json_dump_file(caps, path, 0) == 0 && fed_budget_account(terms, &owner, &task, 2, &err) > 0,
+		  "a session that has begun outlasts a lower cap");
+	task.session_id[0] = '1';
+	check(fed_budget_account(terms, &owner, &task, 0, &err) == 0, "the next one meets it without a restart");
+	json_decref(caps);
+	json_decref(terms);
+	json_decref(session);
+}
+
 int
 main(void)
 {
@@ -120,6 +144,7 @@ main(void)
 		  "a lost update is trained again");
 	check(!trains("free", 0, task_of(2, 0.2, 10), true), "which costs the last round, also without a limit");
 	test_shared_cap();
+	test_lowered_cap();
 	fed_remove_tree(dir);
 	return checks_done();
 }

@@ -53,6 +53,11 @@ def test_each_kind_of_session_has_its_example(screen_of, options, has_name):
     assert ("customers' and agents' names" in text) == any(has_name)
 
 
+def test_the_screen_names_the_terms_that_are_sent(screen_of):
+    line = screen_of(tickets(), REQUIRED).partition("Also sent:")[2].partition(".")[0]
+    assert "limit on epsilon" in line and "protects your conversations" in line
+
+
 def test_data_that_are_unfit_for_noise_get_a_warning(screen_of):
     turns = [{"role": role, "content": f"It is {n}"} for n in range(30) for role in ("user", "assistant")]
     assert "cannot be used in sessions with dp_mode record" in screen_of(turns, APPROVED)

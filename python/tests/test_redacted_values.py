@@ -66,6 +66,7 @@ def test_dates_of_birth_are_replaced_whole(chat):
         *("born on 27 March 2019", "D.O.B. March 27th, 2019", "geboren am 27.03.2019", "27/03/2019 is my birthday"),
         *("my birthday is 27 March", "born in March 2019", "nací el 27 de marzo de 2019", "出生于2019年3月27日"),
         *("Ann Lee, 27 March 1961", "Ann Lee, 1961-03-27", "Ann Lee, 3/27/61"),
+        *("Patient: Mia Kowalczyk, 14.03.2019", "Noah Brown (03/22/2021)", "2016-11-02 Tom Okafor"),
     ]
     for question, answer in redacted(chat, *((text, text) for text in texts)):
         assert re.search(r"\[(CODE|DATE)\]", question) and not re.search(r"\d|March|marzo", question + answer)

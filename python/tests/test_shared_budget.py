@@ -3,10 +3,12 @@
 import json
 import re
 import shutil
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
+import psycopg
 import pytest
 from conftest import add_island
 from sites import saved_site, snapshot
@@ -255,3 +257,16 @@ def test_two_islands_of_one_workload_are_told_that_they_share_the_cap():
     assert "share one --max-epsilon" in next(gaps.shared_budget(north))
     east, _ = (joined(name, 3, name, workload="other") for name in ("east", "west"))
     assert not list(gaps.shared_budget(east))
+
+
+def test_all_epsilon_is_spent_only_after_the_notices_and_never_by_the_weekly_job(server, cluster):
+    columns = [{"name": "age", "range": [0, 100]}, {"name": "ill", "values": ["no", "yes"]}]
+    server.create("deliberate", "table", columns=columns, target="ill", epsilon=8)
+    job = (TREE / "docs/retraining.md").read_text().split("$$")[1].replace("mortality", "deliberate")
+    with psycopg.connect(cluster.dsn("alice"), autocommit=True) as owner:
+        (session,) = owner.execute(job).fetchone()
+        (document,) = owner.execute("SELECT federated_session(%s)", [session]).fetchone()
+    assert document["privacy"]["workload_epsilon_left"] == 7
+    start = [_program.path(), "session", "start", "--workload=deliberate", "--rounds=3", "--dsn", cluster.dsn("alice")]
+    before, after = subprocess.run(start, check=True, capture_output=True, text=True).stderr.split("will spend all")
+    assert "each site has about" in before and "each site has about" not in after

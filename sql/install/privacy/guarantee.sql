@@ -50,8 +50,10 @@ BEGIN
 		epsilon := federated.lineage_epsilon(to_jsonb(stages));
 	ELSE
 		epsilon := stages[1] ->> 'workload_epsilon';
-		stages := stages || ARRAY(SELECT c.plan FROM federated.record_charges c
-								  WHERE c.workload_id = version.workload_id AND c.rounds > 0);
+		-- That total includes sessions outside the lineage. Only the stored statement says which unit they had.
+		IF stages[1] ->> 'statement' NOT LIKE '% privacy per conversation,%' THEN
+			stages[1] := stages[1] - 'conversations';
+		END IF;
 	END IF;
 	unit := federated.stated_unit(version.workload_id, stages);
 	RETURN jsonb_build_object('unit', unit, 'epsilon', epsilon, 'delta', delta, 'scope', scope,
@@ -136,7 +138,9 @@ BEGIN
 				  WHERE s ->> 'unit' IS DISTINCT FROM unit OR s @> '{"insecure_seed": true}') THEN
 		RETURN federated.no_guarantee(federated.session_only_statement(
 			federated.unprotected_lineage(numbers[2], unit), federated.stated_unit(version.workload_id, stages[:1]),
-			(stages[1] ->> 'epsilon')::float8, (stages[1] ->> 'delta')::float8));
+			(stages[1] ->> 'epsilon')::float8, (stages[1] ->> 'delta')::float8))
+			|| jsonb_build_object('exceptions',
+				CASE unit WHEN 'participant' THEN '{}' ELSE federated.record_exceptions(version.id) END);
 	ELSIF unit = 'participant' THEN
 		RETURN federated.participant_guarantee(stages);
 	END IF;
