@@ -63,8 +63,9 @@ SELECT s.name, substring(federated_statement(s.result_version_id) #>> '{privacy,
 FROM federated.sessions s ORDER BY s.workload_id, s.name;
 
 -- The stored statement of version 0.7.0 is corrected when it is read
-SELECT caveats ->> 'statement' AS statement, caveats -> 'outside_epsilon' ->> -1 AS exception
+SELECT substring(facts #>> '{privacy,statement}' FROM 'adding or removing one \w+') AS statement,
+	   facts #>> '{privacy,outside_epsilon,-1}' AS exception
 FROM federated.sessions s JOIN federated.model_versions v ON v.id = s.result_version_id,
 	 jsonb_set(v.provenance, '{privacy,statement}', '"adding or removing one conversation"') stored,
-	 federated.record_caveats(jsonb_populate_record(v, jsonb_build_object('provenance', stored))) caveats
+	 federated.statement(jsonb_populate_record(v, jsonb_build_object('provenance', stored))) facts
 WHERE s.workload_id = :chosen AND s.name = 'session 2';
