@@ -96,7 +96,7 @@ def test_no_helpdesk_rule_applies(load):
 def test_a_site_names_its_own_columns(load):
     rows = [{"meta": {"von": f"text {n}", "id": n}, "Role": "nurse", "Antwort": "ok"} for n in range(20)]
     options = {"inputs": ["role", "conversation"], "target": "reply"}
-    with pytest.raises(Question, match="column:conversation=meta or column:conversation=Role"):
+    with pytest.raises(Question, match=r"needs conversation, reply.*conversation=meta or column:conversation=Antwort"):
         load(rows, **options)
     sheet, data = load(rows, {"column:conversation": "meta.von", "reply": "Antwort"}, **options)
     sheet.refuse_unused_answers()

@@ -336,7 +336,9 @@ def test_the_commands_for_real_sites_repeat_the_options(options):
     assert f"  fed workload create study {options}" in simulate.next_steps(args, {}, Path("out"), ["a", "b"])
 
 
-@pytest.mark.parametrize("task", ["--target note", "--answer prompt=visit --answer completion=note --compare no"])
+@pytest.mark.parametrize(
+    "task", ["--target note --option mask=true", "--answer prompt=visit --answer completion=note --compare no"]
+)
 def test_a_chat_model_remembers_its_columns(task, capsys):
     from chat_bases import TEMPLATES, write_base
 

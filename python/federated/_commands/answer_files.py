@@ -19,6 +19,7 @@ from .._data.lists import label_list
 from .._data.numbers import currency_of, is_number
 from .._data.reader import WORKBOOKS
 from .._data.sheet import text_of_cell
+from .._data.white_space import untrimmed
 from .._results.predictions import Prediction
 from ..errors import FederatedError, with_exit_code
 from .typed_answers import as_numbers, write_typed
@@ -87,7 +88,7 @@ def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns, h
         cells = answers["prediction"].items()
         answers = answers | {"prediction": {at: label_list(one) if isinstance(one, list) else one for at, one in cells}}
     rows = (
-        [*map(row.get, sheet.columns), *(cells.get(line) for cells in answers.values())]
+        [*(untrimmed(row.get(name)) for name in sheet.columns), *(cells.get(line) for cells in answers.values())]
         for line, row in sorted([*sheet.rows, *(row for row, _ in sheet.rejected)], key=lambda row: row.line)
     )
     if is_typed:

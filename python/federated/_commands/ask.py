@@ -278,6 +278,8 @@ class Asked:
             raise FederatedError('--coefficients and --map need a workload that uses the "table" recipe')
         if not recipe.has_predictor and self.args.threshold is not None:
             raise FederatedError('--threshold needs a workload that uses the "table", "text" or "image" recipe')
+        if self.args.system is not None and spec.declaration and spec.declaration.system:
+            warn("--system replaces the declared system message, so the model is not asked as it was trained")
         if recipe.has_predictor and self.args.system is not None:
             raise FederatedError("--system needs a chat model")
         if recipe.has_predictor:
@@ -456,8 +458,10 @@ class Asked:
         sheet.notes += [f"No answer for {cause}" for cause in by_cause(reasons.items())]
         if self.args.format:
             return sheet, {"prediction": own.texts, "note": reasons | own.cut}
-        columns = {name: reasons | one.texts for name, one in results.items()}
-        return sheet, columns | {f"note on {name}": one.cut for name, one in results.items() if one.cut}
+        # Without a declaration, released versions write a reason in place of its answer.
+        inline, apart = ({}, reasons) if self.reader.task else (reasons, {})
+        columns = {name: inline | one.texts for name, one in results.items()}
+        return sheet, columns | {f"note on {name}": apart | one.cut for name, one in results.items() if apart | one.cut}
 
     def predictors(self) -> dict[str, Any]:
         """Return the requested models of a workload without a base, by name."""

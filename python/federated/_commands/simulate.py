@@ -106,7 +106,13 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         cli.error(f"{bounds[0]} needs --recipe regression")
     if args.compare == "yes" and recipe.is_exact:
         cli.error("--compare yes does not apply to a regression, whose result equals that of the pooled data")
-    if recipe.can_mask and not any(option.startswith(("mask=", "redact=")) for option in args.option):
+    # A declared task is learned exactly, as at a real site.
+    args.declares = recipe.generates_text and "target" in workload.recipe_options(args)
+    if (
+        recipe.can_mask
+        and not args.declares
+        and not any(option.startswith(("mask=", "redact=")) for option in args.option)
+    ):
         args.option.append("mask=true")
     args.options = workload.checked_options(cli, args)
     masks = recipe.can_mask and (args.options.get("mask") or args.options.get("redact"))
@@ -114,7 +120,6 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         cli.error("--redact-pattern and --keep need --recipe chat, with --option redact=true")
     if recipe.is_tabular and "target" not in args.options:
         cli.error("name the column to predict with --target COLUMN, or choose --recipe text, image or chat")
-    args.declares = recipe.generates_text and "target" in args.options
     if recipe.generates_text and not args.declares:
         args.answer += [f"{key}={text}" for key, text in as_answers(parse_maps(args.map)).items()]
         args.map = []

@@ -36,7 +36,7 @@ def parser() -> Parser:
     # Version 0.6.0 took this prefix for --url.
     add("--u", dest="url", help=argparse.SUPPRESS)
     add = drafting.add_options(cli).add_argument
-    add("--draft", type=Path, metavar="FILE", help="write the draft to a file instead of creating the workload")
+    add("--draft", type=Path, metavar="FILE", help="write a table's draft to a file, and create no workload")
     add("--yes", action="store_true", help="accept the draft or the public examples without being asked")
     add_server(cli)
     cli.set_defaults(shown_notes=())

@@ -8,12 +8,13 @@ from pathlib import Path
 from typing import Any
 
 from .._declaration import Declaration
+from .._text import short_list
 from ..errors import FederatedError
 from .conversations.messages import text_of
 from .conversations.prompts import Prompt
 from .lists import parsed
 from .reader import read
-from .sheet import FILE_ANSWERS, Row, Sheet
+from .sheet import FILE_ANSWERS, Question, Row, Sheet
 from .summary import lines_of
 from .white_space import untrimmed
 
@@ -64,10 +65,14 @@ def exact_text(cell: Any) -> str:
 def find_columns(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[list[str], str | None]:
     """Return the file's names for the inputs and for the answer."""
     unnest(sheet, [sheet.answers.get(answer_key(name), name) for name in task.columns])
-    inputs = [sheet.need(answer_key(name), f'the input "{name}"', name) for name in task.inputs]
-    target = sheet.find(answer_key(task.target), task.target)
-    if target is None and needs_target:
-        raise sheet.which_column(answer_key(task.target), f'the answer "{task.target}"')
+    found = {name: sheet.find(answer_key(name), name) for name in task.columns}
+    if missing := [name for name in (task.columns if needs_target else task.inputs) if found[name] is None]:
+        lacks = f"The task needs {', '.join(missing)}, but the columns are {short_list(sheet.columns)}."
+        free = [column for column in sheet.columns if column not in found.values()]
+        if not free:
+            raise FederatedError(f"{lacks} Add what is missing; one of several inputs may be empty")
+        raise Question(answer_key(missing[0]), f'{lacks} Which one is "{missing[0]}"?', free)
+    inputs, target = [sheet.found[answer_key(name)] for name in task.inputs], found[task.target]
     for column in inputs:
         if [*inputs, target].count(column) > 1:
             raise FederatedError(

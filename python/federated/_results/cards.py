@@ -97,5 +97,5 @@ def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
     if (folder / RECIPE).exists() and library != "peft":
         rows = "new/" if kind == "ImageClassification" else "new.csv"
         loading = f'import federated\n\nprint(federated.load(".").predict("{rows}"))'
-        text += f"\n## Load this folder\n\n```python\n{loading}\n```\n"
+        text += f"\n## {'Predict' if library else 'Load this folder'}\n\n```python\n{loading}\n```\n"
     return "\n".join(["---", *lines, "---", "", text])

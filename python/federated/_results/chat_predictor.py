@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from .._bases.contents import json_object
+from .._data.sheet import WARNING, Question
 from .._models.model import is_a
 from .._tables import Table
 from .._training import TrainingSpec
@@ -121,9 +122,12 @@ class ChatPredictor:
             sheet = sheet_of_records([{task.inputs[0]: text} for text in rows], answers)
         else:
             return dict(enumerate(map(self._reader.question, rows))), {}
-        prompts, reasons = self._reader.prompts(sheet)
+        try:
+            prompts, reasons = self._reader.prompts(sheet)
+        except Question as question:
+            raise FederatedError(f"{question}, using the argument answers") from None
         for note in sheet.warnings:
-            warnings.warn(note, stacklevel=3)
+            warnings.warn(note.removeprefix(WARNING), stacklevel=3)
         if not self._answerer.chats:
             raise FederatedError("the model has no chat template, so it takes only a list of texts")
         return {line: prompt.messages for line, prompt in prompts.items()}, reasons

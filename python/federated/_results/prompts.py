@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -46,11 +47,15 @@ class PromptReader:
         if self.task is None:
             return text
         row = {self.task.inputs[0]: text} if len(self.task.inputs) == 1 else parsed(text)
-        if not isinstance(row, dict):
+        sheet = Sheet(list(row), [Row(1, row)]) if isinstance(row, dict) else Sheet([], [])
+        try:
+            prompts, reasons = declared_prompts(sheet, self.task, needs_target=False)
+        except FederatedError:
+            form = json.dumps(dict.fromkeys(self.task.inputs, "TEXT"), ensure_ascii=False)
             raise FederatedError(
-                f"the model takes the inputs {', '.join(self.task.inputs)}; give a JSON object or a file with them"
-            )
-        prompts, reasons = declared_prompts(Sheet(list(row), [Row(1, row)]), self.task, needs_target=False)
+                f"the model takes the inputs {', '.join(self.task.inputs)}; give a file with them, or valid JSON in"
+                f" the form {form}"
+            ) from None
         if reasons:
             raise FederatedError(reasons[1])
         return prompts[1].messages

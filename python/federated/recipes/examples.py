@@ -163,7 +163,8 @@ def held_out_count(hashes: Sequence[Any], threshold: Any, keeps_groups: bool, is
     held = max(1, bisect_left(hashes, threshold))
     if is_independent and not least < threshold <= most:
         raise FederatedError(
-            f"found only {len(set(hashes))} distinct rows or persons, too few for record-level privacy"
+            f"found only {len(set(hashes))} distinct rows or persons, too few for record-level privacy:"
+            " it holds out each with a chance of one in ten, and needs some on both sides"
         )
     if not keeps_groups:
         return held

@@ -23,7 +23,7 @@ from ..._results.system_message import write_system
 from ..._results.table_predictor import SITE_ANSWERS
 from ..._results.unmerged import write_unmerged
 from ..._text import shell_words, warn
-from ..._training import Input, descriptor_of
+from ..._training import Input, TrainingSpec, descriptor_of
 from ...errors import FederatedError
 from ...recipes import schema_of
 from ..dataset import is_query
@@ -179,6 +179,8 @@ def form_in_use(settings: Settings | None, training: Mapping[str, Any] | None) -
 def usage(place: Path, workload: str, training: Mapping[str, Any] | None, has_base: bool) -> str:
     """Say how to use a model. At a site that has joined, fed ask finds it by its workload."""
     recipe, ask = descriptor_of(training), f"fed ask {shell_words(workload if training else str(place))}"
+    if TrainingSpec.parse(training).declaration:
+        return f"the model is in {place}; try it with {ask} --file NEW.csv"
     if recipe.is_classifier or has_base:
         return f"the model is in {place}; try it with {ask} " + ("FOLDER" if recipe.input is Input.IMAGES else '"TEXT"')
     return f"{ask} --file NEW.csv" if recipe.is_tabular else f"the model is in {place}"

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from ..._data import Sheet
+from ..._data import Question, Sheet
 from ..._data.conversations.formats import Talk
 from ..._data.conversations.id_columns import candidates, columns_of
 from ..._data.conversations.layout import NONE
@@ -52,7 +52,7 @@ class DeclaredExampleMaker(ExampleMaker):
         try:
             return super().from_conversations(sheet)
         except FederatedError as error:
-            if type(error) is FederatedError and self.excess_lengths:
+            if not isinstance(error, Question) and 2 * len(self.excess_lengths) > sheet.row_count:
                 raise FederatedError(f"{error}. {self.length_advice()}") from None
             raise
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from ..._data import Sheet
 from ..._data.conversations.helpdesk import field_name
+from ..._data.conversations.id_columns import fields_of
 from ..._data.declared import exact_text, read_declared, unnest
 from ..._data.summary import by_cause
 from ..._declaration import input_names
@@ -82,6 +83,9 @@ def with_columns(sheet: Sheet, options: Mapping[str, Any], ignored: Sequence[str
     """Add the inputs, by default all other columns in their order, and spell each name as the sample does."""
 
     def column(name: str) -> str:
+        if not sheet.matches(name):
+            names = [field for field, _ in fields_of([row for _, row in sheet.head(1)]) if field not in sheet.columns]
+            raise FederatedError(f'there is no column "{name}"; the columns are {short_list(sheet.columns + names)}')
         return replace(sheet, answers={name: name}).answered(name)
 
     given = input_names(options["inputs"]) if "inputs" in options else ()
