@@ -16,12 +16,12 @@ from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
+LAYERS = ("common", "server", "model", "round", "trainer", "masks", "island", "fed")
 SOURCES = (
     "federated.control",
     "LICENSE",
     "client/Makefile",
-    *(f"client/{room}/*.[ch]" for room in ("common", "server", "model", "round", "trainer", "masks", "island", "fed")),
-    "client/server/*/*.[ch]",
+    *(f"client/{layer}/**/*.[ch]" for layer in LAYERS),
     "src/core/**/*.[ch]",
 )
 LIBRARIES = ("libpq", "libcurl", "jansson", "libcrypto")
