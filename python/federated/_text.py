@@ -47,6 +47,15 @@ def size_text(length: float) -> str:
     return f"{length / 1e6:.1f} MB" if length >= 1e5 else f"{length / 1e3:.1f} kB"
 
 
+def duration(seconds: float) -> str:
+    """Describe an estimated time in the unit that suits it."""
+    if seconds < 1.5:
+        return "less than a second" if seconds < 1 else "about a second"
+    if seconds < 100 * 60:
+        return f"about {seconds:.0f} seconds" if seconds < 100 else f"about {seconds / 60:.0f} minutes"
+    return f"about {round(seconds / 3600, 1):g} hours" if seconds < 48 * 3600 else f"about {seconds / 86400:.0f} days"
+
+
 def short_list(items: Sequence[str], separator: str = ", ", limit: int = 60) -> str:
     """Join the first items, and count the others."""
     return separator.join(items[:limit]) + f" and {len(items) - limit:,} more" * (len(items) > limit)

@@ -27,7 +27,7 @@ ROOT = Path(federated.__file__).parent
 # From the bottom up, as in ARCHITECTURE.md. Parts of one layer do not import each other.
 LAYERS = (
     "errors _children _collector _metrics _moved _signals _tables _text _version",
-    "_declaration",
+    "_declaration _progress",
     "_program _training _values",
     "_bases _connections _data",
     "_base_transfer _models",

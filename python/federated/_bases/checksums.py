@@ -10,6 +10,7 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
+from .._progress import progress
 from .state import state_folder
 
 # A smaller file is hashed in a moment.
@@ -37,9 +38,10 @@ def digest_of(path: Path, size: int, mtime_ns: int) -> str:
 
 def computed(path: Path) -> str:
     hasher = hashlib.sha256()
-    with open(path, "rb") as file:
+    with open(path, "rb") as file, progress(f"hashing {path.name}", path.stat().st_size) as advance:
         while chunk := file.read(1 << 20):
             hasher.update(chunk)
+            advance(len(chunk))
     return hasher.hexdigest()
 
 

@@ -15,6 +15,7 @@ from typing import Any
 
 from safetensors import SafetensorError, safe_open
 
+from .._progress import progress
 from .._text import one_line, pip_command
 from ..errors import FederatedError
 from .contents import INDEX, PREPROCESSING, WEIGHTS, defect_of, matches, settings_defect, weights_of
@@ -22,6 +23,8 @@ from .contents import INDEX, PREPROCESSING, WEIGHTS, defect_of, matches, setting
 # Attention implementations that need only PyTorch. A base's config could otherwise name a kernel on the Hub.
 BUILT_IN_ATTENTION = (None, "eager", "sdpa")
 DEVICES = ("auto", "cpu", "cuda", "mps")
+# From this many weights on, the memory that 16 bits save is worth the time of widening them in each pass.
+LARGE_BASE = 10**9
 
 
 def choose_device(choice: str | None, is_default: bool = False) -> None:
@@ -104,6 +107,21 @@ def precision(folder: Path, prefers_float32: bool = False) -> Any:
     return torch.bfloat16 if is_large or is_fast else torch.float32
 
 
+def load_for_training(kind: Any, folder: Path, prefers_float32: bool = False, **options: Any) -> Any:
+    """Load a frozen base. Memory decides the type in which it is held, and speed the type in which it computes."""
+    import torch
+
+    from .widening import compute_in_float32
+
+    dtype, counts = precision(folder, prefers_float32), stored_weights(folder)
+    if device() != "cpu" or has_native_bf16():
+        return load(kind, folder, dtype=dtype, **options)
+    if dtype != torch.float32 or sum(counts.values()) >= LARGE_BASE:
+        dtype = {"BF16": torch.bfloat16, "F16": torch.float16}.get(max(counts, key=counts.__getitem__), dtype)
+    compute_in_float32(net := load(kind, folder, dtype=dtype, **options))
+    return net
+
+
 def answers_in_float32(weights: int) -> bool:
     """Return whether to widen a 16-bit model of this size to generate text. A site may be training beside it."""
     return not has_native_bf16() and 4 * weights <= device_memory() / 4
@@ -141,7 +159,8 @@ def from_files(kind: Any, folder: Path, **options: Any) -> Any:
         if (folder / "adapter_config.json").exists():
             raise ValueError("it is an adapter; merge it into its base model first")
         refuse_other_weights(folder, config)
-        return kind.from_pretrained(folder, trust_remote_code=False, **options)
+        with progress("loading the model"):
+            return kind.from_pretrained(folder, trust_remote_code=False, **options)
     except (OSError, ValueError, ImportError, SafetensorError) as error:
         reason = (
             "it requires custom code (trust_remote_code), which is never run"

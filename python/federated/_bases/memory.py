@@ -16,7 +16,7 @@ SAMPLE_SECONDS = 0.005
 
 def is_out_of_memory(error: BaseException) -> bool:
     # Only CUDA has an exception class for this.
-    phrases = ("out of memory", "can't allocate memory", "CUBLAS_STATUS_ALLOC_FAILED")
+    phrases = ("out of memory", "can't allocate memory", "Cannot allocate memory", "CUBLAS_STATUS_ALLOC_FAILED")
     return isinstance(error, RuntimeError) and any(phrase in str(error) for phrase in phrases)
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from .._text import size_text
 from .layers import is_routed, linear_layers
+from .loading import LARGE_BASE
 
 # NF4 with quantized scales.
 BYTES_IN_4_BITS = 0.516
@@ -59,7 +60,8 @@ def size_notes(net: Any, trained: int, tokens: int, in_4bit: bool) -> Iterator[s
     linear, working = total - kept.total(), working_bytes(net, trained, tokens, has_checkpointing=True)
     full, quantized = (size_text(least_bytes(working, total, count)) for count in (0, linear))
     least = f"{quantized} of memory" if in_4bit else f"{full} of memory ({quantized} with load_in_4bit)"
-    weights = 4 * kept.total() + round(BYTES_IN_4_BITS * linear) if in_4bit else 4 * total
+    width = 2 if total >= LARGE_BASE and "16" in str(net.config.dtype) else 4
+    weights = width * kept.total() + round(BYTES_IN_4_BITS * linear) if in_4bit else width * total
     most = size_text(working_bytes(net, trained, max(tokens, CPU_BATCH_TOKENS), has_checkpointing=False) + weights)
     yield (
         f"An update has {size_text(4 * trained)}. A site needs at least about {least}. On a CPU with memory to spare,"

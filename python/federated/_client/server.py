@@ -19,6 +19,7 @@ from .. import _declaration
 from .._base_transfer.selection import for_creation
 from .._base_transfer.upload import Upload, require_upload
 from .._bases.files import weights_of
+from .._bases.memory import free_memory
 from .._bases.vocabulary import require_tokenizer
 from .._connections.coordinator import Coordinator, Database
 from .._connections.web import Web, token_of
@@ -285,6 +286,10 @@ class Server(Aliased):
         if start:
             start.train(net)
         version = self.publish(workload, net)
+        if base is not None:
+            # An upload of the base may follow.
+            del net
+            free_memory()
         if start:
             training["public_examples"] |= {"version": version.number, "answers": start.public_answers}
         self._way.call("set_training", workload_id=self._workload(workload), training=training)

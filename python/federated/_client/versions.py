@@ -7,21 +7,24 @@ import shutil
 import tempfile
 from collections.abc import Mapping
 from contextlib import nullcontext, suppress
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, SupportsIndex, TypeVar
 
 from .._base_transfer.download import download_base, is_missing
-from .._bases import Base, base_of, terms
+from .._bases import Base, base_of, load_tokenizer, terms
 from .._bases.files import with_other_files
 from .._connections.coordinator import Coordinator
 from .._models import adapt
 from .._moved import Aliased
 from .._results.cards import card_of, libraries
 from .._results.correction import NO_ADAPTER, is_corrected
-from .._results.forms import FORMS, open_model, unpack
+from .._results.forms import FORMS, open_model, template_of, unpack
 from .._results.origins import FACTS, refuse_strangers, replace_export, write_origin
 from .._results.predictor import RECIPE, table_predictor, write_training
 from .._results.text_predictor import NgramPredictor
+from .._results.unmerged import can_stay_unmerged, open_unmerged, write_unmerged
+from .._text import pip_command, warn
 from .._training import TrainingSpec, descriptor_of
 from .._values import whole
 from ..errors import FederatedError
@@ -217,6 +220,24 @@ class Version(Aliased):
         with tempfile.TemporaryDirectory() as folder:
             source = self._save_folder(Path(folder))
             return open_model(source, self._base(base, source), trained)
+
+    def _open_as_trained(self, base: str | None, trained: bool = True) -> tuple[Any, Any]:
+        """Do as `open()`, but keep the base in 4 bits if the sites train it so and this machine can."""
+        if not can_stay_unmerged(self.training):
+            return self.open(base, trained)
+        if find_spec("bitsandbytes") is None:
+            warn(f"the model is not loaded in 4 bits, so it takes more memory. Run: {pip_command('bitsandbytes')}")
+            return self.open(base, trained)
+        with tempfile.TemporaryDirectory() as folder:
+            tuned = self._base(base, self._save_folder(Path(folder)))
+            self._export(file := Path(folder, "version.safetensors"))
+            write_unmerged(file, unmerged := Path(folder, "unmerged"), self.training)
+            net, tokenizer = open_unmerged(unmerged, tuned.folder)
+        if not tuned.has_head:
+            tokenizer.chat_template = template_of(tuned, load_tokenizer(tuned.folder))
+        if not trained:
+            net.disable_adapter_layers()
+        return net, tokenizer
 
     def _note_held_out(self, metrics: Mapping[str, float]) -> None:
         """Keeps measures on the server, for whoever looks at the session later."""

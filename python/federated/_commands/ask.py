@@ -13,7 +13,8 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
-from .._bases.loading import DEVICES, choose_device
+from .._bases.loading import DEVICES, choose_device, device_name
+from .._bases.memory import is_out_of_memory
 from .._client.versions import Version, find_version
 from .._data import Question, Sheet, read
 from .._data.documents.extractor import Extractor
@@ -29,7 +30,7 @@ from .._data.text_files import document_text, texts_to_classify
 from .._results.answer_scores import answer_scores, scores_line
 from .._results.answers import Answerer
 from .._results.chat_predictor import Answers, answer_all, cut_note
-from .._results.forms import BASE_FILE, open_base_of, open_folder
+from .._results.forms import BASE_FILE, MEMORY_ADVICE, open_base_of, open_folder
 from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, sheet_of_records
 from .._results.predictor import RECIPE, Predictor, classifier_of, training_of
 from .._results.prompts import MAX_NEW_TOKENS, PromptReader
@@ -169,7 +170,12 @@ def ask_model(args: argparse.Namespace, folder: Path | None) -> None:
             raise FederatedError(f"{folder} has only one model version. {remedy}")
         warn_ignored(args, f"on the model in {folder}", "--base", *CONNECTION)
     version = None if folder else version_of(args)
-    Asked(args, version, folder, answers_of(args)).answer()
+    try:
+        Asked(args, version, folder, answers_of(args)).answer()
+    except RuntimeError as error:
+        if not is_out_of_memory(error):
+            raise
+        raise FederatedError(f"the model does not fit in the free memory of {device_name()}. {MEMORY_ADVICE}") from None
 
 
 @dataclass
@@ -213,9 +219,9 @@ class Asked:
                 yield BASE, open_base_of(self.folder)
             yield "federated" if self.args.compare else self.folder.resolve().name, open_folder(self.folder)
         for version in self.versions():
-            yield named(version), version.open(self.args.base)
+            yield named(version), version._open_as_trained(self.args.base)
         if self.version is not None and self.args.compare == BASE:
-            yield BASE, self.version.open(self.args.base, trained=False)
+            yield BASE, self.version._open_as_trained(self.args.base, trained=False)
 
     def answerers(self) -> Iterator[tuple[str, Answerer]]:
         for name, opened in self.models():

@@ -61,6 +61,8 @@ class Task(Aliased):
         self._confirmed: dict[str, Any] = {}
         self._holds: dict[str, int | bool] = {}
         self._sums: dict[str, float] | None = None
+        # The file in which a built-in recipe keeps the round across a restart of its site.
+        self._checkpoint: Path | None = None
         self._state = Path(files["FED_STATE"])
         self._next = Path(files["FED_STATE_NEXT"]) if "FED_STATE_NEXT" in files else None
         self._model = model

@@ -11,6 +11,7 @@ from .._bases import device
 from .._bases.chat_template import ANSWER, EXCHANGE, render, stop_ids
 from .._bases.loading import answers_in_float32
 from .._bases.memory import is_out_of_memory
+from .._progress import progress
 from ..errors import FederatedError
 from .ollama import stop_text
 
@@ -46,7 +47,8 @@ class Answerer:
 
     def answer(self, question: Any, max_new_tokens: int) -> Completion:
         """Answer a text or, if the model chats, a list of messages."""
-        return dict(self.answers({0: self.encode(question)}, max_new_tokens))[0]
+        with progress("answering"):
+            return dict(self.answers({0: self.encode(question)}, max_new_tokens))[0]
 
     def answers(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[tuple[int, Completion]]:
         """Yield each encoded prompt's key with its answer, the shortest prompts first."""

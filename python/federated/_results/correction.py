@@ -61,7 +61,8 @@ def merge_correction(source: Path, net: Any) -> None:
         layer.weight = torch.nn.Parameter(layer.weight.detach().clone())
         net.config.tie_word_embeddings = net.config.get_text_config().tie_word_embeddings = False
         setattr(net.config, UNTIED, True)
-    layer.weight.data.index_add_(0, torch.from_numpy(correction["tokens"]), torch.from_numpy(correction["rows"]))
+    tokens, rows = (torch.from_numpy(correction[name]) for name in ("tokens", "rows"))
+    layer.weight.data[tokens] = (layer.weight.data[tokens] + rows).to(layer.weight.dtype)
 
 
 def require_own_head(folder: Path) -> None:

@@ -6,6 +6,7 @@ import copy
 import json
 import re
 import shutil
+import warnings
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -15,8 +16,12 @@ from safetensors import safe_open
 
 from .._bases import Base, fetch, load, load_tokenizer, quiet
 from .._bases.chat_template import stop_ids, takes_system
+from .._bases.files import weights_of
 from .._bases.loading import from_files, load_image_processor
 from .._bases.workload_template import with_default_system, workload_template
+from .._data.memory import available_memory
+from .._progress import progress, tracked
+from .._text import size_text, warn
 from ..errors import FederatedError
 from .adapter_files import recipe_adapter_config
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
@@ -34,6 +39,10 @@ COMPANIONS = (
     "tokenizer*", "special_tokens_map.json", "added_tokens.json", "vocab.*", "merges.txt", "*.model",
     "tekken.json", "*processor_config.json", "chat_template.*", "generation_config.json", "LICENSE*", "NOTICE*",
 )  # fmt: skip
+MEMORY_ADVICE = (
+    "A site that is training, tuning or comparing holds another copy, so wait until it is idle (see fed status),"
+    " stop other programs, or use a larger machine"
+)
 # The transformers class for each task type of an adapter.
 CLASSES = {
     "CAUSAL_LM": "AutoModelForCausalLM",
@@ -88,7 +97,8 @@ def write_merged(source: Path, folder: Path, base: Base) -> None:
         return write_classifier(source, folder, base)
     if (source / ADAPTER).exists():
         net = merge(source, base)
-        net.save_pretrained(folder)
+        with progress("writing the model"):
+            net.save_pretrained(folder)
         if net.can_generate():
             add_unloaded_tensors(base_folder, folder, net.state_dict().keys())
     else:
@@ -141,8 +151,15 @@ def open_folder(folder: Path) -> tuple[Any, Any]:
     if not (folder / CONFIG).exists():
         raise FederatedError(f'"{folder}" does not contain a full model; export one with fed model export --as merged')
     (kind, *_) = json.loads((folder / CONFIG).read_text())["architectures"]
+    warn_if_too_large(folder)
     load_preprocessor = load_image_processor if kind.endswith("ImageClassification") else load_tokenizer
     return from_files(getattr(transformers, kind), folder, dtype="auto"), load_preprocessor(folder)
+
+
+def warn_if_too_large(folder: Path) -> None:
+    """Warn before a model is loaded, because the system ends a process that lacks memory without a message."""
+    if (size := sum(path.stat().st_size for path in weights_of(folder))) > (free := available_memory()):
+        warn(f"the model needs {size_text(size)} of memory, but only {size_text(free)} is free. {MEMORY_ADVICE}")
 
 
 def open_base_of(folder: Path) -> tuple[Any, Any]:
@@ -173,6 +190,7 @@ def load_base(adapter: Path, base: Base) -> Any:
         classes["ignore_mismatched_sizes"] = True
     task = config.get("task_type")
     auto = language_model_class(base.folder) if task == "CAUSAL_LM" else getattr(transformers, CLASSES.get(task, kind))
+    warn_if_too_large(base.folder)
     net = load(auto, base.folder, dtype="auto", **classes)
     vocab_sizes = [shape[0] for name, shape in shapes.items() if name.endswith(("embed_tokens.weight", "wte.weight"))]
     if vocab_sizes and vocab_sizes[0] != net.get_input_embeddings().weight.shape[0]:
@@ -194,17 +212,36 @@ def merge(adapter: Path, base: Base) -> Any:
     net = load_base(adapter, base)
     # A model in bfloat16 keeps some tensors in float32, such as a router's bias and the rotary frequencies.
     usual, dtypes = net.dtype, {name: one.dtype for name, one in (*net.named_parameters(), *net.named_buffers())}
-    net = peft.PeftModel.from_pretrained(net.float(), adapter, torch_device="cpu")
+    # Other methods may change the base, or round their own tensors to its type, while they are loaded.
+    is_plain = config.get("peft_type") == "LORA" and config.get("init_lora_weights", True) in (True, False, "gaussian")
+    is_layerwise = is_plain and not config.get("target_parameters")
+    net = peft.PeftModel.from_pretrained(net if is_layerwise else net.float(), adapter, torch_device="cpu")
     if not hasattr(net, "merge_and_unload"):
         kind = net.peft_config["default"].peft_type
         raise FederatedError(
             f'an adapter of type {kind} cannot be merged into its base model; export it in the format "peft"'
         )
-    net = net.merge_and_unload()
+    if is_layerwise:
+        merge_each_layer(net)
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", "(?i).*already.*merged")
+        net = net.merge_and_unload()
     merge_correction(adapter, net)
     for name, tensor in (*net.named_parameters(), *net.named_buffers()):
         tensor.data = tensor.data.to(dtypes.get(name, usual))
     return net
+
+
+def merge_each_layer(net: Any) -> None:
+    """Merge the LoRA layers in turn, so that only one of them is in float32 at a time."""
+    from peft.tuners.lora import LoraLayer
+
+    layers: list[Any] = [layer for layer in net.modules() if isinstance(layer, LoraLayer)]
+    for layer in tracked(layers, "merging the adapter"):
+        stored = {one: one.data for one in layer.get_base_layer().parameters()}
+        layer.float().merge()
+        for parameter, tensor in stored.items():
+            parameter.data = tensor.copy_(parameter.data)
 
 
 def shapes_of(path: Path) -> dict[str, list[int]]:

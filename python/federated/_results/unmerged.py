@@ -1,4 +1,4 @@
-"""Keeps a trained adapter apart from its 4-bit base. Merging would take seven times the memory of that base."""
+"""Keeps a trained adapter apart from its 4-bit base. Merging would take four times the memory of that base."""
 
 from __future__ import annotations
 
@@ -48,15 +48,16 @@ def unmerged_tokenizer(folder: Path) -> Any:
     return tokenizer
 
 
-def open_unmerged(folder: Path) -> tuple[Any, Any]:
-    """Return the model as it was trained, and its tokenizer."""
+def open_unmerged(folder: Path, base: Path | None = None) -> tuple[Any, Any]:
+    """Return the model as it was trained, and its tokenizer. `base` is the folder of another copy of its base."""
     from ..recipes.memory import build
 
     recipe = unmerged_recipe(folder)
+    recipe.folder = base or recipe.folder
     net = build(recipe)
     adapt(net).restore(folder / "model.safetensors")
     if not descriptor_of(recipe.training).has_head:
-        return net, unmerged_tokenizer(folder)
+        return net, recipe.tokenizer if base else unmerged_tokenizer(folder)
     classifier, last = net.encoder.get_base_model() if net.has_adapter else net.encoder, net.last_layer()
     # The head stays in float32, because its whitening amplifies rounding.
     last.register_forward_pre_hook(lambda _, inputs: inputs[0].float())

@@ -28,7 +28,7 @@ from .._text import one_line, say
 from ..errors import FederatedError
 from ..recipes import recipe_in
 from ..recipes.context import rebind
-from . import dataset, new_rows
+from . import checkpoints, dataset, new_rows
 from .budget import accounts
 from .consent import units
 from .consent.changes import data_changes, usable
@@ -368,6 +368,11 @@ class SiteData:
         rebind(data.recipe, adjusts=adjusts, needs_crowd=needs_crowd)
         self.reload(worker)
         worker.train, evaluate = self.functions(data)
+        # A custom recipe may have state of which a checkpoint knows nothing.
+        if turn.trains and data.recipe.is_built_in and not data.recipe.privacy:
+            worker.train = checkpoints.resumable(worker.train, turn.settings, turn.folder, data.reading, task)
+        else:
+            checkpoints.remove(turn.folder)
         worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(with_count(evaluate) or evaluate)
         worker.data = turn.examples()
         worker.samples = len(worker.data)

@@ -77,6 +77,7 @@ class Folder:
         self.tuned_weights = self.comparison / "tuned.safetensors"
         self.evaluations, self.folds = path / "evaluations", self.comparison / "folds"
         self.base_losses = self.evaluations / "base-losses"
+        self.checkpoint = path / "checkpoint"
 
     def create(self) -> None:
         self.path.mkdir(parents=True, exist_ok=True)

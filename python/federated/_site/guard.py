@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 import time
+import zlib
 from collections.abc import Collection, Sequence
 from functools import cache
 from itertools import chain, islice
@@ -117,6 +118,9 @@ class RecitalGuard:
         for _ in range(1 + MAX_REPEATS):
             self.recipe._redactor.hide(hidden := strings_of(self.member.folder, MASKED))
             restore(received)
+            if file := getattr(task, "_checkpoint", None):
+                # An attempt must not continue an earlier one, which has learned the strings that are now hidden.
+                task._checkpoint = file.with_suffix(f".{zlib.crc32(ascii(sorted(hidden)).encode())}")
             self.recipe.train(net, task)
             losses = self.test.losses(net, probes)
             reached |= {probe for probe, loss in losses.items() if loss <= probe.limit}

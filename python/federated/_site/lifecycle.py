@@ -355,7 +355,9 @@ def ask_consent(data: SiteData, request: Request) -> bool:
     """Show the consent screen, and ask. The unsaved settings then describe what it showed."""
     # The screen takes the unit of record-level privacy from the layout.
     data.store_layout()
-    data.take_baseline(data.summary(screen.show(data, request.dry_run)))
+    is_undecided = request.options.get("--compare") is None and not data.site.folder.settings.exists()
+    may_skip = is_undecided and data.site.settings.spec.declaration is not None
+    data.take_baseline(data.summary(screen.show(data, request.dry_run, skips_long_comparison=may_skip)))
     data.site.settings = replace(as_agreed(data.site.settings), consent=secrets.token_hex(8))
     return confirm_values(data, request) and confirm(request)
 
@@ -413,8 +415,8 @@ def leave(site: Site) -> str | None:
         raise FederatedError(f"{site.name} is running; stop it with Ctrl-C before you run fed leave")
     site.folder.cache.unlink(missing_ok=True)
     for member in site.members.known():
-        shutil.rmtree(member.folder.new_rows, ignore_errors=True)
-        shutil.rmtree(member.folder.base_losses, ignore_errors=True)
+        for folder in (member.folder.new_rows, member.folder.base_losses, member.folder.checkpoint):
+            shutil.rmtree(folder, ignore_errors=True)
     is_new = site.status.state is not State.LEFT
     site.update_status(state=State.LEFT, leave_pending=True, problem=None, outdated=None)
     if is_new:

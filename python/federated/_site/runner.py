@@ -25,7 +25,7 @@ from .._island.worker import Declined
 from .._signals import resending_lost
 from .._text import one_line, say
 from ..errors import FederatedError
-from . import keys, service
+from . import checkpoints, keys, service
 from .budget import accounts, describe, repair
 from .consent.changes import workload_change
 from .data import MissingFile, SiteData, is_private
@@ -161,6 +161,8 @@ class CheckedTasks(Conversation):
     def on_fed_event(self, event: dict[str, Any]) -> None:
         if event.get("event") == "accepted":
             service.reset_back_off(self.site)
+            if sender := self.data.members.get(event.get("host_id", self.site.host_id)):
+                checkpoints.remove(sender.member.folder)
         self.data.on_event(event)
 
     def cancel(self, task: dict[str, str]) -> None:
@@ -263,6 +265,7 @@ class CheckedTasks(Conversation):
             coordinator = site.connection.open()
             with site.members.acting(coordinator):
                 workload = self.check_workload(coordinator)
+                checkpoints.remove_obsolete(site, coordinator)
                 is_due = data.is_due()
                 in_session = (is_due or data.holds_base) and site.is_in_session(coordinator)
             if not in_session:

@@ -9,6 +9,7 @@ import torch
 
 from .._bases.layers import ALL_LINEAR
 from .._bases.memory import is_out_of_memory
+from .._progress import progress
 from .._text import one_line
 from .._training import descriptor_of
 from .._version import is_older
@@ -63,7 +64,8 @@ def tried_model(recipe: Recipe) -> Any:
         return recipe.build()
     try:
         net = recipe.build()
-        try_gradient(recipe, net)
+        with progress("trying the base model"):
+            try_gradient(recipe, net)
     except FederatedError:
         raise
     except Exception as error:

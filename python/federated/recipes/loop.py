@@ -5,18 +5,19 @@ from __future__ import annotations
 import math
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import accumulate, takewhile
+from itertools import accumulate, islice, takewhile
 from typing import Any, NamedTuple, Protocol, TypeVar, cast
 
 import numpy as np
 import torch
-from tqdm.auto import tqdm
 
 from .._bases.memory import free_memory, is_out_of_memory
 from .._data.cells import Array
 from .._models.modules import report_step
 from .._models.task import Task
-from .._text import warn
+from .._progress import progress
+from .._text import say, warn
+from .checkpoint import Checkpoint
 from .examples import ExampleArray, take
 
 T = TypeVar("T")
@@ -43,6 +44,8 @@ class MemoryBudget(NamedTuple):
     # The budget holds for examples up to this length, and up to these bytes of logits.
     longest: int = 0
     largest_logits: float = 0
+    # Whether it was measured with gradient checkpointing.
+    has_checkpointing: bool = False
 
 
 class Objective(Protocol):
@@ -116,15 +119,15 @@ def continued_batches(task: Task, count: int) -> Iterator[Array]:
         pending = pending[size:]
 
 
-def steps(task: Task) -> Iterator[Sequence[Any]]:
-    """Yield the batches of a round, shuffled by the session's seed. A terminal shows the time that is left."""
+def steps(task: Task, done: int = 0) -> Iterator[Sequence[Any]]:
+    """Yield a round's batches after the first `done`, shuffled by the session's seed, and show the time left."""
     data = task.data.trained
     label = getattr(task, "_progress_label", f"round {task.round}/{task.total_rounds}")
-    # None: only on a terminal.
-    with tqdm(total=step_count(task), desc=label, disable=None, leave=False) as bar:
-        for indexes in (continued_batches if local_steps(task) else epoch_batches)(task, len(data)):
+    order = (continued_batches if local_steps(task) else epoch_batches)(task, len(data))
+    with progress(label, step_count(task), done, delay=0) as advance:
+        for indexes in islice(order, done, None):
             yield take(data, indexes)
-            bar.update()
+            advance(1)
 
 
 def lengths_of(recipe: Objective, examples: Sequence[Any]) -> Array:
@@ -236,32 +239,46 @@ def learning_rate_factor(step: int, total: int, anneals: bool) -> float:
 
 
 def train_round(recipe: Objective, net: Any, task: Task) -> float:
-    """Trains the model in place for one round. Returns the mean loss over the round."""
-    data, total = task.data.trained, step_count(task)
-    parameters = [parameter for parameter in net.parameters() if parameter.requires_grad]
-    optimizer = recipe.make_optimizer(net, task.learning_rate, len(data))
+    """Train the model in place for one round, from the task's checkpoint if it has one. Return the mean loss."""
+    optimizer = recipe.make_optimizer(net, task.learning_rate, len(task.data.trained))
     rates = [group["lr"] for group in optimizer.param_groups]
+    with torch.random.fork_rng({parameter.device for parameter in net.parameters() if parameter.is_cuda}):
+        # For dropout.
+        torch.manual_seed(round_seed(task) + 1)
+        checkpoint = Checkpoint(getattr(task, "_checkpoint", None), net, optimizer)
+        with checkpoint.resumed():
+            loss = take_steps(recipe, net, task, checkpoint, rates)
+    optimizer.zero_grad()
+    return loss
+
+
+def take_steps(recipe: Objective, net: Any, task: Task, checkpoint: Checkpoint, rates: Sequence[float]) -> float:
+    """Take the round's remaining steps, and return its mean loss. `rates` has the peak rate of each parameter group."""
+    data, total, optimizer = task.data.trained, step_count(task), checkpoint.optimizer
+    parameters = [parameter for parameter in net.parameters() if parameter.requires_grad]
     weight = float(weights_of(recipe, data).sum())
     # The same divisor for every batch, so that the few examples of an epoch's last batch count no more than others.
     divisor = weight * min(1, task.batch_size / len(data))
-    loss_sum = weight_sum = 0.0
-    with torch.random.fork_rng({parameter.device for parameter in parameters if parameter.is_cuda}):
-        # For dropout.
-        torch.manual_seed(round_seed(task) + 1)
-        for step, batch in enumerate(steps(task)):
-            drawn = recipe._redrawn(batch)
-            for loss in backward(recipe, net, drawn, divisor, optimizer.zero_grad):
-                loss_sum += loss.item()
-            weight_sum += weights_of(recipe, drawn).sum() if local_steps(task) or drawn is not batch else 0
-            torch.nn.utils.clip_grad_norm_(parameters, recipe.max_grad_norm)
-            # After clipping, which would weaken the term whenever the data's gradient is large.
-            if isinstance(proximal := task.proximal(net), torch.Tensor):
-                proximal.backward()
-            for group, rate in zip(optimizer.param_groups, rates, strict=True):
-                group["lr"] = rate * learning_rate_factor(step, total, recipe.anneals)
-            optimizer.step()
-            # PyTorch's hook counts only the steps of its own optimizers.
-            if not isinstance(optimizer, torch.optim.Optimizer):
-                report_step(parameters)
-    optimizer.zero_grad()
+    done, loss_sum, weight_sum, _ = checkpoint.position
+    if done:
+        say(f"{task.host_id} continues round {task.round} after step {done:,} of {total:,}.")
+        # The saved steps had the term, and there may be no further one.
+        task._heeds_term = True
+    for _step in range(done):
+        report_step(parameters)
+    for step, batch in enumerate(steps(task, done), done):
+        drawn = recipe._redrawn(batch)
+        for loss in backward(recipe, net, drawn, divisor, optimizer.zero_grad):
+            loss_sum += loss.item()
+        weight_sum += float(weights_of(recipe, drawn).sum()) if local_steps(task) or drawn is not batch else 0
+        torch.nn.utils.clip_grad_norm_(parameters, recipe.max_grad_norm)
+        # After clipping, which would weaken the term whenever the data's gradient is large.
+        if isinstance(proximal := task.proximal(net), torch.Tensor):
+            proximal.backward()
+        for group, rate in zip(optimizer.param_groups, rates, strict=True):
+            group["lr"] = rate * learning_rate_factor(step, total, recipe.anneals)
+        checkpoint.step(loss_sum, weight_sum)
+        # PyTorch's hook counts only the steps of its own optimizers.
+        if not isinstance(optimizer, torch.optim.Optimizer):
+            report_step(parameters)
     return float(loss_sum / (weight_sum or weight * task.local_epochs))

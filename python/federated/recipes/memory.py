@@ -60,8 +60,11 @@ def fitted_budget(recipe: Objective, net: Any, examples: Sequence[Any], memory: 
     This goes by the device's total memory, not by what is free, so that a machine always computes the same update.
     """
     lengths, logits = lengths_of(recipe, examples), weights_of(recipe, examples) * logit_bytes
-    if lengths.max() <= recipe._memory_budget.longest and logits.max() <= recipe._memory_budget.largest_logits:
-        return recipe._memory_budget
+    base, known = transformer_of(net), recipe._memory_budget
+    # A copy of a recipe may bring a budget that was measured on an earlier model.
+    is_valid = known.has_checkpointing == has_checkpointing(base)
+    if is_valid and lengths.max() <= known.longest and logits.max() <= known.largest_logits:
+        return known
     # A packed example has fewer tokens than its padded rows, so each of them takes more of its memory.
     padded_length, lengths = int(lengths.max()), np.concatenate([computed_lengths(recipe, [one]) for one in examples])
     index = int(lengths.argmax())
@@ -73,7 +76,6 @@ def fitted_budget(recipe: Objective, net: Any, examples: Sequence[Any], memory: 
     weights = sum(parameter.nbytes for parameter in net.parameters())
     available = (memory - weights) * ACTIVATION_SHARE
     needed = activation_bytes(recipe, net, longest)
-    base = transformer_of(net)
     largest = (lengths * token_bytes(needed) + logits).max()
     if largest > available and base.supports_gradient_checkpointing and not has_checkpointing(base):
         # The name changed within transformers 5.
@@ -88,7 +90,9 @@ def fitted_budget(recipe: Objective, net: Any, examples: Sequence[Any], memory: 
             " Ask the workload's owner to set load_in_4bit, lower max_length or use a smaller base model"
         )
     per_token = token_bytes(needed)
-    return MemoryBudget(round(available / per_token), logit_bytes / per_token, padded_length, logits.max())
+    return MemoryBudget(
+        round(available / per_token), logit_bytes / per_token, padded_length, logits.max(), has_checkpointing(base)
+    )
 
 
 def transformer_of(net: Any) -> Any:

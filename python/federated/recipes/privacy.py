@@ -14,9 +14,9 @@ from typing import Any
 import numpy as np
 import torch
 from torch import Tensor
-from tqdm.auto import tqdm
 
 from .._models.task import Task, declare_content
+from .._progress import tracked
 from ..errors import FederatedError
 from .clipping import ROWS_AT_ONCE, Unit, clip_factors, parts
 from .kinds import ExactFit, TableRecipe
@@ -175,7 +175,7 @@ class PrivateTrainer:
     def descend(self, net: Any, task: Task, units: Sequence[Unit], mechanism: Mapping[str, Any]) -> None:
         recipe, clip_norm = self.recipe, mechanism["clip_norm"]
         parameters, optimizer, clipped_sum = recipe._descent(net, task, mechanism)
-        for _ in tqdm(range(mechanism["steps"]), f"round {task.round}/{task.total_rounds}", disable=None, leave=False):
+        for _ in tracked(range(mechanism["steps"]), f"round {task.round}/{task.total_rounds}", delay=0):
             sample = [units[index] for index in poisson_sample(len(units), mechanism["sampling_rate"]).tolist()]
             sums = clipped_sum([list(recipe._redrawn(unit)) for unit in sample])
             for parameter, summed in zip(parameters, sums, strict=True):

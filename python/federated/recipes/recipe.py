@@ -14,12 +14,13 @@ from typing import Any, ClassVar, NamedTuple
 import torch
 
 from .._bases import device, fetch, load, precision
-from .._bases.loading import device_memory, has_native_bf16
+from .._bases.loading import device_memory, has_native_bf16, load_for_training
 from .._bases.shared import shared
 from .._data import Sheet, read
 from .._data.numbers import is_missing
 from .._data.sheet import GROUP
 from .._models.task import Task
+from .._progress import progress
 from .._training import TrainingSpec
 from ..errors import FederatedError
 from .clipping import Descent, clipped_sum, trainable
@@ -176,8 +177,13 @@ class Recipe(ABC):
     def load_base(self, kind: Any, prefers_float32: bool = False, **options: Any) -> Any:
         """The base as a class of transformers, in the precision that suits the device, for adapters on top of it."""
         in_4bit = self.given.get("load_in_4bit", False)
-        dtype = precision(self.folder, prefers_float32 and not in_4bit)
-        own = partial(load, kind, self.folder, dtype=dtype, load_in_4bit=in_4bit, **options)
+        prefers_float32 = prefers_float32 and not in_4bit
+        dtype = precision(self.folder, prefers_float32)
+        if self.is_built_in:
+            own = partial(load_for_training, kind, self.folder, prefers_float32, load_in_4bit=in_4bit, **options)
+        else:
+            # A custom recipe may train or save the base's weights, so they must be plain tensors.
+            own = partial(load, kind, self.folder, dtype=dtype, load_in_4bit=in_4bit, **options)
         # Quantized weights carry a state that a shared parameter would lose.
         return own() if in_4bit else shared((kind, self.folder, dtype, repr(options.get("config"))), own)
 
@@ -252,8 +258,9 @@ class Recipe(ABC):
     def prepare(self, net: Any, examples: Sequence[Any]) -> None:
         """Does before a round what need not be repeated in later ones: here, fits a transformer into the memory."""
         if transformer_of(net) is not None:
-            self._try_packing(net)
-            self._memory_budget = fitted_budget(self, net, examples, self.memory, self._logit_bytes(net))
+            with progress("fitting the model into memory"):
+                self._try_packing(net)
+                self._memory_budget = fitted_budget(self, net, examples, self.memory, self._logit_bytes(net))
 
     def _logit_bytes(self, net: Any) -> int:
         """Return the memory of the logits for each unit of `example_weight`."""

@@ -6,13 +6,17 @@ import math
 import resource
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, cast
 
 from ..._bases.loading import device_name
 from ..._bases.memory import recording_peak, resident_memory
+from ..._bases.widening import storage_type
+from ..._models import Model
 from ..._models.adapters import module_model
+from ..._progress import progress
+from ..._text import duration
 from ...recipes import Examples, Recipe
 from ...recipes.examples import ExampleArray
 from ...recipes.kinds import scaled_config
@@ -20,11 +24,14 @@ from ...recipes.loop import micro_batches
 from ...recipes.memory import build, has_checkpointing, transformer_of
 from ..settings import Settings
 from .phases import memory_notes
+from .timing import timed, typical_batch
 
 # The coordinator's defaults, for keys that neither the recipe nor the workload sets.
 DEFAULTS: dict[str, Any] = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "round_timeout": 3600}
 # The steps that are timed if one alone is too short to measure.
 QUICK_STEPS = 40
+# The held-out examples that are timed: with a base model, and without one. The metrics have a fixed cost too.
+EVALUATED, QUICKLY_EVALUATED = 4, 2000
 
 
 @dataclass
@@ -36,6 +43,7 @@ class DryRunTask:
     round: int = 0
     total_rounds: int = 0
     logged: dict[str, float] = field(default_factory=dict)
+    _progress_label = "timing a step"
 
     def __getattr__(self, name: str) -> Any:
         try:
@@ -58,7 +66,7 @@ class DryRun:
     memory: int
     tensors: dict[str, tuple[int, ...]]
     metrics: list[str]
-    # The extra time of a process's first round, for example to compute embeddings.
+    # The extra time of a process's first round, which loads the model and may compute embeddings.
     first_seconds: float = 0.0
     # They name the device, and warn of a round that would take too long.
     notes: list[str] = field(default_factory=list)
@@ -83,17 +91,21 @@ def dry_run(
         config["local_epochs"] = steps * min(1, config["batch_size"] / (examples or len(data)))
     peaks: dict[str, int] = {}
     idle = resident_memory() - (0 if net is None else sum(one.nbytes for one in net.parameters() if one.is_cpu))
+    start, growth = time.monotonic(), (examples or len(data)) / len(data)
     with recording_peak(recipe.device, peaks, "loading"):
         model = module_model(build(recipe) if net is None else net)
+    loading = time.monotonic() - start
     model.begin_training()
     with recording_peak(recipe.device, peaks, "training"):
-        task, first_seconds, seconds = time_round(recipe, model.target, data, config, examples or len(data))
+        task, first_seconds, seconds = time_round(recipe, model.target, data, config, growth)
     correction_seconds, cache_bytes = None, 0.0
     if recipe.privacy and recipe._spec.correction_tokens:
         timing = time_correction(recipe, model.target, task, examples or len(data))
         first_seconds, correction_seconds, cache_bytes = timing
     with recording_peak(recipe.device, peaks, "evaluating"):
         evaluated = model.measure(recipe.session_metrics, task)
+        embedding, evaluating = time_evaluation(recipe, model, data, config)
+    first_seconds, seconds = loading + first_seconds + growth * embedding, seconds + growth * evaluating
     tensors = model.tensors()
     sent = {name: tuple(tensors[name].shape) for name in sorted(model.travels())}
     notes = [device_note(model.target, recipe.device)]
@@ -106,21 +118,31 @@ def dry_run(
 
 
 def time_round(
-    recipe: Recipe, net: Any, data: Examples, config: dict[str, Any], examples: int
+    recipe: Recipe, net: Any, data: Examples, config: dict[str, Any], growth: float
 ) -> tuple[Any, float, float]:
-    """Train a few steps. Return the last task, the extra seconds of a first round, and the seconds of any round."""
+    """Train a few steps. Return the last task, the extra seconds of a first round, and the seconds of any round.
+
+    The times are for `growth` times as many examples.
+    """
     one_epoch = {**config, "local_epochs": 1}
-    recipe._try_packing(net)
+    with progress("trying the base model"):
+        first_seconds = timed(recipe._try_packing, net)
     # The longest examples and answers need the most memory. The first step also loads what the later ones need.
     longest = next(micro_batches(recipe, data.trained))[: config["batch_size"]]
     if recipe._logit_bytes(net) and (wordiest := max(data.trained, key=recipe.example_weight)) not in longest:
         longest = [*longest, wordiest]
+    if recipe.is_built_in:
+        first_seconds += timed(recipe.prepare, net, longest)
     task: Any = DryRunTask(Examples(longest, data.held_out[:2], {}), one_epoch)
     recipe.train(net, task)
-    timed_examples = config["batch_size"] * (QUICK_STEPS if isinstance(data.trained, ExampleArray) else 1)
-    task = DryRunTask(Examples(data.trained[-timed_examples:], data.held_out[:2], {}), one_epoch)
-    scale = examples / len(task.data)
-    first_seconds = scale * timed(recipe.prepare, net, task.data.trained)
+    size = config["batch_size"] * (QUICK_STEPS if isinstance(data.trained, ExampleArray) else 1)
+    sample, scale = typical_batch(recipe, data.trained, size)
+    if recipe.privacy and not recipe.is_rowwise:
+        one_epoch["batch_size"] = 1
+    task, examples = DryRunTask(Examples(sample, data.held_out[:2], {}), one_epoch), growth * len(data)
+    first_seconds += growth * scale * timed(recipe.prepare, net, sample)
+    # A head on frozen embeddings takes the same time for a text of any length.
+    scale = examples / len(sample) if recipe.is_rowwise else growth * scale
     seconds = scale * timed(recipe.train, net, task) * config["local_epochs"]
     if not recipe._site_context.masks:
         return task, first_seconds, seconds
@@ -131,6 +153,18 @@ def time_round(
     if config["local_epochs"] < 1:
         return task, first_seconds, seconds + base + check
     return task, first_seconds + base, seconds + check
+
+
+def time_evaluation(recipe: Recipe, model: Model, data: Examples, config: dict[str, Any]) -> tuple[float, float]:
+    """Return the extra seconds of the first evaluation, and those of any. Rounds with record-level noise have none."""
+    if recipe.privacy or not recipe.has_example_losses or not len(data.held_out):
+        return 0.0, 0.0
+    size = QUICKLY_EVALUATED if recipe.is_built_in and "base" not in recipe.training else EVALUATED
+    sample, scale = typical_batch(recipe, data.held_out, size, pass_size=len(data.held_out))
+    task = DryRunTask(Examples(data.trained, sample, {}), config)
+    seconds = scale * timed(model.measure, recipe.session_metrics, task)
+    # A frozen encoder sees each example once, and its head takes almost no time.
+    return (seconds, 0.0) if recipe.is_rowwise and "base" in recipe.training else (0.0, seconds)
 
 
 def time_correction(recipe: Any, net: Any, task: Any, examples: int) -> tuple[float, float, float]:
@@ -144,12 +178,6 @@ def time_correction(recipe: Any, net: Any, task: Any, examples: int) -> tuple[fl
     return scale * saved, scale * (first - saved) * terms["sampling_rate"] * terms["steps"], cache_bytes
 
 
-def timed(function: Callable[..., Any], *arguments: Any) -> float:
-    start = time.monotonic()
-    function(*arguments)
-    return time.monotonic() - start
-
-
 def peak_ram() -> int:
     # Linux reports KiB, and macOS bytes.
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
@@ -159,17 +187,19 @@ def device_note(net: Any, device: str) -> str:
     base = transformer_of(net)
     if base is None:
         return f"Training runs on {device_name(device)}."
-    precision = "4 bits" if getattr(base, "is_loaded_in_4bit", False) else str(base.dtype).removeprefix("torch.")
+    precision = (
+        "4 bits" if getattr(base, "is_loaded_in_4bit", False) else str(storage_type(base)).removeprefix("torch.")
+    )
     checkpointing = " and gradient checkpointing" if has_checkpointing(base) else ""
     return f"Training runs on {device_name(device)}, with the base model in {precision}{checkpointing}."
 
 
 def timing_notes(seconds: float, first_seconds: float, timeout: float) -> Iterator[str]:
     if first_seconds > max(5, seconds):
-        yield f"The first round after the Island starts takes about {first_seconds:,.0f} seconds longer."
+        yield f"The first round after the Island starts takes {duration(first_seconds)} longer."
     if seconds + first_seconds > timeout:
         yield (
-            f"Warning: a round takes about {seconds + first_seconds:,.0f} seconds here, but round_timeout is"
-            f" {timeout:,g}, so this site's update would be late. Use a faster machine, or ask the workload's owner"
-            " for a higher round_timeout, or for fewer local_epochs or local_steps."
+            f"Warning: a round takes {duration(seconds + first_seconds)} here, but round_timeout is"
+            f" {timeout:,g} seconds, so this site's update would be late. Use a faster machine, or ask the"
+            " workload's owner for auto_settings or a higher round_timeout, or fewer local_epochs or local_steps."
         )

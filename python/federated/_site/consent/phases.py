@@ -26,16 +26,17 @@ def later_phases(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], u
     """Estimate the phases after a session. `update` is the size of an update, and `idle` the RAM of the libraries."""
     counts, device, phases = stored_weights(recipe.folder), recipe.device, []
     in_float32 = 4 * sum(counts.values())
+    stored = sum(count * (2 if "16" in dtype else 4) for dtype, count in counts.items())
+    merging = idle + (in_float32 if recipe._spec.descriptor.has_head else stored)
     if (settings.compare or settings.use == "tuned") and not settings.validate_only:
         size = max(peaks.values()) + COMPARED_COPIES * update * (device == "cpu")
         phases.append(Phase("tuning and comparing", size, device, "Join with --compare no --use joint"))
     if settings.keeps_adapter:
-        export = Phase("an optional merged export", idle + in_float32, "cpu", "Export it on a larger machine")
+        export = Phase("an optional merged export", merging, "cpu", "Export it on a larger machine")
         return [*phases, Phase("answering", max(peaks["loading"], peaks["evaluating"]), device), export]
-    stored = sum(count * (2 if "16" in dtype else 4) for dtype, count in counts.items())
     is_widened = recipe._spec.descriptor.has_head or answers_in_float32(sum(counts.values()))
     answering = (in_float32 if is_widened else stored) + idle * (device == "cpu")
-    return [*phases, Phase("installing", idle + in_float32, "cpu"), Phase("answering", answering, device)]
+    return [*phases, Phase("installing", merging, "cpu"), Phase("answering", answering, device)]
 
 
 def memory_notes(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], update: int, idle: int) -> Iterator[str]:

@@ -13,7 +13,7 @@ from ..._bases import files
 from ..._bases.loading import stored_weights
 from ..._comparison.training import MAX_TUNING_ROUNDS
 from ..._data.sheet import WARNING
-from ..._text import one_line, say, size_text
+from ..._text import duration, one_line, say, size_text
 from ..._training import RECIPE_CONTENTS, TrainingSpec
 from ...errors import FederatedError
 from ..budget import accounts, describe, repair
@@ -31,6 +31,9 @@ if TYPE_CHECKING:
     from .dry_run import DryRun
 
 USUAL_ROUNDS = 10
+LONG_COMPARISON_SECONDS = 3600
+# A checkpoint has the weights and two moments, and exists twice while it is replaced. A task and tuning add the rest.
+WORKING_COPIES = 12
 
 
 def offer(invitation: Mapping[str, Any]) -> str:
@@ -53,10 +56,11 @@ def screen_line(text: str) -> str:
     return " ".join(one_line(text).split())
 
 
-def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
+def show(data: SiteData, is_dry_run: bool, only: Member | None = None, skips_long_comparison: bool = False) -> float:
     """Print the consent screen of the site or of one member, and return the seconds that a round takes.
 
     It begins with what an owner must know in order to decide, including every warning. The details follow.
+    With `skips_long_comparison`, a comparison that could take over an hour is turned off in the unsaved settings.
     """
     settings, recipe, reading = data.site.settings, data.recipe, data.largest.reading
     # One member's consent does not change the site's.
@@ -64,6 +68,8 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     file, *about_file = training_data(data, gate)
     say(*([] if only else data.screen_header()), file)
     found = data.dry_run()
+    if skips_long_comparison and is_long_comparison(found.seconds):
+        data.site.settings = replace(data.site.settings, compare=False)
     sent = Sent(data, found, gate)
     sections = {
         "Your data:": about_file,
@@ -161,6 +167,8 @@ def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
         seconds = found.correction_seconds or found.seconds
         yield f"A round takes {duration(seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
         yield from found.notes
+    if settings.spec.base:
+        yield disk_line(settings, data.recipe.folder, found.size)
     yield from local_training(replace(settings, summary={"seconds_a_round": round(found.seconds)}))
     if settings.redacts and not settings.redact_tuning:
         yield f"{WARNING}your tuned model learns rare phrases, so it can recite one customer's details to another."
@@ -171,6 +179,10 @@ def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
 def local_rounds(tuning: int, session_rounds: int) -> int:
     """Count the rounds of tuning, of the twin that chooses their number, and of the three models that train alone."""
     return tuning + min(tuning + 1, MAX_TUNING_ROUNDS) + 3 * (session_rounds + tuning) * (session_rounds > 0)
+
+
+def is_long_comparison(round_seconds: float) -> bool:
+    return round(round_seconds) * local_rounds(MAX_TUNING_ROUNDS, USUAL_ROUNDS) > LONG_COMPARISON_SECONDS
 
 
 def extra_time(settings: Settings, rounds: int) -> str:
@@ -192,6 +204,13 @@ def local_training(settings: Settings) -> Iterator[str]:
         )
     elif settings.use == "tuned":
         yield f"This machine tunes each new version on your data. This takes {time_needed}."
+    can_compare = not (settings.compare or settings.validate_only or settings.spec.is_custom)
+    if can_compare and is_long_comparison(settings.summary.get("seconds_a_round", 0)):
+        yield (
+            "The comparison with training alone is off. It would take"
+            f" {extra_time(replace(settings, compare=True), USUAL_ROUNDS)} after a session of {USUAL_ROUNDS} rounds."
+            " To turn it on, pass --compare yes."
+        )
     if settings.use == "tuned":
         how = "fed ask --tenant ID uses that tenant's" if settings.tenants else "After tuning, you use the"
         yield f"{how} tuned model. It has no privacy guarantee and is never sent."
@@ -221,6 +240,16 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
         f'Base model: "{base["name"]}" {origin}; license {license_name:.80};'
         f" {sum(stored_weights(folder).values()):,} parameters, {size_text(length)}.{unpinned}"
     )
+
+
+def disk_line(settings: Settings, base: Path, update: int) -> str:
+    """State the most space that the site's folder takes. `update` is the size of the trained tensors."""
+    stored, weights = sum(path.stat().st_size for path in files.weights_of(base)), sum(stored_weights(base).values())
+    merged = 4 * weights if settings.spec.descriptor.has_head else max(stored, 2 * weights)
+    # These are the previous, the current and an incomplete model. A tuned one keeps its joint model beside it.
+    models = 3 + (settings.use == "tuned" and not settings.tenants)
+    size = models * (update if settings.keeps_adapter else merged) + WORKING_COPIES * update
+    return f"Disk space: up to about {size_text(size)} for {models} models and a checkpoint, besides the base model."
 
 
 def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
@@ -289,9 +318,3 @@ def noise_guarantee(rules: Mapping[str, Any]) -> str:
         else "A session may leave it to the coordinator, which you must trust"
     )
     return f"yes, for your site as a whole, with {amount}. {adder}"
-
-
-def duration(seconds: float) -> str:
-    if seconds < 1.5:
-        return "less than a second" if seconds < 1 else "about a second"
-    return f"about {seconds:.0f} seconds" if seconds < 100 else f"about {seconds / 60:.0f} minutes"

@@ -24,6 +24,7 @@ from ..._client.versions import training_at
 from ..._connections.coordinator import Coordinator
 from ..._data.folders import files_in
 from ..._data.memory import available_memory
+from ..._progress import progress
 from ..._results.adapter_files import is_trained_adapter
 from ..._text import one_line, say
 from ...errors import FederatedError
@@ -138,14 +139,15 @@ def install_in_child(folder: Path, file: ModelFile, settings: Settings) -> str:
     """Install a model in another process, which the system can kill for lack of memory without ending the site."""
     write_settings(path := file.path.with_name("settings.json"), settings)
     facts = {"MODEL": file.path, "WORKLOAD": file.workload, "VERSION": file.version, "DIGEST": file.digest}
-    done = subprocess.run(
-        [sys.executable, "-m", "federated._commands", "keep", folder, "--settings", path],
-        env={**os.environ, **{f"FED_{name}": str(value) for name, value in facts.items()}},
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        errors="replace",
-    )
+    with progress(f"installing version {file.version}"):
+        done = subprocess.run(
+            [sys.executable, "-m", "federated._commands", "keep", folder, "--settings", path],
+            env={**os.environ, **{f"FED_{name}": str(value) for name, value in facts.items()}},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+        )
     if done.returncode < 0:
         raise FederatedError(
             f"fed install-model was killed by signal {-done.returncode}, perhaps because it ran out of memory"

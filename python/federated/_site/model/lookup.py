@@ -6,11 +6,12 @@ import contextlib
 import sys
 import tempfile
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from ..._bases.files import fetch
-from ..._bases.loading import choose_device, load, precision
+from ..._bases.loading import choose_device, load, load_for_training
 from ..._results.forms import open_folder
 from ..._results.system_message import tokenizer_of, write_system
 from ..._text import one_line, warn
@@ -130,8 +131,8 @@ def models_to_compare(site: Site, folder: Path) -> Iterator[tuple[str, tuple[Any
     joint, training = Path(model.get("joint", model["folder"])), model["training"]
     site.obtain_base()
     base, in_4bit = fetch(training["base"]), site.settings.keeps_adapter
-    options: dict[str, Any] = {"dtype": precision(base) if in_4bit else "auto", "load_in_4bit": in_4bit}
-    yield "base", (load(language_model_class(base), base, **options), tokenizer_of(joint))
+    load_base = partial(load_for_training, load_in_4bit=True) if in_4bit else partial(load, dtype="auto")
+    yield "base", (load_base(language_model_class(base), base), tokenizer_of(joint))
     yield "joint", open_folder(joint)
     if folder.resolve() != joint.resolve():
         yield "tuned" if folder.name.endswith("-tuned") else folder.name, open_folder(folder)

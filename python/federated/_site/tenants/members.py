@@ -118,7 +118,8 @@ class Tenants(Members):
 
     def forget_data(self, member: Member) -> None:
         """Remove what was computed from a tenant's rows. Its journal and its opt-out stay."""
-        for folder in (member.folder.comparison, member.folder.evaluations, member.folder.new_rows):
+        own = member.folder
+        for folder in (own.comparison, own.evaluations, own.new_rows, own.checkpoint):
             shutil.rmtree(folder, ignore_errors=True)
         member.folder.memorised.unlink(missing_ok=True)
         self.save(replace(member, baseline=None, sha256=None))

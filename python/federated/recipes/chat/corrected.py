@@ -18,6 +18,7 @@ from torch import Tensor
 from torch.nn.functional import threshold
 
 from ..._models.task import Task
+from ..._progress import progress
 from ..clipping import Descent, Unit, clip_factors, total_norm
 from ..examples import Examples
 from ..loop import micro_batches
@@ -74,8 +75,10 @@ class CorrectedChat(ChatRevision2):
         epochs, batch_size = min(5, max(1, 2000 // len(examples))), min(6, max(1, len(examples) // 25))
         rate = PUBLIC_RATE * min(1, PUBLIC_RATE_WIDTH / width)
         with frozen([correction_of(net).weight]):
+            self.prepare(net.train(), examples.trained)
             warm_start(self, net, WarmStartTask(examples, epochs, batch_size, rate))
-        self._fit_correction(net, examples.trained)
+        with progress("fitting the output correction"):
+            self._fit_correction(net, examples.trained)
 
     def _fit_correction(self, net: Any, examples: Sequence[Any]) -> None:
         """Fix the tokens and the whitening. They are published with version 1, so the examples must be public."""
@@ -83,7 +86,7 @@ class CorrectedChat(ChatRevision2):
         tokens = torch.tensor(self._answer_tokens(examples))
         rows = layer.weight.detach()[tokens].float().cpu()
         second_moment, count = torch.zeros(correction.whitening.shape, dtype=torch.double), 0
-        self.prepare(net.eval(), examples)
+        self._try_packing(net.eval())
         for part in micro_batches(self, examples[:: math.ceil(len(examples) / WHITENED_EXAMPLES)]):
             states, logits, _ = (tensor.cpu() for tensor in final_states(self, net, part))
             second_moment += states.double().T @ states.double()

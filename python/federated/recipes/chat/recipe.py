@@ -37,6 +37,7 @@ from ..._data.text_files import read_texts, without_copies
 from ..._declaration import DEFAULT_MAX_LENGTH
 from ..._declaration import OPTIONS as DECLARATION_OPTIONS
 from ..._models.task import Task
+from ..._progress import tracked
 from ..._text import one_line
 from ..._version import is_older
 from ...errors import FederatedError
@@ -156,7 +157,7 @@ class Chat(ChatEncoding, LoraRecipe):
     def _answer_metrics(self, net: Any, examples: Sequence[Any]) -> dict[str, float]:
         """Score in one pass. Greedy decoding gives exactly an answer if each of its tokens is the likeliest one."""
         loss, answers, means = 0.0, [], {}
-        for part in micro_batches(self, examples):
+        for part in tracked(list(micro_batches(self, examples)), "evaluating"):
             logits, labels = self.logits_and_labels(net, part)
             losses = torch.nn.functional.cross_entropy(logits, labels, reduction="none").cpu()
             loss += losses.sum().item()

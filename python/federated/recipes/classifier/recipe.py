@@ -10,10 +10,10 @@ from typing import Any, ClassVar
 import numpy as np
 import torch
 from torch import Tensor
-from tqdm.auto import tqdm
 
 from ..._bases.loading import from_files
 from ..._models.task import Task, declare_content
+from ..._progress import tracked
 from ..loop import is_exact_mean, micro_batches, round_seed
 from ..persons import cell_sizes, person_numbers
 from ..recipe import Examples, Recipe, Statistic
@@ -117,17 +117,15 @@ class Classifier(BaseClassifier):
         )
 
     def run_encoder(self, net: Any, examples: Sequence[Example]) -> Iterator[tuple[Any, Tensor]]:
-        """Each input with its embedding. A terminal shows the time that is left."""
-        is_quiet = None if self.is_frozen else True
-        with tqdm(desc="computing embeddings", total=len(examples), disable=is_quiet, leave=False, delay=1) as bar:
-            for part in self.encoder_batches(examples):
-                inputs = [given for given, _ in part]
-                with self.autocast():
-                    batch = dict(zip(inputs, net.embed(**self.encode(inputs)), strict=True))
-                if self.is_frozen:
-                    self.save_embeddings(batch)
-                yield from batch.items()
-                bar.update(len(part))
+        """Yield each input with its embedding."""
+        parts = self.encoder_batches(examples)
+        for part in tracked(parts, "computing embeddings") if self.is_frozen else parts:
+            inputs = [given for given, _ in part]
+            with self.autocast():
+                batch = dict(zip(inputs, net.embed(**self.encode(inputs)), strict=True))
+            if self.is_frozen:
+                self.save_embeddings(batch)
+            yield from batch.items()
 
     def logits(self, net: Any, examples: Sequence[Example]) -> Tensor:
         logits: Tensor = net.head(self.embed(net, examples))

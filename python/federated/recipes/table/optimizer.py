@@ -24,6 +24,14 @@ class FunctionalAdamW:
             group["moments"] = [[torch.zeros_like(one) for one in parameters] for _ in range(2)]
             group["steps"] = [torch.zeros((), dtype=torch.float32, device=one.device) for one in parameters]
 
+    def state_dict(self) -> dict[str, list[torch.Tensor]]:
+        lists = (tensors for group in self.param_groups for tensors in (*group["moments"], group["steps"]))
+        return {"state": [tensor for tensors in lists for tensor in tensors]}
+
+    def load_state_dict(self, saved: dict[str, list[torch.Tensor]]) -> None:
+        for tensor, value in zip(self.state_dict()["state"], saved["state"], strict=True):
+            tensor.copy_(value)
+
     def zero_grad(self) -> None:
         for group in self.param_groups:
             for parameter in group["params"]:

@@ -58,6 +58,12 @@ class CentredSGD:
     def __init__(self, net: NgramNetwork, centre: Tensor, learning_rate: float) -> None:
         self.net, self.centre, self.param_groups = net, centre, [{"lr": learning_rate}]
 
+    def state_dict(self) -> dict[str, Tensor]:
+        return {"centre": self.centre}
+
+    def load_state_dict(self, saved: dict[str, Tensor]) -> None:
+        self.centre = saved["centre"].to(self.centre)
+
     def zero_grad(self) -> None:
         self.net.zero_grad()
 

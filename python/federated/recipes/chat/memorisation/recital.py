@@ -13,6 +13,7 @@ from typing import Any
 
 import torch
 
+from ...._progress import progress
 from ...loop import batches, count_within
 from ..packing import ScoredRow, logits_at, packed_lengths
 from ..recipe import Chat, padded
@@ -96,7 +97,8 @@ class RecitalTest:
         waiting = sorted(((key, sorted(own)) for key, own in needed.items()), key=lambda row: row[1][-1])
         found: dict[tuple[int, int], float] = {}
         self.recipe._try_packing(net)
-        with evaluating(net, as_base), self.recipe.autocast():
+        shown = progress("checking for memorised strings", len(waiting))
+        with evaluating(net, as_base), self.recipe.autocast(), shown as advance:
             while waiting:
                 rows = ([scored_row(sequences[key], own)] for key, own in reversed(waiting))
                 size = count_within(packed_lengths(rows, self.recipe._max_packed_length), BATCH_TOKENS)
@@ -104,6 +106,7 @@ class RecitalTest:
                 batch, waiting[-size:] = waiting[-size:], []
                 losses = token_losses(self.recipe, net, [(sequences[key], own) for key, own in batch])
                 found.update(zip(((key, place) for key, own in batch for place in own), losses, strict=True))
+                advance(len(batch))
         return {probe: sum(found[id(probe.tokens), place] for place in own) for probe, own in places.items()}
 
 

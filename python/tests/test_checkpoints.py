@@ -1,0 +1,155 @@
+"""Checks that a stopped round continues, and sends the bytes of an unbroken one."""
+
+# ruff: noqa: F811 - the tests take imported fixtures
+import json
+import signal
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+import torch
+from conftest import Desk
+from sites import saved_site
+from test_gpu import gpu, no_device_chosen, workload  # noqa: F401 - fixtures
+from torch.optim.optimizer import register_optimizer_step_post_hook
+
+from federated._site import checkpoints, lifecycle
+from federated._site.data import SiteData
+from federated._site.memorised import MASKED, add_strings
+from federated._site.site import Site
+from federated.recipes import checkpoint, loop
+
+STEPS = 6
+
+
+class Killed(Exception):
+    """Ends a round without a last checkpoint, as SIGKILL does."""
+
+
+@pytest.fixture
+def site_of(workload, tmp_path, monkeypatch):
+    """Return a function that makes a site with a task. Its `run()` starts the site anew and does that task."""
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+
+    def make(name="chat", redact=None, **options):
+        recipe, _, original = workload(name, **options)
+        if (file := original).is_file():
+            (file := tmp_path / original.name).write_bytes(original.read_bytes())
+        site = saved_site("north", training=recipe.training, file=str(file), split_salt="a", redact=redact)
+        config = {"local_steps": STEPS, "batch_size": 2, "learning_rate": 0.01, "seed": 1, "proximal_mu": 0.1}
+        # With this optimizer a classifier takes steps in its first round too.
+        config["server_optimizer"] = "fed_adam"
+
+        def start():
+            (data := SiteData(Site(site.folder))).read()
+            return data, data.make_worker()
+
+        model = start()[1].model
+        files = Desk(tmp_path, model.read(model.travels()), **config).files
+
+        def run(stop=None, after=4):
+            """Return the number of steps that were taken, and what would be sent."""
+            (data, worker), draws = start(), []
+
+            def backward(*arguments, backward=loop.backward):
+                losses = backward(*arguments)
+                # This stands for dropout.
+                draws.append(torch.rand(()))
+                if stop and len(draws) > after:
+                    raise stop
+                return [*losses, draws[-1]]
+
+            with monkeypatch.context() as patch:
+                patch.setattr(loop, "backward", backward)
+                assert data.begin_turn(worker, files)
+                worker.do(files)
+            return len(draws), [Path(files[name]).read_bytes() for name in ("FED_UPDATE", "FED_RESULT")]
+
+        def interrupt(stop=KeyboardInterrupt, after=4):
+            with pytest.raises(stop):
+                run(stop, after)
+
+        return SimpleNamespace(run=run, interrupt=interrupt, site=site, folder=site.folder, file=file, files=files)
+
+    return make
+
+
+@pytest.mark.parametrize(
+    ("name", "options"),
+    [
+        ("chat", {}),
+        ("table", {}),
+        ("text", {}),
+        ("text", {"rank": 2}),
+        ("text", {"has_base": False}),
+        ("image", {"rank": 2}),
+    ],
+)
+def test_a_stopped_and_a_killed_round_continue_to_the_same_bytes(name, options, site_of, monkeypatch):
+    north = site_of(name, **options)
+    steps, expected = north.run()
+    assert steps == json.loads(expected[1])["training"]["local_steps"] == STEPS and not north.folder.checkpoint.exists()
+    north.interrupt(after=2)
+    monkeypatch.setattr(checkpoint, "INTERVAL_SECONDS", 0)
+    north.interrupt(Killed, after=3)
+    assert north.run() == (1, expected)
+    assert north.run() == (0, expected), "a stop during the upload loses nothing"
+    assert [file.stat().st_mode & 0o777 for file in north.folder.checkpoint.iterdir()] == [0o600]
+
+
+def test_a_round_continues_on_a_gpu(site_of, gpu):
+    north = site_of()
+    north.interrupt()
+    assert north.run()[0] == 2
+
+
+def test_a_signal_waits_for_the_end_of_the_optimizers_step(site_of):
+    north = site_of()
+    expected, before = north.run()[1], signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        with register_optimizer_step_post_hook(lambda *_: signal.raise_signal(signal.SIGTERM)):
+            north.interrupt()
+    finally:
+        assert signal.signal(signal.SIGTERM, before) is signal.default_int_handler
+    assert north.run() == (STEPS - 1, expected)
+
+
+CHANGES = {
+    "round": lambda north: north.files.update(FED_ROUND="4"),
+    "session": lambda north: north.files.update(FED_SESSION="t"),
+    "rows": lambda north: north.file.write_text(north.file.read_text().replace("7?,14\n", "")),
+    "hidden strings": lambda north: list(add_strings(north.folder, MASKED, ["Zorla"])),
+    "damaged file": lambda north: next(north.folder.checkpoint.iterdir()).write_bytes(b"PK"),
+}
+
+
+@pytest.mark.parametrize("change", [None, *CHANGES])
+def test_only_the_same_task_on_the_same_examples_continues(change, site_of):
+    north = site_of(redact=True)
+    north.interrupt()
+    if change:
+        CHANGES[change](north)
+    assert north.run()[0] == (STEPS if change else 2)
+
+
+def test_a_full_disk_does_not_stop_the_round(site_of, monkeypatch, capsys):
+    north = site_of("table")
+    expected = north.run()
+    monkeypatch.setattr(checkpoint, "INTERVAL_SECONDS", 0)
+    monkeypatch.setattr(torch, "save", lambda *_: Path("/dev/full").write_text("state"))
+    assert north.run() == expected and not any(north.folder.checkpoint.iterdir())
+    assert "no checkpoint can be saved" in capsys.readouterr().err
+
+
+def test_a_checkpoint_is_deleted_with_its_session_and_on_leaving(site_of, monkeypatch):
+    north = site_of("table")
+    north.interrupt()
+    for status, stays in (("training", True), ("paused", True), ("completed", False)):
+        sessions = [{"status": status}]
+        checkpoints.remove_obsolete(north.site, SimpleNamespace(rows=lambda *_, rows=sessions, **__: rows))
+        assert north.folder.checkpoint.exists() == stays
+    north.interrupt()
+    monkeypatch.setattr(lifecycle, "finish_leaving", lambda _: None)
+    monkeypatch.setattr(lifecycle.service, "remove", lambda _: False)
+    lifecycle.leave(north.site)
+    assert not north.folder.checkpoint.exists()

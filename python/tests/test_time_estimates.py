@@ -1,0 +1,63 @@
+"""Checks the times on the consent screen, with a clock that counts tokens."""
+
+# ruff: noqa: F811 - the tests take imported fixtures
+import time
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+import torch
+from sites import saved_site
+from test_gpu import no_device_chosen, workload  # noqa: F401 - fixtures
+
+from federated._site import lifecycle
+from federated._site.consent.dry_run import DryRun, DryRunTask, dry_run
+from federated._site.data import SiteData
+from federated.recipes import Examples
+
+
+@pytest.mark.parametrize("config", [{}, {"local_steps": 20}])
+@pytest.mark.parametrize("system", ["Hi", "Be brief. " * 10])
+def test_a_round_with_skewed_lengths_takes_the_stated_time(config, system, workload, monkeypatch):
+    recipe, random, ticks = workload("chat")[0], Random(0), []
+    recipe.training["config"] = config = {**recipe.config, **config, "seed": 0}
+    lengths = sorted((min(200, 1 + int(random.lognormvariate(2.5, 1.2))) for _ in range(240)), reverse=True)
+    texts = ((system, "".join(random.choices("abcdef", k=length)), "ok") for length in lengths)
+    roles = ("system", "user", "assistant")
+    talks = [[{"role": role, "content": text} for role, text in zip(roles, one, strict=True)] for one in texts]
+    data, net = Examples(talks[::2], talks[1::2], {}), recipe.build()
+    embedding = net.get_input_embeddings()
+    embedding.register_forward_pre_hook(lambda _, ids: ticks.append(ids[0].numel() * (1 + torch.is_grad_enabled())))
+    monkeypatch.setattr(time, "monotonic", lambda: sum(ticks))
+    stated = dry_run(recipe, data, net).seconds
+    ticks.clear()
+    with torch.no_grad():
+        recipe.session_metrics(net, task := DryRunTask(data, config, 1, 10))
+    recipe.train(net.train(), task)
+    assert stated == pytest.approx(sum(ticks), rel=0.12)
+
+
+@pytest.mark.parametrize(
+    ("is_declared", "seconds", "option", "is_new", "compares"),
+    [
+        (True, 9000, None, True, False),
+        (True, 9000, True, True, True),
+        (True, 9000, None, False, True),
+        (True, 10, None, True, True),
+        (False, 9000, None, True, True),
+    ],
+)
+def test_only_a_declared_task_skips_a_long_comparison(
+    is_declared, seconds, option, is_new, compares, workload, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.setattr(SiteData, "dry_run", lambda _: DryRun(seconds, 1, {}, []))
+    recipe, _, file = workload("chat", **({"inputs": ["question"], "target": "answer"} if is_declared else {}))
+    site = saved_site("north", training=recipe.training, file=str(file), split_salt="a", compare=True)
+    if is_new:
+        site.folder.settings.unlink()
+    (data := SiteData(site)).read()
+    lifecycle.ask_consent(data, SimpleNamespace(options={"--compare": option}, dry_run=False, confirm=None, yes=True))
+    printed = capsys.readouterr().out
+    assert site.settings.compare == compares and f"pass --compare {'no' if compares else 'yes'}." in printed
+    assert ("A round takes about 2.5 hours" in printed) == (seconds == 9000) and "Disk space: up to" in printed
