@@ -38,7 +38,7 @@ def digest_of(path: Path, size: int, mtime_ns: int) -> str:
 
 def computed(path: Path) -> str:
     hasher = hashlib.sha256()
-    with open(path, "rb") as file, progress(f"hashing {path.name}", path.stat().st_size) as advance:
+    with open(path, "rb") as file, progress("hashing the base model", path.stat().st_size) as advance:
         while chunk := file.read(1 << 20):
             hasher.update(chunk)
             advance(len(chunk))
