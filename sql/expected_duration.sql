@@ -41,3 +41,57 @@ SELECT d ->> 'status', d #>> '{expected_duration,seconds}' FROM federated_sessio
 SELECT test.run_as('regress_a', format('SELECT federated_session(%L) -> ''expected_duration''', :'s'));
 SELECT federated_cancel_session(:'s');
 SELECT federated_session(:'s') -> 'expected_duration';
+
+-- auto_settings raises a deadline that nobody gave. A deadline that remains too short gets a notice.
+CREATE FUNCTION test.deadline(workload bigint, seconds numeric, config jsonb DEFAULT '{}') RETURNS text LANGUAGE sql
+SET client_min_messages = error AS $$
+	SELECT test.report('a', jsonb_build_object('seconds_a_round', seconds, 'examples', 400));
+	SELECT concat_ws(' | ', p #> '{config,round_timeout}', n ->> 'text', n ->> 'hint')
+	FROM federated_plan_session(workload, 10, '{"auto_settings": true}' || config) p,
+		 jsonb_path_query_first(p::jsonb, '$.notice_details[*] ? (@.code == "deadline_too_short")') n
+$$;
+SELECT seconds, test.deadline(:w, seconds) FROM unnest('{0,1800,1801,14400,200000,300000,1e12}'::numeric[]) seconds;
+SELECT config, test.deadline(:w, 10000, config::jsonb) FROM unnest(ARRAY[
+	'{"auto_settings": false}', '{"round_timeout": 3600}', '{"round_timeout": 10000}', '{"local_epochs": 1}',
+	'{"islands": ["island-b", "island-c"]}', '{"dp_sigma": 1, "dp_mode": "central"}']) config;
+SELECT federated.hides_sizes('{"secagg_weights": "hidden"}'), federated.hides_sizes('{"secagg_weights": "declared"}');
+SELECT federated_set_training(:w, training::jsonb), training, test.deadline(:w, 10000) FROM unnest(ARRAY[
+	'{"recipe": "chat", "config": {"local_epochs": 2, "round_timeout": 3600}}', '{"recipe": "own:Recipe"}',
+	'{"recipe": "chat", "recipe_revision": 2, "config": {"local_epochs": 1, "batch_size": 4}}']) training;
+SELECT test.run_as('regress_a', format('SELECT federated_accept_workload(%s, 100, privacy_unit => ''row'')', :w));
+SELECT test.deadline(:w, 10000, '{"dp_sigma": 1, "dp_mode": "record"}') AS record_level;
+SELECT federated_plan_session(:w, 4) #>> '{expected_duration,text}';
+SELECT federated_plan_session(:w, 4, '{"auto_settings": true, "local_epochs": 1}') #>> '{settings_note,text}';
+
+-- The start warns its creator. Islands read only about their own lateness.
+CREATE FUNCTION test.notices(session uuid) RETURNS TABLE (reader text, notices text) LANGUAGE sql AS $$
+	SELECT r, test.run_as('regress_' || r, format('SELECT federated_session(%L) -> ''notices''', session))
+	FROM unnest('{creator,a,b}'::text[]) r
+$$;
+CREATE FUNCTION test.ending(session uuid) RETURNS text LANGUAGE sql AS $$
+	SELECT regexp_replace(federated_session(session) #>> '{expected_duration,end,text}', '^[-0-9]+ [0-9:]+', '<time>')
+$$;
+CREATE FUNCTION test.send(islands text, session uuid) RETURNS SETOF text LANGUAGE sql AS $$
+	SELECT test.submit(i, session, 1, '{1,1}', '{"evaluation": {"loss": 1}}') FROM string_to_table(islands, NULL) i
+$$;
+SELECT test.start('slow', :w, 4, '{"min_participants": 3}') AS s \gset
+CALL test.drive(:'s');
+SELECT * FROM test.notices(:'s');
+SELECT federated_session(:'s') ->> 'expected_duration' AS before \gset
+SELECT test.ending(:'s'), federated_session(:'s') ->> 'expected_duration' = :'before' AS is_stable;
+SELECT test.report('a', '{"seconds_a_round": 1e12}');
+SELECT test.ending(:'s') IS NULL AS is_absurd;
+SELECT test.send('bc', :'s');
+SELECT test.pass_deadline(:'s');
+CALL test.drive(:'s');
+SELECT * FROM test.notices(:'s');
+UPDATE federated.rounds SET opened_at = closed_at - interval '1 hour' WHERE session_id = :'s' AND state = 'closed';
+SELECT test.ending(:'s');
+SELECT test.send('bc', :'s');
+SELECT test.pass_deadline(:'s');
+CALL test.drive(:'s');
+SELECT * FROM test.notices(:'s');
+SELECT test.send('abc', :'s');
+CALL test.drive(:'s');
+SELECT * FROM test.notices(:'s');
+SELECT federated_cancel_session(:'s');

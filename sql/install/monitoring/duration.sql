@@ -49,6 +49,71 @@ $$;
 COMMENT ON FUNCTION federated.slowest_round(federated.sessions, federated.workloads) IS
 	'Return the seconds that the slowest site should need for a round of a session, or NULL if none has reported any';
 
+-- Every Island reads the config, so the value must not reveal another site's exact time.
+CREATE OR REPLACE FUNCTION federated.sufficient_timeout(round_seconds numeric) RETURNS integer
+LANGUAGE sql IMMUTABLE STRICT
+RETURN least(365 * 86400, 3600 * 2 ^ ceil(log(2, greatest(1, 2 * round_seconds / 3600))));
+COMMENT ON FUNCTION federated.sufficient_timeout(numeric) IS
+	'Return a round_timeout of at least twice a round''s time: an hour times a power of two, or at most a year';
+
+CREATE OR REPLACE FUNCTION federated.deadline_notice(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	allowed CONSTANT numeric := session.config -> 'round_timeout';
+	needed CONSTANT numeric := (
+		SELECT federated.slowest_round(session, w) FROM federated.workloads w
+		WHERE w.id = session.workload_id AND w.training IS NOT NULL AND session.total_rounds > 0);
+BEGIN
+	IF needed > allowed THEN
+		RETURN NEXT federated.message('deadline_too_short', format(
+			'the slowest site needs about %s for a round, but round_timeout is only %s seconds',
+			federated.duration_words(needed), allowed), '{round_timeout}')
+			|| jsonb_build_object('hint', format(
+				'Start the session with config key "round_timeout" set to %s, or with less training per round',
+				federated.sufficient_timeout(needed)));
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.deadline_notice(federated.sessions) IS
+	'Return a notice if the slowest site is expected to miss the deadline. Islands must not read it';
+
+-- Watchers poll less often while the document stays the same, so this counts from the round's start and not from now.
+CREATE OR REPLACE FUNCTION federated.expected_end(session federated.sessions, reported_seconds numeric) RETURNS json
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	began timestamptz;
+	seconds numeric;
+	ends_at timestamptz;
+BEGIN
+	SELECT r.opened_at INTO began FROM federated.rounds r
+	WHERE r.session_id = session.id AND r.round_no = session.current_round AND r.kind = 'train'
+	  AND (r.state <> 'closed' OR r.round_no < session.total_rounds);
+	IF began IS NULL OR session.status <> 'training' THEN
+		RETURN NULL;
+	END IF;
+	-- A pause or a straggler does not distort the median.
+	SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY extract(epoch FROM r.closed_at - r.opened_at)) INTO seconds
+	FROM federated.rounds r
+	WHERE r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed'
+	  AND r.round_no BETWEEN session.current_round - 10 AND session.current_round - 1;
+	seconds := coalesce(seconds, reported_seconds) * (session.total_rounds - session.current_round + 1);
+	-- A short wait needs no forecast, and a site's absurd report must not overflow the timestamp.
+	IF seconds NOT BETWEEN 300 AND 1e9 THEN
+		RETURN NULL;
+	END IF;
+	ends_at := began + make_interval(secs => seconds);
+	RETURN json_build_object('at', ends_at, 'text', format('%s UTC, about %s after round %s began',
+		to_char(ends_at AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI'), federated.duration_words(seconds),
+		session.current_round));
+END
+$$;
+COMMENT ON FUNCTION federated.expected_end(federated.sessions, numeric) IS
+	'Return when a training session should end, from its recent rounds or else the reported time of a round';
+
 CREATE OR REPLACE FUNCTION federated.expected_duration(session federated.sessions) RETURNS json
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -70,7 +135,8 @@ BEGIN
 	seconds := greatest(1, seconds);
 	RETURN json_build_object('seconds', round(seconds * session.total_rounds), 'text', format(
 		'the session should take about %s, because its slowest site needs about %s for a round',
-		federated.duration_words(seconds * session.total_rounds), federated.duration_words(seconds)));
+		federated.duration_words(seconds * session.total_rounds), federated.duration_words(seconds)),
+		'end', federated.expected_end(session, seconds));
 END
 $$;
 COMMENT ON FUNCTION federated.expected_duration(federated.sessions) IS

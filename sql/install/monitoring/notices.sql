@@ -1,5 +1,45 @@
 -- The notices of a session's document and of its plan, as messages (sessions/reasons.sql).
 
+CREATE OR REPLACE FUNCTION federated.is_repeatedly_late(session_id uuid, island_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	RETURN (SELECT count(*) = 2
+			FROM (SELECT t.state, t.reason FROM federated.rounds r,
+					LATERAL (SELECT * FROM federated.tasks o
+							 WHERE o.round_id = r.id AND o.island_id = is_repeatedly_late.island_id OFFSET 0) t
+				  WHERE r.session_id = is_repeatedly_late.session_id AND r.kind = 'train' AND t.state <> 'assigned'
+				  ORDER BY r.round_no DESC LIMIT 2) recent
+			WHERE recent.state = 'dropped' AND recent.reason = 'missed the deadline');
+END
+$$;
+COMMENT ON FUNCTION federated.is_repeatedly_late(uuid, bigint) IS
+	'Return whether an Island missed the deadline of its last two training tasks in a session';
+
+CREATE OR REPLACE FUNCTION federated.lateness_remedy(config jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN 'a session with a higher ' || CASE WHEN config ? 'grace' THEN 'grace and ' ELSE '' END
+	|| 'round_timeout, or with less training per round';
+COMMENT ON FUNCTION federated.lateness_remedy(jsonb) IS 'Describe a session in which a straggler would be in time';
+
+CREATE OR REPLACE FUNCTION federated.own_lateness_notice(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.is_repeatedly_late(session.id, federated.caller_island()) THEN
+		RETURN NEXT federated.message('repeatedly_late',
+			'this Island missed the deadline of its last two rounds, so its training was not used')
+			|| jsonb_build_object('hint',
+				'Use a faster machine, or ask the creator for ' || federated.lateness_remedy(session.config));
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.own_lateness_notice(federated.sessions) IS
+	'Return a notice if the calling Island keeps missing the deadline';
+
 -- A few names are enough to see what is wrong.
 CREATE OR REPLACE FUNCTION federated.left_out(session federated.sessions) RETURNS SETOF jsonb
 LANGUAGE plpgsql STABLE
@@ -15,12 +55,15 @@ BEGIN
 	RETURN QUERY
 	SELECT federated.message('island_excluded', format('%s was excluded from %s of %s rounds: %s', i.host_id,
 				  count(*) FILTER (WHERE every.state IN ('declined', 'dropped')), count(*), t.reason), ARRAY[i.host_id])
+		|| CASE WHEN federated.is_repeatedly_late(session.id, t.island_id)
+				THEN jsonb_build_object('hint', 'To include it, start ' || federated.lateness_remedy(session.config))
+				ELSE '{}' END
 	FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
 	JOIN federated.rounds r ON r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed'
 	JOIN federated.tasks every ON every.round_id = r.id AND every.island_id = t.island_id
 	WHERE t.round_id = newest
 	  AND (t.state = 'declined' OR t.state = 'dropped' AND NOT federated.is_intermittent(session.config))
-	GROUP BY i.host_id, t.reason ORDER BY i.host_id COLLATE "C" LIMIT 5;
+	GROUP BY i.host_id, t.island_id, t.reason ORDER BY i.host_id COLLATE "C" LIMIT 5;
 END
 $$;
 COMMENT ON FUNCTION federated.left_out(federated.sessions) IS
@@ -49,6 +92,10 @@ BEGIN
 		UNION ALL SELECT federated.record_notices(session) WHERE federated.protects_records(session.config)
 		UNION ALL SELECT federated.uncounted_steps_notice(session)
 		UNION ALL SELECT federated.noise_veto_notice(session);
+		-- After the first round, left_out() names the actual stragglers. A fleet is too large to scan for each watcher.
+		IF session.id IS NULL OR session.current_round <= 1 AND NOT federated.is_intermittent(session.config) THEN
+			RETURN QUERY SELECT federated.deadline_notice(session);
+		END IF;
 	END IF;
 	RETURN QUERY
 	SELECT federated.veto_notice(session)
@@ -110,6 +157,8 @@ BEGIN
 		  SELECT federated.unevaluated_result(session) WHERE session.status = 'completed'
 		  UNION ALL
 		  SELECT federated.update_notices(session) WHERE federated.caller_island() IS NULL
+		  UNION ALL
+		  SELECT federated.own_lateness_notice(session) WHERE federated.caller_island() IS NOT NULL
 		  UNION ALL
 		  SELECT federated.drowning_notice(session)
 		  UNION ALL

@@ -1,7 +1,7 @@
 -- The config key auto_settings, which chooses the training settings that nobody has given.
 --
 -- The choice is made once, when a session is created, and resolves to ordinary config keys. Every Island reads those,
--- so they depend only on rounded row counts. docs/reference/auto-settings.md states the rules.
+-- so they depend only on rounded row counts and times. docs/reference/auto-settings.md states the rules.
 
 -- Adam moves every weight by about the learning rate, so a wider layer or a higher rank changes its output more.
 CREATE OR REPLACE FUNCTION federated.adapter_rate(workload_id bigint) RETURNS numeric
@@ -61,6 +61,16 @@ LANGUAGE sql IMMUTABLE
 RETURN (1000 * 2 ^ round(ln(amount / 1000) / ln(2)))::numeric;
 COMMENT ON FUNCTION federated.rounded_rows(float8) IS 'Round a row count to 1,000 times a power of two';
 
+CREATE OR REPLACE FUNCTION federated.hides_sizes(config jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.is_private(config) OR coalesce(config ->> 'secagg_weights', 'declared') <> 'declared';
+END
+$$;
+COMMENT ON FUNCTION federated.hides_sizes(jsonb) IS 'Return whether a session keeps the sizes of its sites secret';
+
 -- A site that is offline now may be back before recruiting ends, so it counts too.
 CREATE OR REPLACE FUNCTION federated.site_sizes(session federated.sessions, workload federated.workloads,
 												OUT typical_rows numeric, OUT needs_epochs text)
@@ -69,7 +79,7 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET jit = off
 AS $$
 BEGIN
-	IF federated.is_private(session.config) OR session.config ->> 'secagg_weights' <> 'declared' THEN
+	IF federated.hides_sizes(session.config) THEN
 		needs_epochs := 'this session hides the sites'' sizes';
 		RETURN;
 	END IF;
@@ -203,6 +213,26 @@ $$;
 COMMENT ON FUNCTION federated.derive_settings(federated.sessions, federated.workloads) IS
 	'List the settings that auto_settings chooses for a planned session, each with its reason';
 
+CREATE OR REPLACE FUNCTION federated.auto_timeout(session federated.sessions, workload federated.workloads)
+RETURNS integer
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	timeout integer;
+BEGIN
+	-- The time of a round grows with a site's size.
+	IF workload.training IS NULL OR federated.hides_sizes(session.config)
+		OR 'round_timeout' = ANY (federated.given_settings(session, workload)) THEN
+		RETURN NULL;
+	END IF;
+	timeout := federated.sufficient_timeout(federated.slowest_round(session, workload));
+	RETURN CASE WHEN timeout > (session.config -> 'round_timeout')::numeric THEN least(timeout, 64 * 3600) END;
+END
+$$;
+COMMENT ON FUNCTION federated.auto_timeout(federated.sessions, federated.workloads) IS
+	'Choose a higher round_timeout for a config that has its round length, or return NULL to keep the present one';
+
 CREATE OR REPLACE FUNCTION federated.with_auto_settings(session federated.sessions, workload federated.workloads)
 RETURNS federated.sessions
 LANGUAGE plpgsql STABLE
@@ -211,6 +241,7 @@ AS $$
 DECLARE
 	chosen jsonb;
 	choices text;
+	timeout integer;
 BEGIN
 	IF NOT session.config @> '{"auto_settings": true}' OR session.kind = 'evaluation' THEN
 		RETURN session;
@@ -219,12 +250,19 @@ BEGIN
 		   string_agg(format('%s %s (%s)', s.key, s.value #>> '{}', s.reason), ', ' ORDER BY s.ordinality)
 	INTO chosen, choices
 	FROM federated.derive_settings(session, workload) WITH ORDINALITY s;
+	session.config := federated.complete_config(chosen || session.given, workload, session.total_rounds);
+	timeout := federated.auto_timeout(session, workload);
+	IF timeout IS NOT NULL THEN
+		chosen := chosen || jsonb_build_object('round_timeout', timeout);
+		session.config := session.config || jsonb_build_object('round_timeout', timeout);
+		choices := concat_ws(', ', choices,
+							 format('round_timeout %s (%s hours, for the slowest site)', timeout, timeout / 3600));
+	END IF;
 	choices := coalesce(choices, 'nothing, because ' || CASE
 		WHEN federated.protects_records(session.config) THEN 'record-level privacy has its own settings'
 		WHEN coalesce(workload.training ->> 'recipe' LIKE '%:%', true) THEN 'it knows only the built-in recipes'
 		WHEN EXISTS (SELECT FROM federated.recipe_profile(workload)) THEN 'all settings are given'
 		ELSE 'this recipe keeps its defaults at every size' END);
-	session.config := federated.complete_config(chosen || session.given, workload, session.total_rounds);
 	session.auto_settings := jsonb_build_object('chosen', chosen, 'text', 'auto_settings chose ' || choices);
 	RETURN session;
 END

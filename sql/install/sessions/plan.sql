@@ -226,6 +226,7 @@ BEGIN
 		'spends_all', CASE WHEN workload.training ? 'privacy'
 						   THEN federated.epsilon_left(workload) - (planned.config #> '{dp_record,epsilon_budget}')::float8 < 0.05 END,
 		'credits', federated.planned_credits(planned, participants), 'settings_note', federated.settings_note(planned),
+		'expected_duration', federated.expected_duration(planned),
 		'privacy', federated.planned_epsilon(planned, federated.with_recipe_defaults(config, workload.training), participants));
 END
 $$;
