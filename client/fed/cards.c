@@ -168,6 +168,7 @@ put_header(Canvas *canvas, const FedSession *session)
 {
 	put_line(canvas, session->name);
 	put_bar(canvas, session);
+	put_labelled(canvas, "expected end", session->expected_end);
 	put_labelled(canvas, "privacy", session->privacy);
 	put_labelled(canvas, "secure aggregation", session->secagg);
 	put_labelled(canvas, "notice", session->notices);
@@ -218,6 +219,8 @@ print_change(FedCards *cards, const FedSession *session)
 		append(state, sizeof(state), " | %s", session->privacy);
 	if (session->secagg[0] != '\0')
 		append(state, sizeof(state), " | secure aggregation: %s", session->secagg);
+	if (session->expected_end[0] != '\0')
+		append(state, sizeof(state), " | expected end: %s", session->expected_end);
 	if (are_many)
 	{
 		append(state, sizeof(state), " | Islands: ");

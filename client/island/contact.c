@@ -10,11 +10,13 @@
 
 #include <jansson.h>
 
+#include "common/json.h"
 #include "common/log.h"
 #include "common/stop.h"
 #include "common/text.h"
 #include "round/budget/account.h"
 #include "round/rounds.h"
+#include "server/session.h"
 
 void
 fed_island_complain(FedIsland *island, const FedTask *task, const FedError *why)
@@ -235,6 +237,33 @@ say_failed(const FedTask *task, const FedError *why, bool declined)
 						 task->round, declined ? "declined, " : "", why->message, why->hint[0] == '\0' ? "" : "; ", why->hint);
 }
 
+/* Only the coordinator knows why a round went on without this Island, and its count survives a restart of fed. */
+void
+fed_island_warn_if_late(const FedIsland *island, const FedTask *task)
+{
+	bool		gone;
+	FedSession *session = task->evaluate_only ? NULL : fed_find_session(island->t, task->session_id, &gone);
+	const json_t *notices = session == NULL ? NULL : json_object_get(session->document, "notice_details");
+
+	for (size_t i = 0; i < json_array_size(notices); i++)
+	{
+		const json_t *notice = json_array_get(notices, i);
+		const char *code = fed_json_text(notice, "code");
+		char		text[256] = "";
+		char		hint[256] = "";
+
+		if (code == NULL || strcmp(code, "repeatedly_late") != 0)
+			continue;
+		fed_json_copy(notice, "text", text, sizeof(text));
+		fed_json_copy(notice, "hint", hint, sizeof(hint));
+		fed_text_clean(text);
+		fed_text_clean(hint);
+		fed_log_warning_with(json_pack("{s:b}", "late", true), "%s round %" PRId64 ": %s. %s", task->session,
+							 task->round, text, hint);
+	}
+	fed_session_free(session);
+}
+
 bool
 fed_island_is_cut_off(const FedError *why)
 {
@@ -255,6 +284,7 @@ fed_island_give_back(FedIsland *island, const FedTask *task, FedError *why, FedE
 	if (why->kind == FED_ERR_NONE)
 	{
 		fed_log_info("%s round %" PRId64 ": %s", task->session, task->round, why->message);
+		fed_island_warn_if_late(island, task);
 		return fed_island_pause(island, 0.5, err);
 	}
 	fed_text_clean(why->message);

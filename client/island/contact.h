@@ -49,6 +49,9 @@ extern bool fed_island_give_back(FedIsland *island, const FedTask *task, FedErro
 /* Says something once, however often it is found out. */
 extern void fed_island_complain(FedIsland *island, const FedTask *task, const FedError *why);
 
+/* Warns the operator if the Island keeps missing the deadline. Call it when a round has ended without its update. */
+extern void fed_island_warn_if_late(const FedIsland *island, const FedTask *task);
+
 /* Returns whether the Island has charged the task's round to its ledger of record-level privacy. */
 extern bool fed_island_has_charged(const FedIsland *island, const FedTask *task);
 

@@ -106,6 +106,8 @@ send(FedIsland *island, const FedTask *task, const FedSpool *spool, FedError *er
 	if (fed_rejection_meaning(&reply) == FED_REJECTION_WAIT)
 		return fed_island_pause(island, 5, err);
 	fed_spool_drop(island->state_dir);
+	if (fed_rejection_meaning(&reply) == FED_REJECTION_OVER)
+		fed_island_warn_if_late(island, task);
 	if (fed_rejection_meaning(&reply) != FED_REJECTION_BAD)
 		return true;
 	/* It would be asked for again, and refused again. */

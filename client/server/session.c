@@ -329,6 +329,8 @@ parse_members(json_t *object, FedSession *out, FedError *err)
 	for (size_t i = 0; i < out->n_participants; i++)
 		parse_participant(json_array_get(participants, i), is_noisy, &out->participants[i]);
 	add_missing(recruiting, out);
+	fed_json_copy(json_object_get(json_object_get(object, "expected_duration"), "end"), "text", out->expected_end,
+				  sizeof(out->expected_end));
 	join_notices(json_object_get(object, "notices"), out->notices, sizeof(out->notices));
 	parse_evaluation(json_object_get(object, "rounds"), is_noisy, out->metrics,
 					 sizeof(out->metrics));
@@ -345,6 +347,7 @@ clean(FedSession *session)
 {
 	fed_text_clean(session->name);
 	fed_text_clean(session->reason);
+	fed_text_clean(session->expected_end);
 	fed_text_clean(session->notices);
 	fed_text_clean(session->metrics);
 	for (size_t i = 0; i < session->n_participants; i++)

@@ -37,6 +37,7 @@ typedef struct FedSession
 	int64_t		current_round;
 	int64_t		total_rounds;
 	char		recruiting[64]; /* "1 of 3 Islands ready"; "" when it has begun */
+	char		expected_end[100];	/* in the coordinator's words, or "" */
 	char		notices[2048];	/* what its creator should look at; "" if there is nothing */
 	char		metrics[280];	/* the newest evaluation: "[after round 2: loss 0.31]", or "" */
 	char		privacy[200];	/* "epsilon 3.1 of 8 …", or "" without differential privacy */

@@ -65,6 +65,10 @@ test_missing(void)
 	check(session != NULL && strcmp(session->notices, "one; two") == 0, "notices");
 	fed_session_free(session);
 
+	session = parse(", \"expected_duration\": {\"end\": {\"text\": \"at noon\"}}");
+	check(session != NULL && strcmp(session->expected_end, "at noon") == 0, "the expected end");
+	fed_session_free(session);
+
 	session = parse(", \"recruiting\": {\"needed\": 2, \"ready\": 2, \"missing\": [{\"host_id\": \"b\", \"reason\": \"suspended\"},"
 					" {\"host_id\": \"c\", \"reason\": \"has not accepted the workload\"}]}");
 	check(session != NULL && session->n_participants == 1 && strcmp(session->participants[0].host_id, "b") == 0,

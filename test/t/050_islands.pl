@@ -128,6 +128,24 @@ is(reason_of(3), 'missed the deadline', 'which is dropped');
 is(updates("r.round_no = 2 AND i.host_id = 'island-3'"),
 	'1', 'and is back in the next round');
 
+# Only the second missed deadline in a row is worth a warning.
+$real->end('TERM', 3);
+run(3, "[ \$FED_ROUND -lt 3 ] && touch '$late'\$FED_ROUND && sleep 600; $good");
+$session = $fed->start_session($workload, 3);
+for my $round (1, 2)
+{
+	$fed->wait_for("count(*) = 2 FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id"
+		  . " WHERE r.session_id = '$session' AND r.round_no = $round AND t.state = 'done'"
+		  . " AND (pg_stat_file('$late$round', true)).size = 0");
+	unlike($real->log_of(3), qr/last two rounds/, "no warning before deadline $round");
+	$fed->pass_deadline($session);
+}
+$fed->wait_for_status($session, 'completed');
+like($real->log_of(3), qr/round 2: this Island missed the deadline of its last two rounds.*higher round_timeout/,
+	'a repeated straggler tells its operator the remedy');
+$real->end('TERM', 3);
+run(3, $good);
+
 # Two of three gone: failed, with the reason.
 $session = $fed->start_session($workload, 1000);
 reach_round(2);

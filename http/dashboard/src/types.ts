@@ -133,6 +133,7 @@ export interface Session extends Omit<SessionRow, ListColumn> {
   counts?: StatusCount;
   config: Config;
   settings_note?: SettingsNote | null;
+  expected_duration?: { seconds: number; text: string } | null;
   given?: Config | null; // of the config; null where nobody has kept it
   base_version: number | null;
   result_version: number | null;
@@ -267,6 +268,7 @@ export interface SettingsNote {
 // What a session would be if it was started now.
 export interface SessionPlan {
   settings_note?: SettingsNote | null;
+  expected_duration?: { seconds: number; text: string } | null;
   config: Config;
   notice_details?: Message[];
   ready: string[]; // Islands

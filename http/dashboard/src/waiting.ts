@@ -26,7 +26,8 @@ function elapsedSeconds(session: Session, now: number): number {
 const isOverdue = (session: Session, now: number): boolean => elapsedSeconds(session, now) > Math.max(QUIET_SECONDS, OVERDUE_FACTOR * (typicalSeconds(session) ?? Infinity));
 
 export function secondsLeft(session: Session, now: number): number | null {
-  const typical = typicalSeconds(session);
+  const reported = session.expected_duration ? session.expected_duration.seconds / session.total_rounds : undefined;
+  const typical = typicalSeconds(session) ?? reported;
   const remaining = session.total_rounds - roundsDone(session);
   if (session.status !== 'training' || typical === undefined || remaining <= 0 || openRound(session)?.kind === 'evaluate' || isOverdue(session, now)) return null;
   return remaining * typical - Math.min(elapsedSeconds(session, now), typical);

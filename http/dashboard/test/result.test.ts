@@ -90,6 +90,8 @@ test('the time left comes from typical rounds', () => {
   assert.equal(secondsLeft(running, 9999_000), null); // the round is overdue
   assert.equal(secondsLeft({ ...running, status: 'paused' }, 0), null);
   assert.equal(secondsLeft({ ...running, rounds: running.rounds.slice(3) }, 0), null);
+  const first = { ...running, rounds: running.rounds.slice(3), current_round: 1 };
+  assert.equal(secondsLeft({ ...first, expected_duration: { seconds: 36000, text: '' } }, 0), 36000);
   assert.deepEqual([59, 400].map(timeLeftWords), ['less than a minute left', 'about 7 min left']);
 });
 

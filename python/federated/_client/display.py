@@ -120,6 +120,12 @@ def summary(document: dict[str, Any]) -> str:
     return "\n".join([state, *verdict_lines(judgement_of(document))])
 
 
+def expected_end(document: Mapping[str, Any]) -> str:
+    """Return a line with the session's expected end, or an empty string if the coordinator states none."""
+    end = (document.get("expected_duration") or {}).get("end")
+    return one_line(f"expected end: {end['text']}") if end else ""
+
+
 class Screen:
     """What somebody who waits for a session sees. Notices come in any case."""
 
@@ -154,6 +160,9 @@ class Screen:
         elif summary(document) != self.last and document["status"] not in ("training",):
             self.last = summary(document)
             print(self.last, file=sys.stderr, flush=True)
+        elif (end := expected_end(document)) and end not in self.noticed:
+            self.noticed.add(end)
+            print(end, file=sys.stderr, flush=True)
 
     def draw(self, document: dict[str, Any], rows: Table) -> None:
         ipython: Any = importlib.import_module("IPython.display")
@@ -171,6 +180,8 @@ def picture(document: dict[str, Any], rows: Table) -> str:
     is_noisy = has_noisy_metrics(document)
     cards = "".join(card(participant, is_noisy) for participant in document["participants"])
     title = html.escape(summary(document)).replace("\n", "<br>")
+    if end := expected_end(document):
+        title += f"<br>{html.escape(end)}"
     counted = [row for row in rows if "num_examples" in row]
     newest = "".join(
         html.escape(f"after round {row['round']}: {words(row, is_noisy)}") + "<br>" for row in counted[-1:]

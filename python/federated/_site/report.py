@@ -83,7 +83,8 @@ class SiteReport:
             problem = None
         self.has_data_problem = problem is not None
         of_comparison = self.status.comparison_problem if pending_comparisons(self.site) else None
-        problems = (problem, self.status.install_problem, self.status.hook_problem, of_comparison)
+        of_deadline = None if self.status.state is State.LEFT else self.status.deadline_problem
+        problems = (problem, of_deadline, self.status.install_problem, self.status.hook_problem, of_comparison)
         return [f"Problem: {one.rstrip('.')}." for one in problems if one]
 
     def leaving(self) -> Iterator[str]:

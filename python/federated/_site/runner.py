@@ -138,6 +138,25 @@ def tolerating_outage() -> Iterator[None]:
         pass
 
 
+class Lateness:
+    """Keeps fed's warning about missed deadlines until an update of the same Island is accepted."""
+
+    def __init__(self, problem: str | None) -> None:
+        self.problem = problem
+        self.warnings: dict[str | None, str] = {}
+        self.is_training = False
+
+    def on_event(self, event: dict[str, Any]) -> None:
+        if event.get("late"):
+            self.problem = self.warnings[event.get("host_id")] = one_line(event["message"])
+        elif event.get("event") in ("training", "evaluating"):
+            self.is_training = event["event"] == "training"
+        # A site that is too slow to train may still evaluate in time.
+        elif event.get("event") == "accepted" and self.is_training:
+            self.warnings.pop(event.get("host_id"), None)
+            self.problem = next(iter(self.warnings.values()), None)
+
+
 class CheckedTasks(Conversation):
     """Hands the worker only tasks that the site's consent covers, and follows the current version in between."""
 
@@ -154,6 +173,7 @@ class CheckedTasks(Conversation):
         self.current_task: dict[str, str] | None = None
         self.reported_evaluations: int | None = None
         self.has_declared = False
+        self.lateness = Lateness(site.status.deadline_problem)
         self.poll_at = self.polled_at = self.last_task_at = 0.0
         arguments = self.island._arguments(site.settings.workload, data.declared_samples)
         super().__init__(arguments, self.island._env, self.on_fed_event)
@@ -163,7 +183,13 @@ class CheckedTasks(Conversation):
             service.reset_back_off(self.site)
             if sender := self.data.members.get(event.get("host_id", self.site.host_id)):
                 checkpoints.remove(sender.member.folder)
+        self.lateness.on_event(event)
         self.data.on_event(event)
+
+    def save_lateness(self) -> None:
+        # Events arrive in another thread, whose writes to the status could undo those of this one.
+        if self.lateness.problem != self.site.status.deadline_problem:
+            self.update_status(deadline_problem=self.lateness.problem)
 
     def cancel(self, task: dict[str, str]) -> None:
         if self.site.settings.tenants:
@@ -204,6 +230,8 @@ class CheckedTasks(Conversation):
                 task = self.waiting.get(timeout=max(0, self.poll_at - time.monotonic()))
             except queue.Empty:
                 continue
+            finally:
+                self.save_lateness()
             self.follower.background.stop()
             self.current_task = task
             try:

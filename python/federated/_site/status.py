@@ -34,6 +34,7 @@ class Status:
     file_missing: bool | None = None
     install_problem: str | None = None
     hook_problem: str | None = None
+    deadline_problem: str | None = None
     comparison_problem: str | None = None
     # Why the model is not the current version.
     outdated: str | None = None

@@ -97,6 +97,7 @@ function Warnings({ form, planned: { plan }, refused }: Parts & { refused: Field
     <>
       {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} rounds={rounds} />)}
       {rounds > 0 && <SettingsText note={plan?.settings_note} />}
+      {rounds > 0 && plan?.expected_duration && <p class="note">Duration: {plan.expected_duration.text}.</p>}
       {notices.map((notice) => (
         <Notice key={notice}>{notice}</Notice>
       ))}
