@@ -205,6 +205,8 @@ warn_of_budget(FedTransport *t, int64_t workload_id, int64_t rounds, const char 
 
 	for (size_t i = 0; spends_all && i < json_array_size(notices); i++)
 		print_planned(json_string_value(json_array_get(notices, i)));
+	if (waits)
+		print_planned(json_string_value(json_object_get(json_object_get(plan, "expected_duration"), "text")));
 	if (spends_all)
 		fprintf(stderr, "fed: warning: this session will spend all of the privacy budget that the workload has left."
 				" To keep some, set \"epsilon_budget\" in --config.%s\n", waits ? " It starts in 10 seconds; press Ctrl-C to stop." : "");

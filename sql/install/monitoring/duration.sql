@@ -24,6 +24,15 @@ RETURN CASE WHEN seconds < 1.5 THEN 'a second'
 			ELSE round(seconds / 86400)::text || ' days' END;
 COMMENT ON FUNCTION federated.duration_words(numeric) IS 'Return a duration in the unit that suits it';
 
+-- The evaluation does not shrink with a round. A longer round is scaled without it, because a site that joined before
+-- version 0.9.0 has timed none.
+CREATE OR REPLACE FUNCTION federated.round_ratio(epochs numeric, timed_epochs numeric, evaluation numeric)
+RETURNS numeric
+LANGUAGE sql IMMUTABLE STRICT
+RETURN greatest(epochs / timed_epochs, (epochs + evaluation) / (timed_epochs + evaluation));
+COMMENT ON FUNCTION federated.round_ratio(numeric, numeric, numeric) IS
+	'Return how many times as long a round takes as the timed one. All arguments count epochs of training';
+
 -- A site has timed a round with the workload's config. A group reports one time for all its members, who take turns.
 CREATE OR REPLACE FUNCTION federated.slowest_round(session federated.sessions, workload federated.workloads)
 RETURNS numeric
@@ -36,9 +45,12 @@ DECLARE
 		SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL) END;
 	timed CONSTANT jsonb := CASE WHEN workload.training ? 'privacy' THEN session.config
 								 ELSE workload.training -> 'config' END;
+	-- A tenth of the rows is held out, and a forward pass takes half the time of training.
+	evaluation CONSTANT numeric := CASE WHEN federated.protects_records(session.config) THEN 0 ELSE 0.05 END;
 BEGIN
-	RETURN (SELECT max(federated.amount_of(summary -> 'seconds_a_round') * federated.round_epochs(session.config, used)
-					   / nullif(federated.round_epochs(timed, used), 0))
+	RETURN (SELECT max(federated.amount_of(summary -> 'seconds_a_round')
+					   * federated.round_ratio(federated.round_epochs(session.config, used),
+											   nullif(federated.round_epochs(timed, used), 0), evaluation))
 			FROM federated.islands site, jsonb_extract_path(site.capabilities, 'data', workload.name) summary,
 				 LATERAL (SELECT federated.amount_of(summary -> 'examples')
 								 - coalesce(federated.amount_of(summary -> 'left_out'), 0)) examples (used)
