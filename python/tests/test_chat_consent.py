@@ -75,3 +75,9 @@ def test_customers_with_several_tickets_get_a_warning(screen_of, cells_of, answe
     text = screen_of(tickets(cells_of), REQUIRED, **answers)
     assert f'"{column}" repeats, up to 6 times' in text and text.count("only single conversations") == 1
     assert "can learn about one conversation" in text
+
+
+def test_a_site_that_is_too_small_for_noise_is_told_before_it_agrees(screen_of):
+    files = (tickets()[start : start + 8] for start in range(0, 48, 8))
+    screens = [screen_of(rows, {**APPROVED, "--redact": False}) for rows in files]
+    assert {"cannot be used in sessions with dp_mode record" in text for text in screens} == {True, False}

@@ -24,7 +24,7 @@ class HalfWeight(Tensor):
     """
 
     stored: Tensor
-    __torch_function__ = torch._C._disabled_torch_function_impl  # type: ignore[assignment]
+    __torch_function__ = torch._C._disabled_torch_function_impl
 
     def __new__(cls, stored: Tensor) -> HalfWeight:
         weight: HalfWeight = Tensor._make_wrapper_subclass(
@@ -34,7 +34,7 @@ class HalfWeight(Tensor):
         return weight
 
     @classmethod
-    def __torch_dispatch__(cls, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:  # type: ignore[override]
+    def __torch_dispatch__(cls, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         kwargs = kwargs or {}
         match args:
             case (HalfWeight(stored=stored), *rest) if func.is_view:
@@ -61,11 +61,11 @@ class HalfWeight(Tensor):
         return torch.nn.Parameter(HalfWeight(self.stored.clone()), self.requires_grad)
 
     @property
-    def nbytes(self) -> int:  # type: ignore[override]
-        return self.stored.nbytes
+    def nbytes(self) -> int:
+        return int(self.stored.nbytes)
 
     def data_ptr(self) -> int:
-        return self.stored.data_ptr()
+        return int(self.stored.data_ptr())
 
     def untyped_storage(self) -> torch.UntypedStorage:
         return self.stored.untyped_storage()

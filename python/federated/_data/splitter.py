@@ -78,7 +78,7 @@ class Splitter:
 
     @cached_property
     def pads_separators(self) -> bool:
-        """Whether the first record has a space after a separator, which then belongs to the file's style."""
+        """Return whether the first record has a space after a separator, which is then the file's style."""
         return f"{self.separator} " in next((line for line in self.window.lines if self.separator in line), "")
 
     def with_leading_spaces(self, cells: list[str], start: int, end: int) -> list[str]:

@@ -82,9 +82,9 @@ def lost_texts(talks: Collection[Talk]) -> Iterator[str]:
             one_sided += bool(stripped_phrases("user", talk, 1)) != bool(stripped_phrases("assistant", talk, 1))
     remedy = "To keep it, add --answer strip=no."
     if repeated:
-        yield f"{repeated:,} answers repeat text that was stripped from their input, which teaches to invent. {remedy}"
+        yield f"{repeated:,} answers repeat text that was stripped from their input, so the model will invent it. {remedy}"
     elif one_sided > NOTABLE_SHARE * len(talks):
-        yield f"text was stripped from only one side of {one_sided:,} pairs, which spoils a translation. {remedy}"
+        yield f"text was stripped from only one side of {one_sided:,} pairs, which breaks a translation. {remedy}"
 
 
 def repeated_inputs(talks: Mapping[int, Talk], held_out: Collection[int]) -> Iterator[str]:

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from .dry_run import DryRun
 
 USUAL_ROUNDS = 10
+SMALL_SPLIT = 1000
 LONG_COMPARISON_SECONDS = 3600
 # A checkpoint has the weights and two moments, and exists twice while it is replaced. A task and tuning add the rest.
 WORKING_COPIES = 12
@@ -114,15 +115,17 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
     """Describe the file as the site's sessions read it. Those with record-level noise redact much less."""
     settings, shown, private = data.site.settings, data.largest, None
     notes = []
-    if settings.redacts and gate.dp_sgd_unit:
+    # Under noise each unit is held out independently, so a small site may have none to evaluate.
+    may_be_too_small = "record_epsilon" in gate.rules and len(shown.reading.examples.held_out) < SMALL_SPLIT
+    if gate.dp_sgd_unit and (settings.redacts or may_be_too_small):
         try:
             # The copy keeps this reading out of the cache, because the settings are not final yet.
             private = replace(shown).private
         except FederatedError as error:
             notes.append(one_line(f"{WARNING}your data cannot be used in sessions with dp_mode record: {error}"))
-    if private and settings.requires_record_noise:
+    if private and settings.redacts and settings.requires_record_noise:
         shown = private
-    elif private:
+    elif private and settings.redacts:
         notes.append("Sessions with dp_mode record replace only identifiers, not names. There the model will see:")
         notes += indented(private.recipe.show(private.reading.examples.trained[0]).split("\n"))
     yield from account(data.largest.reading.sheet, shown.reading.examples)
