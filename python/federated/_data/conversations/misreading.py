@@ -82,7 +82,7 @@ def lost_texts(talks: Collection[Talk]) -> Iterator[str]:
             one_sided += bool(stripped_phrases("user", talk, 1)) != bool(stripped_phrases("assistant", talk, 1))
     remedy = "To keep it, add --answer strip=no."
     if repeated:
-        yield f"{repeated:,} answers repeat text that was stripped from their input, so the model will invent it. {remedy}"
+        yield f"{repeated:,} answers repeat text that was stripped from their input, so it must be invented. {remedy}"
     elif one_sided > NOTABLE_SHARE * len(talks):
         yield f"text was stripped from only one side of {one_sided:,} pairs, which breaks a translation. {remedy}"
 
