@@ -333,7 +333,7 @@ MODES = [
             "--config batch_size=7": '"batch_size": 7',
             "--group site": '"group": "site"',
             "--epsilon 3": '"epsilon": 3',
-            "--target ill": 'has no option "target"',
+            "--target ill": '"target" needs a declared task',
             "--like sample.csv": REFUSED,
             "--json": JSON,
             **NEEDS_SAMPLE,

@@ -331,10 +331,10 @@ class OneAtATime(Answerer):
 
     alive: ClassVar[weakref.WeakSet[Any]] = weakref.WeakSet()
 
-    def __init__(self, net: Any, tokenizer: Any) -> None:
+    def __init__(self, net: Any, tokenizer: Any, **options: Any) -> None:
         assert not self.alive
         self.alive.add(net)
-        super().__init__(net, tokenizer)
+        super().__init__(net, tokenizer, **options)
 
 
 @one_family

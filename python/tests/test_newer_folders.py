@@ -5,6 +5,7 @@ from sites import saved_site
 
 import federated
 from federated._commands import run
+from federated._site.budget import repair
 from federated._site.consent import gaps
 from federated._site.settings import NewerSettings, Tenancy, write_settings
 from federated._site.site import open_site, open_sites
@@ -44,11 +45,11 @@ def test_the_status_shows_the_other_sites(capsys):
 
 
 def test_the_privacy_ledger_needs_every_site_with_an_epsilon(north):
-    assert gaps.uncharged_rounds() == list(gaps.voided_guarantees(north, None)) == []
+    assert repair.uncharged_rounds() == list(gaps.voided_guarantees(north, None)) == []
     newer_site("south", training=PRIVATE)
     assert "void" in next(gaps.voided_guarantees(north, None))
     with pytest.raises(NewerSettings):
-        gaps.uncharged_rounds()
+        repair.uncharged_rounds()
 
 
 def test_opt_outs_need_every_site_with_tenants():

@@ -97,7 +97,7 @@ def test_unfit_requests_create_nothing(server, llama, monkeypatch):
     refused("newest revision", file, recipe_revision=1)
     refused("there is no file", "absent.csv")
     refused("is empty.* 10,000 examples", write("empty.jsonl", []))
-    refused("cannot be used.* 10,000 examples", write("unanswered.jsonl", [("Why?", "")]))
+    refused("cannot be used.* line 1: no answer", write("unanswered.jsonl", [("Why?", "")]))
     for limit, message in (
         ("ANSWER_BYTES", "the limit is 1;"),
         ("EXAMPLES", "has 2 examples"),

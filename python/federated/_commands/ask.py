@@ -464,10 +464,13 @@ class Asked:
         sheet.notes += [f"No answer for {cause}" for cause in by_cause(reasons.items())]
         if self.args.format:
             return sheet, {"prediction": own.texts, "note": reasons | own.cut}
-        # Without a declaration, released versions write a reason in place of its answer.
-        inline, apart = ({}, reasons) if self.reader.task else (reasons, {})
-        columns = {name: inline | one.texts for name, one in results.items()}
-        return sheet, columns | {f"note on {name}": apart | one.cut for name, one in results.items() if apart | one.cut}
+        if not self.reader.task:
+            # Programs rely on the released columns, which have a reason in place of its answer.
+            for name, one in results.items():
+                sheet.notes += [f"{name}: {cause}" for cause in by_cause(one.cut.items())]
+            return sheet, {name: reasons | one.texts for name, one in results.items()}
+        notes = {f"note on {name}": reasons | one.cut for name, one in results.items() if reasons | one.cut}
+        return sheet, {name: one.texts for name, one in results.items()} | notes
 
     def predictors(self) -> dict[str, Any]:
         """Return the requested models of a workload without a base, by name."""
