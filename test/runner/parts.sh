@@ -14,6 +14,7 @@ parts_table() {
 		browser    | ci    | installed http browser torch | test/browser/tests/*.spec.ts | the dashboard in Chromium, against a federation that trains
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
 		regress    | quick | installed              | sql/*.sql test/specs/*.spec  | make installcheck on a default server
+		hook       | ci    | installed              |                              | the parser hook on PostgreSQL 18
 		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipe table on the public data sets in FEDERATED_DATA
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
@@ -68,7 +69,7 @@ parts_table() {
 # TAP tests of what depends on the machine and the server's version: workers, standbys, crashes, dumps, parallel queries,
 # real Islands. The parts postgres and debian run these.
 server_tests=$(printf 'test/t/%s.pl ' 010_worker_lifecycle 013_standby 020_round_close 021_crash 025_dump_restore \
-	029_parallel 041_aggregation_crash 050_islands 073_webhooks 080_privacy 091_secagg_islands)
+	018_other_statements 029_parallel 041_aggregation_crash 050_islands 073_webhooks 080_privacy 091_secagg_islands)
 
 declare -A when_of=() needs_of=() files_of=() what_of=()
 all_parts=()

@@ -2,9 +2,8 @@
 # Selects the tests of `scripts/test --rotate`: a fixed core, one share of the others, and those that changed recently.
 
 shares=6
-# The part dashboard runs eslint and tsc, and versions tests the parser hook on the newest PostgreSQL. The guarantees
-# and the README add their own tests to the core.
-core_parts="build layers lint dashboard regress versions docs"
+# The part dashboard runs eslint and tsc. The guarantees and the README add their own tests to the core.
+core_parts="build layers lint dashboard regress hook docs"
 # These rotate by file. Any other part rotates as a whole, because much of its time goes into its setup.
 divided_parts="python tap secagg browser"
 # The cap bounds the duration of a run after a change that touches many tests.

@@ -85,12 +85,13 @@ check_version() {
 	local left_out=$same_everywhere tests
 	if [[ $("$PG_CONFIG" --version) == *" ${conda_versions##* }."* ]]; then left_out=; fi
 	mapfile -t tests < <(printf '%s\n' "$top"/sql/*.sql | grep -vE "/($left_out)\.sql$")
-	with_default_server versions installcheck_without_trace REGRESS="$(after_setup "${tests[@]}")" &&
-		run_tap t test/t/018_other_statements.pl
+	with_default_server versions installcheck_without_trace REGRESS="$(after_setup "${tests[@]}")"
 }
 
 # Only the newest version. The part postgres has all of them.
 part_versions() { conda_versions=${conda_versions##* } with_versions check_version; }
+
+part_hook() { conda_versions=${conda_versions##* } with_versions run_tap t test/t/018_other_statements.pl; }
 
 part_postgres() {
 	with_versions check_version
