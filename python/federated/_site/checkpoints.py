@@ -37,13 +37,17 @@ def resumable(train: Train, settings: Settings, folder: Folder, reading: Reading
     return train_with_checkpoint
 
 
+def has_any(site: Site) -> bool:
+    return site.folder.checkpoint.exists() or any(site.folder.path.glob("tenants/*/checkpoint"))
+
+
 def remove(folder: Folder) -> None:
     shutil.rmtree(folder.checkpoint, ignore_errors=True)
 
 
 def remove_obsolete(site: Site, coordinator: Coordinator) -> None:
     """Delete the checkpoints of a session that has ended, and of tenants that have left."""
-    if not site.folder.checkpoint.exists() and not any(site.folder.path.glob("tenants/*/checkpoint")):
+    if not has_any(site):
         return
     sessions = coordinator.rows("sessions", workload=site.settings.workload)
     is_active = any(session["status"] not in OVER for session in sessions)

@@ -198,6 +198,11 @@ class CheckedTasks(Conversation):
             watchdog.start()
         super().cancel(task)
 
+    def close(self) -> None:
+        # If the task were given back, the round would go on without the work that the checkpoint has saved.
+        self.keeps_task = checkpoints.has_any(self.site)
+        super().close()
+
     def restart_if_stuck(self, task: dict[str, str]) -> None:
         """Replace the process if a cancelled task still holds up the other tenants. Native code ignores exceptions."""
         # With the lock, the task cannot end meanwhile and go on to write the site's files.
