@@ -9,8 +9,10 @@ from types import SimpleNamespace
 import pytest
 import torch
 from conftest import Desk
+from forked import Forked
 from sites import saved_site
 from test_gpu import gpu, no_device_chosen, workload  # noqa: F401 - fixtures
+from test_site import FED, clinic  # noqa: F401 - a fixture
 from torch.optim.optimizer import register_optimizer_step_post_hook
 
 from federated._site import checkpoints, lifecycle
@@ -20,6 +22,15 @@ from federated._site.site import Site
 from federated.recipes import checkpoint, loop
 
 STEPS = 6
+STOPS_IN_THIRD_STEP = """
+import signal
+from federated.recipes.checkpoint import Checkpoint
+def step(self, *sums, step=Checkpoint.step):
+    if self.file and self.position.steps == 2:
+        signal.raise_signal(signal.SIGTERM)
+    step(self, *sums)
+Checkpoint.step = step
+"""
 
 
 class Killed(Exception):
@@ -112,6 +123,29 @@ def test_a_signal_waits_for_the_end_of_the_optimizers_step(site_of):
     finally:
         assert signal.signal(signal.SIGTERM, before) is signal.default_int_handler
     assert north.run() == (STEPS - 1, expected)
+
+
+def test_a_cancellation_during_the_save_loses_nothing(site_of, monkeypatch):
+    north, save = site_of("table"), torch.save
+
+    def cancel(*_):
+        monkeypatch.setattr(torch, "save", save)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(torch, "save", cancel)
+    north.interrupt()
+    assert north.run()[0] == 2
+
+
+def test_a_stopped_site_keeps_its_task_at_the_coordinator(clinic):
+    clinic.process = Forked(STOPS_IN_THIRD_STEP + FED, "join", *clinic.invitation(), "--yes", log=clinic.log)
+    clinic.until(lambda: "is ready" in clinic.log.read_text())
+    run = clinic.session()
+    clinic.process.wait()
+    assert "declined" not in clinic.log.read_text() and run.document["participants"][0]["status"] == "training"
+    clinic.start("--resume", clinic.name)
+    clinic.until(lambda: run.status == "completed")
+    assert "continues round 1 after step 2 of" in clinic.log.read_text() and not clinic.home.checkpoint.exists()
 
 
 CHANGES = {

@@ -53,7 +53,11 @@ class Checkpoint:
         except BaseException as reason:
             # After an error the task is declined, so nothing will continue.
             if not isinstance(reason, Exception) and not self.is_updating:
-                self.save()
+                try:
+                    self.save()
+                finally:
+                    # systemd stops fed too, which cancels the task and may thereby interrupt the first attempt.
+                    self.save()
             raise
         # A long round must also survive a stop while its update is checked and sent.
         if self.saved_steps:
