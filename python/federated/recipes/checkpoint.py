@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 import torch
 
-from .._text import warn
+from .._text import say, warn
 
 INTERVAL_SECONDS = 180.0
 
@@ -91,9 +91,11 @@ class Checkpoint:
             yield
 
     def restore(self, file: Path) -> None:
-        for other in set(file.parent.glob("*")) - {file}:
+        for other in (others := set(file.parent.glob("*")) - {file}):
             other.unlink(missing_ok=True)
         if not file.exists():
+            if others:
+                say("The saved checkpoint is for another task or other data, so this round starts from its beginning.")
             return
         try:
             position, values, optimizer_state = torch.load(file, map_location="cpu", weights_only=True)

@@ -29,7 +29,8 @@ def describe(settings: Settings, dataset: str, member: Member | None = None) -> 
 def account_lines(settings: Settings, found: Mapping[str, Any], unit: str) -> Iterator[str]:
     extent, replaces_noise = f"epsilon {found['epsilon']:g} over all sessions", False
     if not settings.has_record_privacy:
-        extent, replaces_noise = f"up to {extent} with dp_mode record", policy.demands_noise(policy.in_force(settings))
+        extent = f"up to {extent} with dp_mode record in this workload"
+        replaces_noise = policy.demands_noise(policy.in_force(settings))
     yield wording.guarantee(unit, extent, found)
     yield from wording.warnings(settings, found["epsilon"], replaces_noise)
     if found["site_epsilon"]:
@@ -70,7 +71,7 @@ def foreign_cap(site: Site) -> Iterator[str]:
         return
     names = [other.name for other in caps.peers(site) if caps.own_option(other.settings) == cap]
     if names or own:
-        repeated = f" (other than {own:g}, which a restart may repeat)" if own else ""
+        repeated = f". Repeating your stored {own:g} changes nothing" if own else ""
         yield (
             f"Warning: the --max-epsilon {cap:g} of {' and '.join(names) or 'another Island'} also caps {site.name},"
             f" which declines sessions beyond it. To raise it, run fed join --resume {site.name} --max-epsilon"
