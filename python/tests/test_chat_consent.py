@@ -78,6 +78,6 @@ def test_customers_with_several_tickets_get_a_warning(screen_of, cells_of, answe
 
 
 def test_a_site_that_is_too_small_for_noise_is_told_before_it_agrees(screen_of):
-    files = (tickets()[start : start + 8] for start in range(0, 48, 8))
+    files = (tickets()[start : start + 14] for start in range(0, 112, 14))
     screens = [screen_of(rows, {**APPROVED, "--redact": False}) for rows in files]
     assert {"cannot be used in sessions with dp_mode record" in text for text in screens} == {True, False}

@@ -186,13 +186,13 @@ def test_a_step_that_runs_out_of_memory_is_repeated_with_the_same_result(workloa
 
 def test_the_dry_run_warns_of_the_phases_that_do_not_fit(workload, gpu, monkeypatch):
     monkeypatch.setattr(phases, "stored_weights", lambda _: {"BF16": 7 * 10**9})
-    monkeypatch.setattr(phases, "device_memory", {"cpu": 16e9, "mps": 12e9}.get)
+    monkeypatch.setattr(phases, "device_memory", {"cpu": 13e9, "mps": 12e9}.get)
     recipe, peaks = workload("chat", load_in_4bit=True)[0], {"loading": 5e9, "training": 9e9, "evaluating": 6e9}
     old, new = (
         list(phases.memory_notes(recipe, settings_of(recipe, merges_4bit=merges), peaks, 0, 0))
         for merges in (True, False)
     )
-    assert "installing needs 28.0 GB of RAM, but this machine has 16.0 GB" in old[2]
+    assert "installing needs 14.0 GB of RAM, but this machine has 13.0 GB" in old[2]
     assert "answering needs 14.0 GB, but the GPU has 12.0 GB" in old[3]
     assert "comparing 9.0 GB; answering 6.0 GB" in new[1] and "optional merged export" in new[2] and len(new) == 3
 

@@ -219,18 +219,25 @@ def test_the_trial_finds_what_packing_would_change(fault, base):
     assert not any(module.training for module in net.modules()) and torch.equal(state, torch.get_rng_state())
 
 
+def compute_in(dtype, monkeypatch):
+    """Imitate a CPU with native bfloat16, which computes in the type in which it holds the base."""
+    monkeypatch.setattr("federated._bases.loading.has_native_bf16", lambda: True)
+    for module in ("_bases.loading", "recipes.recipe"):
+        monkeypatch.setattr(f"federated.{module}.precision", lambda *_: dtype)
+
+
 @pytest.mark.parametrize(("dtype", "in_4bit"), [(torch.bfloat16, False), (torch.float32, True)])
 def test_a_base_of_lower_precision_is_packed(dtype, in_4bit, base, monkeypatch):
     if in_4bit:
         pytest.importorskip("bitsandbytes")
-    monkeypatch.setattr("federated.recipes.recipe.precision", lambda *_: dtype)
+    compute_in(dtype, monkeypatch)
     recipe, net = built(base, load_in_4bit=in_4bit)
     assert recipe._max_packed_length
     assert_trains_as(separately(recipe, TALKS, load_in_4bit=in_4bit), recipe, net, TALKS, 1e-3 if in_4bit else 0.03)
 
 
 def test_a_cpu_in_bfloat16_multiplies_few_different_shapes(base, monkeypatch):
-    monkeypatch.setattr("federated.recipes.recipe.precision", lambda *_: torch.bfloat16)
+    compute_in(torch.bfloat16, monkeypatch)
     (recipe, net), lengths = built(base), set()
     for layer in (net.get_output_embeddings(), *(one.mlp.up_proj for one in transformer_of(net).get_decoder().layers)):
         layer.register_forward_hook(lambda _, given, output: lengths.add(output.shape[1]))
@@ -250,7 +257,7 @@ def test_filler_tokens_change_neither_loss_nor_gradient(talks, base, monkeypatch
 @pytest.mark.parametrize("talks", [TALKS, TALKS[:1]], ids=["tree", "one row"])
 def test_fused_layers_in_bfloat16_round_about_as_much_as_those_that_they_replace(talks, base, monkeypatch):
     _, exact = separately(chat_on(base), talks)
-    monkeypatch.setattr("federated.recipes.recipe.precision", lambda *_: torch.bfloat16)
+    compute_in(torch.bfloat16, monkeypatch)
     recipe, net = built(base)
     assert {"FusedLoraLinear", "FusedRmsNorm"} <= {type(module).__name__ for module in net.modules()}
     backward(recipe, net, talks, 1, net.zero_grad)

@@ -16,7 +16,7 @@ from ...recipes.loop import computed_lengths, lengths_of, micro_batches
 CANDIDATES = 64
 
 
-class Sample(NamedTuple):
+class TimedBatch(NamedTuple):
     """Holds some examples, and how many times as long a pass over all of them takes."""
 
     examples: Sequence[Any]
@@ -30,7 +30,7 @@ def computed_tokens(recipe: Recipe, batch: Sequence[Any]) -> int:
     return sum(int(computed_lengths(recipe, part).sum()) for part in parts)
 
 
-def typical_batch(recipe: Recipe, examples: Sequence[Any], size: int, pass_size: int | None = None) -> Sample:
+def typical_batch(recipe: Recipe, examples: Sequence[Any], size: int, pass_size: int | None = None) -> TimedBatch:
     """Choose a batch of about the mean cost, because time is only roughly proportional to tokens.
 
     `pass_size` is the batch size of the whole pass, if that differs.
@@ -42,12 +42,12 @@ def typical_batch(recipe: Recipe, examples: Sequence[Any], size: int, pass_size:
         return [take(examples, order[start : start + rows]) for start in starts[:CANDIDATES]]
 
     if "base" not in recipe.training:
-        return Sample(batch := take(examples, order[:size]), len(examples) / len(batch))
+        return TimedBatch(batch := take(examples, order[:size]), len(examples) / len(batch))
     passes = batches(pass_size or size)
     share = sum(computed_tokens(recipe, one) for one in passes) / sum(lengths_of(recipe, one).sum() for one in passes)
     total = float(share * lengths_of(recipe, examples).sum())
     batch = min(batches(size), key=lambda one: abs(computed_tokens(recipe, one) - total * len(one) / len(examples)))
-    return Sample(batch, total / computed_tokens(recipe, batch))
+    return TimedBatch(batch, total / computed_tokens(recipe, batch))
 
 
 def timed(function: Callable[..., Any], *arguments: Any) -> float:
