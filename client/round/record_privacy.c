@@ -35,10 +35,12 @@ check_terms(json_t *terms, FedError *err)
 	int			steps;
 	json_error_t why;
 
-	if (json_unpack_ex(terms, &why, JSON_STRICT, "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s, s:s, s?s, s?{s:s, s:s}}",
+	if (json_unpack_ex(terms, &why, JSON_STRICT,
+					   "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s, s:s, s?s, s?{s:s, s:s}}",
 					   "epsilon", &epsilon, "delta", &delta,
 					   "unit", &unit, "sampling_rate", &rate, "steps", &steps, "learning_rate", &learning_rate, "clip_norm", &clip_norm,
-					   "ledger", &ledger, "site_epsilon", &site_epsilon, "dataset", &dataset, "workload", &workload, "by", &by,
+					   "ledger", &ledger, "site_epsilon", &site_epsilon, "dataset", &dataset, "workload", &workload,
+					   "by", &by,
 					   "cap", "file", &cap_file, "dataset", &cap_dataset) != 0)
 		return fed_error_set(err, FED_ERR_USAGE, OPTION " is invalid: %s (required keys: \"ledger\" and all keys of the workload's"
 							 " \"privacy\" object; optional keys: \"site_epsilon\", \"dataset\" and \"workload\")", why.text);

@@ -87,7 +87,9 @@ BEGIN
 		coalesce(spent.participants, federated.privacy_population(session.config), (session.config -> 'min_participants')::bigint),
 		session.total_rounds);
 	RETURN json_build_object(
-		'mode', spent.mode, 'statement', federated.privacy_said(session.config, spent.epsilon, spent.delta, spent.rounds, spent.insecure_seed)
+		'mode', spent.mode,
+		'statement', federated.privacy_said(session.config, spent.epsilon, spent.delta, spent.rounds,
+											spent.insecure_seed)
 			|| CASE WHEN spent.rounds > 0 THEN federated.session_caveat(session) ELSE '' END,
 		'guarantee', federated.result_guarantee(session),
 		'warning', federated.privacy_warning(greatest(spent.epsilon, least(planned.epsilon, spent.epsilon_budget)), spent.noise_multiplier),

@@ -50,7 +50,8 @@ BEGIN
 	FROM federated.workloads w,
 		 unnest('{local_epochs,local_steps,learning_rate,learning_rate_schedule,min_learning_rate,warmup_rounds,
 				  batch_size,hyperparameters,evaluate_every,secagg_range}'::text[]) k
-	WHERE w.id = session.workload_id AND federated.is_regression(w.id) AND (session.given ? k OR w.training -> 'config' ? k) HAVING count(*) > 0;
+	WHERE w.id = session.workload_id AND federated.is_regression(w.id)
+	  AND (session.given ? k OR w.training -> 'config' ? k) HAVING count(*) > 0;
 END
 $$;
 COMMENT ON FUNCTION federated.session_idle_keys(federated.sessions) IS 'List the notices about config keys that have no effect with a session''s other keys or its recipe';
