@@ -100,7 +100,7 @@ def command(arguments: list[str]) -> int:
         "--longest",
         type=int,
         metavar="N",
-        help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS}; declared task: max_length)",
+        help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS}), or a declared task's max_length",
     )
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto, cpu, cuda or mps (default: as for fed join)")
     # Releases took this prefix for --dsn.
