@@ -9,8 +9,6 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
-from ._text import one_line
-
 T = TypeVar("T")
 # A log gets its first line after this many seconds. The intervals then double, up to the maximum.
 LOG_SECONDS, MAX_LOG_SECONDS = 10.0, 300.0
@@ -22,7 +20,7 @@ def progress(label: str, total: int | None = None, done: int = 0, delay: float =
     """Yield a function that counts finished work. A thread keeps the elapsed time current between its calls."""
     from tqdm.auto import tqdm
 
-    label, count, began, ended = one_line(label), done, time.monotonic(), threading.Event()
+    count, began, ended = done, time.monotonic(), threading.Event()
     layout = "{l_bar}{bar}| {elapsed}<{remaining}" if total else UNCOUNTED
     # With disable=None, only a terminal or a notebook gets the bar.
     bar = tqdm(desc=label, total=total, initial=done, bar_format=layout, delay=delay, disable=None, leave=False)

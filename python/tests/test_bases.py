@@ -15,7 +15,7 @@ from huggingface_hub.utils import filter_repo_objects
 from peft import LoraConfig, get_peft_model
 
 from federated import FederatedError, bases
-from federated._bases import checksums, loading
+from federated._bases import checksums, loading, widening
 from federated._results.forms import merge
 from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.consent.policy import refuse_forbidden
@@ -140,7 +140,7 @@ def test_the_precision_suits_the_device(tmp_path, monkeypatch, stored, is_native
     monkeypatch.setattr(loading, "has_native_bf16", lambda: is_native)
     monkeypatch.setattr(loading, "device_memory", lambda: memory)
     net = counting(write_base(tmp_path, stored)).build()
-    assert net.dtype == expected
+    assert widening.storage_type(net) == expected and net.dtype == (expected if is_native else torch.float32)
     assert {parameter.dtype for parameter in net.parameters() if parameter.requires_grad} == {torch.float32}
 
 
