@@ -54,7 +54,7 @@ def start_all(action: str, url: str) -> dict[str, object]:
 
 def main() -> None:
     assert federated.__file__.startswith(os.environ["PYTHONPATH"])
-    screen.show = lambda *_: 0.0
+    screen.show = lambda *_, **__: 0.0
     lifecycle.adopt_workload = Site.obtain_base = lambda *_: None
     # All sites have the same base, and loading its tokenizer would take longer than reading a file.
     first = recipe_of(TRAINING)
