@@ -6,6 +6,8 @@ import { describeSession, openAllSettings, result, submitSession, want, wish } f
 import { addUnattendedWorkload, trainUnattended } from '../support/secagg';
 
 test('epsilon is said before the start, and shown round by round against its budget', async ({ page }) => {
+  // A model gets no epsilon if an earlier test has trained its parent without noise.
+  sql(`SELECT federated_rollback(id, 1) FROM federated_api.workloads WHERE name = 'digits' AND current_version <> 1`);
   await openAs(page, 'creator', '/training/start');
   await describeSession(page, 'Private', 5);
   await page.getByLabel('Minimum number of Islands').fill('3');
@@ -20,7 +22,7 @@ test('epsilon is said before the start, and shown round by round against its bud
   await expect(page.getByText('The session will end after 2 of 5 rounds')).toBeInViewport();
   expect(await submitSession(page)).toEqual({ min_participants: 3, dp_sigma: 1, dp_clip_norm: 0.5, epsilon_budget: 7 });
 
-  await expect(result(page)).toContainText('with participant-level differential privacy (epsilon 6.573)');
+  await expect(result(page)).toContainText('participant-level differential privacy (epsilon 6.573 per participant)');
   const panel = page.getByRole('region', { name: 'Participant-level differential privacy' });
   await expect(panel.getByText('The coordinator clips updates')).toBeVisible();
   await expect(panel.getByText('6.573 of 7')).toBeVisible(); // of noise multiplier 1, twice
