@@ -1,8 +1,10 @@
 """A creator sees the expected end of a session, and a site remembers that it was late."""
 
 import pytest
+from sites import saved_site
 
 from federated._client.display import Screen, picture
+from federated._site.report import SiteReport
 from federated._site.runner import Lateness
 from federated._tables import Table
 
@@ -26,3 +28,11 @@ def test_only_an_update_of_the_late_island_ends_the_problem(host_id: str, task: 
     for event in (task, "accepted"):
         lateness.on_event({"host_id": host_id, "event": event})
     assert lateness.problem == problem
+
+
+def test_the_status_reports_lateness_without_an_alert(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.setattr(SiteReport, "participation", lambda _: ())
+    (site := saved_site("north", file=__file__)).update_status(deadline_problem="it missed the deadline")
+    report = SiteReport(site)
+    assert "Warning: it missed the deadline." in report.lines() and not report.alerts

@@ -83,8 +83,7 @@ class SiteReport:
             problem = None
         self.has_data_problem = problem is not None
         of_comparison = self.status.comparison_problem if pending_comparisons(self.site) else None
-        of_deadline = None if self.status.state is State.LEFT else self.status.deadline_problem
-        problems = (problem, of_deadline, self.status.install_problem, self.status.hook_problem, of_comparison)
+        problems = (problem, self.status.install_problem, self.status.hook_problem, of_comparison)
         return [f"Problem: {one.rstrip('.')}." for one in problems if one]
 
     def leaving(self) -> Iterator[str]:
@@ -239,6 +238,9 @@ class SiteReport:
 
     def member_lines(self) -> Iterator[str]:
         site, members = self.site, self.site.members
+        if self.status.deadline_problem and self.status.state is not State.LEFT:
+            # This is no alert, because fed status --check has always succeeded at a site that is merely slow.
+            yield f"Warning: {self.status.deadline_problem.rstrip('.')}."
         if self.status.warnings and self.status.state is not State.LEFT:
             yield from self.status.warnings
             yield f"To add an option, run fed join --resume {site.name} with it."
