@@ -163,6 +163,14 @@ class Driver:
         values = self.workload.read_weights(original.number) if copy else weights(self.workload.last_number() + 1)
         self.model.import_version(self.workload.import_weights(values), original)
 
+    def record_test(self):
+        """Store a creator's test with the current version, as fed ask --record does."""
+        version = self.model.current
+        require(not version.lineage or version.kind == "import" or version.lineage[-1].plan.creator == "owner")
+        version_id = self.call("owner", "find_version", self.workload.id, version.number)
+        self.call("owner", "set_held_out", version_id, '{"creator_test_rows": 50, "accuracy": 0.5}')
+        version.is_evaluated = True
+
     def depart(self):
         require(not self.model.departed)
         island = self.workload.islands[-1]

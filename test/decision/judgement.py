@@ -12,7 +12,7 @@ HEADLINES = {
     "selected": r"was the best",
     "not_converged": r"not converged",
     "not_evaluated": r"not evaluated",
-    "not_compared": r"is ready|was validated",
+    "not_compared": r"is ready|was validated|was tested",
 }
 # Up to this change, the driver's losses can be about the same.
 NEGLIGIBLE = 20

@@ -25,6 +25,7 @@ LIST = Action("run", base="first", sites="list", result="much_better")
 LIMIT = Action("run", base="first", sites="limit", result="much_better")
 DROWNED = Action("run", noise="drowning", result="silent")
 RECORD = Action("run", noise="record")
+TEST = Action("record_test")
 
 # Examples and short sequences follow this session, so that there is a trained version to protect.
 FIRST_SESSION = Action("run", rounds=2)
@@ -67,6 +68,9 @@ EXAMPLES = [
     ("noisy", "noisy_result", [Action("run", noise="record", base="first", make_current="unless_worse")]),
     ("noisy", "always", [RECORD, Action("run", noise="record", make_current="always")]),
     ("noisy", "accepted", [IMPORT, RECORD]),
+    ("noisy", "noisy_result", [IMPORT, TEST, RECORD]),
+    ("noisy", "accepted", [Action("run", result="silent"), TEST]),
+    ("epsilon", "accepted", [IMPORT, TEST, RUN]),
     ("noisy", "accepted", [Action("run", noise="drowning", base="first", result="much_better")]),
     ("noisy", "accepted", [Action("run", result="silent")]),
     ("noisy", "accepted", [DROWNED, STOP]),
@@ -135,6 +139,7 @@ def random_action(rng, workload):
         Action("set_default", make_current=rng.choice(make_current_values(workload))): 0.5,
         CANCEL: 1,
         DEPART: 1,
+        TEST: 2,
         DELETE: 2,
     }
     return rng.choices(list(weights), list(weights.values()))[0]

@@ -92,7 +92,9 @@ export const WORDS: Record<string, (d: Detail, actor: string, isNoisy: boolean) 
   model_rolled_back: (d, actor) => `${actor} changed the current version from ${count(d.from)} to ${count(d.to)}`,
   version_tagged: (d, actor) => `${actor} tagged version ${count(d.version)} as "${d.tag}"${d.from_version == null ? '' : ` (moved from version ${d.from_version})`}`,
   version_untagged: (d, actor) => `${actor} removed the tag "${d.tag}" from version ${count(d.version)}`,
-  held_out_set: (d, actor) => `${actor} evaluated version ${count(d.version)} on held-out data${metrics(d.metrics)}`,
+  held_out_set: (d, actor) => d.metrics?.creator_test_rows
+    ? `${actor} recorded a test of version ${count(d.version)}`
+    : `${actor} evaluated version ${count(d.version)} on held-out data${metrics(d.metrics)}`,
   version_deleted: (d, actor) => `${actor} deleted the weights of version ${count(d.version)}`,
   credits_reserved: (d) => `${credits(d.credits)} reserved for this session`,
   credits_paid: (d) => `${roundOf(d)}: ${credits(d.credits)} paid for ${plural(d.updates, 'update')}`,

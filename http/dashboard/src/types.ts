@@ -34,6 +34,7 @@ export interface Judgement {
   tone: 'good' | 'plain' | 'warn';
   evidence?: string;
   figure?: { short: string; text: string };
+  creator_test?: { short: string; text: string }; // unless it is the figure
   tracked?: TrackedFigure;
   caveat?: { code: string; text: string };
   details: string[];
@@ -413,6 +414,7 @@ export interface Provenance {
   training: { rounds: number; participants: number; samples: number | null; sites?: string[]; session?: { id: string; name: string } | null } | null;
   evaluations: { session_id: string; session: string; at: string; original: boolean; noisy?: boolean; metrics: Metrics; islands: string[] | null }[];
   held_out: Metrics | null;
+  creator_test?: string | null;
   privacy: SessionPrivacy | null;
   guarantee: Guarantee;
   secure_aggregation: boolean | null;

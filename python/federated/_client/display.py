@@ -85,12 +85,14 @@ def judgement_of(document: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def verdict_lines(judgement: Mapping[str, Any]) -> list[str]:
-    """Return the headline, the figure and the caveat, as far as the verdict has them."""
+    """Return the headline, the figure, the caveat and the creator's test, as far as the verdict has them."""
     lines = [f"{judgement['headline']}."] if judgement else []
     if figure := judgement.get("figure"):
         lines.append(f"{figure['text']}.")
     if caveat := judgement.get("caveat"):
         lines.append(caveat["text"])
+    if test := judgement.get("creator_test"):
+        lines.append(f"{test['text']}.")
     return [one_line(line) for line in lines]
 
 

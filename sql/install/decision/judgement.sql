@@ -125,11 +125,14 @@ DECLARE
 	verdict jsonb;
 	caveats jsonb[];
 	figure jsonb;
+	judgement jsonb;
 BEGIN
 	estimates := jsonb_path_query_array(estimates, '$[*] ? (!exists(@.changed))');
 	best := estimates -> 0;
-	IF version.kind IN ('fold', 'left_out') OR session.id IS NULL AND best IS NULL THEN
+	IF version.kind IN ('fold', 'left_out') THEN
 		RETURN NULL;
+	ELSIF session.id IS NULL AND best IS NULL THEN
+		RETURN federated.with_creator_test(NULL, version);
 	END IF;
 	verdict := federated.best_verdict(version, estimates, decision);
 	verdict := verdict || jsonb_build_object('code', federated.judged_code(verdict),
@@ -140,7 +143,7 @@ BEGIN
 					 federated.newer_evidence(estimates, best, verdict, figure)]
 		|| ARRAY(SELECT federated.evidence_caveats(session, best, verdict, figure));
 	caveats := array_remove(caveats, NULL);
-	RETURN jsonb_strip_nulls(federated.verdict_words(version, best, verdict) || jsonb_build_object(
+	judgement := jsonb_strip_nulls(federated.verdict_words(version, best, verdict) || jsonb_build_object(
 		'code', verdict -> 'code', 'against', verdict -> 'against', 'evidence', best -> 'kind', 'figure', figure,
 		'test', verdict -> 'test', 'tracked', federated.tracked_figure(version.workload_id, best),
 		'tone', CASE
@@ -154,6 +157,7 @@ BEGIN
 		'details', ARRAY(SELECT c ->> 'text' FROM unnest(caveats[2:]) c
 						 WHERE strpos(caveats[1] ->> 'text', c ->> 'text') = 0)
 			|| ARRAY(SELECT federated.lesser_evidence(estimates, verdict, figure))));
+	RETURN federated.with_creator_test(judgement, version);
 END
 $$;
 COMMENT ON FUNCTION federated.judge(federated.model_versions, jsonb) IS

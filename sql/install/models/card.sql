@@ -146,7 +146,7 @@ AS $$
 		|| E'\n\n| Round | Updates | Samples | Training | Evaluation | Central test set |\n|---|---|---|---|---|---|\n'
 		|| string_agg(format('| %s | %s | %s | %s | %s | %s |', round, r ->> 'updates', r ->> 'samples',
 				coalesce(federated.evaluation_text(r -> 'training'), 'none'), coalesce(federated.evaluation_text(evaluation, federated.has_noisy_metrics(facts)), 'none'),
-				coalesce(federated.evaluation_text(held_out), 'none')),
+				coalesce(federated.creator_test(held_out) ->> 'short', federated.evaluation_text(held_out), 'none')),
 				E'\n' ORDER BY round)
 	FROM trained FULL JOIN evaluated USING (round)
 	WHERE r IS NOT NULL OR round = 0
@@ -211,16 +211,19 @@ AS $$
 					  WHEN facts -> 'metrics' ? 'pooled_cases' THEN 'On the Islands'' held-out rows: ' ELSE
 					  format('Means over the Islands, weighted by %s: ', CASE WHEN facts -> 'metrics' ? 'num_examples' THEN 'evaluated examples' ELSE 'samples' END) END
 					 || federated.evaluation_text(facts -> 'metrics', federated.has_noisy_metrics(facts)),
-				 CASE WHEN EXISTS (TABLE measured) THEN 'This version has not been evaluated.' ELSE 'No evaluation is'
-				 	' available.' END),
+				 CASE WHEN test IS NOT NULL THEN NULL
+					  WHEN EXISTS (TABLE measured) THEN 'This version has not been evaluated.'
+					  ELSE 'No evaluation is available.' END),
 		(SELECT 'Evaluated by ' || max(islands) || '.' FROM measured WHERE original),
-		'On the central test set: ' || federated.evaluation_text(facts -> 'held_out'),
+		coalesce((test ->> 'text') || '. ' || (test ->> 'summary'),
+				 'On the central test set: ' || federated.evaluation_text(facts -> 'held_out')),
 		(SELECT E'### Later evaluations\n\nThe study report marks those that have too few events to be quoted.\n\n'
 			|| E'| Date | Session | Owner | Islands | Evaluation |\n|---|---|---|---|---|\n'
 			|| string_agg(format('| %s | %s | %s | %s | %s |', federated.card_time(e ->> 'at'), federated.markdown(e ->> 'session'),
 					federated.markdown(e ->> 'owner'), coalesce(islands, 'not shown'),
 					federated.evaluation_text(e -> 'metrics', (e -> 'noisy')::boolean)), E'\n' ORDER BY place)
 		 FROM measured WHERE NOT original))
+	FROM federated.creator_test(facts -> 'held_out') test
 $$;
 COMMENT ON FUNCTION federated.card_evaluation(jsonb) IS 'The part of a model card on the published evaluation and on later ones';
 

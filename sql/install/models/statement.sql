@@ -193,7 +193,8 @@ AS $$
 		'training', federated.stated_training(version), 'metrics', version.metrics,
 		'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(version.metrics) END,
 		'evaluations', federated.stated_evaluations(version),
-		'held_out', version.held_out, 'guarantee', guarantee,
+		'held_out', version.held_out, 'creator_test', federated.creator_test(version.held_out) -> 'summary',
+		'guarantee', guarantee,
 		-- Clients before 0.9.0 print this statement as the version's guarantee.
 		'privacy', (version.provenance -> 'privacy') || federated.record_caveats(version)
 			|| jsonb_build_object('statement', guarantee -> 'statement'),

@@ -39,7 +39,9 @@ function Figures({ metrics, isNoisy }: { metrics: Metrics; isNoisy: boolean }) {
 
 function OwnEvaluation({ version, facts }: Props) {
   const { metrics } = version;
-  if (Object.keys(metrics).length === 0) return <p class="muted">This version was published without an evaluation.</p>;
+  if (Object.keys(metrics).length === 0) {
+    return facts.creator_test ? null : <p class="muted">This version was published without an evaluation.</p>;
+  }
   const isNoisy = hasNoisyMetrics(version);
   const islands = facts.evaluations.find(({ original }) => original)?.islands;
   return (
@@ -59,7 +61,8 @@ function Evidence(props: Props) {
   return (
     <>
       <OwnEvaluation {...props} />
-      {facts.held_out && (
+      {facts.creator_test && !facts.judgement && <p>{facts.creator_test}</p>}
+      {facts.held_out && !facts.creator_test && (
         <p>
           On the central test set: <MetricWords metrics={facts.held_out} most={4} isNoisy={false} />
         </p>

@@ -8,7 +8,7 @@ import { MetricWords } from './metric-words';
 
 // The children join the lesser evidence under the details.
 export function Verdict({ judgement, children }: { judgement: Judgement; children?: ComponentChildren }) {
-  const { tone, headline, figure, caveat, details } = judgement;
+  const { tone, headline, figure, caveat, creator_test, details } = judgement;
   return (
     <div class={`judgement tone-${tone}`}>
       <p class="headline" data-testid="phase">
@@ -17,6 +17,7 @@ export function Verdict({ judgement, children }: { judgement: Judgement; childre
       </p>
       {figure && <p data-testid="figure">{figure.text}.</p>}
       {caveat && <p class="muted" data-testid="caveat">{caveat.text}</p>}
+      {creator_test && <p data-testid="creator-test">{creator_test.text}.</p>}
       {(details.length > 0 || children) && (
         <details>
           <summary>Details</summary>
@@ -30,7 +31,7 @@ export function Verdict({ judgement, children }: { judgement: Judgement; childre
 
 // A history shows the same metric for all versions, whichever one decided the verdict.
 export function BriefVerdict({ judgement, inHistory = false }: { judgement: Judgement; inHistory?: boolean }) {
-  const { tone, label, figure, tracked } = judgement;
+  const { tone, label, figure, tracked, creator_test } = judgement;
   const words = inHistory && tracked ? trackedWords(tracked) : figure?.short;
   return (
     <>
@@ -39,6 +40,7 @@ export function BriefVerdict({ judgement, inHistory = false }: { judgement: Judg
         {label}
       </span>
       {words && <span class="metric">{words}</span>}
+      {inHistory && creator_test && <span class="metric">{creator_test.short}</span>}
     </>
   );
 }
