@@ -194,13 +194,14 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     name, current = clinic.name, "the current one"
     # Without wrong diagnoses, an overconfident model could have a loss of 0.
     patients(clinic.file, 200, wrong=range(0, 200, 8))
-    # Join. A database that would answer for the workload is not asked.
+    # Join. A login gives the untrained version only to a user who names it.
     clinic.start(*clinic.invitation(), "--yes")
     status = clinic.fed("status")
     assert "and is running. No session has started yet." in status and "It has no model yet." in status
     for variable, value in {"PGHOST": clinic.cluster.socket, "PGUSER": "alice", "PGDATABASE": "federated"}.items():
         monkeypatch.setenv(variable, str(value))
     assert "has not received a model" in clinic.fed("ask", name, "--file", clinic.file, status=1)
+    assert "with your login" in clinic.fed("ask", name, "--file", clinic.file, "--version", "1")
 
     # Two good sessions.
     first = clinic.train()

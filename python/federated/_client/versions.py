@@ -32,6 +32,8 @@ from ..errors import FederatedError
 M = TypeVar("M")
 
 # Of files that somebody may expect.
+# This key marks held-out metrics as the scores of a test file, which nothing replaces unasked.
+TEST_ROWS = "creator_test_rows"
 FILES = (".bin", ".ckpt", ".h5", ".npy", ".npz", ".onnx", ".pkl", ".pt", ".pth", ".safetensor", ".zip")
 
 
@@ -244,7 +246,7 @@ class Version(Aliased):
         finite = {name: value for name, value in metrics.items() if math.isfinite(value)}
         # A server of version 0.2.0 keeps none, and somebody else's version is not ours to describe.
         with suppress(FederatedError):
-            if finite:
+            if finite and TEST_ROWS not in (self.facts.get("held_out") or {}):
                 self._way.call("set_held_out", version_id=self.facts["version_id"], metrics=finite)
 
     def publish(self) -> Version:

@@ -7,16 +7,18 @@ import os
 import sys
 import warnings
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, nullcontext
-from dataclasses import dataclass, field, replace
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
-from .._bases.loading import DEVICES, choose_device, device_name
+from .._bases.loading import choose_device, device_name
 from .._bases.memory import is_out_of_memory
+from .._client.recording import NOTICE, record, refuse_other_metrics
 from .._client.versions import Version, find_version
 from .._data import Question, Sheet, read
+from .._data.conversations.prompts import Prompt
 from .._data.documents.extractor import Extractor
 from .._data.documents.formats import DOCUMENT_SUFFIXES
 from .._data.file_sheet import FileSheet
@@ -24,19 +26,20 @@ from .._data.folders import as_on_disk
 from .._data.lists import label_list
 from .._data.questions import TITLES, question_column, with_header
 from .._data.reader import WORKBOOKS
-from .._data.sheet import WARNING, text_of_cell
+from .._data.sheet import GROUP, WARNING, text_of_cell
 from .._data.summary import by_cause
 from .._data.text_files import document_text, texts_to_classify
-from .._results.answer_scores import answer_scores, scores_line
 from .._results.answers import Answerer
 from .._results.chat_predictor import Answers, answer_all, cut_note
 from .._results.forms import BASE_FILE, MEMORY_ADVICE, open_base_of, open_folder
-from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, sheet_of_records
+from .._results.predictions import ClassifierPredictor, Prediction, sheet_of_records
 from .._results.predictor import RECIPE, Predictor, classifier_of, training_of
-from .._results.prompts import MAX_NEW_TOKENS, PromptReader
-from .._site.model.loading import load_folder, local_model, name_clash, prompt_reader
+from .._results.prompts import PromptReader
+from .._results.scoring.scorecard import BASE, Scorecard
+from .._site.model.install import installed
+from .._site.model.loading import load_folder, local_model, name_clash, prompt_reader, saved_model
 from .._site.model.lookup import models_to_compare, site_of
-from .._site.site import readable_sites
+from .._site.site import all_sites, readable_sites
 from .._text import one_line, warn
 from .._training import Input, TrainingSpec, descriptor_of
 from ..errors import FederatedError, with_exit_code
@@ -44,7 +47,6 @@ from .answer_files import (
     STREAM,
     Columns,
     fixed_columns,
-    format_named_by,
     prediction_columns,
     probability_columns,
     refuse_other_format,
@@ -53,110 +55,63 @@ from .answer_files import (
     wants_tabs,
     write_answers,
 )
-from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, print_json, server_of, settle
+from .ask_options import parse_arguments
+from .connection import (
+    CONNECTION,
+    answers_of,
+    connection_options,
+    print_json,
+    server_of,
+    settings_of,
+    settle,
+)
 from .options import given_options, warn_ignored
-
-BASE = "base"
 
 
 def command(arguments: list[str]) -> int:
-    forms = (
-        "WORKLOAD QUESTION [OPTION]...",
-        "WORKLOAD IMAGE|FOLDER [OPTION]...",
-        "WORKLOAD --file FILE [OPTION]...",
-        "WORKLOAD --coefficients [OPTION]...",
-    )
-    cli = parser(
-        "ask", "Gets answers or predictions from a trained model, optionally compared with another model.", *forms
-    )
-    add = cli.add_argument
-    add("workload", metavar="WORKLOAD", help="a workload, a model's folder or a downloaded file")
-    add("question", metavar="QUESTION", nargs="?")
-    add("--file", type=Path, help="file with the questions, texts, rows or paths of images; - is standard input")
-    add(
-        "--out",
-        type=Path,
-        metavar="FILE",
-        help="with --file or a folder: .csv, .jsonl, .xlsx or .parquet file (default: FILE-answers.csv)",
-    )
-    add(
-        "--format",
-        choices=("csv", "jsonl"),
-        metavar="csv|jsonl",
-        help="write columns whose names are the same for all versions (default with --file - or --out -: csv)",
-    )
-    add("--version", type=int, metavar="N", help="model version to ask (default: the current one)")
-    add(
-        "--compare",
-        nargs="?",
-        const=BASE,
-        metavar="N",
-        help="also ask the base model, or version N; at a site, the base, joint and tuned models",
-    )
-    add("--system", metavar="TEXT", help="system message of a chat model; it replaces those in the file")
-    add("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
-    add(
-        "--max-new-tokens",
-        "--longest",
-        type=int,
-        metavar="N",
-        help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS}), or a declared task's max_length",
-    )
-    add("--device", choices=DEVICES, metavar="DEVICE", help="auto, cpu, cuda or mps (default: as for fed join)")
-    # Releases took this prefix for --dsn.
-    add("--d", dest="dsn", default=argparse.SUPPRESS, help=argparse.SUPPRESS)
-    add("--tenant", metavar="ID", help="use the model that is tuned on this tenant's data")
-    add("--fallback", action="store_true", help="use the joint model for a tenant that the site has not seen")
-    add_answers(cli)
-    table = cli.add_argument_group("For the recipes table, text and image")
-    table.add_argument(
-        "--threshold",
-        type=float,
-        metavar="P",
-        help="probability at or above which the positive class is predicted (default 0.5)",
-    )
-    table.add_argument(
-        "--coefficients", action="store_true", help="print the coefficients of a linear model; --out saves them"
-    )
-    table.add_argument(
-        "--allow",
-        action="append",
-        choices=ALLOWANCES,
-        metavar="FAULT",
-        help="predict despite absent-columns or wrong-units; repeatable",
-    )
-    add_maps(table, "replace values in the file, such as smoker:WAHR=yes")
-    args = cli.parse_args(arguments)
-    if (args.question is not None) + (args.file is not None) + args.coefficients != 1:
-        cli.error("exactly one of QUESTION, --file and --coefficients is required")
-    if args.coefficients and args.out and args.compare:
-        cli.error("--out holds the coefficients of one version, so it cannot be used with --compare")
-    if args.coefficients and (unused := given_options(args, "--threshold", "--map", "--answer")):
-        cli.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
-    remote = given_options(args, "--dsn", "--url", *["--compare"] * (args.compare != BASE), "--version")
-    if args.tenant is not None and remote:
-        cli.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
-    if args.fallback and args.tenant is None:
-        cli.error("--fallback needs --tenant")
-    args.format = args.format or format_named_by(args.out)
-    if args.file == STREAM and args.out and not args.json:
-        refuse_other_format(args.out, args.format)
-    if STREAM in (args.file, args.out):
-        args.out, args.format = args.out or STREAM, args.format or ("jsonl" if args.json else "csv")
-    if args.format and args.compare:
-        cli.error(
-            "--compare names its columns by version, so it cannot be used with --format, --file -, --out - or a .jsonl"
-            " file"
-        )
+    args = parse_arguments(arguments)
     choose_device(args.device)
     with ExitStack() as stack:
         if args.file == STREAM:
             args.file = stack.enter_context(standard_input())
-        if not (args.dsn or args.url or args.tenant) and (problem := name_clash(args.workload)):
-            warn(problem)
-        model = nullcontext() if args.dsn or args.url else local_model(args.workload, args.tenant, args.fallback)
-        ask_model(args, stack.enter_context(model))
+        ask_model(args, stack.enter_context(model_folder(args)))
     return 0
+
+
+@contextmanager
+def model_folder(args: argparse.Namespace) -> Iterator[Path | None]:
+    """Provide the model on this machine, or None if the coordinator's is meant."""
+    if args.record and "/" in args.workload and os.path.exists(args.workload):
+        raise FederatedError(f'--record needs the name of a workload, but "{args.workload}" is a saved model')
+    if args.dsn or args.url or args.record:
+        yield None
+        return
+    if needs_login(args):
+        print("fed: the model comes from the coordinator, with your login", file=sys.stderr)
+        yield None
+        return
+    if not args.tenant and (problem := name_clash(args.workload)):
+        warn(problem)
+    with local_model(args.workload, args.tenant, args.fallback) as folder:
+        yield folder
+
+
+def needs_login(args: argparse.Namespace) -> bool:
+    """Return whether a site on this machine lacks the version, and the user has a login that has it."""
+    if args.tenant is not None or saved_model(Path(args.workload)) or not (sites := all_sites(args.workload)):
+        return False
+    names_version = args.version is not None or args.compare not in (None, BASE)
+    if not names_version and any(installed(site.folder.models) for site in sites):
+        return False
+    try:
+        # Without a login, libpq would connect to any database on this machine.
+        if settings_of(connection_options(args))["source"] == "libpq's defaults":
+            return False
+        current = server_of(args).version(args.workload)
+    except FederatedError:
+        return False
+    # An untrained model must not stand in for the result that the site is waiting for.
+    return names_version or current.number > 1
 
 
 def ask_model(args: argparse.Namespace, folder: Path | None) -> None:
@@ -168,6 +123,8 @@ def ask_model(args: argparse.Namespace, folder: Path | None) -> None:
             if (folder / "comparison.json").exists():
                 remedy = f"The simulation's comparison with other models is in {folder / 'report.html'}"
             raise FederatedError(f"{folder} has only one model version. {remedy}")
+        if not args.compare and folder.name.endswith("-tuned") and (owner := site_of(folder)):
+            print(one_line(f"fed: this model is tuned on the data of {args.tenant or owner.name}"), file=sys.stderr)
         warn_ignored(args, f"on the model in {folder}", "--base", *CONNECTION)
     version = None if folder else version_of(args)
     try:
@@ -187,8 +144,15 @@ class Asked:
     folder: Path | None
     # The user's answers to questions about the file.
     answers: dict[str, str]
-    # Each model's scores, if the file has expected answers.
-    scores: dict[str, Any] = field(default_factory=dict)
+
+    @cached_property
+    def scorecard(self) -> Scorecard:
+        group = self.site_answers.get(GROUP) or TrainingSpec.parse(self.training).options.get("group")
+        return Scorecard(group, self.site_answers)
+
+    @property
+    def site_answers(self) -> Mapping[str, str]:
+        return site.settings.answers if self.folder and (site := site_of(self.folder)) else {}
 
     @property
     def training(self) -> dict[str, Any]:
@@ -386,6 +350,8 @@ class Asked:
         if out != STREAM:
             refuse_other_format(out, args.format)
             refuse_unwritable(out, args.file)
+        to_record = {named(version): version for version in self.versions()} if args.record else {}
+        refuse_other_metrics(to_record.values())
         while True:
             try:
                 sheet, answers = ask()
@@ -393,8 +359,15 @@ class Asked:
             except Question as question:
                 settle(question, self.answers)
         write_answers(out, args.format, sheet, answers, wants_tabs(out, args.format))
-        if args.json and out != STREAM:
-            scores = {"scores": self.scores} if self.scores else {}
+        self.report(sheet, out)
+        if to_record:
+            sys.stdout.flush()
+            record(to_record, self.scorecard.scores)
+            print(f"The scores are recorded with {' and '.join(to_record)}.", NOTICE, sep="\n", file=sys.stderr)
+
+    def report(self, sheet: Sheet, out: Path) -> None:
+        if self.args.json and out != STREAM:
+            scores = {"scores": self.scorecard.scores} if self.scorecard.scores else {}
             print_json(out=str(out), rows=sheet.row_count + len(sheet.rejected), notes=sheet.notes, **scores)
             return
         for note in sheet.notes:
@@ -405,34 +378,32 @@ class Asked:
     def read_questions(self, sheet: Sheet) -> tuple[Sheet, str]:
         """Return the file and its column with the questions: at a site, the one that the model was trained on."""
         sheet = with_header(sheet)
-        given = site.settings.answers if self.folder and (site := site_of(self.folder)) else {}
-        own = {key: value for key, value in given.items() if key in TITLES and value in sheet.columns}
+        own = {key: value for key, value in self.site_answers.items() if key in TITLES and value in sheet.columns}
         if not self.answers.keys() & set(TITLES):
             sheet.answers = {**own, **self.answers}
         column = question_column(sheet, asks=descriptor_of(self.training).has_head)
-        sheet.refuse_unused_answers()
         return sheet, column
 
     def classify_texts(self) -> tuple[Sheet, Columns]:
         sheet = texts_to_classify(self.args.file, TITLES, self.answers)
         if not isinstance(sheet, FileSheet):
             sheet, _ = self.read_questions(sheet)
-        sheet.refuse_unused_answers()
         return self.classify(sheet)
 
     def classify_images(self) -> tuple[Sheet, Columns]:
         from .._data.image_sheet import images_to_classify
 
-        sheet = images_to_classify(self.args.file, self.answers)
-        sheet.refuse_unused_answers()
-        return self.classify(sheet)
+        return self.classify(images_to_classify(self.args.file, self.answers))
 
     def classify(self, sheet: Sheet) -> tuple[Sheet, Columns]:
         """Return the probabilities of each model, then their labels. Revision 1 of `text` has the labels alone."""
-        results = {}
-        for name, classifier in self.classifiers():
+        results, classifiers = {}, dict(self.classifiers())
+        for name, classifier in classifiers.items():
             results[name], classes = classifier._predictions(sheet, self.args.threshold), classifier.class_names
         sheet.notes += failures(first := next(iter(results.values())))
+        # A later version may know more labels.
+        self.scorecard.add_predictions(sheet, max(classifiers.values(), key=lambda one: len(one.class_names)), results)
+        sheet.refuse_unused_answers()
         if self.args.format:
             return sheet, fixed_columns(classes, first)
         labels = {name: {line: one.text for line, one in result.items()} for name, result in results.items()}
@@ -445,7 +416,8 @@ class Asked:
         """Return each line's question with its expected answer, and the reason for each line without one."""
         if chats or isinstance(sheet, FileSheet):
             return self.reader.prompts(sheet)
-        _, column = self.read_questions(sheet)
+        view, column = self.read_questions(sheet)
+        view.refuse_unused_answers()
         reasons = {row.line: reason for row, reason in sheet.rejected}
         return {line: (text_of_cell(row.get(column)), None) for line, row in sheet.rows}, reasons
 
@@ -457,11 +429,10 @@ class Asked:
                 questions = {line: self.with_system(question) for line, (question, _) in prompts.items()}
             own = results[name] = answer_all(answerer, questions, self.max_new_tokens, partial(show_progress, name))
             reasons |= own.refused
-            if pairs := [(answer, prompts[line][1]) for line, answer in own.texts.items() if prompts[line][1]]:
-                self.scores[name] = answer_scores(pairs)
-                sheet.notes.append(scores_line(name, self.scores[name]))
             sheet.notes += [f"{name}: {problem}" for problem in own.summary("--max-new-tokens")]
         sheet.notes += [f"No answer for {cause}" for cause in by_cause(reasons.items())]
+        prompts = {line: Prompt(*prompt) for line, prompt in prompts.items()}
+        self.scorecard.add_answers(sheet, prompts, {name: one.texts for name, one in results.items()})
         if self.args.format:
             return sheet, {"prediction": own.texts, "note": reasons | own.cut}
         if not self.reader.task:
@@ -487,12 +458,13 @@ class Asked:
         sheet = read(self.args.file, recipe.columns, self.answers)
         sheet.allowed = self.args.allow or ()
         results = {name: one._predictions(sheet, self.args.threshold) for name, one in predictors.items()}
-        replace(sheet, answers=self.answers).refuse_unused_answers()
         first = next(iter(results.values()))
         sheet.notes += failures(first)
         if noted := sum(one.value is not None and bool(one.note) for one in first.values()):
             cells = "missing or clamped cells" if recipe.clamps else "cells outside their range"
             sheet.notes.append(f'{noted:,} of {len(first):,} rows have {cells}; see the column "note".')
+        self.scorecard.add_predictions(sheet, next(iter(predictors.values())), results)
+        replace(sheet, answers=self.answers).refuse_unused_answers()
         if self.args.format:
             return sheet, fixed_columns(recipe.class_names, first)
         return sheet, prediction_columns(sheet, next(iter(predictors.values())), results)
@@ -512,7 +484,7 @@ def version_of(args: argparse.Namespace) -> Version:
     try:
         server = server_of(args)
     except FederatedError as error:
-        if args.dsn or args.url:
+        if args.dsn or args.url or args.record:
             raise
         message = f'"{args.workload}" is not a model folder, and looking it up on the coordinator failed: {error}'
         if joined := sorted({site.settings.workload for site in readable_sites()}):

@@ -39,6 +39,11 @@ def effective_groups(groups: Array, weights: Array) -> float:
     return round(float(1 / (shares @ shares)), 6)
 
 
+def student_quantile(z: float, count: float) -> float:
+    """Return Student's quantile for a mean of so many values, by the Cornish-Fisher expansion of the normal one."""
+    return z + (z**3 + z) / (4 * (count - 1)) + (5 * z**5 + 16 * z**3 + 3 * z) / (96 * (count - 1) ** 2)
+
+
 def paired(differences: Array, weights: Array, groups: Array, z: float = Z_95) -> Difference:
     """A paired t interval. The examples of one group, such as a patient, count as one observation."""
     mean = float(weights @ differences / weights.sum())
@@ -47,8 +52,7 @@ def paired(differences: Array, weights: Array, groups: Array, z: float = Z_95) -
     if count < 3 or not math.isfinite(variance):
         return Difference(mean, math.inf, -math.inf, math.inf, count)
     error = math.sqrt(variance * count / (count - 1))
-    # Student's quantile, by its Cornish-Fisher expansion.
-    t = z + (z**3 + z) / (4 * (count - 1)) + (5 * z**5 + 16 * z**3 + 3 * z) / (96 * (count - 1) ** 2)
+    t = student_quantile(z, count)
     # Differences of losses are very skewed. Hall's transformation (1992) corrects the interval for that.
     skew = float(np.sum(residuals**3)) / variance**1.5 if variance > 1e-100 else 0
     low, high = (3 / skew * (np.cbrt(1 + skew * (end - skew / 6)) - 1) if abs(skew) > 1e-6 else end for end in (t, -t))

@@ -52,17 +52,20 @@ def answer_all(
     max_new_tokens: int,
     on_progress: Callable[[int, int], None] = lambda done, total: None,
 ) -> Answers:
-    result, encoded = Answers(), {}
+    """Answer each distinct question once. A file with several references repeats its questions."""
+    result, lines_of = Answers(), dict[tuple[int, ...], list[int]]()
     for line, question in questions.items():
         try:
-            encoded[line] = answerer.encode(question)
+            lines_of.setdefault(tuple(answerer.encode(question)), []).append(line)
         except FederatedError as error:
             result.refused[line] = str(error)
-    for line, answer in answerer.answers(encoded, max_new_tokens):
-        result.texts[line] = str(answer)
-        if answer.cut_after:
-            result.cut[line] = cut_note(answer)
-        on_progress(len(result.texts), len(encoded))
+    encoded = {lines[0]: list(ids) for ids, lines in lines_of.items()}
+    for first, answer in answerer.answers(encoded, max_new_tokens):
+        for line in lines_of[tuple(encoded[first])]:
+            result.texts[line] = str(answer)
+            if answer.cut_after:
+                result.cut[line] = cut_note(answer)
+        on_progress(len(result.texts), len(questions) - len(result.refused))
     return result
 
 

@@ -18,11 +18,12 @@ from .._comparison.gain import (
     gain_on_test_rows,
     verdict_on_test_rows,
 )
+from .._comparison.intervals import figure
 from .._comparison.scores import Array
 from .._comparison.statistics import effective_groups
 from .._tables import Table
 from .._text import short_list
-from .figures import FEDERATED, Tested, figure, figures_of
+from .figures import FEDERATED, Tested, figures_of
 
 TRIVIAL, ALONE, TUNED = "trivial", "alone", "tuned"
 PAYS, PAYS_FOR_SOME, DOES_NOT_PAY = "pays", "pays for some sites", "does not pay"

@@ -1,0 +1,76 @@
+"""Stores the scores of a creator's test file as the held-out metrics of versions."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from .._connections.web import Web
+from ..errors import FederatedError
+from .versions import TEST_ROWS, Version, find_version
+
+NOTICE = (
+    "Only the numbers were sent, and no noise protects them. Anyone who can see the version can read them: its sites,"
+    " other creators, viewers, auditors and administrators.\n"
+    "They do not change the current version. But a tested version counts as evaluated, so a result with heavy noise"
+    ' or from a session that sets "dp_mode": "record" replaces it only after a comparison, or with make_current=always.'
+)
+
+
+def metrics_of(scores: Mapping[str, Any], rival: Version | None) -> dict[str, float]:
+    """Flatten a model's figures. The names of fields are left out, because they come from the file."""
+    figures = scores["figures"] | {f"{name}_difference": one for name, one in scores.get("differences", {}).items()}
+    metrics = {TEST_ROWS: scores["examples"], "compared_version": rival.number if rival else None}
+    for name, figure in figures.items():
+        metrics |= {name: figure["value"], f"{name}_low": figure["low"], f"{name}_high": figure["high"]}
+    return {name: value for name, value in metrics.items() if value is not None}
+
+
+def includes(whole: Mapping[str, float], part: Mapping[str, float]) -> bool:
+    """Allow for rounding, which depends on the machine and on the order of the rows."""
+    return all(math.isclose(whole.get(name, math.nan), part[name], rel_tol=1e-6, abs_tol=1e-9) for name in part)
+
+
+def refusal(version: Version, reason: str) -> FederatedError:
+    version_id = version.facts["version_id"]
+    removal = f"SELECT federated_set_held_out({version_id}, '{{}}')"
+    if isinstance(version._way, Web):
+        removal = f'POST /rpc/set_held_out with {{"version_id": {version_id}, "metrics": {{}}}}'
+    return FederatedError(
+        f"nothing was recorded, because version {version.number} has {reason}, which --record does not replace."
+        f" Leave out --record, or remove them first: {removal}"
+    )
+
+
+def refuse_other_metrics(versions: Iterable[Version]) -> None:
+    """Refuse before any answer is generated, if the stored metrics cannot come from a test file."""
+    for version in versions:
+        if (stored := version.facts.get("held_out")) and TEST_ROWS not in stored:
+            raise refusal(version, f"other held-out metrics ({', '.join(stored):.100})")
+
+
+def record(versions: Mapping[str, Version], scores: Mapping[str, Mapping[str, Any]]) -> None:
+    """Store each version's scores. Repeating a test changes nothing, but it may add a comparison."""
+    if not scores:
+        raise FederatedError(
+            "nothing was recorded, because no row has both an answer and an expected one. The file needs the column"
+            " that the model has learned to predict; if it has another name, add --answer NAME=COLUMN"
+        )
+    pending = {}
+    for name, version in versions.items():
+        metrics = metrics_of(scores[name], versions.get(scores[name].get("compared_with", "")))
+        # Generating the answers may have taken hours.
+        stored = find_version(version.server, version.facts["workload_id"], version.number).facts.get("held_out") or {}
+        if includes(stored, metrics):
+            continue
+        if not includes(metrics, stored):
+            raise refusal(version, "the figures of another test or comparison")
+        pending[name] = metrics
+    for done, (name, metrics) in enumerate(pending.items()):
+        try:
+            versions[name]._way.call("set_held_out", version_id=versions[name].facts["version_id"], metrics=metrics)
+        except FederatedError as error:
+            if not done:
+                raise
+            raise FederatedError(f"only the scores of {next(iter(pending))} were recorded: {error}") from None

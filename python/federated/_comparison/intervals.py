@@ -1,0 +1,53 @@
+"""Computes figures with 95% intervals, which count the rows of one person as one cluster."""
+
+from __future__ import annotations
+
+import math
+
+import numpy as np
+
+from .scores import Array
+from .statistics import Z_95, paired
+
+# With fewer persons in the rarer class, DeLong's interval is too narrow: with 5, its coverage is about 85%.
+MIN_AUC_CASES = 20
+
+
+def figure(value: float, low: float, high: float) -> dict[str, float | None]:
+    parts = {"value": value, "low": low, "high": high}
+    return {name: float(part) if math.isfinite(part) else None for name, part in parts.items()}
+
+
+def mean_figure(values: Array, weights: Array, groups: Array) -> dict[str, float | None]:
+    found = paired(values, weights, groups)
+    return figure(found.mean, found.low, found.high)
+
+
+def wilson(share: float, count: float) -> dict[str, float | None]:
+    shift = Z_95**2 / count
+    spread = Z_95 * math.sqrt(share * (1 - share) / count + shift / count / 4)
+    low, high = ((share + shift / 2 + side) / (1 + shift) for side in (-spread, spread))
+    return figure(share, low if share > 0 else 0, high if share < 1 else 1)
+
+
+def accuracy_figure(correct: Array, groups: Array) -> dict[str, float | None]:
+    """Return Wilson's interval for the number of independent rows that would have the same variance."""
+    share = float(correct.mean())
+    variance = float(np.square(np.bincount(groups, correct - share) / len(correct)).sum())
+    return wilson(share, min(len(correct), share * (1 - share) / variance) if variance else groups.max() + 1)
+
+
+def auc_figure(scores: Array, is_positive: Array, groups: Array) -> dict[str, float | None]:
+    """Return the AUC with DeLong's variance for clusters (Obuchowski 1997), on the logit scale."""
+    placements = np.empty(len(scores))
+    for side, sign in ((is_positive, 1), (~is_positive, -1)):
+        own, others = sign * scores[side], np.sort(sign * scores[~side])
+        placements[side] = (others.searchsorted(own, "left") + others.searchsorted(own, "right")) / 2 / len(others)
+    auc, sizes = float(placements[is_positive].mean()), np.where(is_positive, is_positive.sum(), (~is_positive).sum())
+    rarer = min(len(set(groups[side])) for side in (is_positive, ~is_positive))
+    if auc in (0, 1) or rarer < MIN_AUC_CASES:
+        # The variance cannot be estimated. That of a share of the rarer class is its upper bound.
+        return wilson(auc, rarer)
+    error = math.sqrt(np.square(np.bincount(groups, (placements - auc) / np.sqrt(sizes * (sizes - 1)))).sum())
+    factor = math.exp(Z_95 * error / auc / (1 - auc))
+    return figure(auc, *(auc / (auc + (1 - auc) * odds) for odds in (factor, 1 / factor)))

@@ -1,0 +1,1 @@
+"""Scores a model's answers and predictions against expected ones, with intervals."""

@@ -1,0 +1,112 @@
+"""Scores the models that have answered one file, on the rows that all of them have answered."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from copy import copy
+from dataclasses import dataclass, field
+from typing import Any
+
+import numpy as np
+
+from ..._comparison.scores import Array
+from ..._comparison.training import numbered
+from ..._data import Sheet
+from ..._data.conversations.prompts import Prompt
+from ..._data.sheet import MAP, text_of_cell
+from ..._data.summary import by_cause
+from ...errors import FederatedError
+from ..answer_scores import answer_measures, answer_scores, references_of, scores_line
+from ..predictions import BasePredictor, Prediction
+from .measures import Measure, differences, figure_table, figures_of
+from .targets import prediction_measures, read_targets
+
+BASE = "base"
+
+
+@dataclass
+class Scorecard:
+    """Collects each model's scores, and adds them to the notes of the file. Without expected answers it stays empty."""
+
+    # The column that identifies a person.
+    group: str | None = None
+    # The answers with which a site reads its own data, if this is its model.
+    site_answers: Mapping[str, str] = field(default_factory=dict)
+    scores: dict[str, dict[str, Any]] = field(default_factory=dict)
+
+    def add_answers(self, sheet: Sheet, prompts: Mapping[int, Prompt], models: Mapping[str, Mapping[int, str]]) -> None:
+        answered = {line: one for line, one in prompts.items() if all(line in own for own in models.values())}
+        if not (expected := {line: one.expected for line, one in answered.items() if one.expected}):
+            return
+        for name, answers in models.items():
+            self.scores[name] = answer_scores([(answers[line], text) for line, text in expected.items()])
+            sheet.notes.append(scores_line(name, self.scores[name]))
+        note_unscored(sheet, {line: "no expected answer" for line in answered if line not in expected})
+        references = references_of(answered)
+        if len(references) < len(expected):
+            sheet.notes.append("Rows with the same input are one example below, and its best reference counts.")
+        groups = self.groups_of(sheet, references)
+        cases = {name: [(own[line], texts) for line, texts in references.items()] for name, own in models.items()}
+        self.add(sheet, {name: answer_measures(own, groups) for name, own in cases.items()}, groups)
+
+    def add_predictions(
+        self, sheet: Sheet, predictor: BasePredictor, models: Mapping[str, Mapping[int, Prediction]]
+    ) -> None:
+        """Score the predictions. An unreadable target must not stop them, because they do not depend on it."""
+        view = copy(sheet)
+        own = {key: value for key, value in self.site_answers.items() if key.startswith(MAP) or value in sheet.columns}
+        view.answers = {**own, **sheet.answers}
+        try:
+            targets, reasons = read_targets(predictor, view)
+        except FederatedError as error:
+            sheet.notes.append(f"The predictions are not scored: {error}")
+            return
+        note_unscored(sheet, reasons)
+        if not (lines := [line for line in targets if all(own[line].value is not None for own in models.values())]):
+            return
+        groups, actual = self.groups_of(sheet, lines), np.array([targets[line] for line in lines])
+        chosen = {name: [own[line] for line in lines] for name, own in models.items()}
+        measures = {name: prediction_measures(predictor, own, actual, groups) for name, own in chosen.items()}
+        self.add(sheet, measures, groups)
+        sheet.notes += baseline_notes(predictor, actual)
+
+    def groups_of(self, sheet: Sheet, lines: Iterable[int]) -> Array:
+        """Give each line the number of its group. A line without one is a group of its own."""
+        names = {}
+        if self.group and (columns := sheet.matches(self.group)):
+            cells = sheet.cells(columns[0]).factors().map(lambda cell: text_of_cell(cell).strip(), object)
+            names = dict(zip(sheet.lines.tolist(), cells, strict=True))
+        return numbered([names.get(line) or line for line in lines])
+
+    def add(self, sheet: Sheet, models: Mapping[str, Mapping[str, Measure]], groups: Array) -> None:
+        """Compare the models with the base, or else with the last one."""
+        rival = BASE if BASE in models else list(models)[-1]
+        columns = {name: figures_of(measures) for name, measures in models.items()}
+        for name, measures in models.items():
+            own = self.scores.setdefault(name, {})
+            own |= {"examples": len(groups), "figures": columns[name]}
+            if name != rival:
+                own |= {"compared_with": rival, "differences": differences(measures, models[rival])}
+                columns[f"{name} minus {rival}"] = own["differences"]
+        examples = "1 example" if len(groups) == 1 else f"{len(groups):,} examples"
+        if (count := groups.max() + 1) < len(groups):
+            examples += f" ({count:,} by {self.group})"
+        sheet.notes += [f"Scores on {examples}, with 95% intervals:", *figure_table(columns)]
+
+
+def note_unscored(sheet: Sheet, reasons: Mapping[int, str]) -> None:
+    sheet.notes += [f"Not scored: {cause}" for cause in by_cause(reasons.items())]
+
+
+def baseline_notes(predictor: BasePredictor, actual: Array) -> list[str]:
+    """Say what a constant prediction reaches, and which class is the positive one."""
+    names = predictor.class_names
+    if not names:
+        return [f"Always predicting the median has an error of {np.abs(actual - np.median(actual)).mean():,.4g}."]
+    if predictor._is_multi_label:
+        return ["The figures count each label of each example."]
+    counts = np.bincount(actual)
+    notes = [f'Always predicting "{names[counts.argmax()]}" has an accuracy of {counts.max() / len(actual):.3f}.']
+    if (positive := predictor._schema.positive) is not None:
+        notes.append(f'Precision and recall refer to "{names[positive]}".')
+    return notes

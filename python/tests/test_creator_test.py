@@ -1,0 +1,152 @@
+"""Checks the scores of fed ask --file against scikit-learn, and what --record stores."""
+
+import json
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+import torch
+from sklearn import metrics
+from test_declared_models import declared
+from test_image import LABELS, write_base, write_images
+
+from federated._commands import run as fed
+from federated._results.answers import Answerer, Completion
+from federated.recipes import recipe_of
+
+COLUMNS = [{"name": "age", "range": [0, 100]}, {"name": "ill", "values": ["no", "yes"]}]
+PATIENTS = pd.DataFrame({"age": np.arange(100), "ill": np.random.default_rng(0).choice(["no", "yes"], 100)})
+
+
+@pytest.fixture
+def ask(cluster, tmp_path, monkeypatch, capsys):
+    """Return a function that runs fed ask on some rows, and returns its document with its answers and messages."""
+    monkeypatch.chdir(tmp_path)
+
+    def run(version, rows, *options, status=0):
+        pd.DataFrame(rows).to_csv("test.csv", index=False)
+        capsys.readouterr()
+        code = fed(["ask", version.workload, "--dsn", cluster.dsn("alice"), "--file", "test.csv", "--json", *options])
+        out, err = capsys.readouterr()
+        assert code == status, err
+        if status:
+            return out + err
+        return {**json.loads(out), "answers": pd.read_csv("test-answers.csv"), "said": err}
+
+    return run
+
+
+@pytest.fixture
+def publish(server, tmp_path):
+    """Return a function that creates a workload, and returns its version 2, which has random weights."""
+
+    def create(recipe, **options):
+        first = server.create(f"tested {tmp_path.name}", recipe, **options)
+        torch.manual_seed(1)
+        net = recipe_of(first.training).build()
+        for weight in net.parameters():
+            weight.data.normal_()
+        return server.publish(first.workload, net)
+
+    return create
+
+
+def values(result, model="version 2", key="figures"):
+    return {name: figure["value"] for name, figure in result["scores"][model][key].items()}
+
+
+def stored(version, number=None):
+    return version.server.version(version.workload, number or version.number).facts["held_out"]
+
+
+def test_a_table_is_scored_and_compared(ask, publish):
+    version = publish("table", columns=COLUMNS, target="ill")
+    threshold = ask(version, PATIENTS, "--format=csv")["answers"]["p(yes)"].mean()
+    result, is_ill = ask(version, PATIENTS, "--format=csv", f"--threshold={threshold}"), PATIENTS.ill == "yes"
+    chosen = result["answers"].prediction == "yes"
+    assert values(result) == pytest.approx(
+        {name: getattr(metrics, f"{name}_score")(is_ill, chosen) for name in ("accuracy", "precision", "recall")}
+        | {"auc": metrics.roc_auc_score(is_ill, result["answers"]["p(yes)"])},
+        abs=1e-3,
+    )
+    both = ask(version, PATIENTS.rename(columns={"ill": "outcome"}), "--compare=1", "--answer=ill=outcome")
+    assert values(both, key="differences")["auc"] == values(both)["auc"] - values(both, "version 1")["auc"]
+
+
+def test_rows_without_a_target_are_predicted_and_reported(ask, publish):
+    version = publish("table", columns=COLUMNS, target="ill", group="patient")
+    result = ask(version, {"age": [1, 2, 3, 4, "old"], "ill": ["no", "No", "maybe", "", "yes"], "patient": [7] * 5})
+    notes = "\n".join(result["notes"])
+    assert "Scores on 2 examples (1 by patient)" in notes and "maybe" in notes and "auc" not in values(result)
+    for rows in ({"age": [1, 2]}, {"age": [1, 2], "ill": ""}):
+        result = ask(version, rows)
+        assert "scores" not in result and not result["notes"]
+        assert "nothing was recorded" in ask(version, rows, "--record", status=1)
+
+
+def test_the_error_of_a_number_is_not_clamped(ask, publish):
+    rows = PATIENTS.replace({99: 500})
+    result = ask(publish("table", columns=COLUMNS, target="age"), rows, "--format=csv")
+    assert values(result) == {"mae": pytest.approx((rows.age - result["answers"].prediction).abs().mean(), 1e-3)}
+
+
+def test_texts_are_scored_in_a_table_and_in_folders(ask, publish):
+    version = publish("text", labels=["a", "b", "c"])
+    rows = pd.DataFrame({"text": [f"word{n} more{n * n}" for n in range(30)], "topic": ["a", "b", "c"] * 10})
+    result = ask(version, rows, "--format=csv", "--answer=label=topic")
+    assert values(result) == {"accuracy": (result["answers"].prediction == rows.topic).mean()}
+    for number, text, label in rows.itertuples():
+        Path("inbox/texts", label).mkdir(parents=True, exist_ok=True)
+        Path("inbox/texts", label, f"{number}.txt").write_text(text)
+    assert values(ask(version, rows, "--file=inbox/texts", "--out=out.csv")) == values(result)
+    assert not ask(version, rows, "--file=inbox")["notes"]
+
+
+def test_images_are_scored_by_their_subfolders(ask, publish, tmp_path):
+    version = publish("image", base=str(write_base(tmp_path / "base", "dinov2")), labels=LABELS)
+    result = ask(version, {}, f"--file={write_images(tmp_path / 'test', 4)}", "--format=csv", "--record")
+    is_right = result["answers"].prediction == result["answers"].path.str.split("/").str[0]
+    assert stored(version)["accuracy"] == is_right.mean() and stored(version)["creator_test_rows"] == len(is_right)
+
+
+def test_only_annotated_labels_are_scored(ask, publish):
+    rows = pd.DataFrame({"text": [f"word{n} more{n * n}" for n in range(30)], "a": [0, 1, 1] * 10, "b": [1, 0] * 15})
+    result = ask(publish("text", labels=["a", "b", "c"], multi_label=True), rows, "--format=csv")
+    pair = rows[["a", "b"]].to_numpy().ravel(), result["answers"][["p(a)", "p(b)"]].to_numpy().ravel() > 0.5
+    expected = {name: getattr(metrics, f"{name}_score")(*pair) for name in ("accuracy", "precision", "recall")}
+    assert values(result) == pytest.approx(expected)
+
+
+def test_recording_repeats_and_extends_but_never_replaces(ask, publish, server):
+    version = publish("table", columns=COLUMNS, target="ill")
+    assert ask(version, PATIENTS)["scores"] and stored(version) is None
+    for options in ([], ["--compare=1"], []):
+        result = ask(version, PATIENTS, "--record", *options)
+    assert "Anyone who can see the version" in result["said"] and "counts as evaluated" in result["said"]
+    kept = stored(version)
+    assert kept["auc"] == values(result)["auc"] and kept["compared_version"] == 1
+    assert kept["auc_difference"] == pytest.approx(kept["auc"] - stored(version, 1)["auc"])
+    assert f"On the creator's test of 100 examples, AUC is {kept['auc']:.3f}" in version.card
+
+    assert "figures of another test" in ask(version, PATIENTS[:50], "--record", status=1)
+    server.version(version.workload)._note_held_out({"loss": 1})
+    assert stored(version) == kept
+
+    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics={"f1": 0.5})
+    refusal = ask(version, PATIENTS, "--record", status=1)
+    assert "other held-out metrics (f1)" in refusal and stored(version) == {"f1": 0.5}
+    server.query(refusal.rpartition("remove them first: ")[2])
+    assert ask(version, PATIENTS[:50], "--record") and stored(version)["creator_test_rows"] == 50
+
+
+def test_a_chat_model_is_compared_with_its_base_and_no_text_is_stored(ask, server, tmp_path, monkeypatch):
+    version, answers = declared(server, tmp_path, "turns"), iter(['{"secret": 1}', "Sorry"])
+    monkeypatch.setattr(Answerer, "generate", lambda self, rows, _: [Completion(next(answers))] * len(rows))
+    # The first input has two references.
+    expected = [json.dumps({"secret": value}) for value in (2, 1, 1, 1, 3)]
+    result = ask(version, {"section_header": "A", "dialogue": list("aabcd"), "text": expected}, "--compare", "--record")
+    assert (result["scores"]["version 1"]["exact_matches"], result["scores"]["version 1"]["expected"]) == (3, 5)
+    kept = stored(version)
+    assert (kept["creator_test_rows"], kept["exact_match"], kept["valid_json_difference"]) == (4, 0.75, 1)
+    assert "secret" not in json.dumps(kept) and "from the base model" in version.card
