@@ -12,6 +12,8 @@ from tickets import exchange, read, said, site_recipe, write_tickets
 from federated._commands import ask
 from federated._results.answer_scores import answer_scores
 from federated._results.answers import Answerer, Completion
+from federated._site.model.answers import AnswerSample
+from federated.recipes import Examples
 
 
 @pytest.fixture(scope="module")
@@ -38,6 +40,12 @@ def test_the_metrics_agree_with_generation(base):
             ids.append(token)
     metrics = chat.session_metrics(net, SimpleNamespace(data=SimpleNamespace(held_out=talks)))
     assert metrics["exact_match"] == sum(matches) / len(matches) == 3 / 5
+    # A site's sample asks for the last answer of each conversation. The first and the third have the same prompt.
+    sample = AnswerSample(chat, net, Examples([], talks, {}))
+    assert len(sample.prompts) == 2 and sample.figures()["exact_match"]["value"] == 1 / 2
+    for length, count in ((1, 50), (300, 18)):
+        many = Examples([], [exchange(f"Q{number}", "?" * length) for number in range(80)], {})
+        assert len(AnswerSample(chat, net, many).prompts) == count
     assert metrics["token_accuracy"] == sum(hits) / len(hits)
     assert metrics["loss"] == pytest.approx(chat.loss(net, talks).item(), rel=1e-4)
 

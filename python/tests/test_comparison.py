@@ -265,13 +265,16 @@ def test_training_alone_resumes_and_stops_early(ward: Any, tmp_path: Path) -> No
     resumed = Alone.load(file, "key")
     assert resumed is not None and list(resumed.train(trainer, 3, 3)) == [2, 3]
     np.testing.assert_equal(*([one.validation, one.variation, *map(vars, one.held_out)] for one in (whole, resumed)))
+    np.testing.assert_equal(Alone.load(file, "key").lowest, cut.weights)
     assert whole.variation > 0, "the replica has another seed"
     assert Alone.load(file, "other data") is None
     file.write_bytes(file.read_bytes()[:100])
     assert Alone.load(file, "key") is None
     for growth, rounds in ((2.0, 3), (1.01, 6)):
         trainer.twin_round = lambda _, weights, number, total, growth=growth: (weights, np.array([growth**number]))
-        assert len(list(Alone.start(trainer, ward.base).train(trainer, 6, 2))) == rounds
+        alone = Alone.start(trainer, ward.base)
+        assert len(list(alone.train(trainer, 6, 2))) == rounds
+        np.testing.assert_equal(trainer.scores(alone.best_weights).losses, alone.held_out[alone.best[0]].losses)
 
 
 def test_the_variation_includes_that_of_the_initial_weights(ward: Any) -> None:
@@ -490,6 +493,9 @@ def test_an_overtrained_chat_model(
     LocalTraining(site).run()
     report, tuned = progress().shareable() or {}, installed(home.models) or {}
     assert report["memorisation"]["auc"] >= 0.99 and report["memorisation"]["recital"] == "detected"
+    scored = progress().state["answer_scores"]
+    assert list(scored["models"]) == ["base", "alone", "joint"] and 0 < scored["examples"] <= report["examples"]
+    assert "ROUGE-L" in " ".join(progress().describe()) and "rouge_l" not in str(report)
     assert "with redaction" in list(progress().describe())[-2]
     assert tuned["use"] == "ollama run desk" and tuned["ollama"] != joint["ollama"]
     assert commands.run(["export", "desk", str(tmp_path / "adapter"), "--as", "peft"]) == 0

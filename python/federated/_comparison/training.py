@@ -261,6 +261,8 @@ class Alone:
     # After each round: the replica's held-out loss at each temperature.
     replica_losses: list[Array] = field(default_factory=list)
     validation_groups: float = math.inf
+    # The weights of the round with the lowest validation loss. Checkpoints of earlier releases lack them.
+    lowest: Arrays = field(default_factory=dict)
 
     @classmethod
     def start(cls, trainer: LocalTrainer, base: Arrays, replica: Arrays | None = None) -> Alone:
@@ -290,6 +292,11 @@ class Alone:
         """The round, and the index of the temperature."""
         return stopping_point(self.validation, self.validation_groups)
 
+    @property
+    def best_weights(self) -> Arrays:
+        """The weights of the stopping round, which are empty if they were not kept."""
+        return self.weights if self.best[0] == len(self.validation) else self.lowest
+
     def train(self, trainer: LocalTrainer, rounds: int, patience: int) -> Iterator[int]:
         """Continues up to so many rounds in all, and yields the number of each one when it is done."""
         self.validation_groups = trainer.validation_groups
@@ -300,6 +307,8 @@ class Alone:
             self.replica_losses.append(trainer.scores().mean_losses)
             self.weights = trainer.one_round("alone", self.weights, done + 1, rounds)
             self.held_out.append(trainer.scores())
+            if np.min(self.validation, axis=1).argmin() == done:
+                self.lowest = self.weights
             yield done + 1
 
     def save(self, path: Path, key: str) -> None:
@@ -308,7 +317,7 @@ class Alone:
         arrays |= {part.name: [getattr(one, part.name) for one in self.held_out] for part in fields(Scores)}
         arrays |= {
             f"{kind}/{name}": value
-            for kind in ("weights", "twin", "replica")
+            for kind in ("weights", "twin", "replica", "lowest")
             for name, value in vars(self)[kind].items()
         }
         new = path.with_suffix(".new.npz")
@@ -320,11 +329,12 @@ class Alone:
         """None if the checkpoint is missing, damaged, or of other data or settings."""
         with contextlib.suppress(Exception), np.load(path) as file:
             if file["key"] == key:
-                weights, twin, replica = (
+                weights, twin, replica, lowest = (
                     {name.removeprefix(kind): file[name] for name in file if name.startswith(kind)}
-                    for kind in ("weights/", "twin/", "replica/")
+                    for kind in ("weights/", "twin/", "replica/", "lowest/")
                 )
                 rounds = zip(*(file[part.name] for part in fields(Scores)), strict=True)
                 held_out = [Scores(*arrays) for arrays in rounds]
-                return cls(weights, twin, held_out, list(file["validation"]), replica, list(file["replica_losses"]))
+                validation, replica_losses = list(file["validation"]), list(file["replica_losses"])
+                return cls(weights, twin, held_out, validation, replica, replica_losses, lowest=lowest)
         return None

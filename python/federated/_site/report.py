@@ -282,6 +282,7 @@ class SiteReport:
             "version": model.get("version"),
             "folder": model.get("folder"),
             "comparison": Comparison(site, own, model).shareable() if own and model else None,
+            "answer_scores": Comparison(site, own, model).state.get("answer_scores") if own and model else None,
             "privacy": own and accounts.account(site.settings, own.dataset),
             "session_privacy": self.guarantees,
             "session_budget": self.session_account,

@@ -14,8 +14,9 @@ from functools import cached_property
 from typing import Any
 
 from ..._children import ends_with_this
-from ..._comparison.report import advice, forgetting_note, memorisation_note, table, untested_note, verdict
+from ..._comparison.report import NAMES, advice, forgetting_note, memorisation_note, table, untested_note, verdict
 from ..._connections.coordinator import Coordinator
+from ..._results.scoring.measures import figure_table
 from ..._text import one_line, say
 from ..folder import read_json
 from ..members import Member
@@ -111,6 +112,9 @@ class Comparison:
             yield from advice(state["result"], self.in_use, self.site.name)
             if state.get("untested"):
                 yield untested_note(state["untested"])
+            if scores := state.get("answer_scores"):
+                yield f"Generated answers to {scores['examples']} of your held-out examples, with 95% intervals:"
+                yield from figure_table({NAMES[key]: figures for key, figures in scores["models"].items()})
         if self.rejection:
             yield f"{self.rejection.capitalize()}."
         if self.is_pending:

@@ -48,6 +48,7 @@ from ..folder import write_json
 from ..memorised import KNOWN, add_strings
 from ..site import Site, open_site
 from ..tenants.data import data_of
+from .answers import AnswerSample
 from .compare import Comparison, identity, pending_comparisons
 from .folds import complete_run, fold_model
 from .install import ModelFile, install, installed
@@ -201,6 +202,8 @@ class MemberTraining:
             self.say(forgetting_note(self.state["forgetting"]))
         if must_compare and not self.local.to_install:
             result = self.compare_folds() if self.cross_validation else self.compare_held_out(tuned)
+            if generates_text:
+                self.score_answers()
             self.save(result=result, basis=self.basis, untested=self.untested_labels(), progress=None)
             in_use = Comparison(self.local.site, self.member, self.installed).wanted
             self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
@@ -227,6 +230,18 @@ class MemberTraining:
             self.model.load(weights)
             found[name] = count()
         return found
+
+    def score_answers(self) -> None:
+        """Score generated answers. After a cross-validation alone, no model was trained on the usual split here."""
+        alone = Alone.load(self.folder / "alone.npz", self.key)
+        models = {"base": self.local.base, "alone": alone.best_weights if alone else {}, "joint": self.local.joint}
+        sample = AnswerSample(self.data.recipe, self.model.target, self.data.reading.examples)
+        scored = self.state.get("answer_scores", {}).get("models", {})
+        for name, weights in models.items():
+            if weights and sample.prompts and name not in scored:
+                self.model.load(weights)
+                scored[name] = self.model.measure(lambda _: sample.figures())
+                self.save(answer_scores={"examples": len(sample.prompts), "models": scored})
 
     def tune(self) -> Arrays:
         """Return the tuned weights, and have them installed if the site uses them and they do no harm."""

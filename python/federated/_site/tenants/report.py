@@ -60,6 +60,7 @@ def facts_of(tenants: Tenants, only: Member | None = None) -> list[dict[str, Any
                 "model": comparison and comparison.in_use,
                 "journal": str(member.folder.journal),
                 "comparison": comparison and comparison.shareable(),
+                "answer_scores": comparison and comparison.state.get("answer_scores"),
                 "privacy": accounts.account(site.settings, member.dataset) if only else None,
             }
         )
