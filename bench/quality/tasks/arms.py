@@ -1,0 +1,104 @@
+"""Defines the arms, and stores each one's answers to the test rows."""
+
+import json
+import random
+import shutil
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import federated
+from federated._results.answers import Answerer
+from federated._results.chat_predictor import answer_all
+from transformers import AutoModelForCausalLM, AutoTokenizer
+
+from quality.stored import log, store
+from quality.tasks import baselines
+from quality.tasks.data import MAIN_SERVICES, SEED, Row, Task, extraction, notes
+from quality.tasks.training import train
+
+SMALL, LARGE = "HuggingFaceTB/SmolLM2-135M-Instruct", "HuggingFaceTB/SmolLM2-1.7B-Instruct"
+# Each experiment has a task, a number of rows at a site, and a number of test rows.
+EXPERIMENTS = {"extraction": (extraction, 150, 200), "request": (extraction, 50, 200), "notes": (notes, 100, 100)}
+AUTOMATIC = {"rounds": 10}
+# A site trains on about nine tenths of its rows, in batches of four.
+ONE_EPOCH = {"rounds": 7, "local_steps": 5, "evaluate_every": 7}
+TWO_EPOCHS = {"rounds": 9, "local_steps": 5, "evaluate_every": 9}
+QUICK = {"rounds": 1, "local_steps": 1}
+
+
+@dataclass(frozen=True)
+class Arm:
+    experiment: str
+    name: str
+    title: str
+    method: str = "session"
+    # The arm learns from one site, from all rows as one site ("pooled"), or by default from all sites.
+    source: str = ""
+    config: dict[str, Any] | None = None
+    base: str = SMALL
+
+    def __str__(self) -> str:
+        return f"{self.experiment}/{self.name}"
+
+    def file(self, folder: Path, suffix: str = "json") -> Path:
+        return folder / f"{self.experiment}-{self.name}.{suffix}"
+
+
+ARMS = [
+    Arm("extraction", "base", "135M base, three examples in its prompt", "few-shot"),
+    *(Arm("extraction", f"tagger-{site}", f"tagger, {site} alone", "tagger", site) for site in MAIN_SERVICES),
+    Arm("extraction", "tagger-pooled", "tagger, pooled", "tagger"),
+    *(Arm("extraction", site, f"135M, {site} alone", source=site, config=AUTOMATIC) for site in MAIN_SERVICES),
+    Arm("extraction", "federated", "135M, federated", config=AUTOMATIC),
+    Arm("extraction", "pooled", "135M, pooled", source="pooled", config=AUTOMATIC),
+    Arm("extraction", "large", "1.7B, federated for one epoch", config=ONE_EPOCH, base=LARGE),
+    Arm("request", "tagger-pooled", "tagger, pooled", "tagger"),
+    Arm("request", "federated", "135M, federated by the README's request"),
+    Arm("notes", "base", "135M base", "zero-shot"),
+    Arm("notes", "retrieved", "note of the most similar dialogue, pooled", "retrieval"),
+    Arm("notes", "federated", "135M, federated for two epochs", config=TWO_EPOCHS),
+]
+
+
+def task_of(experiment: str, data: Path, is_quick: bool) -> Task:
+    split, site_rows, test_rows = EXPERIMENTS[experiment]
+    return replace(split(data, 10, 6), max_new_tokens=8) if is_quick else split(data, site_rows, test_rows)
+
+
+def few_shot_prompt(task: Task, row: Row) -> list[dict[str, Any]]:
+    """Put three training rows of the same service before the question."""
+    *messages, question = task.prompt(row)
+    for example in random.Random(SEED).sample([one for one in task.pooled if one["service"] == row["service"]], 3):
+        messages += [task.prompt(example)[-1], {"role": "assistant", "content": example["slots"]}]
+    return [*messages, question]
+
+
+def base_answers(arm: Arm, task: Task) -> list[str]:
+    answerer = Answerer(AutoModelForCausalLM.from_pretrained(arm.base), AutoTokenizer.from_pretrained(arm.base))
+    prompts = [few_shot_prompt(task, row) if arm.method == "few-shot" else task.prompt(row) for row in task.tests]
+    texts = answer_all(answerer, dict(enumerate(prompts)), task.max_new_tokens).texts
+    return [texts[number] for number in range(len(prompts))]
+
+
+def session_result(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
+    """Train and then answer. The model is stored in between, so that an interruption does not lose it."""
+    facts, export = arm.file(folder, "trained"), arm.file(folder, "model")
+    if not facts.exists():
+        shutil.rmtree(export, ignore_errors=True)
+        store(facts, train(task, arm.base, arm.config, export))
+    log("generating")
+    model: Any = federated.load(export)
+    rows = [{name: row[name] for name in task.declaration.inputs} for row in task.tests]
+    answers = [row[model.target] for row in model.predict(rows, max_new_tokens=task.max_new_tokens)]
+    return {**json.loads(facts.read_text()), "answers": answers}
+
+
+def measure(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
+    if arm.source:
+        task = replace(task, sites={arm.source: task.sites.get(arm.source, task.pooled)})
+    if arm.method == "session":
+        return session_result(arm, task, folder)
+    if arm.method in ("zero-shot", "few-shot"):
+        return {"answers": base_answers(arm, task)}
+    return {"answers": baselines.tagged(task) if arm.method == "tagger" else baselines.retrieved(task)}

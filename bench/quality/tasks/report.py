@@ -1,0 +1,90 @@
+"""Scores the stored answers of the arms, and writes the tables. Intervals count a dialogue as one observation."""
+
+import json
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from federated._comparison.training import numbered
+from federated._results.answer_scores import answer_measures, is_exact
+from federated._results.scoring.measures import LABELS, Figure, Measure, difference, share
+from lib.published import record
+
+from quality.tasks.arms import ARMS
+from quality.tasks.data import Task, service_share
+
+# The pairs of arms whose difference is reported.
+COMPARISONS = {
+    "extraction": [
+        *(("federated", rival) for rival in ("north", "south", "west", "pooled", "tagger-pooled")),
+        ("large", "tagger-pooled"),
+    ],
+    "request": [("federated", "tagger-pooled")],
+    "notes": [("federated", "base"), ("federated", "retrieved")],
+}
+
+
+def cell(figure: Figure) -> str:
+    value, low, high = ("?" if part is None else f"{100 * part:.1f}" for part in figure.values())
+    return f"{value} ({low} to {high})"
+
+
+class Report:
+    def __init__(self, experiment: str, task: Task, folder: Path) -> None:
+        self.experiment, self.task, self.folder = experiment, task, folder
+        arms = [arm for arm in ARMS if arm.experiment == experiment and arm.file(folder).exists()]
+        self.titles = {arm.name: arm.title for arm in arms}
+        self.results = {arm.name: json.loads(arm.file(folder).read_text()) for arm in arms}
+        self.groups = numbered([row[task.group] for row in task.tests])
+        self.expected = [row[task.declaration.target] for row in task.tests]
+
+    def scores(self, answers: list[str]) -> dict[str, Measure]:
+        cases = [(answer, [expected]) for answer, expected in zip(answers, self.expected, strict=True)]
+        return answer_measures(cases, self.groups)
+
+    def own_mixes(self, answers: list[str]) -> dict[str, Any]:
+        """Weight the exact matches by each site's shares of the services."""
+        exact, services = np.array(list(map(is_exact, answers, self.expected))), [r["service"] for r in self.task.tests]
+        mixes = {}
+        for site in self.task.sites:
+            weights = np.array([service_share(site, one) / services.count(one) for one in services])
+            # The weights then add up to the effective number of rows.
+            weights *= weights.sum() / np.square(weights).sum()
+            mixes[f"mix of {site}"] = share(exact * weights, weights, self.groups)
+        return mixes
+
+    def table(self, name: str, arms: Mapping[str, Mapping[str, Measure]]) -> str:
+        metrics = list(max(arms.values(), key=len))
+        rows = {self.titles[arm]: {key: one.figure for key, one in own.items()} for arm, own in arms.items()}
+        for arm, rival in COMPARISONS[self.experiment]:
+            if arm in arms and rival in arms:
+                shared = arms[arm].keys() & arms[rival].keys()
+                title = f"*{self.titles[arm]}* minus *{self.titles[rival]}*"
+                rows[title] = {key: difference(arms[arm][key], arms[rival][key]) for key in shared}
+        cells = [[title, *(cell(own[key]) if key in own else "" for key in metrics)] for title, own in rows.items()]
+        return record(self.folder, f"tasks-{name}", ["%", *(LABELS.get(key, key) for key in metrics)], cells)
+
+    def tables(self) -> Iterator[str]:
+        if not (answers := {arm: result["answers"] for arm, result in self.results.items()}):
+            return
+        yield self.table(self.experiment, {arm: self.scores(own) for arm, own in answers.items()})
+        if self.experiment == "extraction":
+            yield self.table("mixes", {arm: self.own_mixes(own) for arm, own in answers.items()})
+
+    def sessions(self) -> Iterator[list[Any]]:
+        for arm, result in self.results.items():
+            if session := result.get("session"):
+                config, title = session["config"], f"{self.experiment}: {self.titles[arm]}"
+                unit = "steps" if config.get("local_steps") else "epochs"
+                rounds = f"{session['total_rounds']} of {config[f'local_{unit}']} {unit}"
+                # Version 1 is the untrained adapter.
+                published = session["result_version"] - 1
+                yield [title, rounds, config["learning_rate"], published, round(result["CPU seconds"] / 60)]
+
+
+def write_report(tasks: Mapping[str, Task], folder: Path) -> str:
+    reports = [Report(experiment, task, folder) for experiment, task in tasks.items()]
+    head = ["session", "rounds", "learning rate", "published round", "CPU minutes of all sites"]
+    sessions = record(folder, "tasks-sessions", head, [row for report in reports for row in report.sessions()])
+    return "\n\n".join([*(table for report in reports for table in report.tables()), sessions])

@@ -1,0 +1,86 @@
+"""Trains a declared task with a real coordinator and a process of fed join for each site."""
+
+import csv
+import json
+import os
+import re
+import shutil
+import ssl
+import urllib.request
+from collections.abc import Mapping
+from contextlib import ExitStack
+from dataclasses import asdict
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import psutil
+from federated._client.run import Run
+from federated._commands import run as fed
+from federated._serve import http, tokens
+from federated._serve.network import free_port
+from federated._study.consortium import Consortium
+
+from quality.stored import log
+from quality.tasks.data import SEED, Row, Task
+
+TREE = Path(__file__).resolve().parents[3]
+WORKLOAD = "task"
+
+
+def write_site(file: Path, task: Task, rows: list[Row]) -> str:
+    with file.open("w", newline="", encoding="utf-8") as out:
+        writer = csv.DictWriter(out, [task.group, *task.declaration.columns], extrasaction="ignore")
+        writer.writeheader()
+        writer.writerows(rows)
+    return str(file)
+
+
+def post_readme_request(stack: ExitStack, consortium: Consortium) -> Run:
+    """Send the body of the README's request through nginx, and PostgREST or else the tests' stand-in for it."""
+    coordinator, port = consortium.coordinator, free_port()
+    if not http.find("postgrest"):
+        programs = shutil.copytree(TREE / "test/http", coordinator.folder / "stand-in")
+        stack.callback(shutil.rmtree, programs)
+        (programs / "postgrest").symlink_to("postgrest-standin")
+        os.environ["PATH"] += f":{programs}"
+    stack.enter_context(http.serving(coordinator, coordinator.tls, "127.0.0.1", port))
+    (body,) = re.findall(r"federated/sessions\".*? -d '(.*?)'", (TREE / "README.md").read_text(), re.DOTALL)
+    headers = {"Authorization": f"Bearer {tokens.lasting_token(coordinator)}", "Content-Type": "application/json"}
+    request = urllib.request.Request(f"https://127.0.0.1:{port}/api/v1/federated/sessions", body.encode(), headers)
+    tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=coordinator.tls / "ca.pem"))
+    with urllib.request.build_opener(urllib.request.ProxyHandler({}), tls).open(request) as response:
+        return Run(consortium.server, json.load(response)["id"])
+
+
+def cpu_seconds(consortium: Consortium) -> float:
+    sites = (psutil.Process(process.pid) for process in consortium.sites.values())
+    return float(sum(sum(one.cpu_times()[:2]) for site in sites for one in (site, *site.children(recursive=True))))
+
+
+def has_passed(run: Run, number: int) -> bool:
+    (row,) = run.server._way.rows("sessions", id=run.id)
+    return bool(row["current_round"] > number or row["status"] in ("completed", "failed", "cancelled"))
+
+
+def train(task: Task, base: str, config: Mapping[str, Any] | None, export: Path) -> dict[str, Any]:
+    """Run a session, export its result, and return its document. Without a config, send the README's request."""
+    with ExitStack() as stack:
+        consortium = Consortium(stack, WORKLOAD)
+        consortium.server.create(WORKLOAD, "chat", base=base, group=task.group, **asdict(task.declaration))
+        files = {site: [write_site(consortium.folder / f"{site}.csv", task, rows)] for site, rows in task.sites.items()}
+        consortium.join(files, fed)
+        before = cpu_seconds(consortium)
+        if config is None:
+            run = post_readme_request(stack, consortium)
+        else:
+            settings = {"auto_settings": True, "seed": SEED, **config}
+            run = consortium.start(settings.pop("rounds"), settings)
+        for number in range(1, run.document["total_rounds"] + 1):
+            consortium.wait_until(partial(has_passed, run, number))
+            log(f"round {number}, after {cpu_seconds(consortium) - before:,.0f} CPU seconds")
+        seconds = cpu_seconds(consortium) - before
+        consortium.follow(run)
+        # The sites' held-out rows choose this version, and the test rows choose nothing.
+        run.best().save(export, format="merged")
+        return {"CPU seconds": seconds, "session": run.document}
