@@ -178,7 +178,7 @@ def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
             unexplained.append((case, rest))
     assert not unexplained[:5]
     assert seen == set(corrections(case))
-    pages = ("reference/policy.md", "validation.md", "reference/tenants.md")
+    pages = ("reference/policy.md", "validation.md", "reference/upgrades.md")
     manual = "".join((TREE / "docs" / page).read_text() for page in pages)
     assert [words for words in seen if words not in manual] == []
 
