@@ -489,7 +489,7 @@ def main() -> int:
     for name in reference.forgotten():
         differences += 1
         print(f"no page of docs/reference lists {name}")
-    rejections = (PAGES / "protocol.md").read_text().split("## Rejections")[1].split("\n## ")[0]
+    rejections = (TOP / "docs/dev/protocol.md").read_text().split("## Rejections")[1].split("\n## ")[0]
     for word in [
         *reference.wrong_words((PAGES / "events.md").read_text(), LOGGED),
         *reference.wrong_words(rejections, REFUSED),

@@ -43,7 +43,7 @@ def read_file(recipe_name, file, columns=COLUMNS):
 
 
 def bin_sizes(sums, classes):
-    """Return the rows in each occupied score bin, by the slot layout in docs/reference/validation.md."""
+    """Return the rows in each occupied score bin, by the slot layout in docs/dev/statistics.md."""
     first, sizes = 104 + 3 * classes, Counter()
     for slot, count in sums.items():
         if int(slot) >= first:
