@@ -81,6 +81,6 @@ part_docs() {
 	"$top/bench/publish" --check || status=$?
 	with_default_server sql-page /usr/bin/python3 -B "$top/test/docs/test_sql_page.py" || status=$?
 	use_new_node || status=$?
-	"$top/test/docs/page" "$top/README.md" "$top"/docs/*.md "$top"/docs/reference/upgrades.md || status=$?
+	"$top/test/docs/page" "$top/README.md" "$top"/docs/*.md "$top"/docs/reference/{groups,scaling,upgrades}.md || status=$?
 	return "$status"
 }
