@@ -1,5 +1,5 @@
 # Real Islands learn digits in each encoding of updates: how good the model becomes, and what they have sent. The
-# table is that of docs/algorithms.md, which has more of both (FEDERATED_TEST_SLOW).
+# table is that of bench/quality.md, which has more of both (FEDERATED_TEST_SLOW).
 use strict;
 use warnings;
 
