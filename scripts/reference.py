@@ -369,7 +369,7 @@ class Reference:
         names = grouped(
             (e["name"], ["GET or POST" if e["reads"] else "POST, with status 201" if "with 201" in e["description"] else "POST"]) for e in mirrors
         )
-        return table(["method", "functions"], *([*method, code_list(group)] for method, group in sorted(names.items())))
+        return [f"- **{method}:** {code_list(group)}" for (method,), group in sorted(names.items())]
 
     def difference(self, endpoint: Row) -> str:
         """Return the part of an endpoint's description that its SQL function lacks."""
