@@ -9,6 +9,15 @@ import pandas as pd
 from quality.sources import HOSPITALS, NIH_SITES
 
 THREE_SITES = ("north", "south", "west")
+TITLES = {
+    "adult": "Adult",
+    "concrete": "Concrete",
+    "gusto": "GUSTO-I",
+    "heart": "Heart Disease",
+    "houses": "house sales",
+    "motorcycle": "motorcycle claims",
+    "taiwan": "Taiwan credit",
+}
 
 
 @dataclass

@@ -24,6 +24,20 @@ WAYS = {
     "private": f"federated, with epsilon {EPSILON}",
     "pooled": "pooled",
 }
+SETTINGS_TITLES = {
+    "defaults": "the recipe's defaults",
+    "promised": "3 epochs a round",
+    "fedprox": "FedProx",
+    "momentum": "server momentum",
+    "fast": "short rounds",
+    "auto": "automatic settings",
+    "auto-seed-2": "second seed",
+    "auto-fedprox": "FedProx with automatic settings",
+    "small-batches": "small batches",
+    "large-batches": "large batches",
+    "frozen-a": "frozen A matrices",
+    "few-weights": "adapter of rank 1",
+}
 EXACT, ACCURACY, LOSS = "exact answers, %", "token accuracy, %", "loss"
 RESAMPLES = 2000
 
@@ -36,7 +50,7 @@ def load(folder: Path) -> Results:
 
 def title(arm: Arm) -> str:
     way = WAYS[arm.way.partition("-")[0]].format(arm.site)
-    return way if arm in ORDER else f"{way} ({arm.settings})"
+    return way if arm in ORDER else f"{way} ({SETTINGS_TITLES[arm.settings]})"
 
 
 def terms(result: Mapping[str, Any], metric: str, site: str = "") -> Any:
@@ -85,7 +99,7 @@ def by_site(results: Results, task: str, metric: str) -> Table:
 
 def by_settings(results: Results, task: str) -> Table:
     rows = [
-        [f"`{arm.settings}`", one["rounds"], cell(estimate(one, EXACT)), f"{estimate(one, LOSS)[0]:.3f}"]
+        [SETTINGS_TITLES[arm.settings], one["rounds"], cell(estimate(one, EXACT)), f"{estimate(one, LOSS)[0]:.3f}"]
         for arm, one in results.items()
         if arm.task == task and arm.way in ("federated", "private")
     ]
@@ -99,7 +113,7 @@ def drift(results: Results) -> Table:
         if arm.task == "small":
             cosines = {site["host_id"]: site["contribution"]["cosine"] for site in one["session"]["participants"]}
             mu = one["session"]["config"].get("proximal_mu", 0)
-            rows.append([f"`{arm.settings}`", mu, *(f"{cosines[site]:.2f}" for site in SITES["small"])])
+            rows.append([SETTINGS_TITLES[arm.settings], mu, *(f"{cosines[site]:.2f}" for site in SITES["small"])])
     return ["settings", "proximal_mu", *(f"cosine at {site}" for site in SITES["small"])], rows
 
 

@@ -95,9 +95,9 @@ def main() -> int:
         with psycopg.connect(cluster.dsn(), autocommit=True, options="-c max_parallel_workers_per_gather=0") as database:
             for name in TABLES[:1] if given.quick else TABLES:
                 split = getattr(datasets, name)(given.data / FOLDERS.get(name, name), np.random.default_rng(0))
-                results[name] = measure(database, split, 64, 5000)
+                results[datasets.TITLES[name]] = measure(database, split, 64, 5000)
                 if name == "heart":
-                    results["heart, linear"] = measure(database, split, 0, 10_000 if given.quick else 1_000_000)
+                    results["Heart Disease, linear"] = measure(database, split, 0, 10_000 if given.quick else 1_000_000)
     finally:
         cluster.close()
     show(given.results, "predict", results)

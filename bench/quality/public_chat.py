@@ -46,6 +46,16 @@ MODELS = (FIRST, *CORRECTIONS, PLAIN, NOISY_ADAPTER, REDACTED)
 # Two epochs of DP-SGD on the adapter's B matrices. A trained start has small gradients, so the clip norm is small too.
 ADAPTER_PRIVACY = {"learning_rate": 0.015, "sampling_rate": 0.1, "steps": 5, "clip_norm": 0.1}
 ADAPTER_ROUNDS, ADAPTER_SHARE = 4, 0.125
+TITLES = {
+    "real-1": "real queries, seed 1",
+    "real-2": "real queries, seed 2",
+    "real-3": "real queries, seed 3",
+    "mean of real": "real queries, mean",
+    "second-base": "distilgpt2, real queries",
+    "made-up": "distilgpt2, made-up queries",
+    "missing": "distilgpt2, some intents missing",
+    "replies": "free replies",
+}
 WAYS = ("start", "correction", "adapter", "noisy-adapter", "redacted")
 ORDER = [f"{start}/{way}" for start in STARTS for way in WAYS[:2]]
 ORDER += [f"{start}/adapter" for start in STARTS] + ["real-1/noisy-adapter", "real-1/redacted"]
@@ -190,7 +200,7 @@ def tables(folder: Path) -> Iterator[str]:
         name: fmean(own[name] for own in real) for name in MODELS if all(name in o for o in real)
     }
     rows = [
-        [start, *(f"{own[name]:.{3 if start == 'replies' else 1}f}" if name in own else "" for name in MODELS)]
+        [TITLES[start], *(f"{own[name]:.{3 if start == 'replies' else 1}f}" if name in own else "" for name in MODELS)]
         for start, own in figures.items()
         if own
     ]

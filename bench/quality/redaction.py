@@ -24,7 +24,7 @@ from quality.support import BASE, EXAMPLE, Examiner, Figures, Trial, messages_of
 
 SEED = 1
 # The control comes first: if it recites too little, both need more rounds.
-WAYS = ("control", "redacted")
+WAYS = {"control": "without redaction", "redacted": "with redaction"}
 # The sizes in full and with --quick. Each dialogue is cut to its first four exchanges.
 DIALOGUES, TEST_DIALOGUES, ROUNDS, TURNS = (100, 40), (10, 2), (9, 1), 8
 SAMPLES, MAX_NEW_TOKENS = (20, 4), 40
@@ -117,7 +117,7 @@ def main() -> int:
     choose_device(given.device)
     with sharing_bases():
         found = {way: figures_of(way, given) for way in ([given.arms] if given.arms else WAYS)}
-    rows = [[way, *(f"{own[name]:.3g}" for name in COLUMNS.values())] for way, own in found.items() if own]
+    rows = [[WAYS[way], *(f"{own[name]:.3g}" for name in COLUMNS.values())] for way, own in found.items() if own]
     summary = record(given.results, "dialogue-secrets", ["the last joint model", *COLUMNS], rows)
     control, redacted = map(found.get, WAYS)
     if not control or not redacted:

@@ -64,7 +64,7 @@ def main() -> None:
     given = start_run(common_parser(__doc__))
     head, rows = ["table, rows a site", "scikit-learn alone", "scikit-learn pooled", *CONFIGS], []
     for size, name, is_skewed in list(product(SITES, SKEWED_BY, (False, True)))[: 1 if given.quick else None]:
-        title = f"{name}, {size:,}, {'non-IID' if is_skewed else 'IID'}"
+        title = f"{datasets.TITLES[name]}, {size:,}, {'non-IID' if is_skewed else 'IID'}"
         rows.append([title, *measure(small_sites(name, given.data, size, is_skewed))])
         log(" | ".join(rows[-1]))
         report = record(given.results, "small-tables", head, rows)

@@ -32,6 +32,7 @@ ROUNDS, TABLES, SIZES = 10, 200, (60, 100)
 TOLERANCE = 1e-3
 Result = dict[str, Any]
 Config = dict[str, Any]
+TITLES = {"auto": "automatic settings", "defaults": "the recipe's defaults"}
 # No coordinator runs here, so the second arm spells out what auto_settings chooses for sites of both sizes.
 ARMS: dict[str, Config] = {
     "defaults": {},
@@ -156,7 +157,7 @@ def report(results: dict[str, list[Result]], arm: str, folder: Path) -> bool:
             are_met.append(rate.low <= sum(found) / len(found) <= rate.high)
             cells.append(f"{sum(found)} of {len(found)}{'' if are_met[-1] else ' (out of bounds)'}")
         lines.append([f"{rate.kind}: {rate.title}", *cells])
-    print(record(folder, f"verdict-{arm}", [f"arm `{arm}`", *(f"{rows} rows a site" for rows in SIZES)], lines))
+    print(record(folder, f"verdict-{arm}", [TITLES[arm], *(f"{rows} rows a site" for rows in SIZES)], lines))
     return all(are_met)
 
 
