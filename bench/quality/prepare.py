@@ -114,6 +114,8 @@ def conversions() -> Iterator[tuple[str, str, Callable[[Path], Any], str]]:
     google = "google-research-datasets/dstc8-schema-guided-dialogue on GitHub"
     for name in (f"dialogues_{number:03}.json" for number in (22, 23, 24, 27, 40, 41)):
         yield f"dialogues/{name}.xz", f"train/{name}", unchanged, google
+    for name in ("MTS-Dialog-TrainingSet.csv", "MTS-Dialog-ValidationSet.csv"):
+        yield f"mts-dialog/{name}", f"Main-Dataset/{name}", unchanged, "abachaa/MTS-Dialog on GitHub"
     yield "cuad/cuad.jsonl.xz", "CUADv1.json", cuad, "data.zip of TheAtticusProject/cuad on GitHub"
     yield "blood-cells", "PBC_dataset_normal_DIB", blood_cells, "Mendeley Data, doi:10.17632/snkd93bnjr.1"
 

@@ -23,6 +23,7 @@ from federated._commands import run as fed
 from federated._models.adapters import module_model
 from federated._results.correction import require_own_head
 from federated._site.consent.dry_run import DryRunTask, dry_run
+from federated._site.model.answers import AnswerSample
 from federated._site.model.install import installed
 from federated._site.site import open_site
 from federated._training import CORRECTION
@@ -316,3 +317,14 @@ def test_tenants_train_the_correction_under_secure_aggregation(sites, tmp_path):
     for config in ({"secure_aggregation": True}, {"algorithm": "scaffold"}, {"algorithm": "fed_buff"}):
         plain = sites.train(3, base_version=str(version.number), publish="last", **config).last()
         assert changed(weights_in(version), weights_in(plain)) == {"adapter"}
+
+
+def test_a_sites_answer_scores_follow_the_correction(start):
+    recipe, net = start
+    talks = [[{"role": "user", "content": asked}, {"role": "assistant", "content": said}] for asked, said in FAQ]
+    sample = AnswerSample(recipe, net, Examples([], talks, {}))
+    before = sample.figures()["chrf"]["value"]
+    for name, weight in net.named_parameters():
+        if CORRECTION in name and weight.is_floating_point():
+            weight.data.normal_(std=100)
+    assert sample.figures()["chrf"]["value"] < before

@@ -82,6 +82,7 @@ def test_three_companies_get_tuned_models_and_the_address_stays_at_the_bank(tria
     assert [row["round"] for row in rounds if {"token_accuracy", "exact_match"} <= row.keys()] == [0, 1, 2, 3]
     assert (session["name"], session["status"]) == ("Customer support fine-tune", "completed")
     assert "rare answers and identifiers: none detected" in said and "Forgetting: not tested" in said
+    assert "joint minus base" in said and "tuned minus base" in said
     assert Path("bank-new-answers.csv").read_text("utf-8-sig").startswith("question,answer,base,joint,tuned\n")
     for site in SERVICES:
         assert f'SYSTEM """You work for the {site}."""' in Path(f"{site}-model/Modelfile").read_text()

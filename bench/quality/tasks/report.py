@@ -9,8 +9,8 @@ import numpy as np
 from federated._comparison.training import numbered
 from federated._results.answer_scores import answer_measures, is_exact
 from federated._results.scoring.measures import LABELS, Figure, Measure, difference, share
-from lib.published import record
 
+from lib.published import record
 from quality.tasks.arms import ARMS
 from quality.tasks.data import Task, service_share
 
@@ -55,7 +55,7 @@ class Report:
         return mixes
 
     def table(self, name: str, arms: Mapping[str, Mapping[str, Measure]]) -> str:
-        metrics = list(max(arms.values(), key=len))
+        metrics = list(dict.fromkeys(key for own in arms.values() for key in own))
         rows = {self.titles[arm]: {key: one.figure for key, one in own.items()} for arm, own in arms.items()}
         for arm, rival in COMPARISONS[self.experiment]:
             if arm in arms and rival in arms:

@@ -1,6 +1,6 @@
 """Reduces the held-out losses of a model and its base to sums, from which the coordinator tests their difference.
 
-docs/reference/validation.md specifies the slots, and sql/install/decision/significance.sql reads them.
+docs/dev/statistics.md specifies the slots, and sql/install/decision/significance.sql reads them.
 """
 
 from __future__ import annotations

@@ -53,7 +53,7 @@ part_quality() {
 	FEDERATED_DATA=$data part_slow-quality | sed -E '/^1\.\.0 # SKIP (banking77|blood-cells):/d'
 }
 
-# Each benchmark is a test: that it runs and, except for finetune and public-chat, writes ratios with aims.
+# Each benchmark is a test: that it runs and, except for those of recipes, writes ratios with aims.
 part_bench() {
 	local status=0 names data=()
 	mapfile -t names < <("$top/bench/run" --list)
@@ -71,6 +71,11 @@ part_bench() {
 		"$top/bench/run" public-chat --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
 	else
 		skip "the benchmarks finetune and public-chat need the folders banking77 and dialogues in FEDERATED_DATA"
+	fi
+	if [ -d "${FEDERATED_DATA:-}/mts-dialog" ] && [ -d "$FEDERATED_DATA/dialogues" ]; then
+		"$top/bench/run" tasks --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
+	else
+		skip "the benchmark tasks needs the folders mts-dialog and dialogues in FEDERATED_DATA"
 	fi
 	return "$status"
 }
