@@ -205,3 +205,19 @@ def test_tenants_have_their_own_lists(shop, sites):  # noqa: F811
     assert models == ["base", "joint", "tuned"] and "Quorn" not in said
     shop.fed("leave", shop.name, "--tenant=a")
     assert not lists[0].exists()
+
+
+def test_the_warning_about_the_unit_waits_for_a_session_with_noise(shop, sites):  # noqa: F811
+    rows = (f"T{n // 2},Q{n},Yes" for n in range(200))
+    shop.file.write_text("\n".join(["ticket_id,question,answer", *rows, ",Q,No"]))
+    sites.workload = shop.name
+    log = sites.log(sites.join("unit-warning"))
+
+    def counts():
+        """Count the warnings on the consent screen, and those of the running site."""
+        return [part.count("Record-level privacy leaves such a row") for part in log.read_text().split(" has read ")]
+
+    sites.train(1)
+    assert counts() == [1, 0]
+    sites.train(1, dp_mode="record", dp_sigma=2)
+    assert counts() == [1, 1]

@@ -126,6 +126,7 @@ class SiteData:
         self.members: dict[str, MemberData] = {}
         self.last_announced: object = None
         self.last_losses: set[str] = set()
+        self.deferred_warnings: list[str] = []
         # The state of the file and the answers at the last reading.
         self.last_source: object = None
         self.declared_samples: int | None = None
@@ -268,9 +269,16 @@ class SiteData:
         identity, text = self.announcement()
         if identity != self.last_announced:
             say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")
-            say(*self.largest.reading.sheet.warnings if len(self.members) == 1 else ())
+            self.announce_warnings()
         self.last_announced = identity
         self.record_new_rows()
+
+    def announce_warnings(self) -> None:
+        """Print the last reading's warnings. Those about the unit of privacy wait for a task with noise."""
+        warnings = self.largest.reading.sheet.warnings if len(self.members) == 1 else []
+        if not self.site.settings.is_always_noisy:
+            self.deferred_warnings = list(filter(units.is_about_unit, warnings))
+        say(*(line for line in warnings if line not in self.deferred_warnings))
 
     def record_new_rows(self) -> None:
         """Judge each member's new rows, and tell the owner what has been found since the last reading."""
@@ -360,6 +368,9 @@ class SiteData:
         if data is None or data.changes:
             return False
         self.journal(task["FED_SESSION"], [data])
+        if is_private(task):
+            say(*self.deferred_warnings)
+            self.deferred_warnings = []
         data = data.for_task(task)
         turn = Turn(self.site.settings, data.member.folder, data.recipe, data.reading, task)
         turn.check()

@@ -34,6 +34,11 @@ def promises_conversations(task: Mapping[str, str]) -> bool:
     return bool((document.get("record_privacy") or {}).get("unit") == "conversation")
 
 
+def is_about_unit(warning: str) -> bool:
+    """Return whether a reader's warning concerns only the sessions with record-level privacy."""
+    return "record-level privacy" in warning.lower()
+
+
 def with_unit(settings: Settings, key: str) -> Settings:
     return replace(settings, layout={**(settings.layout or {}), UNIT: key})
 
