@@ -105,12 +105,22 @@ def join(url: str, code: str, request: Request) -> None:
         finish_leaving(sibling)
     data.accept()
     # Tenants trust each other. fed status says if there are keys of other sites to verify.
-    if site.settings.tenants is None:
+    if site.settings.tenants is None and expects_secure_aggregation(site.settings):
         say(
             f"Next step, when all sites have joined: run fed keys {site.name} in another terminal, and check that the"
             f" other sites see the same eight words. Until then, {site.name} declines sessions with secure aggregation."
         )
     start(data, request)
+
+
+def expects_secure_aggregation(settings: Settings) -> bool:
+    """Return whether the workload or the site's terms ask for it. A session that alone does so names fed keys."""
+    gate = Gate(settings)
+    return (
+        bool(settings.training.get("config", {}).get("secure_aggregation"))
+        or "secure_aggregation" in gate.rules.get("require", ())
+        or any(one.action == "mask" for one in gate.contents.values())
+    )
 
 
 def resume(site: Site, request: Request) -> None:
@@ -363,7 +373,7 @@ def ask_consent(data: SiteData, request: Request) -> bool:
 
 
 def confirm_values(data: SiteData, request: Request) -> bool:
-    """Ask about each warning, which is easily overlooked on the long screen. Without a terminal it stays a warning."""
+    """Ask about each warning, which is easily overlooked on the screen. Without a terminal it stays a warning."""
     answers = {"values": "yes"}
     for warning in data.largest.reading.sheet.warnings if request.confirm else ():
         request.settle(Question("values", f"{warning} Use the values as they are?", ["yes", "no"], "yes"), answers)
