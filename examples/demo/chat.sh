@@ -132,7 +132,8 @@ run_chat() {
 	say "Three shops join, each with made-up tickets of one kind. Four of north's have $chat_planted. North sees:"
 	for site in $chat_sites; do chat_join "$site"; done
 	chat_wait_for_sites
-	sed -n -e '1,/^$/s/^/    /p' -e 's/^  \(Redacted\|Rare phrases\)/    \1/p' "$work/north/log"
+	sed -n -e '/ has read /q' -e '1,/^$/s/^/    /p' -e 's/^Warning: /    &/p' \
+		-e 's/^  \(Your file\|Redacted\|Rare phrases\)/    \1/p' "$work/north/log"
 	chat_train "$1"
 	say "Answers after training:"
 	chat_ask

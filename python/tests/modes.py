@@ -184,6 +184,7 @@ MODES = [
         {
             **SITE_DATA,
             **all_of(REFUSED, "--resume site", "--accept-changes", "--address a"),
+            "--share counts": "Sent in each evaluation: .*counts or sums.*\nSent when you agree",
             "--dry-run": "You have not joined",
             "--background": "as a service",
         },

@@ -73,6 +73,7 @@ def received_by_island(sql, workload, site, runs):
 def check_screen(screen, sql, workload, site, runs):
     """Assert that each Island of a site has sent what its screen says, and nothing else. The runs are unmasked."""
     lines = [line.strip() for line in screen.splitlines()]
+    is_dry_run = "Tensors:" in lines
 
     def listed(pattern):
         return contents_in(" ".join(line for line in lines if re.match(pattern, line)))
@@ -88,6 +89,8 @@ def check_screen(screen, sql, workload, site, runs):
         revealing = found & {"counts", "hessian"}
         if any(name.startswith("metric ") and name != "metric loss" for name in found):
             revealing.add("metrics")
-        assert (listed(".* reveal .* label counts: ") & sent) - OCCASIONAL == revealing, screen
-        assert ("each tenant's exact label counts" in screen) == (has_tenants and not revealing), screen
+        # The short screen does not say what reveals label counts that it lists as sent, or what is not sent.
+        if is_dry_run or "labels" not in sent:
+            assert (listed(".* reveal .* label counts: ") & sent) - OCCASIONAL == revealing, screen
+        assert ("each tenant's exact label counts" in screen) == (is_dry_run and has_tenants and not revealing), screen
         assert not (revealing and "labels" in not_sent), screen

@@ -326,9 +326,7 @@ def test_a_site_compares_and_uses_its_tuned_model(
     name, home = clinic.name, clinic.home
     patients(clinic.file, 700)
     clinic.start(*clinic.invitation(["--use", "tuned"]), "--yes")
-    assert (
-        "also trains a model on your data alone and tunes each new version. This takes about " in clinic.log.read_text()
-    )
+    assert "Comparing with training alone takes about " in clinic.log.read_text()
     assert "not ready yet" in clinic.fed("export", name, tmp_path / "out", "--as", "merged", status=1)
     version = clinic.train()
     clinic.until(lambda: "See fed status" in clinic.log.read_text())
@@ -386,9 +384,9 @@ def test_a_site_that_joined_earlier_stays_as_it_is(joined: Clinic) -> None:  # n
     home.models.mkdir()
     (home.models / "newest.json").write_text(json.dumps({"version": 7, "folder": "model-7", "use": "ask it"}))
     for command in (resume, ["join", *joined.invitation([]), "--yes"]):
-        assert "trains a model on your data alone" not in joined.fed(*command) and not compare.pending_comparisons(
-            joined.site
-        )
+        said = joined.fed(*command)
+        assert "trains a model on your data alone" not in said and "Comparing with training alone" not in said
+        assert not compare.pending_comparisons(joined.site)
     assert "also trains a model on your data alone" in joined.fed(
         *resume, "--compare", "yes"
     ) and compare.pending_comparisons(joined.site)

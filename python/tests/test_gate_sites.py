@@ -59,7 +59,10 @@ class Consortium:
         return self.owner.folder / f"{name}.log"
 
     def check_screen(self, name, *runs, screen=None):
-        check_screen(screen or self.log(name).read_text(), self.owner.sql, self.workload, name, runs)
+        """Check the given screen, or else both the one that the site agreed to and that of a dry run."""
+        dry_run = ("join", "--resume", name, "--dry-run")
+        for text in [screen] if screen else [self.log(name).read_text(), self.owner.fed(*dry_run)]:
+            check_screen(text, self.owner.sql, self.workload, name, runs)
 
     def until(self, condition):
         while_running(self.processes, condition)
@@ -352,7 +355,8 @@ def test_yes_turns_on_no_counts_at_a_site_of_0_4_0(idle):
     idle.redefine(age={"range": [0, 120]})
     screen = idle.fed("join", "--resume", idle.name, "--yes")
     assert idle.events("agreed")[-1]["changes"] and "Sent in each evaluation" in screen
-    assert "Not sent: counts or sums" in screen
+    assert "counts or sums" not in screen
+    assert "Not sent: counts or sums" in idle.fed("join", "--resume", idle.name, "--dry-run")
     assert Gate(idle.site.settings).contents.keys() & {"counts", "validation", "missing", "labels"} == {"labels"}
 
 
@@ -388,10 +392,10 @@ def test_consent_stores_how_openly_a_content_is_sent(idle, key, strict, relaxed)
     assert Gate(idle.site.settings).rules[key] == relaxed
 
 
-def test_the_screen_leads_with_a_summary_and_all_warnings(idle):
+def test_a_dry_run_leads_with_a_summary_and_all_warnings(idle):
     idle.file.write_text("age,dose,ill\n" + "".join(f"{20 + n % 70},{n / 10},yes\n" for n in range(200)))
     first, details = idle.fed("join", *idle.invitation(), "--dry-run").split("\n\n", 1)
-    assert len([line for line in first.splitlines() if not line.startswith("Warning: ")]) <= 10, first
+    assert len([line for line in first.splitlines() if not line.startswith("Warning: ")]) <= 12, first
     for phrase in ("trains a small network", "Sent in each round: weights", "The coordinator can see your updates"):
         assert phrase in first
     assert 'Warning: all examples have the label "yes"' in first and first.count("Warning: ") > 1

@@ -289,7 +289,7 @@ def test_a_site_never_holds_two_copies_of_its_base_model(in_4bit, clinic, worklo
     monkeypatch.setattr(compare, "ends_with_this", lambda _: None)
     with suppress(EOFError):
         commands.run(["join", *clinic.invitation(["--use", "tuned", "--device", "cpu"]), "--yes"])
-    assert "Peak memory, measured: loading" in clinic.capsys.readouterr().out
+    assert "GB of memory" in clinic.capsys.readouterr().out
     assert [run.status for run in runs] == ["completed"] * 2 and len(counts) >= 6 and set(counts) == {1}
     model = installed(clinic.home.models)
     assert "joint" in model and "metrics" in model["held_out"] and not compare.pending_comparisons(clinic.site)

@@ -85,9 +85,9 @@ def test_four_hospitals(cluster, url, tmp_path, capsys):  # noqa: F811
     assert sum((row[13] != "0") == (row[14] == "yes") for row in rows) / len(rows) > 0.78
 
 
-def check_journal(lines, screen):
+def check_journal(lines, screen, dry_run):
     """Everything that a site sent, against what its consent screen said."""
-    (not_sent,) = [line for line in screen.splitlines() if "Not sent: " in line]
+    (not_sent,) = [line for line in dry_run.splitlines() if "Not sent: " in line]
     assert all(label in not_sent for label in ("the number of examples used", " metrics,", "count of each label"))
     assert "protects one row: epsilon 3 over all sessions" in screen and "Secure aggregation: yes." in screen
     assert [line["told"] for line in lines if line["event"] == "agreed"] == [{}]
@@ -143,7 +143,9 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
         screens = [said(site) for site in sites]
     for (host_id, folder), screen in zip(folders.items(), screens, strict=True):
         journal = folder / "federated" / host_id / "journal"
-        check_journal([json.loads(line) for line in journal.read_text().splitlines()], screen)
+        monkeypatch.setenv("XDG_DATA_HOME", str(folder))
+        dry_run = here("join", "--resume", host_id, "--dry-run")
+        check_journal([json.loads(line) for line in journal.read_text().splitlines()], screen, dry_run)
     assert "epsilon 3 over all sessions (delta 1e-05), of which 3.00 is spent" in here("status", host_id)
     assert "epsilon 5 per row, of which 3.00" in here("join", "--resume", host_id, "--dry-run", "--max-epsilon", "5")
     assert '"ward" is epsilon 3 per row, of which 3.00' in here(

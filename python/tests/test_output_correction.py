@@ -275,7 +275,8 @@ def test_sessions_in_both_orders_and_a_kill(sites, tmp_path):  # noqa: F811
     owner.file = write("tickets.jsonl", [(f"{n} {asked}", said) for n in range(40) for asked, said in TICKETS])
     sites.join(name)
     screen = " ".join(sites.log(name).read_text().split())
-    assert "trains only a correction" in screen and "They cover all of your examples' answers" in screen
+    assert "trains only a correction" in owner.fed("join", "--resume", name, "--dry-run")
+    assert "They cover all of your examples' answers" in screen
 
     def train(version, **config):
         run = sites.train(1, base_version=str(version.number), **{"publish": "last", **config})

@@ -263,7 +263,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     said, same = clinic.ask()
     assert f"is out of date: {change}" in said and same == answers
     clinic.start("--resume", name, "--yes")
-    assert "The model will see:" in clinic.log.read_text()
+    assert "Sent in each round: weights" in clinic.log.read_text()
     clinic.until(lambda: "out of date" not in clinic.ask()[0])
     assert clinic.ask()[1] == answers and "and is running." in clinic.fed("status")
     fifth = clinic.train(make_current="always")
@@ -448,7 +448,8 @@ def test_a_policy_is_checked_and_shown(joined: Clinic, tmp_path: Path) -> None:
     policy.write_text('{"metrics": ["loss"]}')
     joined.fed(*resume, "--policy", policy)
     said = joined.fed(*join, "--yes")
-    assert "Sent in each evaluation: metrics (loss).\n" in said and "Not sent: the number of steps" in said
+    assert "Sent in each evaluation: metrics (loss).\n" in said and "the number of steps" not in said
+    assert "Not sent: the number of steps" in joined.fed(*resume, "--dry-run")
     assert f"Your policy in {policy} applies" in said
 
 

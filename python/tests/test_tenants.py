@@ -149,7 +149,7 @@ def test_the_manual(page: Page) -> None:
     assert "--max-islands 100" in page.blocks[0] and "--by COLUMN\n" in page.run_next_block()
     screen = page.run_next_block()
     assert "Tenants by tenant_id: 8 with 480 examples, 1 skipped." in screen and 'Tenant "tiny": found only 1' in screen
-    assert "Columns used: replies, hours, escalated.\n  Columns not used: none." in screen
+    assert "Columns used: replies, hours, escalated.\n" in screen and "Columns not used" not in screen
     assert "completed" in page.run_next_block()
     site = open_site("acme")
     page.until(lambda: (site.folder.models / "newest.json").exists() and not pending_comparisons(site))

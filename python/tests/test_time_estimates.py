@@ -59,5 +59,8 @@ def test_only_a_declared_task_skips_a_long_comparison(
     (data := SiteData(site)).read()
     lifecycle.ask_consent(data, SimpleNamespace(options={"--compare": option}, dry_run=False, confirm=None, yes=True))
     printed = capsys.readouterr().out
-    assert site.settings.compare == compares and f"pass --compare {'no' if compares else 'yes'}." in printed
+    assert (
+        site.settings.compare == compares
+        and ("--compare no skips it" if compares else "pass --compare yes.") in printed
+    )
     assert ("A round takes about 2.5 hours" in printed) == (seconds == 9000) and "Disk space: up to" in printed

@@ -190,7 +190,7 @@ def test_a_site_that_has_not_agreed_sends_no_counts(study, fed):
     sent = [line for line in open_site("v-west").journal.events() if line["event"] == "sending"]
     assert "sums" in sent[0]["metrics"] and "sums" not in sent[-1]["metrics"]
     assert "v-west has not agreed to validation" in fed("model", "validate", NAME, "--folds=3", status=1)
-    assert "Counts can reveal single rows" in restart("--share=all", "--yes", "--max-evaluations=19")
+    assert "counts or sums that can reveal single rows" in restart("--share=all", "--yes", "--max-evaluations=19")
     dry_run = ["model", "validate", NAME, "--at=v-west", "--dry-run", "--dsn", study.creator.dsn]
     while_running(study.sites.values(), lambda: commands.run(dry_run) == 0)
     left, sessions = 19 - evaluations_this_year(open_site("v-west").folder), len(study.creator.runs())

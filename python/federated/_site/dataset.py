@@ -31,6 +31,7 @@ CONNECTION = ("PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGOPTIO
 # On the coarsest file systems, two writes within so many seconds can get the same time.
 TIMESTAMP_RESOLUTION = 2
 MAX_MISSING_COLUMNS = 100
+ALL_COLUMNS_USED = "Columns not used: none."
 
 
 def is_query(file: str | Path) -> bool:
@@ -169,5 +170,6 @@ def account(sheet: Sheet, examples: Examples) -> Iterator[str]:
     # A custom recipe may take its columns without asking the sheet for them.
     if used := [column for column in sheet.columns if column in found]:
         unused = [column for column in sheet.columns if column not in found]
-        lines += [f"Columns used: {', '.join(used)}.", f"Columns not used: {short_list(unused) or 'none'}."]
+        lines.append(f"Columns used: {', '.join(used)}.")
+        lines.append(f"Columns not used: {short_list(unused)}." if unused else ALL_COLUMNS_USED)
     return map(one_line, lines)

@@ -179,7 +179,7 @@ class NoteFinder:
         self.doubt(question, f"{fact} They are left out. {remedies}", shown)
 
     def doubt(self, question: Question, problem: str, shown: str) -> None:
-        """Keep the quoted messages out of the warning, which is logged. The consent screen shows them below it."""
+        """Keep the quoted messages out of the warning, which is logged. The consent screen shows them as a note."""
         self.sheet.doubt(question, problem)
         self.sheet.notes.append(shown)
 

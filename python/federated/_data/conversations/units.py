@@ -20,6 +20,9 @@ COUNTED = "counted"
 # Whether the site's --group joins rows that version 0.8.0 had taken for whole conversations.
 GROUP_JOINS = f"{DECIDED}group-joins"
 
+EACH_ROW = "If each row is a whole conversation, add --answer conversation=none."
+NO_UNIT_NOTE = f"No column identifies a conversation, so any epsilon is for one row. {EACH_ROW}"
+
 
 def fit_key(unit: str) -> str:
     """Return the key of the decision on whether a member's rows agreed with a unit when they were first read."""

@@ -9,7 +9,7 @@ from typing import Any
 
 from ..._text import epsilon_text
 from ...errors import FederatedError
-from ..consent import policy, wording
+from ..consent import forms, policy, wording
 from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
@@ -31,7 +31,9 @@ def account_lines(settings: Settings, found: Mapping[str, Any], unit: str) -> It
     if not settings.has_record_privacy:
         extent = f"up to {extent} with dp_mode record in this workload"
         replaces_noise = policy.demands_noise(policy.in_force(settings))
-    yield wording.guarantee(unit, extent, found)
+    guarantee = wording.guarantee(unit, extent, found)
+    # The consent screen's summary has only the protections that hold in every session.
+    yield forms.summary(guarantee) if settings.is_always_noisy else guarantee
     yield from wording.warnings(settings, found["epsilon"], replaces_noise)
     if found["site_epsilon"]:
         yield from wording.site_budget(found)

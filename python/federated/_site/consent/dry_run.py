@@ -23,6 +23,7 @@ from ...recipes.kinds import scaled_config
 from ...recipes.loop import micro_batches
 from ...recipes.memory import build, has_checkpointing, transformer_of
 from ..settings import Settings
+from .forms import detail
 from .phases import memory_notes
 from .timing import timed, typical_batch
 
@@ -186,7 +187,7 @@ def peak_ram() -> int:
 def device_note(net: Any, device: str) -> str:
     base = transformer_of(net)
     if base is None:
-        return f"Training runs on {device_name(device)}."
+        return detail(f"Training runs on {device_name(device)}.")
     precision = (
         "4 bits" if getattr(base, "is_loaded_in_4bit", False) else str(storage_type(base)).removeprefix("torch.")
     )

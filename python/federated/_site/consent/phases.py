@@ -9,6 +9,7 @@ from ..._bases.loading import answers_in_float32, device_memory, stored_weights
 from ..._data.memory import size_text
 from ...recipes import Recipe
 from ..settings import Settings
+from .forms import detail
 
 # A comparison keeps the initial, joint and tuned weights, and the last and the best of training alone, in RAM.
 COMPARED_COPIES = 5
@@ -46,7 +47,7 @@ def memory_notes(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], u
     measured = [Phase(name, size, recipe.device) for name, size in peaks.items()]
     estimated = later_phases(recipe, settings, peaks, update, idle)
     for how, phases in (("measured", measured), ("estimated", estimated)):
-        yield f"Peak memory, {how}: {'; '.join(f'{phase.name} {amount(phase)}' for phase in phases)}."
+        yield detail(f"Peak memory, {how}: {'; '.join(f'{phase.name} {amount(phase)}' for phase in phases)}.")
     for phase in (*measured, *estimated):
         if phase.size > (total := device_memory(phase.device)):
             owner = "this machine" if phase.device == "cpu" else "the GPU"

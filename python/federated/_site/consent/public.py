@@ -6,23 +6,23 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from ..._text import one_line
 from ...recipes import Examples
 from ..settings import Settings
+from .forms import detail, screen_line
 
 
 def describe(settings: Settings, recipe: Any, examples: Examples) -> Iterator[str]:
     facts, descriptor, public = settings.spec.public_examples, settings.spec.descriptor, settings.public_answers or ()
     if not facts or not descriptor.takes_public_examples:
         return
-    yield (
+    yield screen_line(
         f"The owner has trained version {facts['version']} on {facts['examples']:,} public examples from"
         f' "{facts["file"]}". They get no protection, and they cannot change.'
     )
     noun = "answers" if descriptor.generates_text else "labels"
-    yield f"They have {len(public):,} distinct {noun}. To read them before you agree, add --dry-run."
+    yield detail(f"They have {len(public):,} distinct {noun}. To read them before you agree, add --dry-run.")
     if tokens := settings.spec.correction_tokens:
-        yield (
+        yield detail(
             f"A session with record-level privacy trains only a correction of the model's output, for {tokens:,} tokens"
             " of the public answers. It cannot teach the model other tokens. The adapter's part of its updates is zero."
         )
@@ -52,4 +52,4 @@ def listing(settings: Settings) -> Iterator[str]:
     """Yield each public answer on a line. Runs of spaces could make a creator's text wrap into a line like ours."""
     if settings.public_answers:
         yield from ("", "Public answers:" if settings.spec.descriptor.generates_text else "Public labels:")
-        yield from (f"    {' '.join(one_line(text).split())}" for text in settings.public_answers)
+        yield from (f"    {screen_line(text)}" for text in settings.public_answers)

@@ -6,23 +6,26 @@ import json
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ..._bases import files
 from ..._bases.loading import stored_weights
 from ..._comparison.training import MAX_TUNING_ROUNDS
+from ..._data.conversations.units import NO_UNIT_NOTE
 from ..._data.sheet import WARNING
 from ..._text import duration, one_line, say, size_text
 from ..._training import RECIPE_CONTENTS, TrainingSpec
 from ...errors import FederatedError
 from ..budget import accounts, describe, repair
 from ..data import SiteData
-from ..dataset import Reading, account
+from ..dataset import ALL_COLUMNS_USED, Reading, account
 from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
 from . import gaps, policy, public, wording
+from .forms import detail, full_form, screen_line, short_form, summary
 from .sent import Sent
 from .units import unit_word
 
@@ -52,52 +55,63 @@ def offer(invitation: Mapping[str, Any]) -> str:
     )
 
 
-def screen_line(text: str) -> str:
-    """Sanitise a line. With runs of spaces, a creator's text could wrap into a line that looks like ours."""
-    return " ".join(one_line(text).split())
-
-
 def show(data: SiteData, is_dry_run: bool, only: Member | None = None, skips_long_comparison: bool = False) -> float:
     """Print the consent screen of the site or of one member, and return the seconds that a round takes.
 
-    It begins with what an owner must know in order to decide, including every warning. The details follow.
+    It has what an owner must know in order to decide, including every warning. A dry run adds methods and advice.
     With `skips_long_comparison`, a comparison that could take over an hour is turned off in the unsaved settings.
     """
     settings, recipe, reading = data.site.settings, data.recipe, data.largest.reading
     # One member's consent does not change the site's.
     gate = Gate(settings, is_proposal=only is None)
     file, *about_file = training_data(data, gate)
-    say(*([] if only else data.screen_header()), file)
+    header, tenants = ([], []) if only else (list(data.screen_header()), list(data.screen_footer()))
+    if is_dry_run:
+        say(*header, file)
     found = data.dry_run()
     if skips_long_comparison and is_long_comparison(found.seconds):
         data.site.settings = replace(data.site.settings, compare=False)
     sent = Sent(data, found, gate)
-    sections = {
-        "Your data:": about_file,
-        "Public examples:": list(map(screen_line, public.describe(settings, recipe, reading.examples))),
-        "Tenants:": [] if only else list(data.screen_footer()),
+    overview = [*map(summary, sent.overview()), *sent.label_counts(), *map(summary, audience(sent))]
+    sections = {"Your data:": about_file, **terms(data, found, sent, only)}
+    if is_dry_run:
+        say(*overview, *full_form({"Tenants:": tenants, **sections}), *public.listing(settings))
+        shapes = (f"{name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items())
+        say("", "Tensors:", *indented(shapes), *recipe.preview(reading.examples, data.site.host_id))
+        say("", *scope(settings))
+    else:
+        lines = [*overview, *header, *tenants, file, *chain(*sections.values()), *scope(settings)]
+        choice = " To send less, pass --share with a list, or none." if gate.shared else ""
+        say(*short_form([*lines, f"To read the full terms, add --dry-run.{choice}"]))
+    return found.seconds
+
+
+def terms(data: SiteData, found: DryRun, sent: Sent, only: Member | None) -> dict[str, list[str]]:
+    """Return the lines that follow the description of the data, by their heading in a dry run."""
+    settings, recipe, reading = data.site.settings, data.recipe, data.largest.reading
+    return {
+        "Public examples:": list(public.describe(settings, recipe, reading.examples)),
         "What the things that you send can reveal:": [
             *sent.notes(),
             *(recipe._disclosures(reading.examples) if sent.has(*RECIPE_CONTENTS) else ()),
-            *(exposure(settings, gate.rules) if sent.has("weights") else ()),
+            *(exposure(settings, sent.gate.rules) if sent.has("weights") else ()),
         ],
         "You also agree to each of these. To choose, pass --share with a list, or none:": list(sent.shares()),
         "Protections, and whether this machine guarantees them:": list(protections(data, sent, only)),
         "On this machine:": list(local_work(data, found)),
     }
-    say(*sent.overview(), *sent.label_counts(), *audience(sent))
-    say(*(line for lines in sections.values() for line in lines if line.startswith(WARNING)))
-    for heading, lines in sections.items():
-        if rest := [line for line in lines if not line.startswith(WARNING)]:
-            say("", heading, *(line if line.startswith("    ") else f"  {line}" for line in rest))
-    if is_dry_run:
-        say(*public.listing(settings))
-        shapes = (f"{name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items())
-        say("", "Tensors:", *indented(shapes), *recipe.preview(reading.examples, data.site.host_id))
-    scope = "if they train nothing" if settings.validate_only else "with any number of rounds"
-    say("", f"Your consent covers all later sessions of this workload, {scope}, until you run fed leave.")
-    say("Leaving does not take back the updates and results that you have sent.")
-    return found.seconds
+
+
+def scope(settings: Settings) -> Iterator[str]:
+    """Say how long the consent lasts, and how to end it."""
+    condition = "if they train nothing" if settings.validate_only else "with any number of rounds"
+    covered = "evaluations" if settings.validate_only else "sessions"
+    yield summary(
+        f"Your consent covers all later sessions of this workload, {condition}, until you run fed leave.",
+        f"Your consent covers all later {covered} of this workload until you run fed leave."
+        " You cannot take back what was sent.",
+    )
+    yield detail("Leaving does not take back the updates and results that you have sent.")
 
 
 def audience(sent: Sent) -> Iterator[str]:
@@ -107,7 +121,7 @@ def audience(sent: Sent) -> Iterator[str]:
     elif "secure_aggregation" in sent.gate.rules.get("require", ()):
         yield "Your rows are not sent. The coordinator sees only the sum of the sites' updates, and all get the model."
     else:
-        yield "Your rows are not sent. The coordinator can see your updates, and the other sites get the model."
+        yield "Your rows are not sent. The coordinator can see your updates. The owner and other sites get the model."
     yield "A session's creator and the coordinator's administrators and viewers can see what you report, and when."
 
 
@@ -128,7 +142,10 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
     elif private and settings.redacts:
         notes.append("Sessions with dp_mode record replace only identifiers, not names. There the model will see:")
         notes += indented(private.recipe.show(private.reading.examples.trained[0]).split("\n"))
-    yield from account(data.largest.reading.sheet, shown.reading.examples)
+    has_epsilon = settings.is_always_noisy or "record_epsilon" in gate.rules
+    for line in account(data.largest.reading.sheet, shown.reading.examples):
+        is_needless = line == ALL_COLUMNS_USED or (line == NO_UNIT_NOTE and not has_epsilon)
+        yield detail(line) if is_needless else line
     yield from (*example(shown.recipe, shown.reading), *notes)
 
 
@@ -139,8 +156,9 @@ def example(recipe: Recipe, reading: Reading) -> Iterator[str]:
             " The model can learn the other labels only from other sites."
         )
     # The indent keeps the creator's and the data's text apart from ours.
-    yield "The model will see:"
-    yield from indented(recipe.show(reading.examples.trained[0]).split("\n"))
+    lines = ["The model will see:", *indented(recipe.show(reading.examples.trained[0]).split("\n"))]
+    # A chat model can recite what it learns, so its site always sees which text that is.
+    yield from lines if recipe._spec.descriptor.generates_text else map(detail, lines)
 
 
 def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str]:
@@ -168,7 +186,9 @@ def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
         yield base_line(settings.spec.base, data.recipe.folder)
     if not settings.validate_only:
         seconds = found.correction_seconds or found.seconds
-        yield f"A round takes {duration(seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
+        yield summary(
+            f"A round takes {duration(seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
+        )
         yield from found.notes
     if settings.spec.base:
         yield disk_line(settings, data.recipe.folder, found.size)
@@ -176,7 +196,9 @@ def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
     if settings.redacts and not settings.redact_tuning:
         yield f"{WARNING}your tuned model learns rare phrases, so it can recite one customer's details to another."
     elif settings.redacts and settings.use == "tuned":
-        yield "Tuning skips rare phrases too, because the model answers other customers (--redact-tuning no opts out)."
+        yield detail(
+            "Tuning skips rare phrases too, because the model answers other customers (--redact-tuning no opts out)."
+        )
 
 
 def local_rounds(tuning: int, session_rounds: int) -> int:
@@ -201,12 +223,13 @@ def local_training(settings: Settings) -> Iterator[str]:
     """Describe the training that the site does for itself between sessions."""
     time_needed = f"{extra_time(settings, USUAL_ROUNDS)} after a session of {USUAL_ROUNDS} rounds"
     if settings.compare:
-        yield (
+        yield summary(
             "To show whether joining helps, this machine also trains a model on your data alone and tunes each new"
-            f" version. This takes {time_needed}. The results are not sent. To turn this off, pass --compare no."
+            f" version. This takes {time_needed}. The results are not sent. To turn this off, pass --compare no.",
+            f"Comparing with training alone takes {time_needed} (--compare no skips it).",
         )
     elif settings.use == "tuned":
-        yield f"This machine tunes each new version on your data. This takes {time_needed}."
+        yield summary(f"This machine tunes each new version on your data. This takes {time_needed}.")
     can_compare = not (settings.compare or settings.validate_only or settings.spec.is_custom)
     if can_compare and is_long_comparison(settings.summary.get("seconds_a_round", 0)):
         yield (
@@ -217,9 +240,9 @@ def local_training(settings: Settings) -> Iterator[str]:
     if settings.use == "tuned":
         how = "fed ask --tenant ID uses that tenant's" if settings.tenants else "After tuning, you use the"
         yield f"{how} tuned model. It has no privacy guarantee and is never sent."
-        yield "If tuning raises the loss on the held-out examples, the joint model stays in use."
+        yield detail("If tuning raises the loss on the held-out examples, the joint model stays in use.")
     elif settings.compare:
-        yield "You will use the joint model. To switch to the model tuned on your data, pass --use tuned."
+        yield detail("You will use the joint model. To switch to the model tuned on your data, pass --use tuned.")
 
 
 def indented(texts: Iterable[str]) -> Iterator[str]:
@@ -257,15 +280,19 @@ def disk_line(settings: Settings, base: Path, update: int) -> str:
 
 def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
     """Describe who can learn what from the things that are sent."""
-    yield "The weights are computed from your rows."
+    yield detail("The weights are computed from your rows.")
     if "secure_aggregation" in rules.get("require", ()):
-        yield "The coordinator's administrators can read the sum of the sites' updates, but not yours alone."
+        yield detail("The coordinator's administrators can read the sum of the sites' updates, but not yours alone.")
     else:
         updates = "your noisy updates" if settings.is_always_noisy else "your updates"
-        yield f"The coordinator's administrators can read {updates}, unless a session uses secure aggregation."
+        yield detail(f"The coordinator's administrators can read {updates}, unless a session uses secure aggregation.")
         if rules.get("min_cohort", 1) < 2:
-            yield "You may be the only site in a session. In that case, the session's model reveals your update."
-    yield "The model is shared with the workload's owner, a session's creator, the administrators and the other sites."
+            yield detail(
+                "You may be the only site in a session. In that case, the session's model reveals your update."
+            )
+    yield detail(
+        "The model is shared with the workload's owner, a session's creator, the administrators and the other sites."
+    )
     if settings.is_always_noisy:
         yield f"Models can memorise. The noise limits what anybody can learn about one {unit_word(settings)}."
     else:
@@ -276,25 +303,32 @@ def guarantees(recipe: Recipe, sent: Sent) -> Iterator[str]:
     """Describe the protections that fed enforces on this machine, and how to get those that it does not."""
     rules = sent.gate.rules
     if not sent.has("weights"):
-        yield "Training: none. This machine declines every round that trains."
+        yield summary("Training: none. This machine declines every round that trains.")
         masks = "secure_aggregation" in rules.get("require", ()) or not sent.has("site_results")
-        yield f"Secure aggregation: {'yes' if masks else 'not guaranteed; each session decides'}."
-        yield "Noise: no. Your figures are exact."
+        yield summary(f"Secure aggregation: {'yes' if masks else 'not guaranteed; each session decides'}.")
+        yield summary("Noise: no. Your figures are exact.")
         return
     if recipe.privacy:
-        yield "Noise: yes. This machine adds the noise and declines any round that would exceed your budget."
+        yield summary("Noise: yes. This machine adds the noise and declines any round that would exceed your budget.")
     elif limit := rules.get("max_local_epochs"):
-        yield f"Local epochs: at most {limit:g} in a round (--max-epochs)."
+        line = f"Local epochs: at most {limit:g} in a round (--max-epochs)."
+        yield detail(line) if limit == policy.default_epoch_limit(sent.gate.settings.training) else line
     else:
         yield "Local epochs: no limit (--max-epochs sets one)."
     if "secure_aggregation" in rules.get("require", ()):
-        yield "Secure aggregation: yes. It hides your update, but does not protect the model."
+        yield summary("Secure aggregation: yes. It hides your update, but does not protect the model.")
     else:
-        yield "Secure aggregation: not guaranteed; each session decides (--require secure-aggregation enforces it)."
+        yield summary(
+            "Secure aggregation: not guaranteed; each session decides (--require secure-aggregation enforces it)."
+        )
+    if not sent.has_tenants:
+        yield detail("You decline sessions with secure aggregation until you verify the sites' keys with fed keys.")
     if sent.gate.settings.requires_record_noise:
-        yield "Noise: yes. This machine adds record-level noise, and declines all other sessions and exact evaluations."
+        yield summary(
+            "Noise: yes. This machine adds record-level noise, and declines all other sessions and exact evaluations."
+        )
     elif not recipe.privacy:
-        yield f"Noise: {noise_guarantee(rules)}."
+        yield summary(f"Noise: {noise_guarantee(rules)}.")
         if sent.gate.dp_sgd_unit and "record_epsilon" in rules:
             yield "Sessions without record-level noise are outside your epsilon (--require record-noise declines them)."
 

@@ -12,6 +12,8 @@ from ..._training import DESCRIPTORS, RECIPE_CONTENTS
 from ...recipes.kinds import ExactFit
 from ..data import SiteData
 from ..gate import Disclosure, Gate, has_only_loss_sums, offers_pairs
+from ..settings import Settings
+from .forms import detail
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
@@ -95,9 +97,12 @@ class Sent:
         self.has_tenants = gate.settings.tenants is not None
         keys = {"training_metrics": ["loss"], "metrics": metric_names(found)}
         table = [one for one in gate.table(keys) if self.details.get(one.name, True)]
+        self.sums = "The counts are by outcome and predicted risk; the sums are of targets and errors"
         if has_only_loss_sums(gate.settings):
+            self.sums = "The sums are of held-out losses and relative lengths, with paired sums of changes in loss"
             table = [replace(one, note=LOSS_SUMS_NOTE) if one.name == "counts" else one for one in table]
         elif offers_pairs(replace(gate.settings, summary=data.summary(found.seconds))):
+            self.sums += ", with paired sums of changes in loss"
             table = [replace(one, note=f"{one.note} {PAIRS_NOTE}") if one.name == "counts" else one for one in table]
         self.contents = [one for one in table if one.is_sent]
         self.withheld = [one for one in table if not one.is_sent]
@@ -123,15 +128,25 @@ class Sent:
         return f"{content.when}, for {'all tenants together' if content.is_total else 'each tenant'}"
 
     def overview(self) -> Iterator[str]:
-        """Yield one line for each occasion on which something is sent."""
+        """Name everything that is sent, with one line for each occasion. Both forms of the screen begin with this."""
         for occasion, contents in groupby(self.contents, self.occasion):
             yield f"Sent {occasion}: {', '.join(map(self.phrase, contents))}."
+        keys = list(self.gate.terms(evaluations_used=0))
+        if self.gate.settings.reads_conversations:
+            # The absence of this key tells as much as its presence.
+            keys.append("conversations")
+        others = ["a new public key", "the keys that you verify", *dict.fromkeys(TERMS[key] for key in keys)]
+        yield f"Also sent: {', '.join(others)}."
+        if self.has("counts"):
+            yield f"{self.sums}."
 
     def label_counts(self) -> Iterator[str]:
         if self.revealing:
             whose = "each tenant's" if self.has_tenants else "your"
             labels = ", ".join(one.label for one in self.revealing)
-            yield f"Unless secure aggregation hides them, these reveal {whose} label counts: {labels}."
+            line = f"Unless secure aggregation hides them, these reveal {whose} label counts: {labels}."
+            # This is no news to a site that sends these very counts openly.
+            yield detail(line) if self.has("labels") and not self.has_tenants else line
 
     def not_sent(self) -> Iterator[str]:
         """Name the withheld contents, except those that can be computed from what is sent."""
@@ -144,11 +159,12 @@ class Sent:
         if self.has_tenants and self.details["labels"] and not self.revealing:
             labels.append("each tenant's exact label counts")
         if labels:
-            yield f"Not sent: {', '.join(labels)}."
+            yield detail(f"Not sent: {', '.join(labels)}.")
 
     def notes(self) -> Iterator[str]:
         """Yield the table's notes on the contents that --share does not govern, and the contents that stay."""
         for one in self.contents:
+            # Such a note can name parts of its content, so the short screen has it too.
             if one.note and not one.share:
                 yield f"{one.label[0].upper()}{one.label[1:]}: {one.note}"
         yield from self.not_sent()
@@ -156,17 +172,12 @@ class Sent:
             yield "With fewer than four sites, you withhold the sums that adjust for site, unless you add --adjust yes."
         elif self.details["adjusted_sums"] and self.has("hessian") and not self.has("adjusted_sums"):
             yield "Without your sums that adjust for site, all sites get only the pooled fit (--adjust)."
-        keys = list(self.gate.terms(evaluations_used=0))
-        if self.gate.settings.reads_conversations:
-            # The absence of this key tells as much as its presence.
-            keys.append("conversations")
-        others = ["a new public key", "the keys that you verify", *dict.fromkeys(TERMS[key] for key in keys)]
-        yield f"Also sent: {', '.join(others)}."
 
     def shares(self) -> Iterator[str]:
         """Yield a line for each word of --share that takes effect."""
         limit = f"You evaluate at most {self.gate.settings.max_evaluations:,} versions a year (--max-evaluations)."
         additions = {"validation": [limit], "cohort": ["Study reports describe your cohort, with your number of rows."]}
+        has_own_limit = self.gate.settings.max_evaluations != Settings.max_evaluations
         for word in self.gate.shared:
             if notes := [one.note or "" for one in self.contents if one.share == word] + additions.get(word, []):
-                yield f"{word}: {' '.join(notes)}"
+                yield detail(f"{word}: {' '.join(notes)}", limit if limit in notes and has_own_limit else "")

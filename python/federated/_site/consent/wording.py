@@ -11,6 +11,7 @@ from ..._data.sheet import GROUP
 from ..._text import epsilon_text
 from ..members import Member
 from ..settings import Settings
+from .forms import detail
 from .units import conversation_key, spent_word, unit_word
 
 # The coordinator has the same list in federated.record_exceptions().
@@ -28,6 +29,9 @@ EXCEPTIONS = (
 CONVERSATION_EXCEPTION = (
     "a conversation whose rows a site does not group; a site that groups them protects the whole group, and a change"
     " within it can count twice"
+)
+EXCEPTIONS_IN_SHORT = (
+    "Outside the guarantee: your timing, other uses of the same data, and further cases that --dry-run lists."
 )
 WEAK_EPSILON = 8
 
@@ -84,8 +88,8 @@ def exceptions_of(settings: Settings) -> tuple[str, ...]:
 
 def exceptions(lines: Iterable[str]) -> Iterator[str]:
     if distinct := dict.fromkeys(lines):
-        yield "Outside the guarantee:"
-        yield from (f"  - {line}" for line in distinct)
+        yield detail("Outside the guarantee:", EXCEPTIONS_IN_SHORT)
+        yield from (detail(f"  - {line}") for line in distinct)
 
 
 def data_name(dataset: str) -> str:

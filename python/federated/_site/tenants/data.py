@@ -199,7 +199,7 @@ class TenantData(SiteData):
         examples = sum(usable(data.reading.counts) for data in self.members.values())
         yield from screen.overview(self.tenants, len(self.members), examples, self.errors, len(self.found))
         name = true_id(name_of(self.largest))
-        yield f'The counts below are of the largest tenant, "{name}". Times are for all tenants together.'
+        yield f'All other counts are of the largest tenant, "{name}". Times are for all tenants together.'
 
     def screen_footer(self) -> Iterator[str]:
         errors = {true_id(tenant): error for tenant, error in self.errors.items()}

@@ -19,7 +19,7 @@ from ...._data.conversations.layout import NONE
 from ...._data.conversations.messages import problem
 from ...._data.conversations.origins import MIN_IDS, opening_of, origin_of, raw_texts
 from ...._data.conversations.thread_ids import filled_down
-from ...._data.conversations.units import GROUP_JOINS, OPENING, UNIT, fit_key
+from ...._data.conversations.units import EACH_ROW, GROUP_JOINS, NO_UNIT_NOTE, OPENING, UNIT, fit_key
 from ...._data.sheet import FILTER, GROUP
 from ...._text import shell_words
 from ...context import SiteContext
@@ -29,7 +29,6 @@ from ..redaction.copies import conversation_ids, overlaps
 Keys = Mapping[int, Hashable]
 # If IDs or the user tell the conversations apart, this share of the rows may overlap by chance.
 CHANCE_SHARE = 0.1
-EACH_ROW = "If each row is a whole conversation, add --answer conversation=none."
 
 
 def divided_rows(groups: Keys, keys: Keys) -> set[int]:
@@ -103,7 +102,7 @@ class ConversationFinder:
         self.ask(NONE)
         if self.has_evidence(self.inferred_unit):
             return RowSources(offered_key=self.inferred_unit)
-        self.sheet.notes.append(f"No column identifies a conversation, so any epsilon is for one row. {EACH_ROW}")
+        self.sheet.notes.append(NO_UNIT_NOTE)
         return RowSources()
 
     def group_joins_rows(self) -> bool:
