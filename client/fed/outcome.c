@@ -1,6 +1,6 @@
 /*
  * outcome.c
- *		Prints how a session has ended: its reason, its published version and the coordinator's verdict on it.
+ *		Prints how a session has ended: its reason, its result with the coordinator's verdict, and the next commands.
  */
 #include "outcome.h"
 
@@ -85,6 +85,36 @@ print_verdict(FILE *stream, const json_t *judgement, bool with_details)
 	}
 }
 
+/* A command is never wrapped, so that it can be copied. */
+static void
+print_command(FILE *stream, const char *command)
+{
+	char		line[2048];
+
+	snprintf(line, sizeof(line), "%s", command);
+	fed_text_clean(line);
+	fprintf(stream, "  %s\n", line);
+}
+
+static void
+print_ending(FILE *stream, const json_t *ending)
+{
+	json_t	   *step;
+	size_t		i;
+
+	if (fed_json_text(ending, "text") == NULL)
+		return;
+	fputc('\n', stream);
+	print_paragraph(stream, 0, "%s.", fed_json_text(ending, "text"));
+	json_array_foreach(json_object_get(ending, "next_steps"), i, step)
+	{
+		if (fed_json_text(step, "text") == NULL || fed_json_text(step, "command") == NULL)
+			continue;
+		print_paragraph(stream, 0, "%s:", fed_json_text(step, "text"));
+		print_command(stream, fed_json_text(step, "command"));
+	}
+}
+
 void
 fed_print_outcome(const FedSession *session, bool with_details)
 {
@@ -103,4 +133,5 @@ fed_print_outcome(const FedSession *session, bool with_details)
 		print_paragraph(stream, 2, "Settings: %s", settings);
 	print_version(stream, session->document);
 	print_verdict(stream, session->judgement, with_details);
+	print_ending(stream, json_object_get(session->document, "ending"));
 }

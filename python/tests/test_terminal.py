@@ -190,6 +190,18 @@ def test_a_session_ends_with_one_verdict(coordinator, verb):
     assert f"completed: {DOCUMENT['reason']}" in old and "accuracy 0.8611" in old and "Version 7" not in old
 
 
+@pytest.mark.parametrize("verb", ["show", "watch"])
+def test_an_ending_names_the_version_in_use_and_a_whole_command(coordinator, verb):
+    command = f"fed ask '{'long name ' * 8}' --file test.csv --compare --record"
+    document, before = coordinator.answers["session"], piped(coordinator, f"session {verb} {ID}")
+    document["ending"] = {"text": "Version 1 is in use", "next_steps": [{"text": "To test it", "command": command}]}
+    lines = ["Version 1 is in use.", "To test it:", f"  {command}"]
+    assert shown(coordinator, f"session {verb} {ID}")[-3:] == lines
+    after = piped(coordinator, f"session {verb} {ID}")
+    assert after.stdout == before.stdout and after.stderr.splitlines()[-3:] == lines
+    assert summary(document).splitlines()[-2:] == [lines[0], f"To test it: {command}"]
+
+
 def test_a_start_prints_each_notice_once(coordinator):
     lines = shown(coordinator, "session start --workload digits --rounds 10 --watch")
     assert lines[0].startswith("NOTICE:  the noise is large.") and max(map(len, lines)) <= 80

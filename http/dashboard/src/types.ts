@@ -40,6 +40,11 @@ export interface Judgement {
   details: string[];
 }
 
+export interface Ending {
+  text: string; // names the version in use
+  next_steps: { text: string; command: string }[];
+}
+
 export interface Outcome {
   code: string; // of the decision about the current version
   metric: string | null;
@@ -144,6 +149,7 @@ export interface Session extends Omit<SessionRow, ListColumn> {
   privacy?: SessionPrivacy;
   secure_aggregation?: SecureAggregation | null; // null where updates are not masked
   recruiting?: Recruiting | null; // null once it trains
+  ending?: Ending | null;
   outcome?: Outcome | null; // null until it has ended
   reason_details?: Message[];
   notice_details?: Message[];

@@ -96,6 +96,15 @@ def verdict_lines(judgement: Mapping[str, Any]) -> list[str]:
     return [one_line(line) for line in lines]
 
 
+def ending_lines(document: Mapping[str, Any]) -> list[str]:
+    """Return the version in use and the next commands. Coordinators up to 0.8.0 state neither."""
+    ending = document.get("ending")
+    if not ending:
+        return []
+    steps = [f"{step['text']}: {step['command']}" for step in ending["next_steps"]]
+    return [one_line(line) for line in (f"{ending['text']}.", *steps)]
+
+
 class Judgement(dict[str, Any]):
     """A verdict that fits a table's cell when it is printed."""
 
@@ -119,7 +128,7 @@ def summary(document: dict[str, Any]) -> str:
     there = len(document["participants"]) - len(lost(document))
     made = f", with {there} of {len(document['participants'])} Islands remaining" if lost(document) and there else ""
     state = one_line(f"{document['name']}: {document['status']}, {done}{made}{reason}")
-    return "\n".join([state, *verdict_lines(judgement_of(document))])
+    return "\n".join([state, *verdict_lines(judgement_of(document)), *ending_lines(document)])
 
 
 def expected_end(document: Mapping[str, Any]) -> str:

@@ -68,6 +68,7 @@ class Run(Aliased):
         self._judge = judge
         self._on_round: list[Callable[[dict[str, Any]], None]] = []
         self._told = 0
+        self._is_simulated = False
 
     @property
     def document(self) -> dict[str, Any]:
@@ -279,7 +280,8 @@ class Run(Aliased):
                 if self._judge_new(document):
                     continue
                 self._tell(document)
-                only_look(screen.update, document, self._rows_of(document), self._notices_of(document))
+                shown = self._for_display(document)
+                only_look(screen.update, shown, self._rows_of(document), self._notices_of(document))
                 if document["status"] in OVER:
                     break
                 time.sleep(pause)
@@ -311,8 +313,12 @@ class Run(Aliased):
                 only_look(listener, row)
         self._told = max(self._told, known)
 
+    def _for_display(self, document: dict[str, Any]) -> dict[str, Any]:
+        """Leave out a simulation's ending, because its commands cannot reach the private coordinator."""
+        return {**document, "ending": None} if self._is_simulated else document
+
     def __repr__(self) -> str:
-        return summary(self.document)
+        return summary(self._for_display(self.document))
 
     def _ipython_display_(self) -> None:
         self.wait()

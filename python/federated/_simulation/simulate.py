@@ -87,6 +87,7 @@ def simulate(
             run = server.start(workload, rounds, held_out=held_out, patience=patience, **{**defaults, **config})
         else:
             run = go_on(server, run, held_out=held_out, model=model, patience=patience)
+        run._is_simulated = True
         run._watch(show, federation.check)
         if compare:
             federation.stop()

@@ -1,9 +1,11 @@
 // The top of a session's page: its result, or else its progress and what it is waiting for.
-import { account, mayDownload } from '../account';
+import { account, mayCreate, mayDownload } from '../account';
 import { getVersion, workloadOwner } from '../calls';
 import { mainCauses } from '../causes';
 import { useNow } from '../clock';
+import { serverUrl } from '../commands';
 import { Banner } from '../components/banner';
+import { Command } from '../components/command';
 import { Countdown } from '../components/countdown';
 import { MissingIslands } from '../components/missing-islands';
 import { RoundsBar } from '../components/progress';
@@ -68,6 +70,22 @@ function WaitingFor({ session }: SectionProps) {
   return waiting?.isStuck ? <Banner subjects={[`${session.current_round} ${waiting.text}`]}>{waiting.text}</Banner> : <p class="reason waiting">{waiting?.text}</p>;
 }
 
+function Ending({ session: { ending } }: SectionProps) {
+  const who = useStore(account)!;
+  if (!ending) return null;
+  return (
+    <div class="ending" data-testid="ending">
+      <p><strong>{ending.text}.</strong></p>
+      {mayCreate(who) && ending.next_steps.map(({ text, command }) => (
+        <div key={command}>
+          <p class="muted">{text}:</p>
+          <Command label={text}>{`${command} --url ${serverUrl()}`}</Command>
+        </div>
+      ))}
+    </div>
+  );
+}
+
 function Progress({ session }: SectionProps) {
   const done = roundsDone(session);
   const phase = phaseOf(session);
@@ -89,6 +107,7 @@ function Progress({ session }: SectionProps) {
       {isActive(session) && !session.recruiting && <WaitingFor session={session} />}
       <Notices session={session} />
       <Recruiting session={session} />
+      <Ending session={session} />
     </section>
   );
 }
@@ -121,6 +140,7 @@ function Result({ session, judgement }: SectionProps & { judgement: Judgement })
           </Link>
         )}
       </div>
+      <Ending session={session} />
     </section>
   );
 }

@@ -1,0 +1,61 @@
+-- The ending of a session: the version in use, and the next commands.
+\pset format unaligned
+\pset tuples_only on
+SELECT test.wake('ab');
+SELECT test.workload('St. Ann''s $HOME', 0) AS workload \gset
+SELECT test.accept(:workload, 'ab');
+CREATE FUNCTION test.train(workload bigint, before numeric, after numeric, config jsonb = '{}') RETURNS uuid
+LANGUAGE plpgsql AS $$
+DECLARE
+	session CONSTANT uuid := test.start('ending', workload, 1, config);
+	report CONSTANT text := '{"evaluation": {"accuracy": %s, "num_examples": 100}}';
+BEGIN
+	PERFORM test.until_null(session);
+	PERFORM test.submit(x, session, 100, '{1}', format(report, before)::jsonb) FROM unnest('{a,b}'::text[]) x;
+	PERFORM test.until_null(session);
+	PERFORM test.evaluate(x, session, 100, format(report, after)::jsonb) FROM unnest('{a,b}'::text[]) x;
+	PERFORM test.until_null(session);
+	RETURN session;
+END
+$$;
+CREATE FUNCTION test.ending(session uuid) RETURNS text LANGUAGE sql AS $$
+	SELECT concat(e ->> 'text', (SELECT string_agg(format('. %s: %s', s ->> 'text', s ->> 'command'), '')
+								 FROM json_array_elements(e -> 'next_steps') s))
+	FROM json_extract_path(federated_session(session), 'ending') e
+$$;
+CREATE FUNCTION test.endings_by_recipe(session uuid) RETURNS SETOF text LANGUAGE plpgsql AS $$
+DECLARE
+	recipe text;
+BEGIN
+	FOREACH recipe IN ARRAY '{chat,text,image,table,regression,NULL}'::text[]
+	LOOP
+		UPDATE federated.workloads SET training = ('{"recipe": "' || recipe || '"}')::jsonb;
+		RETURN NEXT concat(recipe || ': ', test.ending(session));
+	END LOOP;
+END
+$$;
+
+-- A first model, a better one, and one that is refused
+SELECT test.train(:workload, 0.5, 0.7) AS first \gset
+SELECT test.endings_by_recipe(:'first');
+UPDATE federated.workloads SET name = 'notes' WHERE id = :workload;
+SELECT test.endings_by_recipe(test.train(:workload, 0.7, 0.9));
+SELECT test.endings_by_recipe(test.train(:workload, 0.9, 0.89));
+
+-- The creator decides.
+SELECT test.ending(test.train(:workload, 0.9, 0.95, '{"make_current": "never"}'));
+
+-- A result without weights, and sessions without a result
+SELECT FROM federated_delete_version(:workload, 2);
+SELECT test.ending(:'first');
+SELECT test.start('cancelled', :workload, 1, '{}') AS sid \gset
+SELECT federated_session(:'sid') -> 'ending';
+SELECT FROM federated_cancel_session(:'sid');
+SELECT test.ending(:'sid');
+UPDATE federated.sessions SET status = 'failed' WHERE id = :'sid';
+SELECT test.ending(:'sid');
+
+-- Islands get no ending, and a name never becomes an option.
+SELECT test.run_as('regress_a', format('SELECT federated_session(%L) -> ''ending''', :'first'));
+UPDATE federated.workloads SET name = '--yes' WHERE id = :workload;
+SELECT federated.workload_argument(:workload) = :'workload';
