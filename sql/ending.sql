@@ -42,6 +42,10 @@ UPDATE federated.workloads SET name = 'notes' WHERE id = :workload;
 SELECT test.endings_by_recipe(test.train(:workload, 0.7, 0.9));
 SELECT test.endings_by_recipe(test.train(:workload, 0.9, 0.89));
 
+-- Each verdict has the interval that decided it.
+SELECT judgement ->> 'headline', judgement #>> '{interval,text}' FROM federated.versions
+WHERE workload_id = :workload AND version > 1 ORDER BY version;
+
 -- The creator decides.
 SELECT test.ending(test.train(:workload, 0.9, 0.95, '{"make_current": "never"}'));
 

@@ -61,6 +61,7 @@ print_verdict(FILE *stream, const json_t *judgement, bool with_details)
 {
 	const char *headline = fed_json_text(judgement, "headline");
 	const char *figure = fed_json_text(json_object_get(judgement, "figure"), "text");
+	const char *interval = fed_json_text(json_object_get(judgement, "interval"), "text");
 	const char *test = fed_json_text(json_object_get(judgement, "creator_test"), "text");
 	const char *caveat = fed_json_text(json_object_get(judgement, "caveat"), "text");
 	const json_t *details = json_object_get(judgement, "details");
@@ -71,6 +72,8 @@ print_verdict(FILE *stream, const json_t *judgement, bool with_details)
 	print_paragraph(stream, 0, "%s.", headline);
 	if (figure != NULL)
 		print_paragraph(stream, 0, "%s.", figure);
+	if (interval != NULL)
+		print_paragraph(stream, 0, "%s.", interval);
 	if (caveat != NULL)
 		print_paragraph(stream, 0, "%s", caveat);
 	if (test != NULL)

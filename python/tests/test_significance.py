@@ -186,6 +186,39 @@ def test_p_values_agree_with_scipy(db: Any) -> None:
     assert value(db, "share_p_value(%s)", Jsonb(comparison)) == pytest.approx(2 * stats.t.sf(18 / np.sqrt(42), 200))
 
 
+def test_intervals_agree_with_scipy(db: Any) -> None:
+    def bounds(expression: str, argument: Any) -> Any:
+        found = value(db, expression, argument)
+        return pytest.approx((found["low"], found["high"]), abs=1e-5)
+
+    for alpha, degrees in (0.05, 1), (0.05, 39), (0.0005, 2), (0.005, 200):
+        found = float(value(db, f"t_critical({alpha}, {degrees})"))
+        assert found == pytest.approx(stats.t.isf(alpha / 2, degrees), rel=1e-5)
+    before, after = np.full(40, 2.0), np.linspace(1, 2.5, 40)
+    expected = tuple(stats.ttest_rel(after, before).confidence_interval(0.995))
+    assert bounds("paired_interval(%s, 0.005)", site_sums(before, after, None, 1)) == expected
+    shares = Jsonb({"before": 0.85, "after": 0.94, "independent_examples": 200})
+    assert bounds("share_interval(%s, 0.05)", shares) == stats.t.interval(0.95, 200, 0.09, np.sqrt(42) / 200)
+    ratios = np.exp(stats.t.interval(0.99, 200, np.log(0.7), 0.16))
+    skill = Jsonb({"value": 0.3, "low": 1 - 0.7 * np.exp(1.96 * 0.16)})
+    assert bounds("skill_interval(%s, 10)", skill) == tuple(1 - ratios[::-1])
+
+
+@pytest.mark.parametrize("skew", [-1, 1])
+def test_a_skewed_interval_ends_where_the_test_decides(db: Any, skew: int) -> None:
+    before, after = np.full(40, 9.0), 9 + skew * np.random.default_rng(0).exponential(size=40)
+    interval = value(db, "paired_interval(%s, 0.01)", site_sums(before, after, None, 1))
+    for bound in interval["low"], interval["high"]:
+        assert value(db, "paired_p_value(%s)", site_sums(before + bound, after, None, 1)) == pytest.approx(0.01, 1e-3)
+
+
+def test_the_skills_interval_excludes_zero_if_the_gain_is_clear(db: Any) -> None:
+    for rounds in 1, 2, 3, 10:
+        for low in -0.01, 0.01, 0.023, 0.03, 0.07, 0.08:
+            interval = value(db, f"skill_interval(%s, {rounds})", Jsonb({"value": 0.289, "low": low, "high": 0.483}))
+            assert (interval["low"] > 0) == value(db, f"skill_is_clear(0.289, {low}, {rounds})")
+
+
 def test_a_change_that_is_skewed_away_from_zero_gets_the_paired_t_test(db: Any) -> None:
     before, gains = np.random.default_rng(0).exponential(size=(2, 40))
     after = before - gains + 0.6

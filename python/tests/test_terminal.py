@@ -202,6 +202,13 @@ def test_an_ending_names_the_version_in_use_and_a_whole_command(coordinator, ver
     assert summary(document).splitlines()[-2:] == [lines[0], f"To test it: {command}"]
 
 
+def test_a_verdict_shows_the_interval_that_decided_it(coordinator):
+    document = coordinator.answers["session"]
+    document["outcome"]["judgement"]["interval"] = {"text": "It rests on this"}
+    lines = [*VERDICT[:2], "It rests on this.", VERDICT[2]]
+    assert shown(coordinator, f"session watch {ID}")[-4:] == lines == summary(document).splitlines()[1:]
+
+
 def test_a_start_prints_each_notice_once(coordinator):
     lines = shown(coordinator, "session start --workload digits --rounds 10 --watch")
     assert lines[0].startswith("NOTICE:  the noise is large.") and max(map(len, lines)) <= 80

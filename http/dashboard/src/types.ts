@@ -35,6 +35,7 @@ export interface Judgement {
   evidence?: string;
   figure?: { short: string; text: string };
   creator_test?: { short: string; text: string }; // unless it is the figure
+  interval?: { text?: string }; // the one that decided the verdict
   tracked?: TrackedFigure;
   caveat?: { code: string; text: string };
   details: string[];

@@ -85,10 +85,12 @@ def judgement_of(document: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def verdict_lines(judgement: Mapping[str, Any]) -> list[str]:
-    """Return the headline, the figure, the caveat and the creator's test, as far as the verdict has them."""
+    """Return the headline, figure, deciding interval, caveat and creator's test, as far as the verdict has them."""
     lines = [f"{judgement['headline']}."] if judgement else []
     if figure := judgement.get("figure"):
         lines.append(f"{figure['text']}.")
+    if interval := judgement.get("interval", {}).get("text"):
+        lines.append(f"{interval}.")
     if caveat := judgement.get("caveat"):
         lines.append(caveat["text"])
     if test := judgement.get("creator_test"):

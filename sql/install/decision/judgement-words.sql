@@ -244,8 +244,9 @@ BEGIN
 			WHEN 'auc' THEN (coalesce(figure -> 'low', figure -> 'value') > '0.5') <> (verdict ->> 'code' = 'better')
 			WHEN 'accuracy' THEN verdict ->> 'code' <> 'better' END,
 		 format('This figure depends only on how the model ranks. The verdict is about its probabilities, whose skill'
-				' is %s, where a constant has 0.%s', federated.figure_text(verdict -> 'skill', '95% CI '),
-				CASE WHEN best @@ '$.candidates > 2'
+				' is %s, where a constant has 0.%s',
+				federated.interval_text(coalesce(nullif(verdict -> 'interval', 'null'), verdict -> 'skill')),
+				CASE WHEN verdict @@ '$.interval.level > 0.95'
 					 THEN format(' It allows for the choice among %s rounds.', best -> 'candidates') END)),
 		('majority_baseline', false, is_own AND figure ->> 'metric' = 'accuracy'
 			AND result.evaluation -> 'accuracy' <= result.evaluation -> 'majority_accuracy',

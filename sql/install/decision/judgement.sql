@@ -138,6 +138,7 @@ BEGIN
 	verdict := verdict || jsonb_build_object('code', federated.judged_code(verdict),
 											 'base', version.provenance -> 'base_version');
 	best := coalesce(verdict -> 'estimate', best);
+	verdict := verdict || jsonb_build_object('interval', federated.deciding_interval(verdict, best));
 	figure := federated.main_figure(best, verdict);
 	caveats := ARRAY[federated.decision_caveat(version, session, decision, verdict),
 					 federated.newer_evidence(estimates, best, verdict, figure)]
@@ -154,6 +155,9 @@ BEGIN
 			WHEN verdict ->> 'code' = 'better' AND NOT to_jsonb(caveats) @> '[{"code": "islands_missing"}]' THEN 'good'
 			ELSE 'plain' END,
 		'caveat', caveats[1] - 'warns',
+		-- This caveat quotes the interval itself.
+		'interval', CASE WHEN caveats[1] ->> 'code' = 'skill_decides' THEN verdict #- '{interval,text}'
+						 ELSE verdict END -> 'interval',
 		'details', ARRAY(SELECT c ->> 'text' FROM unnest(caveats[2:]) c
 						 WHERE strpos(caveats[1] ->> 'text', c ->> 'text') = 0)
 			|| ARRAY(SELECT federated.lesser_evidence(estimates, verdict, figure))));

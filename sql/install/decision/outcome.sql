@@ -161,7 +161,7 @@ BEGIN
 		federated.first_model_verdict(estimates),
 		'{"median_change": null}' || federated.own_comparison(estimates), '{}');
 	RETURN (verdict - '{beyond_chance,examples,evaluators,participants,unequal_weights}'::text[]
-					- '{test,unpaired,one_outcome,few_cases,skill,estimate}'::text[])
+					- '{test,unpaired,one_outcome,few_cases,skill,estimate,interval}'::text[])
 		|| jsonb_build_object('judgement', judgement, 'headline', judgement -> 'headline',
 							  'validated', federated.validated_estimate(estimates));
 END

@@ -26,6 +26,30 @@ END
 $$;
 COMMENT ON FUNCTION federated.t_p_value(numeric, numeric) IS 'Return the two-sided p-value of Student''s t';
 
+CREATE OR REPLACE FUNCTION federated.paired_moments(sums jsonb, OUT weight numeric, OUT units numeric,
+													OUT total numeric, OUT variance numeric, OUT slope numeric)
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	mean CONSTANT numeric := federated.slot(sums, 80) / nullif(federated.slot(sums, 91), 0);
+	squares CONSTANT numeric := federated.slot(sums, 83) - 2 * mean * federated.slot(sums, 81)
+		+ mean * mean * federated.slot(sums, 92);
+	cubes CONSTANT numeric := federated.slot(sums, 85) - 3 * mean * federated.slot(sums, 84)
+		+ 3 * mean * mean * federated.slot(sums, 82) - mean * mean * mean * federated.slot(sums, 93);
+BEGIN
+	weight := federated.slot(sums, 91);
+	units := weight * weight / nullif(federated.slot(sums, 92), 0);
+	total := federated.slot(sums, 80);
+	IF units >= 2 AND squares > 1e-9 * abs(federated.slot(sums, 83)) THEN
+		variance := squares * units / (units - 1);
+		slope := cubes / squares;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.paired_moments(jsonb) IS
+	'Return the total change in paired sums, with its variance and the slope of that; both NULL for equal changes';
+
 -- A sample that has too few of some rare, large changes also understates their variance. As in Wilson's score test, the
 -- variance is therefore moved to where the mean is zero, along the slope that the third moment gives. It only grows.
 CREATE OR REPLACE FUNCTION federated.paired_p_value(sums jsonb) RETURNS float8
@@ -33,25 +57,17 @@ LANGUAGE plpgsql IMMUTABLE STRICT
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	weight CONSTANT numeric := federated.slot(sums, 91);
-	units CONSTANT numeric := weight * weight / nullif(federated.slot(sums, 92), 0);
-	total CONSTANT numeric := federated.slot(sums, 80);
-	mean CONSTANT numeric := total / nullif(weight, 0);
-	squares CONSTANT numeric := federated.slot(sums, 83) - 2 * mean * federated.slot(sums, 81)
-		+ mean * mean * federated.slot(sums, 92);
-	cubes CONSTANT numeric := federated.slot(sums, 85) - 3 * mean * federated.slot(sums, 84)
-		+ 3 * mean * mean * federated.slot(sums, 82) - mean * mean * mean * federated.slot(sums, 93);
+	m CONSTANT record := federated.paired_moments(sums);
 BEGIN
-	IF (weight > 0 AND units >= 2) IS NOT TRUE THEN
+	IF (m.weight > 0 AND m.units >= 2) IS NOT TRUE THEN
 		RETURN NULL;
-	ELSIF total = 0 THEN
+	ELSIF m.total = 0 THEN
 		RETURN 1;
-	ELSIF squares <= 1e-9 * abs(federated.slot(sums, 83)) THEN
+	ELSIF m.variance IS NULL THEN
 		-- Equal changes measure no variance, so only their signs count.
-		RETURN 0.5::float8 ^ least(units - 1, 100);
+		RETURN 0.5::float8 ^ least(m.units - 1, 100);
 	END IF;
-	RETURN federated.t_p_value(
-		total * total / (squares * units / (units - 1) + greatest(0, -total * cubes / squares)), units - 1);
+	RETURN federated.t_p_value(m.total * m.total / (m.variance + greatest(0, -m.total * m.slope)), m.units - 1);
 END
 $$;
 COMMENT ON FUNCTION federated.paired_p_value(jsonb) IS
@@ -133,6 +149,7 @@ DECLARE
 	sites CONSTANT jsonb := federated.site_pairs(changes, weights);
 	test text;
 	p_value float8;
+	tests bigint := 1;
 BEGIN
 	IF comparison ? 'median_change' THEN
 		-- One Island could set any variance.
@@ -145,7 +162,7 @@ BEGIN
 		p_value := CASE WHEN change * federated.slot(sums, 80) > 0 THEN federated.paired_p_value(sums) ELSE 1 END;
 	ELSE
 		-- If both tests apply, each gets half the level. A pooled metric can move against the sites' own.
-		SELECT t.name, t.p * count(*) OVER () INTO test, p_value FROM (VALUES
+		SELECT t.name, t.p * count(*) OVER (), count(*) OVER () INTO test, p_value, tests FROM (VALUES
 			('bound', federated.share_p_value(comparison)),
 			('sites', CASE WHEN change * federated.slot(sites, 80) > 0 THEN federated.paired_p_value(sites) END)
 		) t (name, p) WHERE t.p IS NOT NULL ORDER BY t.p >= level / 2, t.name LIMIT 1;
@@ -159,7 +176,10 @@ BEGIN
 		END IF;
 		RETURN '{}';
 	END IF;
-	RETURN jsonb_build_object('test', test, 'beyond_chance', p_value < level)
+	RETURN jsonb_build_object('test', test, 'beyond_chance', p_value < level, 'interval', CASE test
+			WHEN 'paired' THEN federated.paired_interval(sums, level)
+			WHEN 'sites' THEN federated.paired_interval(sites, level / tests)
+			WHEN 'bound' THEN federated.share_interval(comparison, level / tests) END)
 		|| CASE test WHEN 'paired' THEN jsonb_build_object('examples', round(federated.slot(sums, 91))) ELSE '{}' END;
 END
 $$;
@@ -228,7 +248,9 @@ BEGIN
 		comparison := comparison || jsonb_build_object('independent_examples', examples);
 	END IF;
 	comparison := comparison || jsonb_build_object('majority_accuracy', result.evaluation -> 'majority_accuracy');
-	RETURN federated.change_test(comparison, sums, changes, weights, federated.candidate_count(session));
+	-- An interval would show the creator of a differentially private session how its Islands' reports differ.
+	RETURN federated.change_test(comparison, sums, changes, weights, federated.candidate_count(session))
+		- CASE WHEN federated.is_private(session.config) THEN '{interval}' ELSE '{}' END::text[];
 EXCEPTION WHEN data_exception THEN
 	-- Masked sums cannot be checked on entry, and impossible ones must not stop a session.
 	RETURN '{}';

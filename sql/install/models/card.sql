@@ -60,6 +60,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT '**' || federated.markdown_prose(judgement ->> 'headline') || '.**' || concat(
 		' ' || federated.markdown_prose((judgement #>> '{figure,text}') || '.'),
+		' ' || federated.markdown_prose(judgement #>> '{interval,text}') || '.',
 		' ' || federated.markdown_prose(judgement #>> '{caveat,text}'))
 $$;
 COMMENT ON FUNCTION federated.card_judgement(jsonb) IS 'State a judgement in Markdown; NULL if there is none';

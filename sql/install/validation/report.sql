@@ -26,7 +26,9 @@ LANGUAGE sql STABLE STRICT
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT '<section>' || federated.html(judgement ->> 'headline', 'h2') || concat(
-		federated.html((judgement #>> '{figure,text}') || '.', 'p'), federated.html(judgement #>> '{caveat,text}', 'p'),
+		federated.html((judgement #>> '{figure,text}') || '.', 'p'),
+		federated.html((judgement #>> '{interval,text}') || '.', 'p'),
+		federated.html(judgement #>> '{caveat,text}', 'p'),
 		'</section>')
 $$;
 COMMENT ON FUNCTION federated.report_judgement(jsonb) IS 'Write the verdict, its figure and its caveat';

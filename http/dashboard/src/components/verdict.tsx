@@ -8,7 +8,7 @@ import { MetricWords } from './metric-words';
 
 // The children join the lesser evidence under the details.
 export function Verdict({ judgement, children }: { judgement: Judgement; children?: ComponentChildren }) {
-  const { tone, headline, figure, caveat, creator_test, details } = judgement;
+  const { tone, headline, figure, interval, caveat, creator_test, details } = judgement;
   return (
     <div class={`judgement tone-${tone}`}>
       <p class="headline" data-testid="phase">
@@ -16,6 +16,7 @@ export function Verdict({ judgement, children }: { judgement: Judgement; childre
         {headline}
       </p>
       {figure && <p data-testid="figure">{figure.text}.</p>}
+      {interval?.text && <p class="muted" data-testid="interval">{interval.text}.</p>}
       {caveat && <p class="muted" data-testid="caveat">{caveat.text}</p>}
       {creator_test && <p data-testid="creator-test">{creator_test.text}.</p>}
       {(details.length > 0 || children) && (
