@@ -275,9 +275,15 @@ AS $$
 DECLARE
 	comparison CONSTANT jsonb := federated.own_comparison(estimates);
 	label CONSTANT text := federated.metric_label(comparison ->> 'metric');
+	overall CONSTANT jsonb := jsonb_path_query_first(estimates, '$[*] ? (exists(@.comparison))')
+		#> ARRAY['overall', 'metrics', comparison ->> 'metric', 'value'];
+	is_reweighted CONSTANT boolean := comparison ->> 'median_change' IS NULL
+		AND federated.score_text(comparison -> 'after') <> federated.score_text(overall);
 BEGIN
 	RETURN QUERY
-	SELECT format('Compared with version %s on the held-out rows, %s.', verdict -> 'base', change)
+	SELECT format('Compared with version %s on the held-out rows, %s.%s', verdict -> 'base', change,
+		CASE WHEN is_reweighted THEN format(' These are means over the Islands that evaluated both versions, whereas %s'
+			' is the figure for all evaluated rows.', federated.score_text(overall)) END)
 	FROM coalesce(
 		'the median of the Islands'' changes in ' || label || ' is '
 			|| federated.score_text(comparison -> 'median_change'),
