@@ -97,7 +97,7 @@ CALL test.drive(:'sid');
 SELECT test.run_as('regress_a', format('SELECT federated_decline_task(%s, ''no disk'')', test.round(:'sid')));
 SELECT test.run_as('regress_a', format('SELECT federated_decline_task(%s, ''again'')', test.round(:'sid')));
 SELECT test.tasks(:'sid'), test.run_as('regress_a', 'SELECT federated_next_task()') IS NULL AS nothing_to_do;
-SELECT test.submit('a', :'sid', 1, '{2,2}') LIKE 'rejected: stale_round: this Island is no longer in round %: no disk' AS declined_is_declined;
+SELECT test.submit('a', :'sid', 1, '{2,2}') LIKE 'rejected: stale_round: this Island is no longer in round 1: no disk' AS declined_is_declined;
 SELECT test.submit('b', :'sid', 1, '{2,2}');
 -- what was handed in is not declined any more
 SELECT test.run_as('regress_b', format('SELECT federated_decline_task(%s, ''too late'')', test.round(:'sid')));
@@ -182,7 +182,7 @@ SELECT test.run_as('regress_creator', format('SELECT federated_pause_session(%L,
 SELECT test.status(:'sid');
 SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L, ''enough'')', :'sid'));
 SELECT test.status(:'sid'), test.tasks(:'sid');
-SELECT test.submit('b', :'sid', 1, '{1,1}') LIKE 'rejected: stale_round: round % is abandoned' AS over;
+SELECT test.submit('b', :'sid', 1, '{1,1}') LIKE 'rejected: stale_round: round 2 is abandoned' AS over;
 SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L)', :'closed'));
 SELECT test.status(:'closed');
 -- a session that still recruits, too
