@@ -63,3 +63,13 @@ SELECT test.ending(:'sid');
 SELECT test.run_as('regress_a', format('SELECT federated_session(%L) -> ''ending''', :'first'));
 UPDATE federated.workloads SET name = '--yes' WHERE id = :workload;
 SELECT federated.workload_argument(:workload) = :'workload';
+
+-- A privacy statement mentions the noisy accuracy only if the model has one.
+CREATE FUNCTION test.mentions_accuracy(workload bigint, training jsonb) RETURNS boolean[] LANGUAGE sql AS $$
+	UPDATE federated.workloads SET training = $2 WHERE id = $1;
+	SELECT ARRAY[federated.record_sentence($1, 'row', 1, 1e-5, 'workload') ~ 'accuracy',
+				 federated.session_only_statement($1, 'why', 'row', 1, 1e-5) ~ 'accuracy']
+$$;
+SELECT test.mentions_accuracy(:workload, training) FROM jsonb_array_elements('[{"recipe": "chat"}, {"recipe": "text"},
+	{"recipe": "table", "options": {"target": "y", "columns": [{"name": "y"}]}},
+	{"recipe": "table", "options": {"target": "y", "columns": [{"name": "y", "values": [0, 1]}]}}]') training;

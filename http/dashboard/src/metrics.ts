@@ -40,7 +40,9 @@ export const roundsTrained = ({ kind, round }: Round): number => (kind === 'trai
 
 // Why there is no chart.
 export function withoutMetrics(session: Session): string {
-  if (isRecordLevel(session.privacy) && isActive(session)) return 'With record-level differential privacy, the only metric is a noisy accuracy at the end.';
+  if (isRecordLevel(session.privacy) && isActive(session)) {
+    return 'With record-level differential privacy, only a classifier reports a metric: a noisy accuracy at the end.';
+  }
   if (roundsDone(session) > 0) return 'The Islands have reported no metrics.';
   return isActive(session) ? 'Metrics will appear after the first round.' : 'The session ended before completing a round.';
 }

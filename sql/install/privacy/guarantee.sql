@@ -21,19 +21,20 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.unprotected_lineage(integer, text) IS 'Say why a version has no epsilon for a unit';
 
-CREATE OR REPLACE FUNCTION federated.session_only_statement(reason text, unit text, epsilon float8, delta float8)
-RETURNS text
-LANGUAGE sql IMMUTABLE
+CREATE OR REPLACE FUNCTION federated.session_only_statement(workload_id bigint, reason text, unit text, epsilon float8,
+															delta float8) RETURNS text
+LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT format('No epsilon is claimed for this model: %s. ' || CASE unit
 		WHEN 'participant' THEN 'Only what its last session added has (epsilon = %s, delta = %s) differential privacy'
 			' per %s.'
 		ELSE 'Only what the sites sent in this session has record-level (epsilon = %s, delta = %s) differential privacy'
-			' per %s. The accuracy and its number of examples include noise.' END,
-		reason, federated.short_bound(epsilon), federated.short_bound(delta), unit)
+			' per %s.%s' END,
+		reason, federated.short_bound(epsilon), federated.short_bound(delta), unit,
+		federated.noisy_accuracy_note(workload_id))
 $$;
-COMMENT ON FUNCTION federated.session_only_statement(text, text, float8, float8) IS
+COMMENT ON FUNCTION federated.session_only_statement(bigint, text, text, float8, float8) IS
 	'State that only the last session of a lineage has an epsilon';
 
 CREATE OR REPLACE FUNCTION federated.record_guarantee(version federated.model_versions, stages jsonb[]) RETURNS jsonb
@@ -57,7 +58,7 @@ BEGIN
 	END IF;
 	unit := federated.stated_unit(version.workload_id, stages);
 	RETURN jsonb_build_object('unit', unit, 'epsilon', epsilon, 'delta', delta, 'scope', scope,
-		'statement', federated.record_sentence(unit, epsilon, delta, scope),
+		'statement', federated.record_sentence(version.workload_id, unit, epsilon, delta, scope),
 		'exceptions', federated.record_exceptions(version.id));
 END
 $$;
@@ -136,7 +137,7 @@ BEGIN
 		RETURN federated.no_guarantee(federated.privacy_said(NULL, NULL, NULL, NULL, insecure_seed => true));
 	ELSIF EXISTS (SELECT FROM unnest(stages) s
 				  WHERE s ->> 'unit' IS DISTINCT FROM unit OR s @> '{"insecure_seed": true}') THEN
-		RETURN federated.no_guarantee(federated.session_only_statement(
+		RETURN federated.no_guarantee(federated.session_only_statement(version.workload_id,
 			federated.unprotected_lineage(numbers[2], unit), federated.stated_unit(version.workload_id, stages[:1]),
 			(stages[1] ->> 'epsilon')::float8, (stages[1] ->> 'delta')::float8))
 			|| jsonb_build_object('exceptions',

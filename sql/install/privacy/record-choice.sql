@@ -209,10 +209,11 @@ DECLARE
 	statement text;
 BEGIN
 	IF rounds > 0 AND lineage IS NULL THEN
-		statement := federated.session_only_statement(federated.unprotected_base(session),
+		statement := federated.session_only_statement(session.workload_id, federated.unprotected_base(session),
 			federated.stated_unit(session.workload_id, ARRAY[plan]), federated.record_epsilon(plan, rounds), delta);
 	ELSIF rounds > 0 THEN
-		statement := federated.record_sentence(federated.total_unit(session), total, delta, 'lineage');
+		statement := federated.record_sentence(
+			session.workload_id, federated.total_unit(session), total, delta, 'lineage');
 	END IF;
 	RETURN jsonb_build_object('lineage', lineage, 'lineage_epsilon', total, 'statement', statement);
 END

@@ -95,20 +95,34 @@ $$;
 COMMENT ON FUNCTION federated.unit_text(federated.sessions) IS
 	'Describe the unit that a session''s record-level privacy protects';
 
-CREATE OR REPLACE FUNCTION federated.record_sentence(unit text, epsilon float8, delta float8, scope text) RETURNS text
-LANGUAGE sql IMMUTABLE
+CREATE OR REPLACE FUNCTION federated.noisy_accuracy_note(workload_id bigint) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ' The accuracy and its number of examples include noise.' FROM federated.workloads w
+	WHERE w.id = workload_id AND w.training ->> 'recipe' IS DISTINCT FROM 'chat'
+	  AND (federated.column_sizes(w.training -> 'options')).outputs IS DISTINCT FROM 1
+$$;
+COMMENT ON FUNCTION federated.noisy_accuracy_note(bigint) IS
+	'Say that the accuracy has record-level noise; NULL for a chat model or a numeric target, which report none';
+
+CREATE OR REPLACE FUNCTION federated.record_sentence(workload_id bigint, unit text, epsilon float8, delta float8,
+													 scope text) RETURNS text
+LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT format('Record-level (epsilon = %1$s, delta = %2$s) differential privacy per %3$s, over all sessions %6$s:'
 		' adding or removing %4$s at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s),'
-		' except with probability %2$s. With the exceptions that the model card lists, it covers the updates, the'
-		' models and the final accuracy, also against the coordinator. It does not hide facts about a site or about'
-		' groups. The accuracy and its number of examples include noise.',
+		' except with probability %2$s. With the exceptions that the model card lists, it covers %7$s, also against'
+		' the coordinator. It does not hide facts about a site or about groups.%8$s',
 		federated.short_bound(epsilon), federated.short_bound(delta), unit, federated.one_unit(unit),
 		federated.short_bound(federated.odds_factor(epsilon)),
-		CASE scope WHEN 'workload' THEN 'of the workload' ELSE 'in this version''s lineage' END)
+		CASE scope WHEN 'workload' THEN 'of the workload' ELSE 'in this version''s lineage' END,
+		CASE WHEN note IS NULL THEN 'the updates and the models'
+			 ELSE 'the updates, the models and the final accuracy' END, note)
+	FROM federated.noisy_accuracy_note(workload_id) note
 $$;
-COMMENT ON FUNCTION federated.record_sentence(text, float8, float8, text) IS
+COMMENT ON FUNCTION federated.record_sentence(bigint, text, float8, float8, text) IS
 	'State the guarantee of record-level privacy over a workload or a lineage';
 
 -- A site does not take its consent screen from the coordinator, so the Python package has the same list.
@@ -161,7 +175,7 @@ BEGIN
 	ELSE
 		total := federated.workload_epsilon(session.workload_id, NULL);
 		SELECT jsonb_build_object('workload_epsilon', total, 'workload_budget', w.training #> '{privacy,epsilon}',
-			'statement', CASE WHEN rounds > 0 THEN federated.record_sentence(
+			'statement', CASE WHEN rounds > 0 THEN federated.record_sentence(session.workload_id,
 				federated.total_unit(session), total, (plan -> 'delta')::float8, 'workload') END)
 		INTO guarantee FROM federated.workloads w WHERE w.id = session.workload_id;
 	END IF;
