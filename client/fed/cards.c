@@ -111,6 +111,15 @@ put_labelled(Canvas *canvas, const char *label, const char *text)
 }
 
 static void
+append_work(char *line, size_t size, const FedParticipant *p)
+{
+	if (p->rounds_completed >= 0)
+		append(line, size, "%4" PRId64 " round%s ", p->rounds_completed, p->rounds_completed == 1 ? " " : "s");
+	if (p->total_samples > 0)
+		append(line, size, "%8" PRId64 " sample%s  ", p->total_samples, p->total_samples == 1 ? " " : "s");
+}
+
+static void
 put_cards(Canvas *canvas, const FedSession *session)
 {
 	int			name_width = canvas->width == 0 ? MAX_NAME : 0;
@@ -124,8 +133,7 @@ put_cards(Canvas *canvas, const FedSession *session)
 
 		append(line, sizeof(line), "  %-*.*s %-13s ", name_width, MAX_NAME, p->host_id, status_words(p->status));
 		if (strcmp(p->status, FED_MISSING) != 0)
-			append(line, sizeof(line), "%4" PRId64 " rounds %8" PRId64 " samples  ", p->rounds_completed,
-				   p->total_samples);
+			append_work(line, sizeof(line), p);
 		if (p->reason[0] != '\0')
 			append(line, sizeof(line), "%s", p->reason);
 		else if (strcmp(p->status, FED_MISSING) != 0 && shows_metrics(canvas, session))
@@ -204,15 +212,30 @@ fed_cards_print(const FedSession *session)
 	fflush(stdout);
 }
 
-/* Reasons may say for how long, so they alone are no change. */
+/* A log gets a line for each round. A new status adds one, and so does a lost Island, except in a fleet. */
+static void
+describe_stage(const FedSession *session, char *out, size_t size)
+{
+	size_t		absent = 0;
+
+	for (size_t i = 0; i < session->n_participants && session->n_participants <= MOST_IN_A_LINE; i++)
+		absent += session->participants[i].reason[0] != '\0';
+	snprintf(out, size, "%" PRId64 " %s %s %zu", session->current_round, session->status, session->recruiting, absent);
+}
+
 static void
 print_change(FedCards *cards, const FedSession *session)
 {
-	char		state[sizeof(cards->last)] = "";
+	char		stage[sizeof(cards->stage)];
+	char		state[1600] = "";
 	char		reasons[1024] = "";
 	bool		are_many = session->n_participants > MOST_IN_A_LINE;
 	bool		has_notice = session->notices[0] != '\0' && strcmp(session->notices, cards->notices) != 0;
+	bool		has_first_estimate = session->expected_end[0] != '\0' && !cards->has_estimate;
 
+	describe_stage(session, stage, sizeof(stage));
+	if (strcmp(stage, cards->stage) == 0 && !has_notice && !has_first_estimate)
+		return;
 	append(state, sizeof(state), "round %" PRId64 "/%" PRId64 " %s %s%s", session->current_round, session->total_rounds,
 		   session->status, session->recruiting, session->metrics);
 	if (session->privacy[0] != '\0')
@@ -235,11 +258,10 @@ print_change(FedCards *cards, const FedSession *session)
 		if (p->reason[0] != '\0' && explained++ < MOST_IN_A_LINE)
 			append(reasons, sizeof(reasons), "\n  %s: %s", p->host_id, p->reason);
 	}
-	if (strcmp(state, cards->last) == 0 && !has_notice)
-		return;
 	printf("%s%s%s%s\n", state, has_notice ? "\n  notice: " : "", has_notice ? session->notices : "", reasons);
 	fflush(stdout);
-	memcpy(cards->last, state, sizeof(state));
+	strcpy(cards->stage, stage);
+	cards->has_estimate |= has_first_estimate;
 	snprintf(cards->notices, sizeof(cards->notices), "%s", session->notices);
 }
 

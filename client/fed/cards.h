@@ -10,11 +10,12 @@
 typedef struct FedCards
 {
 	int			lines;			/* drawn last, on a terminal */
-	char		last[1600];		/* printed last, elsewhere */
+	bool		has_estimate;	/* a log has named the expected end */
+	char		stage[160];		/* of the log's last line */
 	char		notices[sizeof(((FedSession *) NULL)->notices)];	/* likewise */
 } FedCards;
 
-/* Shows what has changed: redrawn in place on a terminal, else one line. */
+/* Shows what has changed: redrawn in place on a terminal, else one line a round. */
 extern void fed_cards_show(FedCards *cards, const FedSession *session);
 
 /* Once, with whole lines and no terminal codes. */

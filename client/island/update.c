@@ -74,8 +74,10 @@ say_accepted(const FedTask *task, const FedSpool *spool)
 	fed_describe_metrics(json_object_get(metrics, "training"), false, during, sizeof(during));
 	if (!task->evaluate_only)
 		snprintf(sent, sizeof(sent), ", %zu bytes as %s", spool->delta.len, fed_encoding_name(spool->encoding));
-	if (spool->num_samples >= 0)
-		snprintf(samples, sizeof(samples), ", %" PRId64 " samples", spool->num_samples);
+	/* With record-level privacy, the weight 1 is sent in place of the count. */
+	if (spool->num_samples > 0 && task->record_noise <= 0)
+		snprintf(samples, sizeof(samples), ", %" PRId64 " sample%s", spool->num_samples,
+				 spool->num_samples == 1 ? "" : "s");
 	fed_log_event("accepted", json_pack("{s:o?}", "metrics", metrics), "%s round %" PRId64 ": accepted%s%s%s%s%s%s", task->session,
 				  task->round, samples, sent, before[0] == '\0' ? "" : "; evaluation: ", before,
 				  during[0] == '\0' ? "" : "; training: ", during);

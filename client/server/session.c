@@ -122,8 +122,11 @@ parse_participant(const json_t *object, bool is_noisy, FedParticipant *out)
 	fed_json_copy(object, "host_id", out->host_id, sizeof(out->host_id));
 	fed_json_copy(object, "status", out->status, sizeof(out->status));
 	fed_json_copy(object, "reason", out->reason, sizeof(out->reason));
-	fed_json_int(object, "rounds_completed", &out->rounds_completed);
-	fed_json_int(object, "total_samples", &out->total_samples);
+	if (!fed_json_int(object, "rounds_completed", &out->rounds_completed))
+		out->rounds_completed = -1;
+	/* With record-level privacy, every Island reports the weight 1 in place of its count. */
+	if (!is_noisy)
+		fed_json_int(object, "total_samples", &out->total_samples);
 	fed_describe_metrics(evaluation != NULL ? evaluation : metrics, is_noisy,
 					 out->metrics, sizeof(out->metrics));
 }

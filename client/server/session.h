@@ -23,8 +23,8 @@ typedef struct FedParticipant
 	char		host_id[128];
 	char		status[32];
 	char		reason[200];	/* why it is missing or has dropped out; "" otherwise */
-	int64_t		rounds_completed;
-	int64_t		total_samples;
+	int64_t		rounds_completed;	/* -1 if hidden */
+	int64_t		total_samples;	/* 0 if hidden or not yet known */
 	char		metrics[240];	/* "38 examples, loss 0.31", or "" */
 } FedParticipant;
 

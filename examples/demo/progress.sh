@@ -45,7 +45,7 @@ build_with_progress() {
 	return "$status"
 }
 
-# one_line_per_round: shortens the output of fed session watch, which has a line for each change of an Island.
+# one_line_per_round: shortens the output of fed session watch, which also lists the Islands and their drop-outs.
 one_line_per_round() {
 	local line last=''
 	while IFS= read -r line; do

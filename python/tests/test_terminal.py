@@ -13,7 +13,7 @@ import pytest
 from terminal import on_a_terminal
 
 from federated import _program
-from federated._client.display import Judgement, summary
+from federated._client.display import Judgement, card, summary, words
 from federated._study.study import held_out_metrics
 from federated._tables import Table
 
@@ -87,7 +87,8 @@ class Coordinator(http.server.BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         path, _, query = self.path.partition("?")
         is_later_page = re.search("offset=[1-9]", query)
-        body = json.dumps([] if is_later_page else self.server.answers[path.rpartition("/")[2]]).encode()
+        answer = [] if is_later_page else self.server.answers[path.rpartition("/")[2]]
+        body = json.dumps(answer() if callable(answer) else answer).encode()
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))
@@ -117,8 +118,8 @@ def shown(coordinator, command, width=80):
 
 
 def piped(coordinator, command):
-    words = [_program.path(), *command.split(), *coordinator.options]
-    return subprocess.run(words, capture_output=True, text=True, check=True)
+    arguments = [_program.path(), *command.split(), *coordinator.options]
+    return subprocess.run(arguments, capture_output=True, text=True, check=True)
 
 
 def cells(line):
@@ -207,6 +208,32 @@ def test_a_verdict_shows_the_interval_that_decided_it(coordinator):
     document["outcome"]["judgement"]["interval"] = {"text": "It rests on this"}
     lines = [*VERDICT[:2], "It rests on this.", VERDICT[2]]
     assert shown(coordinator, f"session watch {ID}")[-4:] == lines == summary(document).splitlines()[1:]
+
+
+def test_a_log_has_one_line_a_round_and_names_a_drop_out(coordinator):
+    def training(number, status, reason=None):
+        participants = [{"host_id": "north", "status": status, "reason": reason}]
+        return {"status": "training", "current_round": number, "total_rounds": 2, "participants": participants}
+
+    documents = [training(number, status) for number in (1, 2) for status in ("training", "gradient_sent")]
+    documents += [training(2, "dropped", "no disk"), DOCUMENT]
+    coordinator.answers["session"] = lambda: documents.pop(0)
+    assert piped(coordinator, f"session watch {ID}").stdout.splitlines()[:4] == [
+        "round 1/2 training  | north training",
+        "round 2/2 training  | north training",
+        "round 2/2 training  | north dropped",
+        "  north: no disk",
+    ]
+
+
+@pytest.mark.parametrize(("samples", "mode"), [(0, "none"), (1, "record"), (40, "none")])
+def test_a_hidden_count_is_not_shown(coordinator, samples, mode):
+    document, is_noisy = coordinator.answers["session"], mode == "record"
+    document["privacy"], (north,) = {"mode": mode}, document["participants"]
+    north.update(total_samples=samples, rounds_completed=None)
+    line = next(line for line in shown(coordinator, f"session show {ID}") if "north" in line)
+    for text in line, card(north, is_noisy), words({"samples": samples}, is_noisy):
+        assert ("sample" in text) == (samples == 40) and "round" not in text
 
 
 def test_a_start_prints_each_notice_once(coordinator):

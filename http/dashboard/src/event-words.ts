@@ -25,7 +25,9 @@ const metrics = (values: Metrics | null | undefined, isNoisy = false): string =>
 };
 
 // Nobody knows them where weights are hidden.
-const samples = (d: Detail): string => (d.num_samples == null ? '' : ` (${plural(d.num_samples, 'sample')})`);
+// Record-level privacy replaces each Island's sample count with the weight 1.
+const samples = (d: Detail, isNoisy: boolean): string =>
+  d.num_samples && !isNoisy ? ` (${plural(d.num_samples, 'sample')})` : '';
 
 type Known = number | null | undefined;
 
@@ -76,11 +78,13 @@ export const WORDS: Record<string, (d: Detail, actor: string, isNoisy: boolean) 
   participant_returned: (d) => `${d.host_id} reconnected`,
   round_opened: (d) => `${roundOf(d)} opened${d.islands?.length ? ` for ${islandsOf(d.islands)}` : ''}`,
   round_frozen: (d) => `${roundOf(d)}: aggregating ${plural(d.updates, d.kind === 'evaluate' ? 'result' : 'update')}${d.without_turn ? `; ${plural(d.without_turn, 'Island')} got no turn` : ''}`,
-  round_closed: (d, _actor, isNoisy) => `${roundOf(d)} closed${d.samples ? ` with ${plural(d.samples, 'sample')}` : ''}${d.round == null ? '' : roundEvaluationWords(d.round, d.evaluation ?? {}, 3, isNoisy)}`,
+  round_closed: (d, _actor, isNoisy) =>
+    `${roundOf(d)} closed${d.samples && !isNoisy ? ` with ${plural(d.samples, 'sample')}` : ''}` +
+    (d.round == null ? '' : roundEvaluationWords(d.round, d.evaluation ?? {}, 3, isNoisy)),
   model_received: (d) => `Received the parent coordinator’s model for ${d.kind === 'evaluate' ? 'the final evaluation' : `round ${count(d.upper_round)}`}`,
   round_extended: (d) => `${roundOf(d)} extended${d.updates == null || d.needed == null ? '' : `: only ${d.updates} of ${d.needed} required ${LACKING[d.secagg_state] ?? 'updates'} received`}`,
-  update_accepted: (d, actor) => `${actor} sent its update for round ${count(d.round)}${samples(d)}`,
-  evaluation_accepted: (d, actor) => `${actor} sent its evaluation${samples(d)}`,
+  update_accepted: (d, actor, isNoisy) => `${actor} sent its update for round ${count(d.round)}${samples(d, isNoisy)}`,
+  evaluation_accepted: (d, actor, isNoisy) => `${actor} sent its evaluation${samples(d, isNoisy)}`,
   updates_lost: (d) => `${roundOf(d)}: ${plural(d.updates, 'update')} lost in a crash and requested again`,
   metric_missing: (d) => `${roundOf(d)}: ${d.problem}`,
   version_published: (d, _actor, isNoisy) => `Version ${count(d.version)} published${metrics(d.metrics, isNoisy)}`,

@@ -67,6 +67,9 @@ def basis_words(metrics: Mapping[str, Any]) -> str:
 def words(row: dict[str, Any], is_noisy: bool = False) -> str:
     """A row of Run.rounds on a line."""
     shown = {name: value for name, value in row.items() if name not in ("round", "version_id")}
+    # Record-level privacy replaces each Island's sample count with the weight 1.
+    if is_noisy or not shown.get("samples"):
+        shown.pop("samples", None)
     # The count is that of the Islands' evaluation, not of the creator's own held-out data.
     own = {name: shown.pop(name) for name in list(shown) if name.startswith("held_out")}
     return one_line(
@@ -204,8 +207,8 @@ def picture(document: dict[str, Any], rows: Table) -> str:
 
 def card(participant: dict[str, Any], is_noisy: bool = False) -> str:
     metrics = participant.get("metrics") or {}
-    facts = [f"{participant['rounds_completed']} rounds"]
-    if participant.get("total_samples") is not None:
+    facts = [] if participant["rounds_completed"] is None else [f"{participant['rounds_completed']} rounds"]
+    if participant.get("total_samples") and not is_noisy:
         facts.append(f"{participant['total_samples']} samples")
     if evaluation := metric_words(metrics.get("evaluation") or {}, is_noisy=is_noisy):
         facts.append(evaluation)
