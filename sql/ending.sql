@@ -42,6 +42,10 @@ UPDATE federated.workloads SET name = 'notes' WHERE id = :workload;
 SELECT test.endings_by_recipe(test.train(:workload, 0.7, 0.9));
 SELECT test.endings_by_recipe(test.train(:workload, 0.9, 0.89));
 
+-- The lists name the result and the version in use.
+SELECT result_version, current_version FROM federated.session_list
+INTERSECT SELECT result_version, current_version FROM federated_api.sessions ORDER BY 1;
+
 -- Each verdict has the interval that decided it.
 SELECT judgement ->> 'headline', judgement #>> '{interval,text}' FROM federated.versions
 WHERE workload_id = :workload AND version > 1 ORDER BY version;

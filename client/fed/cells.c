@@ -65,6 +65,17 @@ fed_cell_session_status(const json_t *row, const char *key, bool is_brief, char 
 		snprintf(out, FED_CELL_SIZE, "%s%s: %s", status, progress, verdict);
 }
 
+void
+fed_cell_version_in_use(const json_t *row, const char *key, bool is_brief, char *out)
+{
+	const json_t *result = json_object_get(row, "result_version");
+
+	fed_cell_value(row, key, is_brief, out);
+	if (out[0] != '\0' && json_is_integer(result) && !json_equal(result, json_object_get(row, key)))
+		snprintf(out + strlen(out), FED_CELL_SIZE - strlen(out), ", not %" JSON_INTEGER_FORMAT,
+				 json_integer_value(result));
+}
+
 bool
 fed_is_validation_version(const json_t *row)
 {
@@ -75,6 +86,14 @@ void
 fed_cell_version_status(const json_t *row, const char *key, bool is_brief, char *out)
 {
 	fed_cell_value(row, has_text(row, key, "ready") && fed_is_validation_version(row) ? "kind" : key, is_brief, out);
+}
+
+void
+fed_cell_version_use(const json_t *row, const char *key, bool is_brief, char *out)
+{
+	fed_cell_version_status(row, key, is_brief, out);
+	if (strcmp(out, "ready") == 0)
+		strcpy(out, json_is_null(json_object_get(row, "published_at")) ? "unpublished" : "usable");
 }
 
 void

@@ -33,4 +33,10 @@ extern void fed_cell_figure(const json_t *row, const char *key, bool is_brief, c
 /* Returns whether a version belongs to a cross-validation. */
 extern bool fed_is_validation_version(const json_t *row);
 
+/* Like the status, but a version is "usable" only if it can become current. */
+extern void fed_cell_version_use(const json_t *row, const char *key, bool is_brief, char *out);
+
+/* Names the workload's current version, and the session's result if that is another. */
+extern void fed_cell_version_in_use(const json_t *row, const char *key, bool is_brief, char *out);
+
 #endif							/* FED_FED_CELLS_H */

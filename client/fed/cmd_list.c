@@ -54,6 +54,7 @@ typedef struct List
 	void		(*print_plain) (const json_t *row); /* for a pipe, instead of the columns */
 	Rank		(*rank) (const json_t *row);	/* NULL: all rows are ordinary */
 	const char *hidden;			/* names the hidden rows */
+	const char *next_step;		/* ends a list on a terminal; may be NULL */
 } List;
 
 static void
@@ -89,6 +90,8 @@ print_on_terminal(const json_t *rows, const List *list, bool shows_all, int widt
 				 list->hidden);
 		fed_print_wrapped(stdout, note, 0, 0, width);
 	}
+	if (list->next_step != NULL && json_array_size(shown) > 0)
+		fed_print_wrapped(stdout, list->next_step, 0, 0, width);
 	json_decref(shown);
 }
 
@@ -219,13 +222,14 @@ fed_cmd_model_list(int argc, char **argv)
 		{
 			{"VERSION", "version", fed_cell_value},
 			{"CURRENT", "current", fed_cell_value},
-			{"STATUS", "status", fed_cell_version_status},
+			{"STATUS", "status", fed_cell_version_use},
 			{"VERDICT", "judgement", fed_cell_verdict},
 			{"METRICS", "metrics", fed_cell_figure},
 			{"ROUND", "round", fed_cell_value, FED_COLUMN_DROP},
 			{"CREATED", "created_at", fed_cell_time, FED_COLUMN_DROP}
 		},
-		print_version, rank_version, "intermediate rounds or validations"
+		print_version, rank_version, "intermediate rounds or validations",
+		"\"fed model rollback WORKLOAD VERSION\" makes a usable version current."
 	};
 	FedCommon	common = {0};
 	bool		shows_all = false;
@@ -301,9 +305,11 @@ fed_cmd_session_list(int argc, char **argv)
 			{"WORKLOAD", "workload", fed_cell_value, FED_COLUMN_DROP},
 			{"STATUS", "status", fed_cell_session_status},
 			{"METRICS", "evaluation", fed_cell_figure},
+			{"IN USE", "current_version", fed_cell_version_in_use},
 			{"CREATED", "created_at", fed_cell_time, FED_COLUMN_DROP}
 		},
-		print_session, rank_session, "validations"
+		print_session, rank_session, "validations",
+		"\"fed session show ID\" explains a result, and names the next command."
 	};
 	FedCommon	common = {0};
 	bool		shows_all = false;

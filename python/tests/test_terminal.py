@@ -141,24 +141,37 @@ def test_a_list_fits_the_terminal(coordinator, command):
 
 
 def test_the_current_version_leads(coordinator):
-    _, *rows, note = shown(coordinator, "model list digits")
+    _, *rows, note, step = shown(coordinator, "model list digits")
     assert [cells(row)[:5] for row in rows] == [
-        ["7", "yes", "ready", "No clear change", "accuracy 0.972"],
-        ["11", "no", "ready", "-", "accuracy 0.861"],
-        ["1", "no", "ready", "-", "-"],
+        ["7", "yes", "usable", "No clear change", "accuracy 0.972"],
+        ["11", "no", "usable", "-", "accuracy 0.861"],
+        ["1", "no", "usable", "-", "-"],
     ]
-    assert note.startswith("--all shows 33 more")
-    _, *everything = shown(coordinator, "model list digits --all")
+    assert note.startswith("--all shows 33 more") and "fed model rollback" in step
+    _, *everything, _ = shown(coordinator, "model list digits --all")
     assert [cells(row)[0] for row in everything[:4]] == ["7", "11", "1", "41"] and len(everything) == 36
 
 
 def test_running_sessions_lead(coordinator):
-    _, running, ended, note = shown(coordinator, "session list")
+    _, running, ended, note, step = shown(coordinator, "session list")
     assert cells(running)[1].endswith("…") and "training 10/10" in running
     assert cells(ended) == ["1a2b3c4d", "nightly", "digits", "No clear change", "accuracy 0.972"]
-    assert note.startswith("--all shows 30 more") and len(shown(coordinator, "session list --all")) == 33
-    _, running, ended, _ = shown(coordinator, "session list", width=400)
+    assert note.startswith("--all shows 30 more") and len(shown(coordinator, "session list --all")) == 34
+    assert "fed session show" in step
+    _, running, ended, _, _ = shown(coordinator, "session list", width=400)
     assert ended.startswith(ID) and "completed 10/10: No clear change" in ended and "precision 0.7" in running
+
+
+def test_only_a_version_that_can_become_current_is_usable(coordinator):
+    others = [version(4, kind="fold"), version(3, published_at=None)]
+    coordinator.answers["versions"] = [*others, version(2), version(1, status="retired")]
+    _, *rows, _ = shown(coordinator, "model list digits --all")
+    assert [cells(row)[2] for row in rows] == ["usable", "retired", "fold", "unpublished"]
+
+
+def test_the_session_list_names_the_version_in_use(coordinator):
+    coordinator.answers["sessions"] = [{**SESSION, "result_version": n, "current_version": 9} for n in (21, 9, None)]
+    assert [cells(row)[5] for row in shown(coordinator, "session list")[:4]] == ["IN USE", "9, not 21", "9", "9"]
 
 
 def test_a_reason_is_never_cut(coordinator):

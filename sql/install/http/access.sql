@@ -24,7 +24,10 @@ SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, s.workload_id, w
 		ORDER BY r.round_no DESC, r.kind LIMIT 1) AS evaluated_by,
 	   (SELECT count(*) FROM federated.participants p WHERE p.session_id = s.id) AS participant_count,
 	   s.kind, s.reason_code, s.config #>> '{validation,run}' AS validation_run,
-	   federated.read_judgement(s.result_version_id) AS judgement
+	   federated.read_judgement(s.result_version_id) AS judgement,
+	   (SELECT v.version FROM federated.model_versions v WHERE v.id = s.result_version_id) AS result_version,
+	   (SELECT v.version FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
+		WHERE h.workload_id = s.workload_id) AS current_version
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
 COMMENT ON VIEW federated_api.sessions IS 'Training sessions that the caller may see. evaluated_by is the number of Islands behind evaluation';

@@ -59,6 +59,8 @@ BEGIN
 			(NULL, 'judgement', 'Verdict on the published version and its main figure, from its best evidence'),
 			('{versions}', 'kind', 'import, or the kind of its session; unknown if that was deleted before 0.6.0'),
 			('{versions}', 'converged', 'Whether a regression has converged; NULL for other models'),
+			('{session_list}', 'result_version', 'Number of the version that the session has published'),
+			('{session_list}', 'current_version', 'Number of the workload''s version that is in use now'),
 			('{session_list}', 'stop_reason', 'Why training stops before total_rounds'),
 			('{session_list}', 'best_value', 'Best value of best_metric so far'),
 			('{session_list}', 'last_error', 'Error of the session''s last step, while its steps keep failing'),

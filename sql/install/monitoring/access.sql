@@ -9,7 +9,10 @@ SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, w.name AS worklo
 	   coalesce(d.stop_reason, s.stop_reason) AS stop_reason, coalesce(d.best_value, s.best_value) AS best_value,
 	   coalesce(d.last_error, s.last_error) AS last_error,
 	   s.kind, s.reason_code, s.config #>> '{validation,run}' AS validation_run,
-	   federated.read_judgement(s.result_version_id) AS judgement
+	   federated.read_judgement(s.result_version_id) AS judgement,
+	   (SELECT v.version FROM federated.model_versions v WHERE v.id = s.result_version_id) AS result_version,
+	   (SELECT v.version FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
+		WHERE h.workload_id = s.workload_id) AS current_version
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
 COMMENT ON VIEW federated.session_list IS 'Sessions with their status and progress';

@@ -91,6 +91,7 @@ test('a model is kept up to date as the guide says', async ({ page }) => {
     const check = block("'notices'");
     await expect.poll(() => ownerSql(check), { timeout: 300_000, intervals: [3000] }).toMatch(/^weekly .*\|completed/);
     expect(ownerSql(check)).toContain('lakeside trained version 3, but did not train in this session');
+    expect(ownerSql(check)).toMatch(/\|[34]\|fed ask mortality --file test.csv .*--compare 3 --record\|/);
     await machine('north').run(block('fed status --check'));
   });
 
