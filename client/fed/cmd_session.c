@@ -110,7 +110,7 @@ parse_without_start_notices(const char *document, FedError *err)
 {
 	json_t	   *object = start_notices[0] == '\0' ? NULL : json_loads(document, 0, NULL);
 	json_t	   *notices = json_object_get(object, "notices");
-	const json_t *details = json_object_get(object, "notice_details");
+	json_t	   *details = json_object_get(object, "notice_details");
 	char	   *shorter;
 	FedSession *session;
 
@@ -122,7 +122,10 @@ parse_without_start_notices(const char *document, FedError *err)
 		if (notice == NULL)
 			notice = json_string_value(json_array_get(notices, i - 1));
 		if (notice != NULL && strstr(start_notices, notice) != NULL)
+		{
 			json_array_remove(notices, i - 1);
+			json_array_remove(details, i - 1);
+		}
 	}
 	shorter = object == NULL ? NULL : json_dumps(object, JSON_COMPACT);
 	session = fed_session_parse(shorter != NULL ? shorter : document, err);

@@ -22,7 +22,7 @@ static const char delete_usage[] =
 "  --yes                 do not ask for confirmation\n"
 FED_COMMON_USAGE;
 
-/* Only the coordinator knows whether the sessions can be deleted, but its hint for that names a SQL function. */
+/* Only the coordinator knows whether the sessions can be deleted, but its hint for that names no session. */
 static bool
 check_no_sessions(FedTransport *t, int64_t workload, FedError *err)
 {
@@ -39,7 +39,8 @@ check_no_sessions(FedTransport *t, int64_t workload, FedError *err)
 	json_decref(rows);
 	if (count == 0)
 		return true;
-	if (!fed_named_call(t, &refused, &document, err) && strstr(err->hint, "federated_delete_session") == NULL)
+	if (!fed_named_call(t, &refused, &document, err) && strstr(err->hint, "federated_delete_session") == NULL &&
+		strstr(err->hint, "fed session delete") == NULL)
 		return false;
 	free(document);
 	fed_error_set(err, FED_ERR_SERVER, "it has %zu session%s", count, count == 1 ? "" : "s");

@@ -294,14 +294,21 @@ add_missing(const json_t *recruiting, FedSession *out)
 }
 
 static void
-join_notices(const json_t *notices, char *out, size_t size)
+join_notices(const json_t *document, char *out, size_t size)
 {
+	const json_t *notices = json_object_get(document, "notices");
+
 	for (size_t i = 0, used = 0; i < json_array_size(notices) && used < size; i++)
 	{
 		const char *text = json_string_value(json_array_get(notices, i));
+		const json_t *detail = json_array_get(json_object_get(document, "notice_details"), i);
+		const char *hint = fed_json_text(detail, "fed_hint");
+		const char *separator = used == 0 ? "" : "; ";
 
-		if (text != NULL)
-			used += (size_t) snprintf(out + used, size - used, "%s%s", used == 0 ? "" : "; ", text);
+		if (hint != NULL && (text = fed_json_text(detail, "text")) != NULL)
+			used += (size_t) snprintf(out + used, size - used, "%s%s. %s", separator, text, hint);
+		else if (text != NULL)
+			used += (size_t) snprintf(out + used, size - used, "%s%s", separator, text);
 	}
 }
 
@@ -334,7 +341,7 @@ parse_members(json_t *object, FedSession *out, FedError *err)
 	add_missing(recruiting, out);
 	fed_json_copy(json_object_get(json_object_get(object, "expected_duration"), "end"), "text", out->expected_end,
 				  sizeof(out->expected_end));
-	join_notices(json_object_get(object, "notices"), out->notices, sizeof(out->notices));
+	join_notices(object, out->notices, sizeof(out->notices));
 	parse_evaluation(json_object_get(object, "rounds"), is_noisy, out->metrics,
 					 sizeof(out->metrics));
 	describe_privacy(json_object_get(object, "privacy"), out->privacy, sizeof(out->privacy));

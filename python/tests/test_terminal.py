@@ -249,6 +249,12 @@ def test_a_hidden_count_is_not_shown(coordinator, samples, mode):
         assert ("sample" in text) == (samples == 40) and "round" not in text
 
 
+def test_a_notice_advises_a_command_instead_of_sql(coordinator):
+    notice = {"text": "it is unchecked", "hint": "SELECT 1;", "fed_hint": "Run fed model rollback digits 2"}
+    coordinator.answers["session"].update(notices=["it is unchecked. SELECT 1;"], notice_details=[notice])
+    assert "notice: it is unchecked. Run fed model rollback digits 2" in shown(coordinator, f"session show {ID}")
+
+
 def test_a_start_prints_each_notice_once(coordinator):
     lines = shown(coordinator, "session start --workload digits --rounds 10 --watch")
     assert lines[0].startswith("NOTICE:  the noise is large.") and max(map(len, lines)) <= 80

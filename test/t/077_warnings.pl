@@ -57,6 +57,12 @@ sub call
 	return $site->curl($token, "/api/v1/federated/$name", '-d', encode_json(\%arguments));
 }
 
+like(call('rpc/delete_workload', workload_id => $workload)->{json}{hint},
+	qr{: POST /api/v1/federated/rpc/delete_workload }, 'a hint names a route instead of a query');
+my %mistyped = (base_workload_id => $workload, total_rounds => 1, config => { qqqqqqqq => 1 });
+is(call('rpc/plan_session', %mistyped)->{json}{hint},
+	'GET /api/v1/federated/config_keys lists all keys.', 'or instead of a view');
+
 my $config = { secure_aggregation => JSON::PP::true, secagg_mode => 'active', min_participants => 3 };
 my %session = (base_workload_id => $workload, total_rounds => 1, config => $config);
 my $dropout = {

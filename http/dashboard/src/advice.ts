@@ -10,9 +10,13 @@ const BUTTONS = new Map([
   ['import_model', 'SQL'],
 ]);
 
-// Replaces calls of SQL functions, whose names are stable.
+const SQL_CALL = /(?:SELECT )?federated_(\w+)\([^)]*\)/g;
+const HTTP_CALL = /POST \/api\/v1\/federated\/rpc\/(\w+)(?: \([^)]*\))?/g;
+const buttonFor = (call: string, name: string): string => BUTTONS.get(name) ?? call;
+
+// Replaces calls of SQL functions and their routes, whose names are stable.
 export const withoutSql = (message: string): string =>
-  message.replace(/(?:SELECT )?federated_(\w+)\([^)]*\)/g, (call, name: string) => BUTTONS.get(name) ?? call);
+  message.replace(SQL_CALL, buttonFor).replace(HTTP_CALL, buttonFor);
 
 export interface Advice {
   detail: string;

@@ -44,6 +44,8 @@ test('a result from an earlier round says so', () => {
 
 test('a reason names a button instead of SQL, and does not quote each Island', () => {
   const words = (reason: object) => reasonWords(session({ reason_details: [reason] }));
+  const route = 'Use POST /api/v1/federated/rpc/suspend_island (host_id, reason)';
+  assert.equal(words({ text: 'it has left', hint: route }), 'It has left. Use a button on the Islands page.');
   const hint = 'It stays; federated_rollback(1, 2) changes that';
   assert.equal(words({ text: 'it is worse', hint }), 'It is worse. It stays; a button in “Lineage” changes that.');
   assert.equal(words({ text: '2 are out (a: full)', brief: '2 are out', causes: { a: 'full' } }), '2 are out.');

@@ -374,7 +374,9 @@ AS $$
 				 ELSE 'without a comparison, because the session has no accuracy or loss for the previous version' END),
 			ARRAY[b.version::text])
 		|| jsonb_build_object('hint', format('SELECT federated_rollback(%s, %s); -- makes version %2$s current again',
-											 v.workload_id, b.version))
+											 v.workload_id, b.version),
+			'fed_hint', format('To make version %s current again: fed model rollback %s %1$s', b.version,
+							   federated.workload_argument(v.workload_id)))
 	FROM federated.head_moves m JOIN federated.model_versions v ON v.id = m.to_version_id JOIN federated.model_versions b ON b.id = m.from_version_id
 	WHERE v.id = session.result_version_id AND m.reason = 'trained' AND b.source_id IS NOT NULL
 	  AND ((federated.full_version(v)).metrics = '{}'

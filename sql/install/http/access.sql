@@ -257,7 +257,7 @@ GRANT SELECT ON federated_api.webhooks, federated_api.webhook_deliveries TO fede
 
 -- What the frame of every endpoint calls, with the caller's own rights.
 GRANT EXECUTE ON FUNCTION federated.raise_http(federated.failure), federated.refuse_arguments(text[], text[], json),
-	federated.read_argument(text, text, text, boolean), federated.with_warnings(json),
+	federated.read_argument(text, text, text, boolean), federated.with_warnings(json), federated.with_routes(text),
 	federated.http_status(text), federated.request_header(text, text), federated.header_number(text, bigint), federated.hex_digest(text, text),
 	federated.require_argument(text, anyelement), federated.respond(integer, json), federated.verdict(json)
 	TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor, federated_invited,

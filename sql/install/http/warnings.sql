@@ -7,7 +7,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	earlier CONSTANT jsonb := coalesce(nullif(current_setting('federated_http.warnings', true), ''), '[]');
-	added CONSTANT jsonb := jsonb_build_array(jsonb_build_object('message', message, 'details', detail, 'hint', hint));
+	added CONSTANT jsonb := jsonb_build_array(
+		jsonb_build_object('message', message, 'details', detail, 'hint', federated.with_routes(hint)));
 BEGIN
 	-- A validation starts several sessions, which all have the same warnings.
 	IF session_user = 'federated_authenticator' AND NOT earlier @> added THEN

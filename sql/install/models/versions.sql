@@ -105,8 +105,15 @@ COMMENT ON FUNCTION federated.version_name(bigint) IS 'A version''s number and w
 
 CREATE OR REPLACE FUNCTION federated.versions_hint(workload_id bigint) RETURNS text
 LANGUAGE sql STABLE
-RETURN format('To list the published versions that have weights: SELECT version, current FROM federated.versions'
-			  ' WHERE workload_id = %s AND status = ''ready'' AND published_at IS NOT NULL ORDER BY 1;', workload_id);
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT 'To list the published versions that have weights: ' || format(federated.by_interface(
+		'SELECT version, current FROM federated.versions'
+		' WHERE workload_id = %s AND status = ''ready'' AND published_at IS NOT NULL ORDER BY 1;',
+		fed => 'fed model list %2$s',
+		http => 'GET /api/v1/federated/versions?workload_id=eq.%s&status=eq.ready&published_at=not.is.null'),
+		workload_id, federated.workload_argument(workload_id))
+$$;
 COMMENT ON FUNCTION federated.versions_hint(bigint) IS 'Return the hint for a version that cannot be used';
 
 CREATE OR REPLACE FUNCTION federated.get_ready_version(version_id bigint) RETURNS federated.model_versions
@@ -162,7 +169,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
 			MESSAGE = format('workload "%s" has no model yet', workload.name),
-			HINT = 'Import one with federated_import_model() or "fed model import".';
+			HINT = federated.by_interface('Import one with federated_import_model() or "fed model import".',
+										  fed => 'Import one with "fed model import".');
 	ELSIF found_id IS NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',

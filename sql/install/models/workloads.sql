@@ -139,7 +139,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE WHEN count(*) = 0 THEN 'There are no workloads that you have access to.'
 				ELSE format('Existing workloads: %s%s.', string_agg(format('%s "%s"', w.id, w.name), ', ' ORDER BY w.id) FILTER (WHERE w.place <= 10),
-							CASE WHEN count(*) > 10 THEN format(', and %s more in federated.workloads', count(*) - 10) END) END
+							CASE WHEN count(*) > 10 THEN format(', and %s more in %s', count(*) - 10,
+								federated.by_interface('federated.workloads', fed => '"fed workload list"',
+													   http => 'GET /api/v1/federated/workloads')) END) END
 	FROM (SELECT w.id, w.name, row_number() OVER (ORDER BY w.id) AS place FROM federated.workloads w) w
 	WHERE has_table_privilege(federated.caller_role(), 'federated.workloads', 'SELECT')
 $$;
@@ -255,8 +257,8 @@ BEGIN
 			MESSAGE = format('workload "%s" trains %s, and this cannot be changed to "%s"', existing.name,
 							 coalesce('the tensors that match "' || existing.trainable || '"', 'all float tensors'), trainable),
 			HINT = format('The trainable tensors are fixed when a workload is created. Use another name or, if the'
-						  ' workload has no model, run SELECT federated_delete_workload(%s);',
-						  existing.id);
+						  ' workload has no model, run ' || federated.by_interface(
+							  'SELECT federated_delete_workload(%s);', fed => 'fed workload delete %s'), existing.id);
 	END IF;
 	RETURN json_build_object('workload_id', existing.id, 'created', false);
 END
@@ -311,7 +313,8 @@ BEGIN
 		SELECT format('It has %s%s.', CASE count(*) WHEN 1 THEN 'a session' ELSE count(*) || ' sessions' END,
 					  '; the latest is "' || (array_agg(s.name ORDER BY s.created_at DESC, s.id)
 											  FILTER (WHERE federated.sees_session(s.id)))[1] || '"'),
-			   'Delete its sessions first, with federated_delete_session().'
+			   federated.by_interface('Delete its sessions first, with federated_delete_session().',
+									  fed => 'Delete its sessions first, with "fed session delete".')
 		INTO reason, advice FROM federated.sessions s WHERE s.workload_id = workload.id HAVING count(*) > 0;
 	END IF;
 	IF reason IS NULL THEN
@@ -327,8 +330,10 @@ BEGIN
 	END IF;
 	IF reason IS NULL AND NOT with_models AND federated.has_model(workload.id) THEN
 		reason := 'It has a model.';
-		advice := format('To delete it with all its versions:'
-						 ' SELECT federated_delete_workload(%s, with_models => true);', workload.id);
+		advice := format('To delete it with all its versions: ' || federated.by_interface(
+			'SELECT federated_delete_workload(%s, with_models => true);', fed => 'fed workload delete %s',
+			http => 'POST /api/v1/federated/rpc/delete_workload {"workload_id": %s, "with_models": true}'),
+			workload.id);
 	END IF;
 	IF reason IS NOT NULL THEN
 		RAISE EXCEPTION USING

@@ -116,8 +116,9 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = 'session is waiting for more Islands',
 			DETAIL = format('min_participants is %s, but the number of Islands that can join now is %s.', needed, ready),
-			HINT = format('To see why an Island cannot join, run SELECT * FROM federated_eligible_islands(%s);',
-						  session.workload_id);
+			HINT = format('To see why an Island cannot join, run ' || federated.by_interface(
+				'SELECT * FROM federated_eligible_islands(%s);', fed => 'fed island list --workload %2$s'),
+				session.workload_id, federated.workload_argument(session.workload_id));
 	END IF;
 END
 $$;

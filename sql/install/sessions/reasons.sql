@@ -1,7 +1,7 @@
 -- Reasons and notices. Programs read a message's code and subjects, and people read its text.
 --
 -- The brief text omits metric values and the causes of drop-outs, so Islands may read it. A hint is advice for
--- users of SQL, which other clients may replace with their own.
+-- users of SQL, which other clients may replace with their own. A fed_hint gives the same advice as a command.
 
 CREATE OR REPLACE FUNCTION federated.message(code text, full_text text, subjects text[] DEFAULT '{}',
 											 brief text DEFAULT NULL) RETURNS jsonb

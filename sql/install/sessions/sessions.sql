@@ -218,7 +218,9 @@ BEGIN
 		PERFORM federated.warn(
 			'no background worker will run this session', as_notice => true,
 			detail => 'federated is not in shared_preload_libraries, or federated.worker is off.',
-			hint => 'Call federated.advance() yourself, or find the cause: SELECT * FROM federated.health();');
+			hint => federated.by_interface(
+				'Call federated.advance() yourself, or find the cause: SELECT * FROM federated.health();',
+				http => 'An administrator can find the cause with GET /api/v1/federated/rpc/health.'));
 	END IF;
 END
 $$;
