@@ -53,6 +53,11 @@ WHERE workload_id = :workload AND version > 1 ORDER BY version;
 -- The creator decides.
 SELECT test.ending(test.train(:workload, 0.9, 0.95, '{"make_current": "never"}'));
 
+-- Only a retraining without a clear change is routine: not a clear loss, nor a refused first model.
+SELECT FROM test.train(:workload, 0.9, 0.5);
+SELECT FROM test.train(:workload, 0.5, 0.49, '{"base_version": "1"}');
+SELECT result_version, judgement ->> 'code', judgement -> 'routine' FROM federated.session_list ORDER BY 1;
+
 -- A result without weights, and sessions without a result
 SELECT FROM federated_delete_version(:workload, 2);
 SELECT test.ending(:'first');

@@ -6,9 +6,21 @@ import { roundsTrained } from './metrics';
 import { roundsDone } from './phase';
 import { isPrivate } from './privacy-words';
 import { isRecordLevel } from './record-privacy';
-import type { Message, Round, Session, SessionPrivacy, Version } from './types';
+import type { Judgement, Message, Round, Session, SessionRow, SessionPrivacy, Version } from './types';
 
 const isEvaluated = (round: Round): boolean => Object.keys(round.evaluation).length > 0;
+
+// Amber is kept for what needs action, which a result no longer does once a later one is in use.
+export const toneOf = ({ tone, routine }: Pick<Judgement, 'tone' | 'routine'>, isSuperseded = false) =>
+  tone === 'warn' && (routine || isSuperseded) ? 'plain' : tone;
+
+export const headlineMetric = ({ outcome }: Session): string | undefined => outcome?.judgement?.figure?.metric;
+
+export function inUseWords(session: Pick<SessionRow, 'result_version' | 'current_version'>): string {
+  const { result_version: result, current_version: current } = session;
+  if (!current) return '';
+  return `Version ${current} is in use${result && result !== current ? `, not ${result}` : ''}`;
+}
 
 // A session may publish an earlier version than its last one.
 export const resultRound = ({ rounds }: Session, result: Version | undefined): Round | undefined =>

@@ -32,8 +32,9 @@ export interface Judgement {
   headline: string;
   label: string; // short enough for a list
   tone: 'good' | 'plain' | 'warn';
+  routine?: boolean; // a retraining that has changed nothing
   evidence?: string;
-  figure?: { short: string; text: string };
+  figure?: { metric?: string; short: string; text: string };
   creator_test?: { short: string; text: string }; // unless it is the figure
   interval?: { text?: string }; // the one that decided the verdict
   tracked?: TrackedFigure;
@@ -99,6 +100,8 @@ export interface SessionRow {
   rounds_done: number;
   evaluation: Metrics | null; // the last
   judgement?: Judgement | null;
+  result_version?: number | null;
+  current_version?: number | null; // of its workload
   evaluated_by?: number | null; // Islands behind it
   participant_count?: number;
   dp_mode?: string | null;
@@ -388,6 +391,7 @@ export interface Workload {
 }
 
 export interface Version {
+  workload?: string;
   kind?: string;
   converged?: boolean | null;
   judgement?: Judgement | null;

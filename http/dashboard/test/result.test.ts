@@ -4,7 +4,7 @@ import { evaluationsCsv } from '../src/csv';
 import { withEvaluators } from '../src/evaluators';
 import { eventText } from '../src/event-words';
 import { listsAll, participantCount, readyCount } from '../src/counts';
-import { earlierRoundWords, evaluatorCount, protectionWords, reasonWords } from '../src/result';
+import { earlierRoundWords, evaluatorCount, protectionWords, reasonWords, inUseWords, toneOf } from '../src/result';
 import { allLabels, labelCounts, ownSites, type Site } from '../src/sites';
 import type { Metrics, Round, Session, Version } from '../src/types';
 import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
@@ -146,4 +146,17 @@ test('label counts, whatever an Island reports', () => {
   const sites = [{ data: { labels: { yes: 5, no: 1, odd: 'many' } } }, { data: { labels: { no: 9 } } }, { data: { labels: 'none' } }, { data: null }];
   assert.deepEqual(allLabels(sites), ['no', 'yes']);
   assert.equal(labelCounts(sites[2]!).size, 0);
+});
+
+test('amber is kept for a result that needs action', () => {
+  assert.equal(toneOf({ tone: 'warn' }), 'warn');
+  assert.equal(toneOf({ tone: 'warn', routine: true }), 'plain');
+  assert.equal(toneOf({ tone: 'warn' }, true), 'plain');
+  assert.equal(toneOf({ tone: 'good' }, true), 'good');
+});
+
+test('a row names the version in use', () => {
+  assert.equal(inUseWords({ result_version: 21, current_version: 9 }), 'Version 9 is in use, not 21');
+  assert.equal(inUseWords({ result_version: 9, current_version: 9 }), 'Version 9 is in use');
+  assert.equal(inUseWords({}), '');
 });

@@ -111,6 +111,21 @@ $$;
 COMMENT ON FUNCTION federated.tracked_figure(bigint, jsonb) IS
 	'Return an estimate''s figure for the metric of its workload''s history; NULL if it lacks that metric';
 
+CREATE OR REPLACE FUNCTION federated.is_routine(session federated.sessions, verdict jsonb, caveats jsonb[])
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN verdict ->> 'against' = 'base' AND verdict ->> 'code' IN ('inconclusive', 'about_the_same')
+		AND NOT to_jsonb(caveats) @? '$[*] ? (@.warns == true && @.code != "worse_than_base")'
+		AND EXISTS (SELECT FROM federated.model_versions v
+					WHERE v.id = session.base_version_id AND v.parent_id IS NOT NULL);
+END
+$$;
+COMMENT ON FUNCTION federated.is_routine(federated.sessions, jsonb, jsonb[]) IS
+	'Return whether a retraining has changed nothing, which needs no action even if its result was refused';
+
 CREATE OR REPLACE FUNCTION federated.judge(version federated.model_versions, estimates jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -154,7 +169,7 @@ BEGIN
 			  OR to_jsonb(caveats) @> '[{"warns": true}]' THEN 'warn'
 			WHEN verdict ->> 'code' = 'better' AND NOT to_jsonb(caveats) @> '[{"code": "islands_missing"}]' THEN 'good'
 			ELSE 'plain' END,
-		'caveat', caveats[1] - 'warns',
+		'caveat', caveats[1] - 'warns', 'routine', nullif(federated.is_routine(session, verdict, caveats), false),
 		-- This caveat quotes the interval itself.
 		'interval', CASE WHEN caveats[1] ->> 'code' = 'skill_decides' THEN verdict #- '{interval,text}'
 						 ELSE verdict END -> 'interval',

@@ -93,7 +93,7 @@ async function validate(page: Page): Promise<void> {
   await page.getByRole('navigation').getByRole('link', { name: 'Workloads' }).click();
   await expect(page.locator('.cell-metrics')).toHaveText([brief]);
   await page.getByRole('navigation').getByRole('link', { name: 'Sessions' }).click();
-  await expect(page.locator('.sessions .cell-metrics')).toHaveText([brief, brief]);
+  await expect(page.locator('.sessions .cell-metrics')).toHaveText([brief, `${brief}Version 3 is in use`]);
   await expect(page.locator('.sessions').getByRole('rowheader')).toHaveText([/^2-fold/, /^returns/]);
   await expectGoodLooks(page, 'validated-sessions');
   await page.getByRole('link', { name: 'returns', exact: true }).click();
@@ -157,6 +157,8 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
     await train(page, 'predicting the class frequencies');
     await expect(result(page)).toContainText(/ on \d+ held-out rows.*Trained without differential privacy/);
     for (const part of [charts(page), cards(page).last()]) await expect(part).toBeInViewport({ ratio: 1 });
+    await expect(charts(page)).toHaveAccessibleName(/^Chart of auc/);
+    await expect(page.getByTestId('ending')).toContainText('fed ask returns --file test.csv --record');
     await expectGoodLooks(page, 'result');
     await expectFourCardsToFit(page);
     await download(page, 'returns');

@@ -8,14 +8,16 @@ interface Props {
   most: number;
   isNoisy: boolean; // with record-level privacy
   isBrief?: boolean; // without the interval
+  leading?: string | undefined; // the metric to show first
 }
 
-export function MetricWords({ metrics, most, isNoisy, isBrief }: Props) {
+export function MetricWords({ metrics, most, isNoisy, isBrief, leading }: Props) {
   if (!metrics) return null;
   const count = countWords(metrics, isNoisy);
   return (
     <>
       {distinctMetrics(metrics)
+        .sort((a, b) => Number(b === leading) - Number(a === leading))
         .slice(0, most)
         .map((name) => (
           <span key={name} class="metric">

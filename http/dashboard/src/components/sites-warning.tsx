@@ -1,10 +1,9 @@
-// Warns if the listed sessions of a workload had different participants.
+// Notes that the listed sessions of a workload had different participants. That needs no action, so it is no banner.
 import { ifAllowed } from '../api';
 import { listParticipants } from '../calls';
 import { sitesWarning } from '../comparability';
 import { SELDOM, useKept, usePoll } from '../poll';
 import type { SessionRow } from '../types';
-import { Banner } from './banner';
 
 const MAX_PARTICIPANTS = 100; // the names of whole fleets are not worth loading for a list
 
@@ -19,5 +18,5 @@ export function SitesWarning({ sessions }: { sessions: SessionRow[] }) {
   const evaluated = sessions.filter(({ evaluation }) => Object.keys(evaluation ?? {}).length > 0);
   const { data } = usePoll(`participants ${evaluated.map(({ id }) => id).join()}`, (signal) => loadWarnings(evaluated, signal), () => SELDOM);
   const warnings = useKept(data) ?? [];
-  return <Banner subjects={warnings}>{warnings.map((warning) => <p key={warning}>{warning}</p>)}</Banner>;
+  return <>{warnings.map((warning) => <p key={warning} class="note below">{warning}</p>)}</>;
 }

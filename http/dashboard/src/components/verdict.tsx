@@ -2,13 +2,15 @@
 import type { ComponentChildren } from 'preact';
 import { trackedWords } from '../history';
 import { hasNoisyMetrics } from '../record-privacy';
+import { toneOf } from '../result';
 import type { Judgement, Version } from '../types';
 import { Icon, toneIcon } from './icon';
 import { MetricWords } from './metric-words';
 
 // The children join the lesser evidence under the details.
 export function Verdict({ judgement, children }: { judgement: Judgement; children?: ComponentChildren }) {
-  const { tone, headline, figure, interval, caveat, creator_test, details } = judgement;
+  const { headline, figure, interval, caveat, creator_test, details } = judgement;
+  const tone = toneOf(judgement);
   return (
     <div class={`judgement tone-${tone}`}>
       <p class="headline" data-testid="phase">
@@ -30,9 +32,16 @@ export function Verdict({ judgement, children }: { judgement: Judgement; childre
   );
 }
 
+interface BriefProps {
+  judgement: Judgement;
+  inHistory?: boolean;
+  isSuperseded?: boolean;
+}
+
 // A history shows the same metric for all versions, whichever one decided the verdict.
-export function BriefVerdict({ judgement, inHistory = false }: { judgement: Judgement; inHistory?: boolean }) {
-  const { tone, label, figure, tracked, creator_test } = judgement;
+export function BriefVerdict({ judgement, inHistory = false, isSuperseded = false }: BriefProps) {
+  const { label, figure, tracked, creator_test } = judgement;
+  const tone = toneOf(judgement, isSuperseded);
   const words = inHistory && tracked ? trackedWords(tracked) : figure?.short;
   return (
     <>

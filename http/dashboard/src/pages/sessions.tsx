@@ -4,6 +4,7 @@ import { listSessions, listValidations, listWorkloads, type ListQuery } from '..
 import { Alert } from '../components/alert';
 import { Checklist } from '../components/checklist';
 import { Chips } from '../components/chips';
+import { CurrentModels } from '../components/current-models';
 import { FewerIslands } from '../components/fewer-islands';
 import { MetricWords } from '../components/metric-words';
 import { More } from '../components/more';
@@ -17,6 +18,7 @@ import { BriefVerdict } from '../components/verdict';
 import { formatCount, plural } from '../format';
 import { STATUS_WORDS } from '../phase';
 import { OFTEN, SELDOM, useKept, usePoll, useSettled } from '../poll';
+import { inUseWords } from '../result';
 import {
   comparePath, Link, navigate, sessionPath, sessionsPath, startPath, useRemembered, useScrollBack, versionPath,
   type Route,
@@ -82,7 +84,8 @@ interface RowOptions {
 // The session's own evaluation is lesser evidence than a judgement, but it explains the order by loss or accuracy.
 function Result({ session, isSortedByMetric }: { session: SessionRow; isSortedByMetric: boolean }) {
   const { judgement, evaluation } = session;
-  if (judgement && !isSortedByMetric) return <BriefVerdict judgement={judgement} />;
+  const isSuperseded = (session.current_version ?? 0) > (session.result_version ?? 0);
+  if (judgement && !isSortedByMetric) return <BriefVerdict judgement={judgement} isSuperseded={isSuperseded} />;
   return (
     <>
       <MetricWords metrics={evaluation} most={2} isNoisy={session.dp_mode === 'record'} />
@@ -116,6 +119,7 @@ function Row({ session, marked, mark, isSortedByMetric }: { session: SessionRow 
       </td>
       <td role="cell" class="cell-metrics">
         <Result session={session} isSortedByMetric={isSortedByMetric} />
+        {!isActive(session) && <span class="metric muted">{inUseWords(session)}</span>}
       </td>
       <td role="cell" class="cell-time">
         <Time at={session.created_at} />
@@ -255,6 +259,7 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
           </Link>
         )}
       </div>
+      {!isFirstVisit && <CurrentModels mark={sessions?.map((one) => one.current_version).join() ?? ''} />}
       {!isFirstVisit && (
         <div class="tools">
           <Filter at={at} />
@@ -264,9 +269,9 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
       {(marked.length > 0 || (sessions?.length ?? 0) > 1) && <Compare marked={marked} clear={() => setMarked([])} />}
       <Alert error={error} />
       {!sessions && !error && <p class="loading">Loading …</p>}
-      {sessions && <SitesWarning sessions={sessions.filter(({ run }) => !run)} />}
       {isFirstVisit && <Checklist who={who} />}
       {sessions && !isFirstVisit && (sessions.length > 0 ? <Table sessions={sessions} {...rowOptions} /> : <Empty at={at} who={who} />)}
+      {sessions && <SitesWarning sessions={sessions.filter(({ run }) => !run)} />}
       {sessions && sessions.length > 0 && <More shown={sessions.length} limit={limit} isLoading={data === undefined} onMore={() => setLimit(limit + STEP)} />}
     </>
   );

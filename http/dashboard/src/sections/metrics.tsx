@@ -13,6 +13,7 @@ import {
 import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
 import { roundsDone } from '../phase';
 import { isRecordLevel } from '../record-privacy';
+import { headlineMetric } from '../result';
 import type { SectionProps } from './section';
 
 const MOST = 10; // more curves cannot be told apart
@@ -61,7 +62,7 @@ function Curves({ session }: SectionProps) {
       {names.length === 0 ? (
         <p class="empty no-chart">{withoutMetrics(session)}</p>
       ) : (
-        <MetricChart names={names} initial={isRegression ? 'loss' : 'accuracy'}
+        <MetricChart names={names} initial={isRegression ? 'loss' : (headlineMetric(session) ?? 'accuracy')}
           curvesOf={(name) => withPublished(curvesOf(name), published)}
           noteOf={(name) => (listsAll(session) ? fewerReportsWords(session.participants, name) : '')}>
           {hosts.length > 1 && (

@@ -13,7 +13,7 @@ import { Verdict } from '../components/verdict';
 import { formatCount, plural, someNames } from '../format';
 import { phaseOf, roundsDone } from '../phase';
 import { SELDOM, usePoll } from '../poll';
-import { earlierRoundWords, messageWords, protectionWords, reasonWords } from '../result';
+import { earlierRoundWords, messageWords, protectionWords, reasonWords, toneOf } from '../result';
 import { Link, versionPath, workloadPath } from '../route';
 import { useStore } from '../store';
 import { isActive, type Judgement, type Session } from '../types';
@@ -125,9 +125,9 @@ function Result({ session, judgement }: SectionProps & { judgement: Judgement })
   const { data } = usePoll(`result ${session.id}`, (signal) => loadResult(session, signal), () => SELDOM);
   const earlier = data && earlierRoundWords(session, data.version);
   const mayUse = data?.version.status === 'ready' && mayDownload(who, data.version, data);
-  const look = mayUse && judgement.tone !== 'warn' ? 'button primary' : 'button';
+  const look = mayUse && toneOf(judgement) !== 'warn' ? 'button primary' : 'button';
   return (
-    <section class={`panel summary result tone-${judgement.tone}`} aria-label="Result">
+    <section class={`panel summary result tone-${toneOf(judgement)}`} aria-label="Result">
       <div class="result-line">
         <Verdict judgement={judgement}>
           <p>Trained {protectionWords(session.privacy, Boolean(session.secure_aggregation))}.</p>
