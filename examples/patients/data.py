@@ -8,6 +8,11 @@ from pathlib import Path
 
 Row = dict[str, int | str]
 
+MEAN_AGES = {"north": 62, "south": 70}
+SIMULATED_ROWS = 300
+# A site holds out a random tenth. With half as many rows, one session in twenty could not show that its model is good.
+SITE_ROWS = 2000
+
 
 def make_patient(rng: random.Random, mean_age: int) -> Row:
     age = min(max(round(rng.gauss(mean_age, 10)), 30), 95)
@@ -39,13 +44,15 @@ def write(name: str, rows: list[Row]) -> None:
 
 def main() -> None:
     rng = random.Random(1)
-    hospitals = {name: [make_patient(rng, age) for _ in range(300)] for name, age in [("north", 62), ("south", 70)]}
+    hospitals = {name: [make_patient(rng, age) for _ in range(SIMULATED_ROWS)] for name, age in MEAN_AGES.items()}
     write("patients.csv", [{"hospital": name, **row} for name, rows in hospitals.items() for row in rows])
-    for name, rows in hospitals.items():
-        write(f"{name}/patients.csv", rows)
     write("sample.csv", [make_patient(rng, 66) for _ in range(100)])
     new = [make_patient(rng, age) for age in (50, 66, 85)]
     write("new.csv", [{column: cell for column, cell in row.items() if column != "died"} for row in new])
+    for name, rows in hospitals.items():
+        more = [make_patient(rng, MEAN_AGES[name]) for _ in range(SITE_ROWS - len(rows))]
+        write(f"{name}/patients.csv", rows + more)
+    write("test.csv", [make_patient(rng, 66) for _ in range(400)])
 
 
 if __name__ == "__main__":
