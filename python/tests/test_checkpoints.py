@@ -146,6 +146,7 @@ def test_a_stopped_site_keeps_its_task_at_the_coordinator(clinic):
     clinic.start("--resume", clinic.name)
     clinic.until(lambda: run.status == "completed")
     assert "continues round 1 after step 2 of" in clinic.log.read_text() and not clinic.home.checkpoint.exists()
+    assert "loss=" not in clinic.log.read_text(), "the line of the accepted update already has the loss"
 
 
 CHANGES = {

@@ -82,11 +82,14 @@ class Worker:
         # Gets the workload's file, of a version or of the current one.
         self.fetch: Callable[[Path, int | None], None] | None = None
         self.completed = ""
+        self.prints_metrics = True
 
     def serve(self, conversation: Conversation) -> None:
         serve_tasks(conversation, lambda _: self)
 
     def report(self, task: Task, metrics: Mapping[str, float]) -> None:
+        if not self.prints_metrics:
+            return
         words = " ".join(f"{name}={value:.4g}" for name, value in metrics.items())
         say(f"{self.host_id} round {task.round}/{task.total_rounds}: {words}")
 

@@ -360,6 +360,8 @@ class SiteData:
         model: Model = adapt({} if self.is_released else self.load_net())
         worker = Worker(self.site.host_id, model, *self.functions(self.largest), self.largest.reading.examples)
         self.declared_samples = worker.samples
+        # A built-in recipe logs only its loss, and fed already prints a line for each accepted update.
+        worker.prints_metrics = not self.recipe.is_built_in
         return worker
 
     def begin_turn(self, worker: Worker, task: Mapping[str, str]) -> bool:
