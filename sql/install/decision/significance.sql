@@ -1,7 +1,7 @@
 -- Tests whether the change from a session's base to its result is more than chance.
 --
 -- Each test uses a measured variance, or a bound on it. Without either, the judgement only states the change.
--- docs/reference/decision.md has the formulas, and python/federated/recipes/pairs.py writes the paired sums.
+-- docs/dev/statistics.md has the formulas, and python/federated/recipes/pairs.py writes the paired sums.
 
 -- Abramowitz and Stegun, 26.7.3 and 26.7.4. Beyond 200 degrees of freedom the distribution hardly changes.
 CREATE OR REPLACE FUNCTION federated.t_p_value(t_squared numeric, degrees numeric DEFAULT 200) RETURNS float8

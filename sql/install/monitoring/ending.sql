@@ -26,19 +26,23 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	recipe CONSTANT text := (SELECT w.training ->> 'recipe' FROM federated.workloads w WHERE w.id = result.workload_id);
+	training CONSTANT jsonb := (SELECT w.training FROM federated.workloads w WHERE w.id = result.workload_id);
+	recipe CONSTANT text := training ->> 'recipe';
+	-- A comparison with the base would credit the sites with what the public examples have taught.
+	has_public_start CONSTANT boolean := training ? 'public_examples';
 	workload CONSTANT text := federated.workload_argument(result.workload_id);
 	choice CONSTANT text := '--version ' || nullif(result.version, in_use.version);
 	-- An untrained version is not worth a comparison.
 	rival CONSTANT integer := (
 		SELECT v.version FROM federated.model_versions v
 		WHERE v.id = coalesce(nullif(in_use.id, result.id), session.base_version_id)
-		  AND v.status = 'ready' AND v.parent_id IS NOT NULL);
+		  AND v.status = 'ready' AND (v.parent_id IS NOT NULL OR has_public_start));
 BEGIN
 	IF recipe IN ('chat', 'text', 'image', 'table') THEN
 		RETURN federated.command_step(format('To test version %s on a file with the expected answers', result.version),
 			'fed ask', workload, '--file test.csv', choice,
-			CASE recipe WHEN 'chat' THEN '--compare' ELSE '--compare ' || rival END, '--record');
+			CASE WHEN recipe = 'chat' AND NOT has_public_start THEN '--compare' ELSE '--compare ' || rival END,
+			'--record');
 	ELSIF recipe = 'regression' THEN
 		RETURN federated.command_step(format('To see the coefficients of version %s', result.version),
 			'fed ask', workload, '--coefficients', choice);

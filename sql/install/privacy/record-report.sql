@@ -2,7 +2,7 @@
 
 -- The coordinator does not know the sites' sizes, so it states the size that is needed. The signal in the mean of all steps
 -- grows with the units, and its noise with the root of the parameters. With the factor 40, every public data set that
--- is large enough kept over 90 % of its gain over chance: see docs/reference/record-privacy.md.
+-- is large enough kept over 90 % of its gain over chance: see docs/dev/privacy.md.
 CREATE OR REPLACE FUNCTION federated.units_needed(plan jsonb, islands bigint, parameters bigint) RETURNS bigint
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp

@@ -1,7 +1,7 @@
 -- Evaluation sums: receiving them from Islands and adding them up.
 --
 -- Sums are a sparse vector, written as a JSON object from slot to number. Slots 0 to 99 are moments, and the others are
--- counts. docs/reference/validation.md has the layout, and python/federated/recipes/sums.py writes it.
+-- counts. docs/dev/statistics.md has the layout, and python/federated/recipes/sums.py writes it.
 
 CREATE OR REPLACE FUNCTION federated.sums_problem(sums jsonb) RETURNS text
 LANGUAGE plpgsql IMMUTABLE
