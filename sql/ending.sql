@@ -38,7 +38,9 @@ $$;
 -- A first model, a better one, and one that is refused
 SELECT test.train(:workload, 0.5, 0.7) AS first \gset
 SELECT test.endings_by_recipe(:'first');
-UPDATE federated.workloads SET name = 'notes' WHERE id = :workload;
+UPDATE federated.workloads SET training = '{"recipe": "chat", "public_examples": {"version": 1}}' WHERE id = :workload;
+SELECT test.ending(:'first');
+UPDATE federated.workloads SET training = NULL, name = 'notes' WHERE id = :workload;
 SELECT test.endings_by_recipe(test.train(:workload, 0.7, 0.9));
 SELECT test.endings_by_recipe(test.train(:workload, 0.9, 0.89));
 
