@@ -111,6 +111,24 @@ def test_a_batch_that_is_not_contiguous_is_multiplied_in_blocks():
     torch.testing.assert_close(found, batch @ weight.float().T)
 
 
+def test_a_model_that_stays_in_16_bits_reads_its_prompts_in_float32(monkeypatch):
+    torch.manual_seed(0)
+    shape = {"hidden_size": 16, "intermediate_size": 16, "num_attention_heads": 2, "num_hidden_layers": 1}
+    net = transformers.LlamaForCausalLM(transformers.LlamaConfig(vocab_size=32, mlp_bias=True, **shape)).bfloat16()
+    net.model.layers[0].mlp.down_proj.bias.data.normal_()
+    ids, product, lengths = torch.arange(20).view(2, 10), widening.product, set()
+    expected = net(ids).logits
+    with torch.no_grad(), widening.WideProducts():
+        torch.testing.assert_close(net(ids).logits, expected, atol=0.005, rtol=0)
+
+    monkeypatch.setattr(widening, "product", lambda rows, matrix: lengths.add(len(rows)) or product(rows, matrix))
+    for name in ("answers_in_float32", "has_native_bf16"):
+        monkeypatch.setattr(answers, name, lambda *_: False)
+    tokenizer = SimpleNamespace(chat_template=None, decode=lambda ids, **_: str(ids))
+    answers.Answerer(net, tokenizer).generate(ids.tolist(), 3)
+    assert lengths == {20} and net.dtype == torch.bfloat16
+
+
 def test_a_gpu_gets_plain_weights(gpu, tmp_path, monkeypatch):
     monkeypatch.setattr(loading, "device_memory", lambda: 1)
     assert chat_on(write_family("Llama 3.2", tmp_path, torch.bfloat16)).build().dtype == torch.bfloat16

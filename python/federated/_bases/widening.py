@@ -15,6 +15,8 @@ aten = torch.ops.aten
 HALF_TYPES = (torch.bfloat16, torch.float16)
 # A product widens this many rows at a time, so that they are still in the CPU's cache when they are multiplied.
 BLOCK_ROWS = 512
+# For fewer tokens, widening a matrix takes longer than an emulated product.
+MIN_WIDE_TOKENS = 8
 
 
 class HalfWeight(Tensor):
@@ -83,6 +85,18 @@ def product(rows: Tensor, matrix: Tensor) -> Tensor:
         else:
             result.addmm_(columns, wide)
     return result
+
+
+class WideProducts(torch.overrides.TorchFunctionMode):
+    """Computes the large products of a 16-bit model in float32 while it generates, and leaves the model unchanged."""
+
+    def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        if func is torch.nn.functional.linear and len(args) == 3:
+            states, weight, bias = args
+            if weight.dtype in HALF_TYPES and states.shape[:-1].numel() >= MIN_WIDE_TOKENS:
+                result = product(states.flatten(0, -2).float(), weight.T).unflatten(0, states.shape[:-1])
+                return (result if bias is None else result.add_(bias)).to(states.dtype)
+        return func(*args, **(kwargs or {}))
 
 
 def compute_in_float32(net: Any) -> None:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from functools import cached_property
 from typing import Any
 
 from .._bases import device
 from .._bases.chat_template import ANSWER, EXCHANGE, render, stop_ids
-from .._bases.loading import answers_in_float32
+from .._bases.loading import answers_in_float32, has_native_bf16
 from .._bases.memory import is_out_of_memory
 from .._progress import progress
 from ..errors import FederatedError
@@ -136,12 +137,20 @@ class Answerer:
                 raise
         return [self.generate([row], max_new_tokens)[0] for row in rows]
 
+    def precision(self) -> Any:
+        """Return the context in which to generate. Emulated 16-bit products read a prompt four times as slowly."""
+        from .._bases.widening import HALF_TYPES, WideProducts
+
+        is_emulated = self.device == "cpu" and self.net.dtype in HALF_TYPES and not has_native_bf16()
+        return WideProducts() if is_emulated else nullcontext()
+
     def generate(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[Completion]:
         """Generate text greedily, so that the output of two model versions can be compared."""
         inputs = self.padded(rows)
         options = {"eos_token_id": self.stops} if self.stops else {}
         max_new_tokens = int(min(max_new_tokens, self.context_length - max(map(len, rows))))
-        output = self.net.generate(**inputs, max_new_tokens=max_new_tokens, do_sample=False, **options)
+        with self.precision():
+            output = self.net.generate(**inputs, max_new_tokens=max_new_tokens, do_sample=False, **options)
         # A decoder repeats the prompt. With an encoder, it begins with a start token.
         start = 1 if self.net.config.is_encoder_decoder else inputs["input_ids"].shape[1]
         return [self.decode(ids) for ids in output[:, start:].tolist()]
