@@ -43,3 +43,7 @@ CALL test.drive(:'sid');
 SELECT test.evaluate(x, :'sid', 50, '{"evaluation": {"loss": 1}}') FROM unnest('{a,b}'::text[]) x;
 CALL test.drive(:'sid');
 SELECT test.tested(federated_find_version(:workload, 3), '{"creator_test_rows": 80, "accuracy": 0.9, "auc": 0.8}');
+SELECT substring(federated_model_card(federated_find_version(:workload, 3)) FROM '(?n)^[*][*]Version.*');
+
+-- The session's ending no longer asks for a test.
+SELECT federated_session(:'sid') #>> '{ending,next_steps,0,command}';

@@ -61,7 +61,8 @@ AS $$
 	SELECT '**' || federated.markdown_prose(judgement ->> 'headline') || '.**' || concat(
 		' ' || federated.markdown_prose((judgement #>> '{figure,text}') || '.'),
 		' ' || federated.markdown_prose(judgement #>> '{interval,text}') || '.',
-		' ' || federated.markdown_prose(judgement #>> '{caveat,text}'))
+		' ' || federated.markdown_prose(judgement #>> '{caveat,text}'),
+		' ' || federated.markdown_prose(judgement #>> '{creator_test,text}') || '.')
 $$;
 COMMENT ON FUNCTION federated.card_judgement(jsonb) IS 'State a judgement in Markdown; NULL if there is none';
 

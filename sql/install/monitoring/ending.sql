@@ -38,7 +38,10 @@ DECLARE
 		WHERE v.id = coalesce(nullif(in_use.id, result.id), session.base_version_id)
 		  AND v.status = 'ready' AND (v.parent_id IS NOT NULL OR has_public_start));
 BEGIN
-	IF recipe IN ('chat', 'text', 'image', 'table') THEN
+	IF result.held_out ? 'creator_test_rows' THEN
+		RETURN federated.command_step(format('To export version %s', result.version),
+			'fed model export', workload, format('version-%s', result.version), '--as merged', choice);
+	ELSIF recipe IN ('chat', 'text', 'image', 'table') THEN
 		RETURN federated.command_step(format('To test version %s on a file with the expected answers', result.version),
 			'fed ask', workload, '--file test.csv', choice,
 			CASE WHEN recipe = 'chat' AND NOT has_public_start THEN '--compare' ELSE '--compare ' || rival END,
