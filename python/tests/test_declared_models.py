@@ -123,10 +123,12 @@ def test_limits_are_reported_by_row(export, tmp_path, capsys):
 def test_the_command_stores_no_row_of_its_sample(server, cluster, tmp_path, capsys):
     base, file = write_base(tmp_path / "base", TEMPLATES["turns"][0]), write(tmp_path / "sample.csv", ROWS)
     options = ["--recipe=chat", f"--base={base}", f"--like={file}", "--target=text", "--ignore=section_header"]
+    options.append("--option=system=Yes, No")
     assert fed(["workload", "create", "drafted task", *options, "--dsn", cluster.dsn("alice")]) == 0
     said, version = capsys.readouterr().out, server.version("drafted task")
     assert "⟦No<|end|>⟧" in said and said.count("of memory") == 1 and "Visit" not in json.dumps(version.training)
-    assert version.training["options"] == {"inputs": ["dialogue"], "target": "text", "max_length": 128}
+    task = {"inputs": ["dialogue"], "target": "text", "max_length": 128, "system": "Yes, No"}
+    assert version.training["options"] == task
     with pytest.warns(UserWarning, match="cut off"):
         (result,) = federated.load(version.save(tmp_path / "out", "merged")).predict(["Hello"])
     assert result["note"] == "the answer was cut off after 128 tokens"

@@ -13,7 +13,7 @@ from .._base_transfer.upload import require_upload
 from .._client.server import Server
 from .._client.versions import Version
 from .._text import say, shell_words
-from .._training import descriptor_named
+from .._training import TrainingSpec, descriptor_named
 from .._version import is_older
 from ..errors import FederatedError
 from . import drafting, public_examples
@@ -112,6 +112,9 @@ def checked_options(cli: Parser, args: argparse.Namespace) -> dict[str, Any]:
 
 def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
     values = pairs("--option", args.option)
+    if not isinstance(values.get("system", ""), str) and not TrainingSpec.parse({"recipe": args.recipe}).is_custom:
+        # A system message is a text, even if it has commas or looks like JSON.
+        values["system"] = dict(option.split("=", 1) for option in args.option)["system"]
     for name in ("target", "group", "time", "exposure"):
         if (value := getattr(args, name)) is not None and values.setdefault(name, value) != value:
             raise FederatedError(f'--{name} "{value}" conflicts with --option {name}="{values[name]}"')
