@@ -127,8 +127,10 @@ class Comparison:
     def pending_work(self) -> str:
         work = "compared with training alone" if self.must_compare else "tuned"
         progress = " ({} of {} rounds done)".format(*self.state["progress"]) if "progress" in self.state else ""
-        when = "between sessions" if self.site.folder.is_running() else "when the Island runs"
-        return f"Version {self.model['version']} will be {work} {when}{progress}."
+        is_running = self.site.folder.is_running()
+        when = "between sessions" if is_running else "when the Island runs"
+        verb = "is being" if is_running and self.state else "will be"
+        return f"Version {self.model['version']} {verb} {work} {when}{progress}."
 
 
 def wants_tuned_model(site: Site, model: Mapping[str, Any]) -> bool:
