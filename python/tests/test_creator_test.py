@@ -82,7 +82,14 @@ def test_rows_without_a_target_are_predicted_and_reported(ask, publish):
     for rows in ({"age": [1, 2]}, {"age": [1, 2], "ill": ""}):
         result = ask(version, rows)
         assert "scores" not in result and not result["notes"]
-        assert "nothing was recorded" in ask(version, rows, "--record", status=1)
+        assert "--answer ill=COLUMN" in ask(version, rows, "--record", status=1)
+    assert 'no column "typo"' in ask(version, PATIENTS, "--answer=ill=typo", status=1)
+
+
+def test_a_test_that_has_lost_a_class_is_not_recorded(ask, publish):
+    version, rows = publish("table", columns=COLUMNS, target="ill"), PATIENTS.replace({"yes": "sick"})
+    assert "missing or unusable" in ask(version, rows, "--record", status=1) and stored(version) is None
+    assert values(ask(version, rows, "--record", "--map=ill:sick=yes")) == values(ask(version, PATIENTS))
 
 
 def test_the_error_of_a_number_is_not_clamped(ask, publish):
@@ -136,7 +143,7 @@ def test_recording_repeats_and_extends_but_never_replaces(ask, publish, server):
     version._way.call("set_held_out", version_id=version.facts["version_id"], metrics={"f1": 0.5})
     refusal = ask(version, PATIENTS, "--record", status=1)
     assert "other held-out metrics (f1)" in refusal and stored(version) == {"f1": 0.5}
-    server.query(refusal.rpartition("remove them first: ")[2])
+    server.query(refusal.rpartition("in psql: ")[2])
     assert ask(version, PATIENTS[:50], "--record") and stored(version)["creator_test_rows"] == 50
 
 

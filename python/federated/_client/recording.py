@@ -7,6 +7,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from .._connections.web import Web
+from .._results.scoring.scorecard import Scorecard
+from .._text import shell_words
 from ..errors import FederatedError
 from .versions import TEST_ROWS, Version, find_version
 
@@ -34,12 +36,12 @@ def includes(whole: Mapping[str, float], part: Mapping[str, float]) -> bool:
 
 def refusal(version: Version, reason: str) -> FederatedError:
     version_id = version.facts["version_id"]
-    removal = f"SELECT federated_set_held_out({version_id}, '{{}}')"
+    removal = f"in psql: SELECT federated_set_held_out({version_id}, '{{}}')"
     if isinstance(version._way, Web):
-        removal = f'POST /rpc/set_held_out with {{"version_id": {version_id}, "metrics": {{}}}}'
+        removal = f'over HTTP: POST /rpc/set_held_out with {{"version_id": {version_id}, "metrics": {{}}}}'
     return FederatedError(
-        f"nothing was recorded, because version {version.number} has {reason}, which --record does not replace."
-        f" Leave out --record, or remove them first: {removal}"
+        f"nothing was recorded, because version {version.number} (ID {version_id}) has {reason}, which --record does"
+        f" not replace. Leave out --record, or first remove them {removal}"
     )
 
 
@@ -50,13 +52,24 @@ def refuse_other_metrics(versions: Iterable[Version]) -> None:
             raise refusal(version, f"other held-out metrics ({', '.join(stored):.100})")
 
 
-def record(versions: Mapping[str, Version], scores: Mapping[str, Mapping[str, Any]]) -> None:
-    """Store each version's scores. Repeating a test changes nothing, but it may add a comparison."""
-    if not scores:
+def refuse_incomplete(scorecard: Scorecard) -> None:
+    """Refuse a test that leaves out rows. A whole class may be spelled differently, which would bias every figure."""
+    if scorecard.unscored:
         raise FederatedError(
-            "nothing was recorded, because no row has both an answer and an expected one. The file needs the column"
-            " that the model has learned to predict; if it has another name, add --answer NAME=COLUMN"
+            f"nothing was recorded, because the expected answer is missing or unusable in {scorecard.unscored:,} of the"
+            " rows. Correct or remove these rows; for a table model, --map translates values"
         )
+    if not scorecard.scores:
+        raise FederatedError(
+            "nothing was recorded, because no row has both an answer and an expected one. If the expected answers are"
+            f" in a column with another name, add {shell_words('--answer', f'{scorecard.target}=COLUMN')}"
+        )
+
+
+def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
+    """Store each version's scores. Repeating a test changes nothing, but it may add a first comparison."""
+    refuse_incomplete(scorecard)
+    scores = scorecard.scores
     pending = {}
     for name, version in versions.items():
         metrics = metrics_of(scores[name], versions.get(scores[name].get("compared_with", "")))

@@ -32,6 +32,7 @@ from .._data.text_files import document_text, texts_to_classify
 from .._results.answers import Answerer
 from .._results.chat_predictor import Answers, answer_all, cut_note
 from .._results.forms import BASE_FILE, MEMORY_ADVICE, open_base_of, open_folder
+from .._results.origins import origin_of
 from .._results.predictions import ClassifierPredictor, Prediction, sheet_of_records
 from .._results.predictor import RECIPE, Predictor, classifier_of, training_of
 from .._results.prompts import PromptReader
@@ -81,7 +82,8 @@ def command(arguments: list[str]) -> int:
 @contextmanager
 def model_folder(args: argparse.Namespace) -> Iterator[Path | None]:
     """Provide the model on this machine, or None if the coordinator's is meant."""
-    if args.record and "/" in args.workload and os.path.exists(args.workload):
+    folder = saved_model(Path(args.workload)) if args.record else None
+    if folder and origin_of(folder).get("workload") != args.workload:
         raise FederatedError(f'--record needs the name of a workload, but "{args.workload}" is a saved model')
     if args.dsn or args.url or args.record:
         yield None
@@ -108,7 +110,8 @@ def needs_login(args: argparse.Namespace) -> bool:
         if settings_of(connection_options(args))["source"] == "libpq's defaults":
             return False
         current = server_of(args).version(args.workload)
-    except FederatedError:
+    except FederatedError as error:
+        warn(f"could not get the model with your login: {error}")
         return False
     # An untrained model must not stand in for the result that the site is waiting for.
     return names_version or current.number > 1
@@ -120,6 +123,8 @@ def ask_model(args: argparse.Namespace, folder: Path | None) -> None:
         has_base = site.settings.spec.descriptor.generates_text if site else (folder / BASE_FILE).exists()
         if given_options(args, "--version") or (args.compare and not (args.compare == BASE and has_base)):
             remedy = "To get another version from the coordinator, add --url or --dsn"
+            if site and not has_base:
+                remedy = "It has no base model, so --compare needs a version number, and a login, --url or --dsn"
             if (folder / "comparison.json").exists():
                 remedy = f"The simulation's comparison with other models is in {folder / 'report.html'}"
             raise FederatedError(f"{folder} has only one model version. {remedy}")
@@ -147,8 +152,9 @@ class Asked:
 
     @cached_property
     def scorecard(self) -> Scorecard:
-        group = self.site_answers.get(GROUP) or TrainingSpec.parse(self.training).options.get("group")
-        return Scorecard(group, self.site_answers)
+        spec = TrainingSpec.parse(self.training)
+        target = spec.options.get("target") or ("label" if spec.descriptor.has_predictor else "completion")
+        return Scorecard(target, self.site_answers.get(GROUP) or spec.options.get("group"), self.site_answers)
 
     @property
     def site_answers(self) -> Mapping[str, str]:
@@ -165,6 +171,7 @@ class Asked:
     def reader(self) -> PromptReader:
         return prompt_reader(self.training, self.folder)
 
+    @cached_property
     def versions(self) -> list[Version]:
         """Return the requested version, and the one to compare it with."""
         compare = self.args.compare
@@ -172,6 +179,8 @@ class Asked:
             return [self.version] if self.version else []
         if not compare.isdecimal():
             raise FederatedError(f'--compare is "{compare}", but must be a version number or "{BASE}"')
+        if int(compare) == self.version.number:
+            warn(f"--compare {compare} names the version that is asked, so nothing is compared")
         return [self.version, find_version(self.version.server, self.version.facts["workload_id"], int(compare))]
 
     def models(self) -> Iterator[tuple[str, tuple[Any, Any]]]:
@@ -182,7 +191,7 @@ class Asked:
             if self.args.compare:
                 yield BASE, open_base_of(self.folder)
             yield "federated" if self.args.compare else self.folder.resolve().name, open_folder(self.folder)
-        for version in self.versions():
+        for version in self.versions:
             yield named(version), version._open_as_trained(self.args.base)
         if self.version is not None and self.args.compare == BASE:
             yield BASE, self.version._open_as_trained(self.args.base, trained=False)
@@ -350,7 +359,7 @@ class Asked:
         if out != STREAM:
             refuse_other_format(out, args.format)
             refuse_unwritable(out, args.file)
-        to_record = {named(version): version for version in self.versions()} if args.record else {}
+        to_record = {named(version): version for version in self.versions} if args.record else {}
         refuse_other_metrics(to_record.values())
         while True:
             try:
@@ -362,7 +371,7 @@ class Asked:
         self.report(sheet, out)
         if to_record:
             sys.stdout.flush()
-            record(to_record, self.scorecard.scores)
+            record(to_record, self.scorecard)
             print(f"The scores are recorded with {' and '.join(to_record)}.", NOTICE, sep="\n", file=sys.stderr)
 
     def report(self, sheet: Sheet, out: Path) -> None:
@@ -449,7 +458,7 @@ class Asked:
             raise FederatedError(f'"{self.args.workload}" has no base model, so --compare needs a version number')
         if self.folder is not None:
             return {self.folder.resolve().name: load_folder(self.folder)}
-        return {named(version): version._predictor() for version in self.versions()}
+        return {named(version): version._predictor() for version in self.versions}
 
     def predict(self) -> tuple[Sheet, Columns]:
         """Predict each row with the recipe "table"."""

@@ -28,11 +28,15 @@ BASE = "base"
 class Scorecard:
     """Collects each model's scores, and adds them to the notes of the file. Without expected answers it stays empty."""
 
+    # The key with which --answer names the column of the expected answers.
+    target: str
     # The column that identifies a person.
     group: str | None = None
     # The answers with which a site reads its own data, if this is its model.
     site_answers: Mapping[str, str] = field(default_factory=dict)
     scores: dict[str, dict[str, Any]] = field(default_factory=dict)
+    # The number of rows without a usable expected answer.
+    unscored: int = 0
 
     def add_answers(self, sheet: Sheet, prompts: Mapping[int, Prompt], models: Mapping[str, Mapping[int, str]]) -> None:
         answered = {line: one for line, one in prompts.items() if all(line in own for own in models.values())}
@@ -41,7 +45,7 @@ class Scorecard:
         for name, answers in models.items():
             self.scores[name] = answer_scores([(answers[line], text) for line, text in expected.items()])
             sheet.notes.append(scores_line(name, self.scores[name]))
-        note_unscored(sheet, {line: "no expected answer" for line in answered if line not in expected})
+        self.leave_out(sheet, {line: "no expected answer" for line in answered if line not in expected})
         references = references_of(answered)
         if len(references) < len(expected):
             sheet.notes.append("Rows with the same input are one example below, and its best reference counts.")
@@ -59,9 +63,11 @@ class Scorecard:
         try:
             targets, reasons = read_targets(predictor, view)
         except FederatedError as error:
+            if self.target in sheet.answers and not sheet.matches(sheet.answers[self.target]):
+                raise
             sheet.notes.append(f"The predictions are not scored: {error}")
             return
-        note_unscored(sheet, reasons)
+        self.leave_out(sheet, reasons)
         if not (lines := [line for line in targets if all(own[line].value is not None for own in models.values())]):
             return
         groups, actual = self.groups_of(sheet, lines), np.array([targets[line] for line in lines])
@@ -69,6 +75,10 @@ class Scorecard:
         measures = {name: prediction_measures(predictor, own, actual, groups) for name, own in chosen.items()}
         self.add(sheet, measures, groups)
         sheet.notes += baseline_notes(predictor, actual)
+
+    def leave_out(self, sheet: Sheet, reasons: Mapping[int, str]) -> None:
+        self.unscored = len(reasons)
+        sheet.notes += [f"Not scored: {cause}" for cause in by_cause(reasons.items())]
 
     def groups_of(self, sheet: Sheet, lines: Iterable[int]) -> Array:
         """Give each line the number of its group. A line without one is a group of its own."""
@@ -94,10 +104,6 @@ class Scorecard:
         sheet.notes += [f"Scores on {examples}, with 95% intervals:", *figure_table(columns)]
 
 
-def note_unscored(sheet: Sheet, reasons: Mapping[int, str]) -> None:
-    sheet.notes += [f"Not scored: {cause}" for cause in by_cause(reasons.items())]
-
-
 def baseline_notes(predictor: BasePredictor, actual: Array) -> list[str]:
     """Say what a constant prediction reaches, and which class is the positive one."""
     names = predictor.class_names
@@ -107,6 +113,8 @@ def baseline_notes(predictor: BasePredictor, actual: Array) -> list[str]:
         return ["The figures count each label of each example."]
     counts = np.bincount(actual)
     notes = [f'Always predicting "{names[counts.argmax()]}" has an accuracy of {counts.max() / len(actual):.3f}.']
+    if counts.max() == len(actual):
+        notes.append("All scored rows have this class, so they cannot show how the model does on others.")
     if (positive := predictor._schema.positive) is not None:
         notes.append(f'Precision and recall refer to "{names[positive]}".')
     return notes
