@@ -46,4 +46,5 @@ SELECT test.tested(federated_find_version(:workload, 3), '{"creator_test_rows": 
 SELECT substring(federated_model_card(federated_find_version(:workload, 3)) FROM '(?n)^[*][*]Version.*');
 
 -- The session's ending no longer asks for a test.
+UPDATE federated.workloads SET training = '{"recipe": "chat"}' WHERE id = :workload;
 SELECT federated_session(:'sid') #>> '{ending,next_steps,0,command}';

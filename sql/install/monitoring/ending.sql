@@ -28,6 +28,7 @@ AS $$
 DECLARE
 	training CONSTANT jsonb := (SELECT w.training FROM federated.workloads w WHERE w.id = result.workload_id);
 	recipe CONSTANT text := training ->> 'recipe';
+	is_testable CONSTANT boolean := recipe IN ('chat', 'text', 'image', 'table');
 	-- A comparison with the base would credit the sites with what the public examples have taught.
 	has_public_start CONSTANT boolean := training ? 'public_examples';
 	workload CONSTANT text := federated.workload_argument(result.workload_id);
@@ -38,10 +39,10 @@ DECLARE
 		WHERE v.id = coalesce(nullif(in_use.id, result.id), session.base_version_id)
 		  AND v.status = 'ready' AND (v.parent_id IS NOT NULL OR has_public_start));
 BEGIN
-	IF result.held_out ? 'creator_test_rows' THEN
+	IF is_testable AND result.held_out ? 'creator_test_rows' THEN
 		RETURN federated.command_step(format('To export version %s', result.version),
 			'fed model export', workload, format('version-%s', result.version), '--as merged', choice);
-	ELSIF recipe IN ('chat', 'text', 'image', 'table') THEN
+	ELSIF is_testable THEN
 		RETURN federated.command_step(format('To test version %s on a file with the expected answers', result.version),
 			'fed ask', workload, '--file test.csv', choice,
 			CASE WHEN recipe = 'chat' AND NOT has_public_start THEN '--compare' ELSE '--compare ' || rival END,
