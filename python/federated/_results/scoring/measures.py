@@ -74,7 +74,9 @@ def mean_score(scores: Array, groups: Array) -> Measure:
     return Measure(figure(mean, max(0, low), min(1, high)), scores - mean, groups)
 
 
-def mean_error(errors: Array, groups: Array) -> Measure:
+def mean_error(errors: Array, groups: Array) -> Measure | None:
+    if not np.isfinite(errors).all():
+        return None
     found = mean_figure(errors, np.ones(len(errors)), groups)
     if found["low"] is not None:
         found["low"] = max(0, found["low"])

@@ -80,7 +80,7 @@ def prediction_measures(
     if not names:
         values = [one.value for one in predictions]
         numbers = [date.fromisoformat(one).toordinal() if isinstance(one, str) else one for one in values]
-        return {"mae": mean_error(np.abs(numbers - targets), groups)}
+        return defined(mae=mean_error(np.abs(numbers - targets), groups))
     if predictor._is_multi_label:
         is_known = targets != UNKNOWN
         chosen = np.array([[name in map(str, one.value) for name in names] for one in predictions]) & is_known
