@@ -21,6 +21,7 @@ from federated._bases.shared import sharing_bases
 from federated._commands import run as fed
 from federated._results import answers, forms
 from federated._site.consent.dry_run import dry_run
+from federated._site.model.answers import AnswerSample
 from federated.recipes import Examples, memory, new_training, recipe_of
 from federated.recipes.clipping import trainable
 
@@ -93,6 +94,16 @@ def test_an_encoder_that_is_too_large_for_float32_computes_in_it(name, workload,
     size, gradient = size_and_gradient(recipe, data.trained[:4])
     # This base is stored in float32, so its weights are rounded.
     assert size < 0.6 * wide_size and (gradient - expected).norm() < 0.05 * expected.norm()
+
+
+@pytest.mark.parametrize("options", [{}, {"load_in_4bit": True}])
+def test_a_site_scores_answers_without_widening_its_base(options, tmp_path, monkeypatch):
+    recipe = chat_on(write_family("Llama 3.2", tmp_path, torch.bfloat16, hidden_size=64, head_dim=32), **options)
+    examples = Examples([], TALKS, {})
+    expected = AnswerSample(recipe, randomised(recipe.build()), examples).figures()
+    monkeypatch.setattr(loading, "LARGE_BASE", 1)
+    net = randomised(recipe.build())
+    assert AnswerSample(recipe, net, examples).figures() == expected and widening.storage_type(net) == torch.bfloat16
 
 
 def test_no_widened_weight_is_kept_or_copied(tmp_path, monkeypatch):

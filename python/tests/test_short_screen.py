@@ -11,13 +11,14 @@ import test_text
 from test_gate_sites import divide, idle, sites  # noqa: F401 - fixtures
 from test_public_examples import FAQ, bert, in_own_folder, labelled, llama, write  # noqa: F401 - fixtures
 from test_site import COLUMNS, clinic  # noqa: F401 - a fixture
+from test_web import TREE
 
 from federated._client.invitations import create_invitation
 from federated._site.consent import forms, screen
 from federated._site.consent.sent import Sent
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-PATIENTS = Path(__file__).parents[2] / "examples/patients/data.py"
+PATIENTS = TREE / "examples/patients/data.py"
 
 
 def create(owner, name, *options):

@@ -578,7 +578,12 @@ def test_a_running_site_reconnects(trial: Trial, resumed: object) -> None:
 
 @pytest.mark.parametrize("name", [*cases(STOPPED), *TENANTS])
 def test_status_reads_the_folders(before: Observed, after: Observed, name: str) -> None:
-    assert_kept(before.status[name], after.status[name])
+    expected = json.dumps(before.status[name])
+    if name == "triage":
+        # Release 0.8.0 wrongly said that this private chat model reports an accuracy.
+        expected = expected.replace("the updates, the models and the final accuracy", "the updates and the models")
+        expected = expected.replace(" The accuracy and its number of examples include noise.", "")
+    assert_kept(json.loads(expected), after.status[name])
 
 
 @pytest.mark.parametrize("model", cases(MODELS))

@@ -200,7 +200,7 @@ test('a regression leads with the odds ratios that are adjusted for site', async
   await expect(page.getByLabel(/learning rate|local epochs/i)).toHaveCount(0);
   await page.getByRole('button', { name: 'Start the session' }).click();
 
-  const panel = page.getByRole('region', { name: 'Coefficients' });
+  const panel = page.getByRole('region', { name: 'Coefficients', exact: true });
   await expect(panel).toContainText('the site confounds the pooled estimates');
   await panel.getByText('Pooled, as used for predictions').click();
   await expect(panel.getByRole('row', { name: /^dose/ })).toContainText([/1\.000/, /4\.516/]); // (68 / 32)²
