@@ -39,7 +39,7 @@ SELECT test.floats(substr(test.run_as('regress_creator', format('SELECT federate
 SELECT test.refusal('regress_creator', format('SELECT federated_session(%L)', :'old'));
 -- an Island that has slept all the while
 SELECT test.run_as('regress_a', format('SELECT federated_remember_round(%L, 2)', :'old')), test.run_as('regress_a', 'SELECT federated_next_task()');
-SELECT regexp_replace(test.try('regress_a', format('SELECT federated_submit_update(%s, %L, 1)', :round, test.f32(1))), '\d{3,}|(?<=id )\d+', 'N', 'g');
+SELECT regexp_replace(test.try('regress_a', format('SELECT federated_submit_update(%s, %L, 1)', :round, test.f32(1))), '\d{3,}|(?<=round )\d+', 'N', 'g');
 
 -- The chain goes on from what was deleted, and earlier anchors still hold
 SELECT actor, kind, detail - '{hash,workload_id}'::text[] AS detail FROM federated.events WHERE session_id = :'old';

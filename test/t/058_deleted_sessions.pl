@@ -48,7 +48,7 @@ my ($out, $err) = ('', '');
 append_to_file($node->basedir . "/$session", '');
 for my $island (1 .. 2)
 {
-	ok($real->wait_for_log($island, qr/round 1: update rejected \(stale_round\): no round has the id \d+/), "Island $island is told that its round is gone");
+	ok($real->wait_for_log($island, qr/round 1: update rejected \(stale_round\): round \d+ does not exist/), "Island $island is told that its round is gone");
 }
 
 my $next = $fed->start_session($workload, 1, min_participants => 2);
