@@ -98,7 +98,9 @@ def parse_arguments(arguments: list[str]) -> argparse.Namespace:
         cli.error("--out holds the coefficients of one version, so it cannot be used with --compare")
     if args.coefficients and (unused := given_options(args, "--threshold", "--map", "--answer")):
         cli.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
-    remote = given_options(args, "--dsn", "--url", *["--compare"] * (args.compare != BASE), "--version")
+    remote = given_options(args, "--dsn", "--url", "--compare", "--version")
+    if args.compare == BASE:  # A site has the base itself.
+        remote.remove("--compare")
     if args.tenant is not None and remote:
         cli.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
     if args.fallback and args.tenant is None:
