@@ -323,8 +323,7 @@ define_worker_settings(void)
 							"How long a round waits during an outage: when almost none of its Islands reach the"
 							" coordinator, the server runs out of disk space or connections, or a required Citus node is"
 							" unreachable.",
-							"During this time no Island is dropped and no deadline expires. Zero drops unresponsive"
-							" Islands even if all of them are unresponsive.",
+							"During this time no Island is dropped and no deadline expires. Zero disables the wait.",
 							&fed_setting_outage_timeout,
 							86400, 0, INT_MAX,
 							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);

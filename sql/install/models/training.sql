@@ -152,7 +152,9 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_set_training(bigint, jsonb) IS
-	'Set the recipe with which Islands train a workload: {"recipe": "chat", "base": {"name": …, "revision": …, "files": {FILE: SHA-256}}, "options": {…}, "config": {…}}. config holds the defaults for its sessions. Optional: recipe_revision (default 1); requires_fed, the oldest version of fed that may take part; and metric_bounds, the maximum absolute values of the recipe''s own evaluation metrics, for secure aggregation. NULL removes the recipe';
+	'Set the recipe with which Islands train a workload: {"recipe": "chat", "base": {"name": …, "revision": …,'
+	' "files": {FILE: SHA-256}}, "options": {…}, "config": {…}}. config holds the defaults for its sessions.'
+	' recipe_revision, requires_fed and metric_bounds are optional. NULL removes the recipe';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_set_training(bigint, jsonb) TO federated_creator;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_site_data(workload_id bigint) RETURNS TABLE (host_id text, data jsonb)

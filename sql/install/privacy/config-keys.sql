@@ -9,7 +9,10 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('dp_clip_norm', 'number', 0, true, 1000000, NULL, NULL, 'Maximum L2 norm of an update. Larger updates are scaled down. If not set: 1'),
 ('dp_adaptive_clip', 'object', NULL, false, NULL, NULL, NULL, 'Instead of dp_clip_norm: adapt the clip norm to a quantile of the norms. {"initial", "quantile", "learning_rate", "count_noise"}. Defaults: 0.1, 0.5, 0.2, and a twentieth of the Islands in a round, but at least dp_sigma. Not with dp_mode local'),
 ('dp_delta', 'number', 0, true, 1, NULL, NULL, 'Delta for which epsilon is reported, at most 1 / participants. If not set: the smaller of 0.00001 and 1 / (10 × participants)'),
-('epsilon_budget', 'number', 0, true, 1000000, NULL, NULL, 'Maximum epsilon that the session may spend. Training ends before a round that would exceed it, and the last version is evaluated and published. With dp_mode record it chooses the noise, unless dp_sigma is set. On a workload that was created with epsilon, it is the session''s share, by default all that is left'),
+('epsilon_budget', 'number', 0, true, 1000000, NULL, NULL,
+ 'Maximum epsilon that the session may spend. Training ends before a round that would exceed it. With dp_mode record'
+ ' it chooses the noise, unless dp_sigma is set. On a workload that was created with epsilon, it is the session''s'
+ ' share, by default all that is left'),
 ('dp_weighting', 'text', NULL, false, NULL, '{uniform,samples}', NULL, 'uniform: every update has the same weight. samples: the weight grows with the samples, up to dp_sample_cap. If not set: uniform'),
 ('dp_sample_cap', 'integer', 1, false, 1000000000000, NULL, NULL, 'With dp_weighting samples: number of samples from which an update has full weight'),
 ('dp_divisor', 'number', 0, true, 1000000000, NULL, NULL, 'The noised sum is divided by this number, however many Islands take part. If not set: the planned number of Islands in a round'),

@@ -193,7 +193,7 @@ $$;
 COMMENT ON FUNCTION @extschema@.federated_plan_privacy(jsonb, integer, integer, bigint) IS
 	'Compute the epsilon of a differentially private session with this config, its meaning, and the noise in the sum and'
 	' in each coordinate of the mean. With parameters, the number of trained parameters, also the norm of the noise and'
-	' of the largest possible update. With adaptive clipping these are values of the first round';
+	' of the largest possible update';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_plan_privacy(participants integer, rounds integer,
 															  noise_multiplier float8, clip_norm float8 DEFAULT 1,

@@ -106,8 +106,7 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('publish', 'text', NULL, false, NULL, '{last,best}', NULL, 'Version to publish as the result: the last one, or the best by best_metric. If not set: best for a recipe without intermittent, otherwise last'),
 ('make_current', 'text', NULL, false, NULL, '{unless_worse,always,never}', '"unless_worse"', 'Whether the result becomes the'
  ' workload''s current version: always, never, or only if it is no worse than both the version that training started from and'
- ' the current one. The current version stays if the comparison fails, or after a rollback during the session.'
- ' If not set, it also stays after a fresh start that excluded Islands that trained the current one'),
+ ' the current one. A failed comparison, a rollback or an experiment can also keep the current version'),
 ('keep_versions', 'text', NULL, false, NULL, '{all,best,last}', '"best"', 'Which intermediate versions keep their weights: all, the best and the last (best), or only the last. With dp_sigma the default is last'),
 ('keep_every', 'integer', 1, false, 1000000, NULL, NULL, 'Also keep the weights after every round whose number is a multiple of this value');
 
