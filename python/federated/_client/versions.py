@@ -31,9 +31,9 @@ from ..errors import FederatedError
 
 M = TypeVar("M")
 
-# Of files that somebody may expect.
 # This key marks held-out metrics as the scores of a test file, which nothing replaces unasked.
 TEST_ROWS = "creator_test_rows"
+# Of files that somebody may expect.
 FILES = (".bin", ".ckpt", ".h5", ".npy", ".npz", ".onnx", ".pkl", ".pt", ".pth", ".safetensor", ".zip")
 
 
