@@ -115,7 +115,9 @@ test('a session takes a share of the budget, shows its epsilon per person, and g
   for (const link of ['Use this model', 'Workloads', 'Sessions']) {
     await page.getByRole('link', { name: link, exact: true }).first().click();
     await expect(page.getByRole('heading', { level: 1 })).toHaveText(link === 'Use this model' ? 'patients, version 2' : link);
-    await expect(page.getByRole('main')).toContainText('noisy');
-    await expect(page.getByRole('main')).not.toContainText('95% CI');
+    // The first page also lists the models of other workloads, with their intervals.
+    const own = page.locator(link === 'Sessions' ? 'main li, main tr' : 'main').filter({ hasText: 'patients' });
+    await expect(own.first()).toContainText('noisy');
+    await expect(own.filter({ hasText: '95% CI' })).toHaveCount(0);
   }
 });
