@@ -9,6 +9,8 @@ under_timer() {
 	local pipe
 	export FEDERATED_TIMER=$BASHPID
 	exec {pipe}<> <(:)
+	# The command's shell would inherit this process as running, and wait forever for a later child with the same ID.
+	wait $!
 	# Without job control a background command ignores SIGINT, and so would all that it starts.
 	set -m
 	(
