@@ -157,3 +157,10 @@ def test_a_chat_model_is_compared_with_its_base_and_no_text_is_stored(ask, serve
     kept = stored(version)
     assert (kept["creator_test_rows"], kept["exact_match"], kept["valid_json_difference"]) == (4, 0.75, 1)
     assert "secret" not in json.dumps(kept) and "from the base model" in version.card
+
+
+@pytest.mark.parametrize(("expected", "reason"), [({}, "--answer text=COLUMN"), ({"text": ["x", ""]}, "in 1 of the")])
+def test_a_file_that_cannot_be_recorded_is_refused_before_it_is_answered(ask, server, tmp_path, expected, reason):
+    rows = {"section_header": "A", "dialogue": ["a", "b"], **expected}
+    assert reason in ask(declared(server, tmp_path, "turns"), rows, "--record", status=1)
+    assert not (tmp_path / "test-answers.csv").exists()

@@ -52,24 +52,25 @@ def refuse_other_metrics(versions: Iterable[Version]) -> None:
             raise refusal(version, f"other held-out metrics ({', '.join(stored):.100})")
 
 
-def refuse_incomplete(scorecard: Scorecard) -> None:
+def refuse_incomplete(usable: int, unusable: int, target: str) -> None:
     """Refuse a test that leaves out rows. A whole class may be spelled differently, which would bias every figure."""
-    if scorecard.unscored:
+    if not usable:
         raise FederatedError(
-            f"nothing was recorded, because the expected answer is missing or unusable in {scorecard.unscored:,} of the"
-            " rows. Correct or remove these rows; for a table model, --map translates values"
+            "nothing was recorded, because no row has a usable input and expected answer. If the expected answers are"
+            f" in a column with another name, add {shell_words('--answer', f'{target}=COLUMN')}"
         )
-    if not scorecard.scores:
+    if unusable:
         raise FederatedError(
-            "nothing was recorded, because no row has both an answer and an expected one. If the expected answers are"
-            f" in a column with another name, add {shell_words('--answer', f'{scorecard.target}=COLUMN')}"
+            f"nothing was recorded, because the expected answer is missing or unusable in {unusable:,} of the"
+            " rows. Correct or remove these rows; for a table model, --map translates values"
         )
 
 
 def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
     """Store each version's scores. Repeating a test changes nothing, but it may add a first comparison."""
-    refuse_incomplete(scorecard)
     scores = scorecard.scores
+    scored = min((one["examples"] for one in scores.values()), default=0)
+    refuse_incomplete(scored, scorecard.unscored, scorecard.target)
     pending = {}
     for name, version in versions.items():
         metrics = metrics_of(scores[name], versions.get(scores[name].get("compared_with", "")))

@@ -15,7 +15,7 @@ from typing import Any
 
 from .._bases.loading import choose_device, device_name
 from .._bases.memory import is_out_of_memory
-from .._client.recording import NOTICE, record, refuse_other_metrics
+from .._client.recording import NOTICE, record, refuse_incomplete, refuse_other_metrics
 from .._client.versions import Version, find_version
 from .._data import Question, Sheet, read
 from .._data.conversations.prompts import Prompt
@@ -435,6 +435,9 @@ class Asked:
         for name, answerer in self.answerers():
             if not results:
                 prompts, reasons = self.read_prompts(sheet, answerer.chats)
+                if self.args.record:  # Generating the answers can take hours, so check the file first.
+                    usable = sum(bool(expected) for _, expected in prompts.values())
+                    refuse_incomplete(usable, len(prompts) - usable, self.scorecard.target)
                 questions = {line: self.with_system(question) for line, (question, _) in prompts.items()}
             own = results[name] = answer_all(answerer, questions, self.max_new_tokens, partial(show_progress, name))
             reasons |= own.refused
