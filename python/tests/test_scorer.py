@@ -140,3 +140,7 @@ def test_equal_models_seldom_differ_and_intervals_cover(rows, rate):
         for name, one in measures.differences(own, model(truth)).items():
             alarms.setdefault(name, []).append(one["low"] is not None and not one["low"] <= 0 <= one["high"])
     assert np.mean(misses) < 0.09 and not {name: np.mean(own) for name, own in alarms.items() if np.mean(own) > 0.08}
+
+
+def test_a_tiny_difference_has_the_decimals_of_its_interval():
+    assert measures.figure_text({"value": 2.9e-5, "low": -0.0012, "high": 0.0013}) == "0.0000 (-0.0012 to 0.0013)"

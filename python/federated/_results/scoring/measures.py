@@ -119,7 +119,9 @@ def figure_text(found: Figure | None) -> str:
     if found is None:
         return "undefined"
     size = max(abs(part or 0) for part in found.values())
-    form = ",.0f" if size >= 100 else "#.2g" if 0 < size < 0.01 else ".3f"
+    # The largest of the three numbers gets at least two significant digits.
+    decimals = max(3, 1 - math.floor(math.log10(size))) if size else 3
+    form = ",.0f" if size >= 100 else f".{decimals}f"
     interval = "too few cases" if found["low"] is None else f"{found['low']:{form}} to {found['high']:{form}}"
     return f"{found['value']:{form}} ({interval})"
 

@@ -102,6 +102,8 @@ class Scorecard:
         if (count := groups.max() + 1) < len(groups):
             examples += f" ({count:,} by {self.group})"
         sheet.notes += [f"Scores on {examples}, with 95% intervals:", *figure_table(columns)]
+        if len(models) > 1:
+            sheet.notes.append("A difference is clear if its interval excludes 0.")
 
 
 def baseline_notes(predictor: BasePredictor, actual: Array) -> list[str]:
