@@ -23,6 +23,7 @@ from federated._commands import run as fed
 from federated._models.adapters import module_model
 from federated._results.correction import require_own_head
 from federated._site.consent.dry_run import DryRunTask, dry_run
+from federated._site.consent.screen import round_cost
 from federated._site.model.answers import AnswerSample
 from federated._site.model.install import installed
 from federated._site.site import open_site
@@ -192,6 +193,7 @@ def test_the_dry_run_times_the_correction(start, monkeypatch):
     talks = conversations((f"Parcel {number}", "Yes") for number in range(20))
     result = dry_run(recipe, Examples(talks, talks[:2], {}), net)
     assert (result.first_seconds, result.correction_seconds) == (20, 0)
+    assert round_cost(result).endswith("The first one after the Island starts takes about 20 seconds longer.")
 
 
 def published(server, name, base):

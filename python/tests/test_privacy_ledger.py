@@ -108,8 +108,10 @@ def test_the_screen_warns_of_a_weak_or_void_guarantee():
         assert ("next to nothing" in "".join(describe.describe(private.settings, ""))) == (epsilon == 9)
     assert not list(gaps.voided_guarantees(private, reading_of("a.csv")))
     plain = saved_site("plain", training=TABLE, file="a.csv")
+    saved_site("other", training=TABLE, file="b.csv")
     for site in (plain, private):
-        assert "same data, so it voids" in next(gaps.voided_guarantees(site, reading_of("a.csv")))
+        (warning,) = gaps.voided_guarantees(site, reading_of("a.csv"))
+        assert "same data, so it voids" in warning
     for recipe in map(recipe_of, (TABLE, PRIVATE)):
         assert not list(gaps.repeated_people(recipe, reading_of("a.csv")))
         assert "--group" in next(gaps.repeated_people(recipe, reading_of("a.csv", 2)))

@@ -7,6 +7,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from .._data import Question
+from .._data.conversations.units import NO_UNIT_NOTE
 from .._text import say, short_list, warn
 from ..errors import FederatedError
 from .connection import settle
@@ -40,7 +41,7 @@ def described(args: argparse.Namespace, read: Reader, shares_answers: bool = Tru
     sheet, examples = public.sheet, public.examples
     sheet.refuse_unused_answers(answers)
     say(f"Public examples in {public.file}: {len(examples):,}, and {len(examples.left_out):,} left out.")
-    say(*(note for note in sheet.notes if note not in sheet.warnings))
+    say(*(note for note in sheet.notes if note not in (*sheet.warnings, NO_UNIT_NOTE)))
     if unused := [column for column in sheet.columns if column not in sheet.found.values()]:
         say(f"Columns not used: {short_list(unused)}.")
     say("The model will see:", *(f"    {line}" for line in public.recipe.show(examples.trained[0]).split("\n")))

@@ -196,8 +196,6 @@ def device_note(net: Any, device: str) -> str:
 
 
 def timing_notes(seconds: float, first_seconds: float, timeout: float) -> Iterator[str]:
-    if first_seconds > max(5, seconds):
-        yield f"The first round after the Island starts takes {duration(first_seconds)} longer."
     if seconds + first_seconds > timeout:
         yield (
             f"Warning: a round takes {duration(seconds + first_seconds)} here, but round_timeout is"

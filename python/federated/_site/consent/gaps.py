@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
@@ -72,11 +73,15 @@ def voided_guarantees(site: Site, reading: Reading) -> Iterator[str]:
             "Warning: a newer fed has joined another workload from here, and only one of the two has an epsilon."
             " Its guarantee is void for anybody in both."
         )
+    # Several Islands of one workload may run here, as in a trial.
+    shares_data: dict[tuple[str, str], bool] = defaultdict(bool)
     for other in others:
         if other.name != site.name and other.settings.is_always_noisy != site.settings.is_always_noisy:
-            plain, private = sorted((site.settings, other.settings), key=lambda one: one.is_always_noisy)
-            overlap = "It uses the same data, so it" if has_same_data(other, reading) else "For anybody in both, it"
-            yield f'Warning: "{plain.workload}" has no epsilon. {overlap} voids the guarantee of "{private.workload}".'
+            pair = sorted((site.settings, other.settings), key=lambda one: one.is_always_noisy)
+            shares_data[pair[0].workload, pair[1].workload] |= has_same_data(other, reading)
+    for (plain, private), is_same in shares_data.items():
+        overlap = "It uses the same data, so it" if is_same else "For anybody in both, it"
+        yield f'Warning: "{plain}" has no epsilon. {overlap} voids the guarantee of "{private}".'
 
 
 def shared_budget(site: Site) -> Iterator[str]:

@@ -180,15 +180,20 @@ def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str
         yield f"Your policy in {path} applies: {json.dumps(policy.read(path), ensure_ascii=False)}"
 
 
+def round_cost(found: DryRun) -> str:
+    seconds = found.correction_seconds or found.seconds
+    line = f"A round takes {duration(seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
+    if found.first_seconds > max(5, seconds):
+        line += f" The first one after the Island starts takes {duration(found.first_seconds)} longer."
+    return line
+
+
 def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
     settings = data.site.settings
     if settings.spec.base:
         yield base_line(settings.spec.base, data.recipe.folder)
     if not settings.validate_only:
-        seconds = found.correction_seconds or found.seconds
-        yield summary(
-            f"A round takes {duration(seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
-        )
+        yield summary(round_cost(found))
         yield from found.notes
     if settings.spec.base:
         yield disk_line(settings, data.recipe.folder, found.size)
