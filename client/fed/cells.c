@@ -124,3 +124,14 @@ fed_cell_figure(const json_t *row, const char *key, bool is_brief, char *out)
 	else
 		fed_cell_metrics(row, key, is_brief, out);
 }
+
+void
+fed_cell_tracked_figure(const json_t *row, const char *key, bool is_brief, char *out)
+{
+	const json_t *tracked = json_object_get(json_object_get(row, "judgement"), "tracked");
+
+	if (json_is_object(tracked))
+		fed_cell_value(tracked, "short", is_brief, out);
+	else
+		fed_cell_figure(row, key, is_brief, out);
+}

@@ -30,6 +30,9 @@ extern void fed_cell_verdict(const json_t *row, const char *key, bool is_brief, 
 /* Formats the figure of that verdict, or the evaluation if the row has no verdict. */
 extern void fed_cell_figure(const json_t *row, const char *key, bool is_brief, char *out);
 
+/* Prefers the metric that all versions of a workload share, so that they can be compared. */
+extern void fed_cell_tracked_figure(const json_t *row, const char *key, bool is_brief, char *out);
+
 /* Returns whether a version belongs to a cross-validation. */
 extern bool fed_is_validation_version(const json_t *row);
 

@@ -56,6 +56,18 @@ print_version(FILE *stream, const json_t *document)
 						json_is_true(became_current) ? ", which became the current version" : "");
 }
 
+/* A retraining is usually judged by its loss, which alone does not tell a reader how good the model is. */
+static const char *
+other_tracked_figure(const json_t *judgement)
+{
+	const json_t *figure = json_object_get(judgement, "figure");
+	const json_t *tracked = json_object_get(judgement, "tracked");
+
+	if (json_equal(json_object_get(figure, "metric"), json_object_get(tracked, "metric")))
+		return NULL;
+	return fed_json_text(tracked, "text");
+}
+
 static void
 print_verdict(FILE *stream, const json_t *judgement, bool with_details)
 {
@@ -64,12 +76,15 @@ print_verdict(FILE *stream, const json_t *judgement, bool with_details)
 	const char *interval = fed_json_text(json_object_get(judgement, "interval"), "text");
 	const char *test = fed_json_text(json_object_get(judgement, "creator_test"), "text");
 	const char *caveat = fed_json_text(json_object_get(judgement, "caveat"), "text");
+	const char *tracked = other_tracked_figure(judgement);
 	const json_t *details = json_object_get(judgement, "details");
 
 	if (headline == NULL)
 		return;
 	fputc('\n', stream);
 	print_paragraph(stream, 0, "%s.", headline);
+	if (tracked != NULL)
+		print_paragraph(stream, 0, "%s.", tracked);
 	if (figure != NULL)
 		print_paragraph(stream, 0, "%s.", figure);
 	if (interval != NULL)

@@ -223,6 +223,17 @@ def test_a_verdict_shows_the_interval_that_decided_it(coordinator):
     assert shown(coordinator, f"session watch {ID}")[-4:] == lines == summary(document).splitlines()[1:]
 
 
+@pytest.mark.parametrize(("metric", "added"), [("auc", ["AUC is 0.9."]), ("accuracy", [])])
+def test_a_retraining_also_shows_the_metric_of_the_history(coordinator, metric, added):
+    document = coordinator.answers["session"]
+    judgement = document["outcome"]["judgement"]
+    judgement["figure"]["metric"] = "accuracy"
+    judgement["tracked"] = {"metric": metric, "text": "AUC is 0.9", "short": "AUC 0.9"}
+    lines = [VERDICT[0], *added, *VERDICT[1:]]
+    assert shown(coordinator, f"session watch {ID}")[-len(lines) :] == lines == summary(document).splitlines()[1:]
+    assert cells(shown(coordinator, "model list digits")[1])[4] == "AUC 0.9"
+
+
 def test_a_log_has_one_line_a_round_and_names_a_drop_out(coordinator):
     def training(number, status, reason=None):
         participants = [{"host_id": "north", "status": status, "reason": reason}]

@@ -88,9 +88,12 @@ def judgement_of(document: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def verdict_lines(judgement: Mapping[str, Any]) -> list[str]:
-    """Return the headline, figure, deciding interval, caveat and creator's test, as far as the verdict has them."""
+    """Return the headline, figures, deciding interval, caveat and creator's test, as far as the verdict has them."""
     lines = [f"{judgement['headline']}."] if judgement else []
     if figure := judgement.get("figure"):
+        # A retraining is usually judged by its loss, which alone does not tell a reader how good the model is.
+        if (tracked := judgement.get("tracked")) and tracked["metric"] != figure["metric"]:
+            lines.append(f"{tracked['text']}.")
         lines.append(f"{figure['text']}.")
     if interval := judgement.get("interval", {}).get("text"):
         lines.append(f"{interval}.")
