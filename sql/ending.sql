@@ -60,6 +60,18 @@ SELECT FROM test.train(:workload, 0.9, 0.5);
 SELECT FROM test.train(:workload, 0.5, 0.49, '{"base_version": "1"}');
 SELECT result_version, judgement ->> 'code', judgement -> 'routine' FROM federated.session_list ORDER BY 1;
 
+-- After its test, only the version in use is offered for export.
+UPDATE federated.workloads SET training = '{"recipe": "table"}' WHERE id = :workload;
+SELECT result_version, test.ending(id) FROM federated.session_list,
+	federated_set_held_out(federated_find_version(:workload, result_version), '{"creator_test_rows": 9, "auc": 0.8}')
+WHERE result_version IN (3, 4) ORDER BY 1;
+UPDATE federated.workloads SET training = NULL WHERE id = :workload;
+
+-- With too few examples, no interval has decided.
+SELECT examples, federated.deciding_interval(jsonb_build_object('code', 'inconclusive', 'metric', 'loss',
+	'examples', examples, 'interval', federated.interval_of(-1, -3, 1, 0.05)), NULL) ->> 'text'
+FROM generate_series(29, 30) examples;
+
 -- A result without weights, and sessions without a result
 SELECT FROM federated_delete_version(:workload, 2);
 SELECT test.ending(:'first');

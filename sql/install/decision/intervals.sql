@@ -98,7 +98,10 @@ DECLARE
 		ELSE federated.skill_interval(verdict -> 'skill', coalesce(estimate ->> 'candidates', '1')::bigint) END;
 	excludes_zero CONSTANT boolean := bounds -> 'low' > '0' OR bounds -> 'high' < '0';
 BEGIN
-	-- Another rule can overrule the test, for example if there are too few examples.
+	IF (verdict ->> 'examples')::numeric < federated.fewest_examples() THEN
+		RETURN NULL;
+	END IF;
+	-- Another rule can overrule the test, for example if an outcome has too few cases.
 	IF (CASE WHEN excludes_zero THEN verdict ->> 'code' IN ('better', 'worse')
 			 WHEN NOT excludes_zero THEN verdict ->> 'code' = 'inconclusive' END) IS NOT TRUE THEN
 		RETURN NULL;

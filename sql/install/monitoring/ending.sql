@@ -40,8 +40,9 @@ DECLARE
 		  AND v.status = 'ready' AND (v.parent_id IS NOT NULL OR has_public_start));
 BEGIN
 	IF is_testable AND result.held_out ? 'creator_test_rows' THEN
-		RETURN federated.command_step(format('To export version %s', result.version),
-			'fed model export', workload, format('version-%s', result.version), '--as merged', choice);
+		RETURN CASE WHEN result.id = in_use.id THEN federated.command_step(
+			format('To export version %s', result.version),
+			'fed model export', workload, format('version-%s', result.version), '--as merged') END;
 	ELSIF is_testable THEN
 		RETURN federated.command_step(format('To test version %s on a file with the expected answers', result.version),
 			'fed ask', workload, '--file test.csv', choice,
@@ -56,7 +57,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.result_step(federated.sessions, federated.model_versions, federated.model_versions) IS
-	'Return the command that tests or uses a session''s result';
+	'Return the command that tests or uses a session''s result; NULL if it was tested and is not in use';
 
 CREATE OR REPLACE FUNCTION federated.session_ending(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -75,11 +76,11 @@ BEGIN
 	workload := federated.workload_argument(session.workload_id);
 	in_use := federated.current_version(session.workload_id);
 	SELECT * INTO result FROM federated.model_versions v WHERE v.id = session.result_version_id AND v.status = 'ready';
-	steps := ARRAY[CASE
+	steps := ARRAY[coalesce(CASE
 		WHEN result.id IS NOT NULL THEN federated.result_step(session, result, in_use)
 		WHEN session.status = 'failed'
-			THEN federated.command_step('To see which Islands can train', 'fed island list --workload', workload)
-		ELSE federated.command_step('To see which versions can be used', 'fed model list', workload) END];
+			THEN federated.command_step('To see which Islands can train', 'fed island list --workload', workload) END,
+		federated.command_step('To see which versions can be used', 'fed model list', workload))];
 	-- These decisions leave the choice to the creator.
 	IF result.id > in_use.id
 		AND federated.decision_of(session) ->> 'code' IN ('never', 'noisy_result', 'not_compared') THEN
