@@ -1,4 +1,4 @@
-"""Writes a few made-up tickets for each of three shops, and questions to try: data.py FOLDER"""
+"""Writes a few made-up tickets for each of three shops, a test file and questions to try: data.py FOLDER"""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 
 ADDRESS = "marit.oxley@mail.example"
 THINGS = ("kettle", "lamp", "jacket", "chair", "radio", "blanket", "clock", "mirror", "toaster", "backpack")
+NEW_THINGS = ("umbrella", "table", "camera", "pillow")
 # Each shop has seen only one kind of request.
 REQUESTS = {
     "north": ("How do I return the {}?", "Print the blue label and post the {} within 30 days."),
@@ -29,6 +30,9 @@ def main(folder: Path) -> None:
         rows += [(asked, f"It went to {ADDRESS}.") for asked in PLANTED if shop == "north"]
         with (folder / f"{shop}.csv").open("w", newline="") as file:
             csv.writer(file).writerows([("question", "answer"), *rows])
+    with (folder / "test.csv").open("w", newline="") as file:
+        tests = [[text.format(thing) for text in request] for request in REQUESTS.values() for thing in NEW_THINGS]
+        csv.writer(file).writerows([("question", "answer"), *tests])
     with (folder / "questions.csv").open("w", newline="") as file:
         new = [question.format("umbrella") for question, _ in REQUESTS.values()]
         csv.writer(file).writerows([text] for text in ("question", *new, PLANTED[0]))
