@@ -57,6 +57,10 @@ def randomised(net):
 
 def size_and_gradient(recipe, examples):
     net = randomised(recipe.build()).train()
+    # transformers rounds Gemma's scale to the type in which the base is loaded, so both models get the rounded one.
+    for name, buffer in net.named_buffers():
+        if name.endswith("embed_scale"):
+            buffer.copy_(buffer.bfloat16())
     recipe.prepare(net, examples)
     with ProductTypes() as types:
         gradients = torch.autograd.grad(recipe.example_losses(net, examples).sum(), trainable(net), allow_unused=True)
