@@ -796,6 +796,7 @@ def recreated(trial: Trial, resumed: object) -> None:
         trial.run_sessions("recreated", workloads, TENANTS, prefix="new-")
         trial.run(NEW, ("chat", ["workload", "upload-base", "new-chat", "--json"]))
         trial.run_sessions("uploaded", ["chat"], (), prefix="new-")
+        trial.run(NEW, ("chat", ["ask", "new-chat", "--file", "chat.csv", "--max-new-tokens", "6", "--record"]))
         trial.run_sessions("automatic", ["chat"], (), prefix="new-")
         if "cost" in workloads:
             trial.validate(trial.old_user("new-"), "new-cost", 2)
@@ -821,6 +822,17 @@ def test_a_released_site_trains_with_auto_settings(trial: Trial, recreated: None
 def test_a_released_site_goes_on_after_the_base_is_uploaded(trial: Trial, recreated: None) -> None:
     assert trial.sql("SELECT status FROM federated.bases WHERE workload = 'new-chat'") == "stored"
     assert [first["kind"] for first, *_ in trial.updates("new-chat", "uploaded").values()] == ["train"]
+
+
+@pytest.mark.since("0.5.0")
+def test_a_release_trains_and_reads_a_version_with_a_recorded_test(trial: Trial, recreated: None) -> None:
+    base = trial.sql(
+        """SELECT to_jsonb(v) FROM federated.model_versions v JOIN federated.sessions s ON s.base_version_id = v.id
+           WHERE s.name = 'automatic' AND s.status = 'completed'"""
+    )
+    assert base["held_out"]["creator_test_rows"] == 40
+    ask = ["ask", "new-chat", "Where?", "--dsn", trial.dsn, "--version", str(base["version"]), "--max-new-tokens", "2"]
+    trial.run(trial.old_user("new-"), ("chat", ask), ("", ["status"]))
 
 
 @pytest.mark.since("0.5.0")
