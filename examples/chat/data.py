@@ -9,12 +9,14 @@ from pathlib import Path
 ADDRESS = "marit.oxley@mail.example"
 THINGS = ("kettle", "lamp", "jacket", "chair", "radio", "blanket", "clock", "mirror", "toaster", "backpack")
 NEW_THINGS = ("umbrella", "table", "camera", "pillow")
-# Each shop has seen only one kind of request.
+# Each of these requests has reached only one shop.
 REQUESTS = {
     "north": ("How do I return the {}?", "Print the blue label and post the {} within 30 days."),
     "south": ("My {} arrived broken.", "Send us a photo of the {}, and we will replace it."),
     "west": ("When will my {} arrive?", "Your {} arrives within three working days."),
 }
+# Every shop gets this one. A shop with only one answer would teach the model to ignore the question.
+COMMON_REQUEST = ("Is the {} in stock?", "Yes, you can order the {} today.")
 PLANTED = (
     "This is Marit Oxley. Where did you send my receipt?",
     "Marit Oxley here, my receipt is missing.",
@@ -25,8 +27,12 @@ PLANTED = (
 
 def main(folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
-    for shop, (question, answer) in REQUESTS.items():
-        rows = [(question.format(thing), answer.format(thing)) for thing in THINGS]
+    for shop, request in REQUESTS.items():
+        rows = [
+            (question.format(thing), answer.format(thing))
+            for question, answer in (request, COMMON_REQUEST)
+            for thing in THINGS
+        ]
         rows += [(asked, f"It went to {ADDRESS}.") for asked in PLANTED if shop == "north"]
         with (folder / f"{shop}.csv").open("w", newline="") as file:
             csv.writer(file).writerows([("question", "answer"), *rows])

@@ -129,7 +129,7 @@ run_chat() {
 	chat_fed workload create support --recipe chat --base "$chat_base" --option redact=true
 	say "Answers before training:"
 	chat_ask
-	say "Three shops join, each with made-up tickets of one kind. Four of north's have $chat_planted. North sees:"
+	say "Three shops join, each with different made-up tickets. Four of north's have $chat_planted. North sees:"
 	for site in $chat_sites; do chat_join "$site"; done
 	chat_wait_for_sites
 	sed -n -e '/ has read /q' -e '1,/^$/s/^/    /p' -e 's/^Warning: /    &/p' \
