@@ -129,6 +129,8 @@ def test_the_words() -> None:
     assert len({len(line) for line in (title, base, alone, joint, tuned)}) == 1
     assert verdict(paid, "joint").startswith("Joining paid: the joint model has a lower loss than training alone (95%")
     assert verdict(few).startswith("Cannot tell whether joining paid: 60 held-out examples in 12 groups are too few.")
+    assert "60 held-out examples in 1 group are too few." in verdict({**few, "groups": 1})
+    assert "1 held-out example is too few." in verdict({**few, "examples": 1, "groups": 1})
     assert re.search(r"About [\d,]+ examples in [\d,]+ groups are needed", verdict(few))
     assert verdict(study(400, (0.5, 3))(random)).startswith("Joining did not pay")
 

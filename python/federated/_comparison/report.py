@@ -82,7 +82,8 @@ def for_json(value: Any) -> Any:
 
 
 def examples_of(report: Mapping[str, Any]) -> str:
-    return f"{report['examples']:,} {'cross-validated' if 'folds' in report else 'held-out'} examples"
+    count, kind = report["examples"], "cross-validated" if "folds" in report else "held-out"
+    return f"{count:,} {kind} example{'s' * (count != 1)}"
 
 
 def table(title: str, report: Mapping[str, Any], in_use: str | None = None) -> Iterator[str]:
@@ -116,8 +117,10 @@ def verdict(report: Mapping[str, Any], in_use: str = "tuned") -> str:
                 "Cannot tell whether joining paid: two trainings on the same data differ as much by chance."
                 " A lower learning_rate may help."
             )
-        groups = f" in {report['groups']:,} groups" * (report["groups"] < report["examples"])
-        few = "are too few" if report["groups"] < MIN_GROUPS else "do not show a clear difference"
+        groups = f" in {report['groups']:,} group{'s' * (report['groups'] != 1)}"
+        groups *= report["groups"] < report["examples"]
+        too_few = "is too few" if report["examples"] == 1 else "are too few"
+        few = too_few if report["groups"] < MIN_GROUPS else "do not show a clear difference"
         if report["groups"] >= MIN_GROUPS and (cases := report.get("rarer_cases")) is not None and cases < MIN_CASES:
             few = f"have too few cases outside the most common class ({cases})"
         more_groups = f" in {math.ceil(needed * report['groups'] / report['examples']):,} groups" if groups else ""
