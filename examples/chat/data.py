@@ -11,7 +11,7 @@ THINGS = ("kettle", "lamp", "jacket", "chair", "radio", "blanket", "clock", "mir
 NEW_THINGS = ("umbrella", "table", "camera", "pillow")
 # Each of these requests has reached only one shop.
 REQUESTS = {
-    "north": ("How do I return the {}?", "Print the blue label and post the {} within 30 days."),
+    "north": ("How do I return the {}?", "Print the blue label and post the {} to us within 30 days."),
     "south": ("My {} arrived broken.", "Send us a photo of the {}, and we will replace it."),
     "west": ("When will my {} arrive?", "Your {} arrives within three working days."),
 }
