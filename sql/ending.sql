@@ -72,6 +72,10 @@ SELECT examples, federated.deciding_interval(jsonb_build_object('code', 'inconcl
 	'examples', examples, 'interval', federated.interval_of(-1, -3, 1, 0.05)), NULL) ->> 'text'
 FROM generate_series(29, 30) examples;
 
+-- A share cannot change by more than 1, and has no interval without examples.
+SELECT federated.interval_text(federated.share_interval(to_jsonb(comparison), 0.05))
+FROM (VALUES (0.05, 0.95, 100), (0.95, 0.05, 100), (0.05, 0.95, 0)) comparison (before, after, independent_examples);
+
 -- A result without weights, and sessions without a result
 SELECT FROM federated_delete_version(:workload, 2);
 SELECT test.ending(:'first');

@@ -55,7 +55,12 @@ DECLARE
 	radius CONSTANT numeric := federated.t_critical(alpha)
 		* sqrt(least(before + after, 2 - before - after) / nullif((comparison ->> 'independent_examples')::numeric, 0));
 BEGIN
-	RETURN federated.interval_of(after - before, after - before - radius, after - before + radius, alpha);
+	IF radius IS NULL THEN
+		RETURN NULL;
+	END IF;
+	-- The normal approximation can exceed the range of a difference between shares.
+	RETURN federated.interval_of(after - before,
+		greatest(-1, after - before - radius), least(1, after - before + radius), alpha);
 END
 $$;
 COMMENT ON FUNCTION federated.share_interval(jsonb, float8) IS 'Return the interval of share_p_value()';
