@@ -6,11 +6,14 @@ cpu_time=$top/test/timing/cpu_time.py
 # under_timer COMMAND...: replaces this subshell with a timer, which counts the CPU time of the command and of the servers
 # that it starts. The command may be a function.
 under_timer() {
-	local pipe
+	local pipe dir
 	export FEDERATED_TIMER=$BASHPID
-	exec {pipe}<> <(:)
-	# The command's shell would inherit this process as running, and wait forever for a later child with the same ID.
-	wait $!
+	# The pipe is a named one because bash can lose track of a process substitution that exits at once. Waiting for
+	# it then fails, and waiting for a later child with the same ID hangs.
+	dir=$(mktemp -d)
+	mkfifo "$dir/pipe"
+	exec {pipe}<>"$dir/pipe"
+	rm -r "$dir"
 	# Without job control a background command ignores SIGINT, and so would all that it starts.
 	set -m
 	(
