@@ -1,13 +1,13 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # globals shared with the other files here
 # Selects the tests of `scripts/test --rotate`: a fixed core, one share of the others, and those that changed recently.
 
-shares=6
+shares=8
 # The part dashboard runs eslint and tsc. The guarantees and the README add their own tests to the core.
 core_parts="build layers lint dashboard regress hook docs"
 # These rotate by file. Any other part rotates as a whole, because much of its time goes into its setup.
 divided_parts="python tap secagg browser"
 # The cap bounds the duration of a run after a change that touches many tests.
-recent_hours=12 max_recent_files=12
+recent_hours=12 max_recent_files=6
 
 tree_git() { git -C "$top" -c safe.directory='*' "$@" 2>/dev/null; }
 
