@@ -177,7 +177,11 @@ fed_open_coordinator(FedCommon *common, int *exit_code)
 	if (!apply_login(common, &err))
 		*exit_code = fed_fail(NULL, &err);
 	else if ((t = fed_open_transport(common, 0, exit_code)) != NULL)
+	{
 		t->heard = print_warning;
+		if (common->dsn == saved.dsn)
+			t->connection_hint = "check that fed serve is running";
+	}
 	return t;
 }
 

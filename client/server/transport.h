@@ -237,6 +237,9 @@ struct FedTransport
 	 */
 	void		(*heard) (const char *text);
 
+	/* The advice for a database that cannot be reached, or NULL. */
+	const char *connection_hint;
+
 	FedBackoff	backoff;
 	double		failing_since;	/* fed_now() of the first failure; 0: none */
 	char		last_complaint[640];	/* so that each is logged once */

@@ -486,6 +486,20 @@ def test_another_login_stays(trial: TrialCoordinator, tmp_path: Path, monkeypatc
     assert "variables take precedence" in serve.log_in(trial) and trial.user in file.read_text()
 
 
+@pytest.mark.parametrize("command", [["session", "list"], ["workload", "invite", "mortality", "north"]])
+def test_a_stopped_trial_is_named_as_the_cause(command, tmp_path):
+    dsn, login = f"host={tmp_path} port=1", tmp_path / "config/federated/login/login.json"
+    login.parent.mkdir(parents=True, exist_ok=True)
+    login.write_text(json.dumps({"dsn": dsn}))
+    fed = Path(package_programs(tmp_path / "bin"), "fed")
+    by_login, by_option = (
+        subprocess.run([fed, *command, *options], capture_output=True, text=True) for options in ([], ["--dsn", dsn])
+    )
+    assert "that fed serve is running" in by_login.stderr and "No such file" in by_login.stderr
+    assert "fed serve" not in by_option.stderr
+    assert by_login.returncode == by_option.returncode != 0
+
+
 def manual(text: str, page: str = "several-sites.md") -> str:
     """The manual's block of commands that has this text."""
     told = [TREE / "test/docs/commands", TREE / "docs" / page, text]

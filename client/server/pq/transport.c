@@ -285,7 +285,11 @@ pq_connect(FedTransport *base, FedError *err)
 	if (t->link.conn == NULL && !fed_stop_requested())
 		t->link.conn = fed_pq_connect(t->conninfo, attrs, err);
 	if (t->link.conn == NULL)
+	{
+		if (base->connection_hint != NULL && !fed_stop_requested())
+			fed_error_hint(err, "%s", base->connection_hint);
 		return false;
+	}
 	PQsetNoticeReceiver(t->link.conn, hear_notice, base);
 	if (inspect_connection(t, err) && (t->link.pooled || prepare_session(t, err)))
 		return true;

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from .. import _program
 from .._connections.web import Web, token_of
 from .._text import one_line, short_list, warn
-from ..errors import FederatedError, with_exit_code
+from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 from .options import Parser, given_options
 
 # These import numpy and the recipes, which many commands do without.
@@ -82,7 +82,13 @@ def server_of(args: argparse.Namespace, verified: bool = True) -> Server:
     if settings["url"] is not None:
         token, insecure = token_of(None, settings["token_file"]), settings["insecure"]
         return Server(way=Web(settings["url"], token, None if insecure else settings["ca_file"], insecure=insecure))
-    server = Server(settings["dsn"] or "")
+    try:
+        server = Server(settings["dsn"] or "")
+    except FederatedError as error:
+        if settings["source"] != "fed serve" or error.exit_code != NO_CONNECTION:
+            raise
+        problem = str(error).splitlines()[0]
+        raise with_exit_code(f"{problem}\nCheck that fed serve is running", NO_CONNECTION) from None
     server._way.options += ["--insecure"] * settings["insecure"]
     return server
 
