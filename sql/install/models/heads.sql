@@ -56,8 +56,9 @@ BEGIN
 	IF target.version = 1 AND (federated.get_version(old_id)).parent_id IS NOT NULL
 		AND (federated.get_workload(target.workload_id)).training ? 'recipe' THEN
 		PERFORM federated.warn('no site has trained version 1, and it now replaces the sites'' trained model',
-			hint => 'To keep a trained model in use while you train from scratch, make it current again, and start a'
-					' session with {"base_version": "1", "make_current": "always"}.');
+			hint => format('To undo this, roll back to version %s. Training from scratch needs no rollback, only a'
+						   ' session with {"base_version": "1", "make_current": "always"}.',
+						   (federated.get_version(old_id)).version));
 	END IF;
 	PERFORM federated.make_durable();
 END
