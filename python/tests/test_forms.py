@@ -362,7 +362,7 @@ def test_questions(
     monkeypatch.setattr("sys.stderr.isatty", lambda: True)
     monkeypatch.setattr("federated._commands.ask.Answerer", OneAtATime)
     assert fed(["ask", workload, "--file", str(table), "--compare", "1", *where]) == 0
-    assert "\rversion 2: 3 of 3\n" in capsys.readouterr().err
+    assert "\rversion 2: 3 of 3 done\n" in capsys.readouterr().err
     lines = (tmp_path / "questions-answers.csv").read_text("utf-8-sig").splitlines()
     assert lines[0] == "question;topic;version 2;version 1" and len(lines) == 4
     assert lines[1].split(";")[2] != lines[1].split(";")[3] and lines[2].startswith('"Cough; dry";2;')

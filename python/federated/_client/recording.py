@@ -15,8 +15,8 @@ from .versions import TEST_ROWS, Version, find_version
 NOTICE = (
     "Only the numbers were sent, and no noise protects them. Anyone who can see the version can read them: its sites,"
     " other creators, viewers, auditors and administrators.\n"
-    "They do not change the current version. But a tested version counts as evaluated, so a result with heavy noise"
-    ' or from a session that sets "dp_mode": "record" replaces it only after a comparison, or with make_current=always.'
+    "They do not change the current version. A tested version counts as evaluated, so a later result with privacy"
+    " noise may need a comparison before it replaces this one."
 )
 
 

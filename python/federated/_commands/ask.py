@@ -484,7 +484,7 @@ class Asked:
 
 def show_progress(name: str, done: int, total: int) -> None:
     if sys.stderr.isatty():
-        print(f"\r{name}: {done} of {total}", end="\n" if done == total else "", file=sys.stderr)
+        print(f"\r{name}: {done} of {total} done", end="\n" if done == total else "", file=sys.stderr)
 
 
 def failures(predictions: dict[int, Prediction]) -> list[str]:

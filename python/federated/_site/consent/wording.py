@@ -60,7 +60,7 @@ def given_up(settings: Settings, demands_noise: bool) -> str:
     if settings.redacts:
         lost.append("the redaction of rare phrases and of your customers' and agents' names")
     if settings.masks:
-        lost.append("the removal of memorised strings")
+        lost.append("the check for text that the model has memorised")
     return ", and ".join(lost)
 
 
