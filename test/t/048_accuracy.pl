@@ -58,7 +58,8 @@ sub learn
 for my $encoding (@encodings)
 {
 	my ($accuracy, $bytes) = learn(@{$encoding});
-	diag(sprintf '%-12s %6d bytes an update, accuracy %.3f after %d rounds', $encoding->[0], $bytes, $accuracy, $rounds);
+	diag(sprintf 'figure: %-12s %6d bytes an update, accuracy %.3f after %d rounds',
+		$encoding->[0], $bytes, $accuracy, $rounds);
 	cmp_ok($accuracy, '>', $least{ $encoding->[0] } // 0.5, "digits are learnt with $encoding->[0]");
 }
 $real->end('TERM', 1 .. 3);
