@@ -11,8 +11,8 @@ from pathlib import Path
 
 import torch
 from forked import Forked
-from test_web import Api, token
-from waiting import PATIENCE, until
+from support.coordinator import Api, token
+from support.waiting import PATIENCE, until
 
 import federated
 from federated._simulation.cluster import Cluster

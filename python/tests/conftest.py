@@ -28,6 +28,7 @@ from federated._island.worker import Worker
 from federated._models import Arrays, adapt
 from federated._simulation.cluster import Cluster
 
+pytest.register_assert_rewrite("support.guides", "support.site")
 os.environ.setdefault("HF_HUB_OFFLINE", "1")
 # Libraries report their use to their makers unless they are asked not to.
 os.environ.update(DO_NOT_TRACK="true", MLFLOW_DISABLE_TELEMETRY="true", FLWR_TELEMETRY_ENABLED="0")

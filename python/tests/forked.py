@@ -18,7 +18,7 @@ from pathlib import Path
 from unittest import mock
 
 import fork_client
-from waiting import PATIENCE
+from support.waiting import PATIENCE
 
 
 @contextmanager

@@ -3,11 +3,10 @@
 import pandas as pd
 import pytest
 from sklearn.metrics import roc_auc_score
+from support.site import clinic, journalled, sites  # noqa: F401 - fixtures
 from test_adjusted import assert_adjusted, expected_fit, visits
-from test_gate_sites import journalled, sites  # noqa: F401 - a fixture
 from test_regression import options_of
 from test_regression_sessions import summary_of
-from test_site import COLUMNS, FED, clinic, patients  # noqa: F401 - a fixture
 
 
 def test_terms_masks_and_lost_sites(sites):  # noqa: F811

@@ -10,7 +10,7 @@ import pytest
 import torch
 from sklearn.linear_model import LogisticRegression
 from sklearn.metrics import log_loss
-from test_site import COLUMNS, clinic  # noqa: F401 - a fixture
+from support.site import COLUMNS, clinic  # noqa: F401 - a fixture
 from test_study import fed, workspace  # noqa: F401 - a fixture
 
 from federated import _program

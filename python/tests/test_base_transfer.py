@@ -24,9 +24,9 @@ import test_text
 from chat_bases import TEMPLATES, write_base
 from conftest import package_programs
 from relay import Relay
-from test_serve import folder, own_home, sql, trial, url_of  # noqa: F401 - fixtures
-from test_web import TREE
-from waiting import PATIENCE, until
+from support.coordinator import TREE, own_home  # noqa: F401 - a fixture
+from support.waiting import PATIENCE, until
+from test_serve import folder, trial, url_of  # noqa: F401 - fixtures
 
 import federated
 from federated import FederatedError, _program

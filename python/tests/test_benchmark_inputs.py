@@ -9,7 +9,7 @@ import numpy as np
 import pandas as pd
 import rdata
 from PIL import Image
-from test_web import TREE
+from support.coordinator import TREE
 
 
 def write_downloads(folder):

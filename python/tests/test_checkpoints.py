@@ -11,8 +11,8 @@ import torch
 from conftest import Desk
 from forked import Forked
 from sites import saved_site
+from support.site import FED, clinic  # noqa: F401 - a fixture
 from test_gpu import gpu, no_device_chosen, workload  # noqa: F401 - fixtures
-from test_site import FED, clinic  # noqa: F401 - a fixture
 from torch.optim.optimizer import register_optimizer_step_post_hook
 
 from federated._site import checkpoints, lifecycle

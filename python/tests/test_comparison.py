@@ -19,7 +19,7 @@ from typing import Any
 import numpy as np
 import pytest
 from sites import SETTINGS_OF_0_3_0, keep_only, saved_site
-from test_site import COLUMNS, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
+from support.site import COLUMNS, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
 
 import federated
 from federated import FederatedError

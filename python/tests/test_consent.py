@@ -15,9 +15,9 @@ import numpy as np
 import pytest
 from safetensors.numpy import save_file
 from sites import SETTINGS_OF_0_3_0, keep_only, settings_with
-from test_site import Clinic, clinic, joined  # noqa: F401 - fixtures
-from test_web import token
-from waiting import until
+from support.coordinator import token
+from support.site import Clinic, clinic, joined  # noqa: F401 - fixtures
+from support.waiting import until
 
 import federated
 from federated import FederatedError, _program

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 from conftest import add_island, in_background
+from support.waiting import PATIENCE
 from test_sessions import current, step, workload  # noqa: F401 - a fixture
-from waiting import PATIENCE
 
 from federated._metrics import NON_METRICS, less_is_better
 

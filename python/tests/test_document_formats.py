@@ -18,7 +18,7 @@ import numpy as np
 import pytest
 from chat_bases import TEMPLATES, write_base
 from PIL import Image
-from test_web import TREE
+from support.coordinator import TREE
 
 import federated
 from federated._commands import run

@@ -9,12 +9,13 @@ from pathlib import Path
 import pytest
 import test_text
 import torch
+from support.coordinator import token, url  # noqa: F401 - a fixture
+from support.waiting import while_running
 from test_document_formats import write_pdf
 from test_hospitals import MANUAL, command_in
-from test_join import fed, said, while_running
+from test_join import fed, said
 from test_record_privacy import task
 from test_text import bert  # noqa: F401
-from test_web import token, url  # noqa: F401
 
 import federated
 from federated import FederatedError

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 import pytest
 from conftest import add_island, in_background
-from waiting import PATIENCE, until
+from support.waiting import PATIENCE, until
 
 import federated
 from federated import FederatedError, Island, SessionError, Task

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from fork_client import TORCH_COMMANDS, imports_torch
 from forked import Forked
-from waiting import until
+from support.waiting import until
 
 # It names PyTorch, and so is forked, but does not wait for its import in a cold start.
 PRELUDE = "import atexit, gc, os, signal, sys  # import torch\n"

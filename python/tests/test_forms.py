@@ -19,7 +19,7 @@ from typing import Any, ClassVar
 
 import pytest
 from conftest import package_programs
-from waiting import PATIENCE
+from support.waiting import PATIENCE
 
 import federated
 from federated import FederatedError, _program

@@ -21,7 +21,7 @@ from gate_cases import (
     settings_of,
 )
 from sites import settings_with
-from test_web import TREE
+from support.coordinator import TREE
 
 from federated import FederatedError
 from federated._site.gate import Gate

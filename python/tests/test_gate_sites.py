@@ -1,113 +1,26 @@
 """Runs real sites, and inspects what the coordinator received, the journals and the consent screen."""
 
+# ruff: noqa: F811 - the tests take imported fixtures
 import json
 import re
-from contextlib import ExitStack
 from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from forked import Forked
-from screens import check_screen
 from sites import SETTINGS_OF_0_3_0, keep_only
-from test_join import while_running
-from test_regression_sessions import NO_MODEL
-from test_site import COLUMNS, FED, clinic, patients  # noqa: F401 - a fixture
-from test_web import token
+from support.coordinator import token
+from support.site import COLUMNS, FED, UPDATES, clinic, idle, journalled, patients, sites  # noqa: F401 - fixtures
 
 import federated
 from federated._client.invitations import create_invitation
-from federated._site import runner
 from federated._site.budget import ledger
 from federated._site.gate import Gate
 from federated._site.site import open_site
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-UPDATES = """
-SELECT jsonb_agg(jsonb_build_object('samples', u.num_samples, 'sums', s.sums) || u.metrics)
-FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id JOIN federated.islands i ON i.id = u.island_id
-LEFT JOIN federated.update_sums s ON s.update_id = u.id
-WHERE r.session_id = %s AND i.host_id LIKE %s
-"""
 DECLARED = "SELECT num_samples FROM federated.consents JOIN federated.islands i ON i.id = island_id WHERE host_id = %s"
 RECORD = {"dp_mode": "record", "epsilon_budget": 2, "make_current": "never"}
 WITHIN_EPSILON = {"weights", "steps", "noisy_accuracy", "noisy_evaluated"}
-
-
-class Consortium:
-    """Runs sites with different terms for one workload."""
-
-    def __init__(self, owner, stack):
-        self.owner, self.stack, self.workload, self.processes = owner, stack, owner.name, []
-        self.admin = federated.connect(url=owner.api.url, token=token(owner.cluster, "root", "admin"))
-        self.program = NO_MODEL + FED
-
-    def join(self, name, *options, max_islands=None, **policy):
-        code = create_invitation(self.admin._way, self.admin._workload(self.workload), name, None, max_islands)["code"]
-        (file := self.owner.folder / f"{name}.json").write_text(json.dumps(policy))
-        arguments = ("join", self.owner.api.url, self.owner.file, "--yes", "--compare=no", "--policy", file, *options)
-        self.launch(name, *arguments, typed=code)
-        return name
-
-    def launch(self, name, *arguments, typed=""):
-        self.processes.append(process := Forked(self.program, *arguments, log=self.log(name), typed=typed))
-        self.stack.callback(process.wait)
-        self.stack.callback(process.terminate)
-        self.until(lambda: re.search("(is|are) ready", process.log.read_text()))
-
-    def log(self, name):
-        return self.owner.folder / f"{name}.log"
-
-    def check_screen(self, name, *runs, screen=None):
-        """Check the given screen, or else both the one that the site agreed to and that of a dry run."""
-        dry_run = ("join", "--resume", name, "--dry-run")
-        for text in [screen] if screen else [self.log(name).read_text(), self.owner.fed(*dry_run)]:
-            check_screen(text, self.owner.sql, self.workload, name, runs)
-
-    def until(self, condition):
-        while_running(self.processes, condition)
-
-    def start(self, count, **config):
-        return self.owner.creator.start(self.workload, 1, min_participants=count, heartbeat_timeout=600, **config)
-
-    def train(self, count, **config):
-        run = self.start(count, **config)
-        self.until(lambda: run.status in ("completed", "failed"))
-        assert run.status == "completed", run.document["reason"]
-        return run
-
-    def summary(self, name):
-        query = (
-            "SELECT federated.full_capabilities(i) -> 'data' -> %s::text FROM federated.islands i WHERE host_id = %s"
-        )
-        return self.owner.sql(query, self.workload, name)
-
-    def received(self, run, name="%"):
-        """Return the parts that the coordinator can read in a session's messages, and their training metrics."""
-        updates = self.owner.sql(UPDATES, run.id, name) or []
-        return {key for one in updates for key in (*filter(one.get, one), *one.get("training", ()))}
-
-
-def journalled(name, run=None):
-    """Return the contents that a site and its tenants have released in a session, or else outside sessions."""
-    texts = [file.read_text() for file in open_site(name).folder.path.rglob("journal")]
-    # A running site may be in the middle of the last line.
-    lines = [json.loads(line) for text in texts for line in text.split("\n")[:-1]]
-    own = [line for line in lines if line["event"] == "released" and line.get("session_id") == (run and str(run.id))]
-    return {content: how for line in own for content, how in line["contents"].items()}
-
-
-@pytest.fixture
-def sites(clinic):  # noqa: F811
-    with ExitStack() as stack:
-        yield Consortium(clinic, stack)
-
-
-@pytest.fixture
-def idle(clinic, monkeypatch):  # noqa: F811
-    """Return a clinic whose commands end where the Island would start."""
-    monkeypatch.setattr(runner, "run", lambda data: None)
-    return clinic
 
 
 def test_terms_hold_with_and_without_secure_aggregation(sites):

@@ -6,7 +6,7 @@ import shutil
 import subprocess
 
 import pytest
-from test_web import TREE
+from support.coordinator import TREE
 
 SITE, CLIENT = TREE / "python/federated/_site", TREE / "client"
 # These calls of the coordinator carry nothing that is computed from rows, as long as they have only these arguments.

@@ -14,8 +14,8 @@ import torch
 import transformers
 from chat_bases import TEMPLATES, write_base
 from simulated_gpu import SimulatedGpu
+from support.site import COLUMNS, clinic, patients  # noqa: F401 - a fixture
 from test_record_privacy import task
-from test_site import COLUMNS, clinic, patients  # noqa: F401
 
 import federated
 from federated import FederatedError

@@ -15,8 +15,8 @@ from typing import Any
 import numpy as np
 import psycopg
 import pytest
+from support.waiting import PATIENCE, until
 from test_queries import SESSION_STATE, pooler  # noqa: F401 - a fixture
-from waiting import PATIENCE, until
 
 import federated
 from federated import Island, Task

@@ -9,8 +9,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from test_join import fed, said, while_running
-from test_web import token, url  # noqa: F401 - a fixture
+from support.coordinator import token, url  # noqa: F401 - a fixture
+from support.waiting import while_running
+from test_join import fed, said
 
 import federated
 from federated import _commands as commands

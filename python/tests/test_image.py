@@ -13,9 +13,9 @@ import pytest
 import torch
 import transformers
 from PIL import Image
+from support.site import clinic  # noqa: F401 - a fixture
 from test_image_files import edited
 from test_record_privacy import flat, independent, task
-from test_site import clinic  # noqa: F401
 from test_text import exported
 
 import federated

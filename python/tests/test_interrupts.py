@@ -13,7 +13,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from waiting import PATIENCE
+from support.waiting import PATIENCE
 
 from federated._island import conversation
 from federated._island.conversation import Cancelled, Interruptible

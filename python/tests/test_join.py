@@ -10,7 +10,7 @@ import os
 import random
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import closing, redirect_stderr, redirect_stdout
 from decimal import Decimal
 from io import StringIO
@@ -21,8 +21,8 @@ import pytest
 from conftest import add_island
 from forked import Forked
 from sites import saved_site
-from test_web import token, url  # noqa: F401 - a fixture
-from waiting import PATIENCE, until
+from support.coordinator import token, url  # noqa: F401 - a fixture
+from support.waiting import PATIENCE, while_running
 
 import federated
 from federated import FederatedError, _program
@@ -84,13 +84,6 @@ def fed(home: Path, *arguments: str | Path, code: str = "", **other: str) -> For
 def said(process: Forked) -> str:
     process.wait()
     return process.log.read_text()
-
-
-def while_running(sites: Sequence[Forked], condition: Callable[[], object]) -> None:
-    """Waits for the condition, unless a site ends."""
-    until(
-        condition, lambda: all(site.poll() is None for site in sites), lambda: [site.log.read_text() for site in sites]
-    )
 
 
 class Study:

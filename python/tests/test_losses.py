@@ -19,8 +19,8 @@ from typing import Any
 import numpy as np
 import pytest
 from conftest import add_island, in_background
+from support.waiting import PATIENCE, until
 from test_signals import in_finalizer
-from waiting import PATIENCE, until
 
 import federated
 from federated import SessionError, Task

@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from support.coordinator import TREE
+from support.waiting import until
 from test_join import COLUMNS, patients
-from test_web import TREE
-from waiting import until
 
 import federated
 from federated._simulation.cluster import DATABASE, Cluster

@@ -4,14 +4,11 @@ import json
 import signal
 
 import pytest
-import test_site
 import torch
 from forked import Forked
 from sites import keep_only, set_tuning_harm, settings_with
-from test_gate_sites import idle, journalled, sites  # noqa: F401 - fixtures
+from support.site import FED, NO_MODEL, clinic, idle, journalled, sites  # noqa: F401 - fixtures
 from test_recital import ADDRESS, CONFIG, PLANTED, STREET, USUAL, base  # noqa: F401 - a fixture
-from test_regression_sessions import NO_MODEL
-from test_site import FED, clinic  # noqa: F401 - a fixture
 
 from federated import FederatedError
 from federated._client.invitations import create_invitation
@@ -164,7 +161,7 @@ def finished(shop, count=1, **config):
 
 def test_a_site_outlives_declining_and_its_list_a_kill(shop, monkeypatch):
     # Without repeats, the site declines any round in which it trains on the street.
-    monkeypatch.setattr(test_site, "FED", f"{NO_MODEL}import federated._site.guard as g; g.MAX_REPEATS = 0\n{FED}")
+    monkeypatch.setattr("support.site.FED", f"{NO_MODEL}import federated._site.guard as g; g.MAX_REPEATS = 0\n{FED}")
     shop.start(*shop.invitation(), "--yes", "--mask=yes", "--max-epochs=99")
     run = finished(shop)
     assert shop.sql(DECLINED, run.id) == [

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 import pytest
-from test_site import Clinic, clinic  # noqa: F401 - a fixture
+from support.site import Clinic, clinic  # noqa: F401 - a fixture
 
 from federated import FederatedError
 from federated._data import Row, Sheet

@@ -17,10 +17,9 @@ from pathlib import Path
 import pytest
 from forked import Forked
 from sites import snapshot
-from test_serve import free_port
-from test_site import COLUMNS, FED, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
-from test_web import token
-from waiting import until
+from support.coordinator import free_port, token
+from support.site import COLUMNS, FED, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
+from support.waiting import until
 
 import federated
 from federated import _commands as commands

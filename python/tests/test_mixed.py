@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from waiting import PATIENCE
+from support.waiting import PATIENCE
 
 import federated
 from federated import _program

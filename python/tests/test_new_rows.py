@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from test_site import clinic  # noqa: F401 - a fixture
+from support.site import clinic  # noqa: F401 - a fixture
 from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 
 from federated import _commands as commands

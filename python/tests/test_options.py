@@ -25,8 +25,8 @@ import numpy as np
 import pytest
 from modes import IGNORED, JOIN, KEY, MODES, NEW_SESSION, NO_WORKLOAD, TRAINER, Mode
 from safetensors.numpy import save_file
+from support.coordinator import TREE, token, url  # noqa: F401 - a fixture
 from terminal import on_a_terminal
-from test_web import TREE, token, url  # noqa: F401
 
 import federated
 from federated import _commands as commands

@@ -13,10 +13,9 @@ import pytest
 import torch
 import transformers
 from safetensors.torch import load_file
+from support.site import FED, clinic, journalled, sites  # noqa: F401 - fixtures
 from test_forms import ask, create, ollama  # noqa: F401 - a fixture
-from test_gate_sites import journalled, sites  # noqa: F401 - a fixture
 from test_public_examples import conversations, write
-from test_site import FED, clinic  # noqa: F401 - a fixture
 
 from federated import FederatedError
 from federated._commands import run as fed

@@ -11,9 +11,10 @@ import psycopg
 import pytest
 from conftest import package_programs
 from psycopg.conninfo import conninfo_to_dict
+from support.coordinator import token, url  # noqa: F401 - a fixture
+from support.waiting import while_running
 from test_docs import DOCS
-from test_join import fed, while_running
-from test_web import token, url  # noqa: F401 - a fixture
+from test_join import fed
 
 import federated
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 from conftest import add_island
-from waiting import until
+from support.waiting import until
 
 from federated import _program
 

@@ -10,8 +10,8 @@ import chat_bases
 import pytest
 import test_text
 import torch
-from test_gate_sites import RECORD, WITHIN_EPSILON, journalled, sites  # noqa: F401 - a fixture
-from test_site import clinic  # noqa: F401 - a fixture
+from support.site import clinic, journalled, sites  # noqa: F401 - fixtures
+from test_gate_sites import RECORD, WITHIN_EPSILON
 
 from federated import FederatedError
 from federated import _commands as commands

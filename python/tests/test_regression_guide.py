@@ -5,9 +5,10 @@ import subprocess
 import sys
 
 import pytest
+from support.coordinator import token, url  # noqa: F401 - a fixture
+from support.waiting import while_running
 from test_hospitals import HEART, MANUAL, command_in
-from test_join import fed, said, while_running
-from test_web import token, url  # noqa: F401 - a fixture
+from test_join import fed, said
 
 import federated
 from federated import _program

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pandas as pd
 import pytest
 from forked import Forked
-from test_join import while_running
+from support.coordinator import token, url  # noqa: F401 - a fixture
+from support.site import FED, NO_MODEL
+from support.waiting import while_running
 from test_regression import assert_pooled, options_of, patients, pooled
-from test_site import FED
-from test_web import token, url  # noqa: F401 - a fixture
 
 import federated
 from federated import _commands as commands
@@ -18,8 +18,6 @@ from federated.errors import FederatedError
 
 NAME = "survival"
 SITES = [f"cox-{number}" for number in range(4)]
-# Installing a model takes seconds.
-NO_MODEL = "from federated._site.model.follow import Follower; Follower.follow = lambda *_: None\n"
 # The smallest site has so few rows of stage c that one of two folds gets fewer than the default bound of 3.
 ALLOW_RARE_CLASSES = "--min-class-rows=1"
 # The last site fails from the third round on in sessions with this seed.

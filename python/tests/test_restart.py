@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import pytest
 from conftest import add_island
-from waiting import PATIENCE
+from support.waiting import PATIENCE
 
 import federated
 from federated import Task

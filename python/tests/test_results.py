@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 from conftest import add_island, in_background
 from safetensors.numpy import load_file, save_file
-from waiting import PATIENCE, until
+from support.waiting import PATIENCE, until
 
 import federated
 from federated import _program

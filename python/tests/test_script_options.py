@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from modes import all_of
-from test_web import TREE
+from support.coordinator import TREE
 
 # Each option has the test that shows its effect, or arguments with which it has none, and the message for that.
 SCRIPTS = {

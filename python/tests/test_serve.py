@@ -24,8 +24,8 @@ from typing import Any
 import psycopg
 import pytest
 from conftest import package_programs
-from test_web import POSTGREST, TREE
-from waiting import until
+from support.coordinator import POSTGREST, TREE, free_port, own_home, sql  # noqa: F401 - a fixture
+from support.waiting import until
 
 import federated
 from federated import FederatedError
@@ -36,28 +36,10 @@ from federated._connections.trial import SSL_REQUEST, LoginRefused, TrialDatabas
 from federated._connections.web import Web, trusting
 from federated._serve import http
 from federated._serve.trial import TrialCoordinator, make_certificates, user_name
-from federated._simulation import cluster as clusters
 from federated._simulation.cluster import Cluster
 from federated._site import enrollment, lifecycle, runner
 from federated._site.invitation import code_digest, connect_as_invited, fetch_ca, fetch_invitation, locate
 from federated._site.site import Site, folder_of
-
-
-def free_port() -> int:
-    """It and the next one, below the range from which the system gives ports to others."""
-    for port in range(20000 + os.getpid() % 5000 * 2, 32000, 2):
-        with suppress(OSError), socket.create_server(("", port)), socket.create_server(("", port + 1)):
-            return port
-    raise AssertionError("no port is free")
-
-
-@pytest.fixture(autouse=True)
-def own_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in [name for name in os.environ if re.fullmatch("PG[A-Z]+", name)]:
-        monkeypatch.delenv(name)
-    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
-    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / "share"))
-    monkeypatch.setattr(clusters, "LOCK_SECONDS", 0)
 
 
 @pytest.fixture(scope="module")
@@ -89,12 +71,6 @@ def trial(folder: Path) -> Iterator[TrialCoordinator]:
         for name in ("risk", "other"):
             sql(server, "SELECT federated_set_training(federated_create_workload(%s), %s)", name, '{"recipe": "table"}')
         yield server
-
-
-def sql(server: Cluster, query: str, *parameters: object) -> Any:
-    with server.connect() as admin:
-        cursor = admin.execute(query, parameters or None)
-        return cursor.fetchone()[0] if cursor.description else None
 
 
 def url_of(trial: TrialCoordinator) -> str:

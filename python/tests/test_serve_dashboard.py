@@ -20,9 +20,9 @@ import numpy as np
 import pytest
 from conftest import package_programs
 from safetensors.numpy import load_file, save_file
-from test_serve import Terminals, common_path, folder, free_port, own_home  # noqa: F401 - fixtures
-from test_web import TREE
-from waiting import PATIENCE, until
+from support.coordinator import TREE, free_port, own_home  # noqa: F401 - a fixture
+from support.waiting import PATIENCE, until
+from test_serve import Terminals, common_path, folder  # noqa: F401 - fixtures
 
 from federated import _commands as commands
 from federated._serve import http, postgrest

@@ -11,7 +11,7 @@ import psycopg
 import pytest
 import torch
 from conftest import add_island, in_background
-from waiting import PATIENCE, until
+from support.waiting import PATIENCE, until
 
 import federated
 from federated import FederatedError, Task

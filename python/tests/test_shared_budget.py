@@ -12,9 +12,9 @@ import psycopg
 import pytest
 from conftest import add_island
 from sites import saved_site, snapshot
+from support.coordinator import TREE
+from support.waiting import until
 from test_privacy_reservations import TERMS, TRAINER, ended, machine  # noqa: F401 - a fixture
-from test_web import TREE
-from waiting import until
 
 from federated import FederatedError, _program
 from federated._data.sheet import GROUP

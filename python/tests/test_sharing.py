@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 import torch
 from sites import settings_with
-from test_site import COLUMNS, clinic, patients  # noqa: F401 - a fixture
-from test_web import token
+from support.coordinator import token
+from support.site import COLUMNS, clinic, patients  # noqa: F401 - a fixture
 
 import federated
 from federated._site import dataset, runner

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 import test_text
-from test_gate_sites import divide, idle, sites  # noqa: F401 - fixtures
+from support.coordinator import TREE
+from support.site import COLUMNS, clinic, idle, sites  # noqa: F401 - fixtures
+from test_gate_sites import divide
 from test_public_examples import FAQ, bert, in_own_folder, labelled, llama, write  # noqa: F401 - fixtures
-from test_site import COLUMNS, clinic  # noqa: F401 - a fixture
-from test_web import TREE
 
 from federated._client.invitations import create_invitation
 from federated._site.consent import forms, screen

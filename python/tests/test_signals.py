@@ -6,8 +6,8 @@ import threading
 import weakref
 
 import pytest
-from test_serve import free_port
-from waiting import PATIENCE, until
+from support.coordinator import free_port
+from support.waiting import PATIENCE, until
 
 from federated import _commands as commands
 from federated._signals import resending_lost

@@ -1,193 +1,35 @@
 """A site that has joined, over time: its model, its data, its consent and its service."""
 
+# ruff: noqa: F811 - the tests take imported fixtures
 from __future__ import annotations
 
-import csv
 import hashlib
 import http.server
 import json
 import os
-import random
 import signal
 import ssl
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
-from forked import Forked
 from sites import SETTINGS_OF_0_3_0, keep_only, saved_site, snapshot
-from test_web import Api, token
-from waiting import until
+from support.coordinator import token
+from support.site import FED, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
 
 import federated
 from federated import FederatedError
-from federated import _commands as commands
-from federated._simulation.cluster import Cluster
-from federated._site import runner, service
+from federated._site import service
 from federated._site.consent.changes import differences
 from federated._site.gate import Gate
 from federated._site.model import evaluate, follow, lookup
 from federated._site.report import progress
-from federated._site.site import Site, folder_of
+from federated._site.site import Site
 from federated._site.status import State
-
-pytest.importorskip("torch")
-pytest.importorskip("charset_normalizer")
-COLUMNS = {"age": {"range": [0, 100]}, "dose": {"unit": "mg", "range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
-# fed, with an Island that looks at its workload more often.
-FED = "import federated._site.runner as r, federated._commands as c; r.POLL_SECONDS = 0.5; c.main()"
-
-
-def patients(path: Path, rows: int, labeled: int = 1000, seed: int = 1, wrong: Container[int] = ()) -> Path:
-    """Only the first `labeled` rows have a diagnosis, and those in `wrong` have the opposite one."""
-    draw = random.Random(seed)
-    people = [(draw.randrange(20, 100), draw.randrange(1, 100) / 10) for _ in range(rows)]
-    lines = [
-        f"{age},{dose},{('yes' if (age / 10 > dose) != (line in wrong) else 'no') * (line < labeled)}\n"
-        for line, (age, dose) in enumerate(people)
-    ]
-    path.write_text("age,dose,ill\n" + "".join(lines))
-    return path
-
-
-class Clinic:
-    """A site with its Island, and the creator of its workload. Both are named after the test."""
-
-    def __init__(self, name: str, cluster: Cluster, folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
-        self.name, self.cluster, self.folder, self.capsys = name, cluster, folder, capsys
-        self.api = Api(cluster)
-        self.creator = federated.connect(cluster.dsn("alice"))
-        self.training = self.creator.create(name, "table", columns=COLUMNS, target="ill").training
-        self.file = patients(folder / "patients.csv", 200)
-        self.home, self.log = folder_of(name), folder / "log"
-        self.process: Forked | None = None
-
-    @property
-    def site(self) -> Site:
-        return Site(self.home)
-
-    def sql(self, query: str, *values: Any) -> Any:
-        with self.cluster.connect() as admin:
-            return (admin.execute(query, values).fetchone() or [None])[0]
-
-    def invitation(self, options: Sequence[str] = ("--compare", "no")) -> list[str]:
-        """The arguments of fed join for a new one."""
-        admin = federated.connect(url=self.api.url, token=token(self.cluster, "root", "admin"))
-        (self.folder / "code").write_text(admin.invite(self.name, self.name))
-        return [self.api.url, str(self.file), "--code-file", str(self.folder / "code"), *options]
-
-    def fed(self, *arguments: str | Path, status: int = 0) -> str:
-        self.capsys.readouterr()
-        code = commands.run(list(map(str, arguments)))
-        said = "".join(self.capsys.readouterr())
-        assert code == status, said
-        return said
-
-    def start(self, *arguments: str) -> None:
-        self.process = Forked(FED, "join", *arguments, log=self.log)
-        self.until(lambda: "is ready" in self.log.read_text())
-
-    def stop(self, how: int = signal.SIGTERM) -> None:
-        if self.process is not None:
-            self.process.send_signal(how)
-            self.process.wait()
-
-    def until(self, condition: Callable[[], Any]) -> None:
-        until(
-            condition,
-            lambda: self.process is not None and self.process.poll() is None,
-            lambda: self.log.read_text() + self.fed("status"),
-        )
-
-    def session(self, **config: Any) -> federated.Run:
-        return self.creator.start(self.name, 2, min_participants=1, seed=1, heartbeat_timeout=600, **config)
-
-    def train(self, **config: Any) -> int:
-        """The version that a session results in."""
-        run = self.session(**config)
-        self.until(lambda: run.status in ("completed", "failed"))
-        return int(run.document["result_version"])
-
-    def redefine(self, **columns: Any) -> None:
-        options = self.training["options"]
-        changed = [{**column, **columns.get(column["name"], {})} for column in options["columns"]]
-        training = {**self.training, "options": {**options, "columns": changed}}
-        self.creator.way.call("set_training", workload_id=self.creator.workload(self.name), training=training)
-
-    def roll_back(self, version: int) -> None:
-        self.sql("SELECT federated_rollback(%s, %s)", self.creator.workload(self.name), version)
-
-    def events(self, kind: str) -> list[dict[str, Any]]:
-        return [line for line in self.site.journal.events() if line["event"] == kind]
-
-    def ask(self, *where: str) -> tuple[str, list[list[str]]]:
-        """What fed ask prints, and the rows of its answers."""
-        new = patients(self.folder / "new.csv", 5, seed=9)
-        said = self.fed("ask", self.name, "--file", new, *where)
-        return said, list(csv.reader((self.folder / "new-answers.csv").read_text("utf-8-sig").splitlines()))
-
-    def expect(self, version: int, *phrases: str, warning: str = "") -> None:
-        """Waits for fed status to say the phrases. fed ask must then answer as the coordinator's version does."""
-        phrases += (f"This Island is using version {version}",)
-        self.until(lambda: self.events("installed")[-1:] and self.events("installed")[-1]["version"] == version)
-        self.until(lambda: all(map(self.fed("status").__contains__, phrases)))
-        self.until(lambda: warning in (said := self.ask()[0]) and ("out of date" in said) == bool(warning))
-        header, *own = self.ask()[1]
-        assert header[3] == f"ill ({self.name}-{version})"
-        assert own == self.ask("--dsn", self.cluster.dsn("alice"), "--version", str(version))[1][1:]
-
-    def folders(self) -> set[int]:
-        return {
-            int(path.name.rpartition("-")[2])
-            for path in self.home.models.iterdir()
-            if path.is_dir() and "-" in path.name
-        }
-
-    def make_folder_old(self) -> None:
-        """As version 0.3.0 would have left it. test/upgrade has folders that the release itself made."""
-        keep_only(self.home, *SETTINGS_OF_0_3_0)
-        # The migration takes the summary from the journal, where that version wrote no terms.
-        lines = self.site.journal.events()
-        for line in lines:
-            line.get("told", {}).pop("terms", None)
-        self.home.journal.write_text("".join(json.dumps(line) + "\n" for line in lines))
-        model = json.loads((file := self.home.models / "newest.json").read_text())
-        file.write_text(json.dumps({key: value for key, value in model.items() if key not in ("digest", "previous")}))
-        (self.home.models / "current").unlink()
-        for file in (self.home.status, *self.home.models.glob("*/recipe.json")):
-            file.unlink()
-
-
-@pytest.fixture
-def clinic(
-    cluster: Cluster,
-    tmp_path: Path,
-    request: pytest.FixtureRequest,
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
-) -> Iterator[Clinic]:
-    for name in ("XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"):
-        monkeypatch.setenv(name, str(tmp_path))
-    found = Clinic(request.node.name[5:45].replace("_", "-").strip("-"), cluster, tmp_path, capsys)
-    yield found
-    found.stop()
-    # The lock skips a session that the worker is just ending.
-    unfinished = "SELECT id FROM federated.sessions WHERE name = %s AND finished_at IS NULL FOR NO KEY UPDATE"
-    found.sql(f"SELECT federated_cancel_session(id) FROM ({unfinished}) s", found.name)
-    found.api.stop()
-
-
-@pytest.fixture
-def joined(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> Clinic:
-    """A clinic that has joined. Its commands return where the Island would start."""
-    monkeypatch.setattr(runner, "run", lambda data: print("started"))
-    clinic.fed("join", *clinic.invitation(), "--yes")
-    return clinic
 
 
 def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -305,7 +147,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_change_just_before_a_session(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     """The Island depends neither on having looked in time, nor on being able to write its status."""
-    monkeypatch.setattr(f"{__name__}.FED", FED.replace("r.POLL_SECONDS = 0.5", "r.CheckedTasks.poll = lambda _: None"))
+    monkeypatch.setattr("support.site.FED", FED.replace("r.POLL_SECONDS = 0.5", "r.CheckedTasks.poll = lambda _: None"))
     clinic.start(*clinic.invitation(), "--yes")
     assert clinic.process is not None
     (clinic.home.path / f"status.json.{clinic.process.pid}.new").mkdir()

@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 from chat_bases import TOOLS, write_base
 from sites import saved_site
-from test_gate_sites import RECORD, idle, sites  # noqa: F401 - fixtures
+from support.site import clinic, idle, sites  # noqa: F401 - fixtures
+from test_gate_sites import RECORD
 from test_neighbouring_files import LAYOUTS, answer_rows, growing, talk, transcript, write_units
 from test_redaction import all_learned
-from test_site import clinic  # noqa: F401 - a fixture
 from tickets import exchange, read, said, site_recipe, write_tickets
 
 from federated import FederatedError

@@ -18,8 +18,8 @@ import pytest
 from conftest import package_programs
 from scipy import stats
 from sklearn.metrics import log_loss, roc_auc_score
-from test_web import TREE
-from waiting import until
+from support.coordinator import TREE
+from support.waiting import until
 
 from federated._commands import run, simulate
 from federated._study import figures, partition, verdict

@@ -7,10 +7,10 @@ import sys
 from pathlib import Path
 
 import pytest
+from support.coordinator import TREE
+from support.guides import bash
 from test_hospitals import HEART, ROWS
 from test_study import check_result, printed_command, workspace  # noqa: F401 - a fixture
-from test_web import TREE
-from test_worked_examples import bash
 
 
 def published(name):

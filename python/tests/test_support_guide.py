@@ -12,10 +12,9 @@ from pathlib import Path
 
 import pytest
 from chat_bases import TEMPLATES, write_base
-from test_serve import free_port, own_home, sql  # noqa: F401 - a fixture
-from test_web import TREE
-from test_worked_examples import bash, workspace  # noqa: F401 - a fixture
-from waiting import until
+from support.coordinator import TREE, free_port, own_home, sql  # noqa: F401 - a fixture
+from support.guides import bash, workspace  # noqa: F401 - a fixture
+from support.waiting import until
 
 import federated
 from federated import _commands as commands

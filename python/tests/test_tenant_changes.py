@@ -9,9 +9,9 @@ from unittest import mock
 
 import pytest
 from conftest import Desk
-from test_serve import sql
+from support.coordinator import sql
+from support.waiting import PATIENCE
 from test_tenants import TABLE, own_home, provider, table_rows, write  # noqa: F401 - a fixture
-from waiting import PATIENCE
 
 from federated import FederatedError
 from federated import _commands as commands

@@ -23,8 +23,7 @@ import pytest
 from conftest import Desk, package_programs
 from safetensors.numpy import load_file
 from sites import saved_site, set_tuning_harm, settings_with
-from test_serve import free_port, sql
-from test_web import TREE
+from support.coordinator import TREE, free_port, sql
 
 import federated
 from federated import FederatedError

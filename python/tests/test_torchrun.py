@@ -11,7 +11,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 from safetensors.numpy import load_file
-from waiting import until
+from support.waiting import until
 
 pytest.importorskip("trl")
 

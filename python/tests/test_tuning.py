@@ -5,8 +5,8 @@ import signal
 
 import numpy as np
 import pytest
+from support.site import clinic, patients  # noqa: F401 - a fixture
 from test_comparison import examples_of, ward  # noqa: F401 - a fixture
-from test_site import clinic, patients  # noqa: F401 - a fixture
 
 from federated._comparison.training import Alone, recipe_trainer, stopping_point
 from federated._models.adapters import module_model

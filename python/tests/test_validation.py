@@ -11,10 +11,10 @@ import numpy as np
 import pytest
 from forked import Forked
 from sklearn import metrics
+from support.coordinator import token, url  # noqa: F401 - a fixture
+from support.site import COLUMNS, FED, patients
+from support.waiting import while_running
 from terminal import on_a_terminal
-from test_join import while_running
-from test_site import COLUMNS, FED, patients
-from test_web import token, url  # noqa: F401 - a fixture
 
 import federated
 from federated import _commands as commands

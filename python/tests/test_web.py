@@ -1,5 +1,6 @@
 """Creators and Islands that reach the coordinator by HTTP alone, through a stand-in for PostgREST or the real one."""
 
+# ruff: noqa: F811 - the tests take imported fixtures
 from __future__ import annotations
 
 import copy
@@ -9,12 +10,11 @@ import importlib
 import json
 import os
 import re
-import socket
 import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -23,7 +23,8 @@ import numpy as np
 import pytest
 from conftest import in_background
 from psycopg.conninfo import make_conninfo
-from waiting import PATIENCE
+from support.coordinator import token, url  # noqa: F401 - a fixture
+from support.waiting import PATIENCE
 
 import federated
 from federated import FederatedError, Task, _program
@@ -33,57 +34,7 @@ from federated._connections.web import Web
 from federated._island.group import write_members
 from federated._simulation.cluster import Cluster
 
-TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
-POSTGREST = os.environ.get("POSTGREST") or str(TREE / "test/http/postgrest-standin")
-
 Weights = dict[str, Any]
-
-
-class Api:
-    """The HTTP interface, which can go away and return at the same address."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        with cluster.connect() as admin:
-            admin.execute("ALTER ROLE federated_authenticator LOGIN")
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            self.dsn, self.port = cluster.dsn("federated_authenticator"), probe.getsockname()[1]
-        self.url = f"http://127.0.0.1:{self.port}"
-        self.start()
-
-    def start(self) -> None:
-        # PostgREST picks a free port for 0.
-        own = {"DB_URI": self.dsn, "SERVER_PORT": str(self.port), "ADMIN_SERVER_PORT": "0"}
-        env = {**os.environ, **{f"PGRST_{name}": value for name, value in own.items()}}
-        self.process = subprocess.Popen([POSTGREST, TREE / "http/postgrest.conf"], env=env, stdout=subprocess.DEVNULL)
-        deadline = time.monotonic() + PATIENCE
-        while not self.is_ready():
-            assert self.process.poll() is None and time.monotonic() < deadline, f"{POSTGREST} did not start"
-            time.sleep(0.05)
-
-    def is_ready(self) -> bool:
-        """PostgREST listens before it has read its keys and the schema, and answers a token with 5xx until then."""
-        with closing(http.client.HTTPConnection("127.0.0.1", self.port)) as connection, suppress(ConnectionError):
-            connection.request("GET", "/sessions", headers={"Authorization": "Bearer e30.e30.e30"})
-            return connection.getresponse().status == 401
-        return False
-
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait()
-
-
-@pytest.fixture(scope="module")
-def url(cluster: Cluster) -> Iterator[str]:
-    api = Api(cluster)
-    yield api.url
-    api.stop()
-
-
-def token(cluster: Cluster, subject: str, role: str) -> str:
-    with cluster.connect() as admin:
-        found = admin.execute("SELECT federated_issue_token(%s, %s)", [subject, role]).fetchone()
-    assert found is not None
-    return str(found[0])
 
 
 def step(weights: Weights, task: Task) -> None:

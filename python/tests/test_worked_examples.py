@@ -5,18 +5,14 @@ import json
 import lzma
 import os
 import re
-import subprocess
-import sys
-import tempfile
-from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
 import pandas as pd
 import pytest
-from conftest import package_programs
-from test_serve import free_port, manual, own_home  # noqa: F401 - a fixture
-from test_web import TREE
+from support.coordinator import TREE, free_port, own_home  # noqa: F401 - a fixture
+from support.guides import bash, workspace  # noqa: F401 - a fixture
+from test_serve import manual
 
 from federated._data.text_files import CONTENT, read_texts
 from federated._serve.trial import TrialCoordinator
@@ -24,28 +20,8 @@ from federated._serve.trial import TrialCoordinator
 TAIWAN = Path(os.environ.get("FEDERATED_DATA", "/nowhere"), "tables/taiwan.csv.gz").absolute()
 
 
-@pytest.fixture(autouse=True)
-def workspace(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Work in a folder that the server's user can enter, unlike tmp_path."""
-    with tempfile.TemporaryDirectory() as name:
-        os.chmod(name, 0o755)
-        monkeypatch.chdir(name)
-        programs = package_programs(Path(name, "bin"))
-        monkeypatch.setenv("PATH", f"{programs}:{Path(sys.executable).parent}:{os.environ['PATH']}")
-        Path("examples").symlink_to(TREE / "examples")
-        yield
-
-
 def blocks(page: str) -> str:
     return "".join(re.findall(r"test_worked_examples.py -->\n```sh\n(.*?)```", (TREE / page).read_text(), re.DOTALL))
-
-
-def bash(script: str, seconds: int = 600) -> str:
-    """Run a script and stop its background jobs. The timeout ends a session that waits for a failed site."""
-    command = ["timeout", str(seconds), "bash", "-ec", f"trap 'jobs -p | xargs -r kill; wait' EXIT\n{script}"]
-    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr + "".join(log.read_text() for log in Path().glob("*.log"))
-    return done.stdout
 
 
 @pytest.mark.slow

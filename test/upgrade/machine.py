@@ -20,7 +20,7 @@ import tokenizers
 import torch
 import transformers
 from forked import Forked
-from waiting import until
+from support.waiting import until
 
 TREE = Path(__file__).parents[2]
 # The libraries read these when they are imported.

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from typing import TypeVar
+from collections.abc import Callable, Collection
+from typing import TYPE_CHECKING, TypeVar
+
+if TYPE_CHECKING:
+    from forked import Forked
 
 T = TypeVar("T")
 # Seconds after which a test gives up. A test that passes never waits that long.
@@ -24,3 +27,10 @@ def until(
         assert was_alive and waited < PATIENCE, log()
         # Polling takes the processor from the process that is waited for.
         time.sleep(min(0.05 + waited / 8, 1))
+
+
+def while_running(sites: Collection[Forked], condition: Callable[[], object]) -> None:
+    """Waits for the condition, unless a site ends."""
+    until(
+        condition, lambda: all(site.poll() is None for site in sites), lambda: [site.log.read_text() for site in sites]
+    )

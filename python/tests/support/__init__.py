@@ -1,0 +1,1 @@
+"""Holds the harnesses that several test files share."""

@@ -1,0 +1,93 @@
+"""Runs a coordinator's HTTP API, and gives tests access to the coordinator."""
+
+from __future__ import annotations
+
+import http.client
+import os
+import re
+import socket
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from federated._simulation import cluster as clusters
+from federated._simulation.cluster import Cluster
+from support.waiting import PATIENCE
+
+TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[3]))
+POSTGREST = os.environ.get("POSTGREST") or str(TREE / "test/http/postgrest-standin")
+
+
+class Api:
+    """The HTTP interface, which can go away and return at the same address."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        with cluster.connect() as admin:
+            admin.execute("ALTER ROLE federated_authenticator LOGIN")
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            self.dsn, self.port = cluster.dsn("federated_authenticator"), probe.getsockname()[1]
+        self.url = f"http://127.0.0.1:{self.port}"
+        self.start()
+
+    def start(self) -> None:
+        # PostgREST picks a free port for 0.
+        own = {"DB_URI": self.dsn, "SERVER_PORT": str(self.port), "ADMIN_SERVER_PORT": "0"}
+        env = {**os.environ, **{f"PGRST_{name}": value for name, value in own.items()}}
+        self.process = subprocess.Popen([POSTGREST, TREE / "http/postgrest.conf"], env=env, stdout=subprocess.DEVNULL)
+        deadline = time.monotonic() + PATIENCE
+        while not self.is_ready():
+            assert self.process.poll() is None and time.monotonic() < deadline, f"{POSTGREST} did not start"
+            time.sleep(0.05)
+
+    def is_ready(self) -> bool:
+        """PostgREST listens before it has read its keys and the schema, and answers a token with 5xx until then."""
+        with closing(http.client.HTTPConnection("127.0.0.1", self.port)) as connection, suppress(ConnectionError):
+            connection.request("GET", "/sessions", headers={"Authorization": "Bearer e30.e30.e30"})
+            return connection.getresponse().status == 401
+        return False
+
+    def stop(self) -> None:
+        self.process.terminate()
+        self.process.wait()
+
+
+@pytest.fixture(scope="module")
+def url(cluster: Cluster) -> Iterator[str]:
+    api = Api(cluster)
+    yield api.url
+    api.stop()
+
+
+def token(cluster: Cluster, subject: str, role: str) -> str:
+    with cluster.connect() as admin:
+        found = admin.execute("SELECT federated_issue_token(%s, %s)", [subject, role]).fetchone()
+    assert found is not None
+    return str(found[0])
+
+
+def free_port() -> int:
+    """It and the next one, below the range from which the system gives ports to others."""
+    for port in range(20000 + os.getpid() % 5000 * 2, 32000, 2):
+        with suppress(OSError), socket.create_server(("", port)), socket.create_server(("", port + 1)):
+            return port
+    raise AssertionError("no port is free")
+
+
+def sql(server: Cluster, query: str, *parameters: object) -> Any:
+    with server.connect() as admin:
+        cursor = admin.execute(query, parameters or None)
+        return cursor.fetchone()[0] if cursor.description else None
+
+
+@pytest.fixture(autouse=True)
+def own_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in [name for name in os.environ if re.fullmatch("PG[A-Z]+", name)]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / "share"))
+    monkeypatch.setattr(clusters, "LOCK_SECONDS", 0)
