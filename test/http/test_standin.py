@@ -203,9 +203,10 @@ class StandinTest(unittest.TestCase):
         self.assertEqual(self.ask("POST", "/rpc/fail", b'{"code":"P0001","message":"\xff"}').code, "400 PGRST102")
         self.assertEqual(self.ask("POST", "/rpc/fail", {"code": "P0001", "message": "\0"}).code, "400 22P05")
 
-    def test_what_fails_in_plain_text(self):
+    def test_internal_errors(self):
+        # The body differs between versions of PostgREST, and no client reads it.
         for answer in (self.ask("GET", "/things?name=eq.%ff"), self.ask("POST", "/rpc/take", b"\xff", FORM)):
-            self.assertEqual((answer.status, answer.content), (500, b"Something went wrong"))
+            self.assertEqual(answer.status, 500)
 
     def test_json_in_a_form(self):
         answer = self.ask("POST", "/rpc/add", {"a": 1}, FORM)
