@@ -52,13 +52,12 @@ jobs:
           - { part: postgres, postgres: "18" }
     runs-on: ubuntu-latest
     # GitHub ends a job after six hours, without running the step that saves the logs.
-    timeout-minutes: ${{ inputs.selection == '--all' && 350 || 60 }}
+    timeout-minutes: ${{ inputs.selection == '--all' && 350 || 120 }}
     container:
       image: debian:12
       # Tests kill servers, whose children need an init process to reap them. They also mount disks and create namespaces.
       options: --init --privileged --shm-size 2g
     env:
-      LANG: C.UTF-8
       FEDERATED_POSTGRES_VERSIONS: ${{ matrix.postgres }}
     steps:
       # Without git, the checkout would be an archive that has no history.

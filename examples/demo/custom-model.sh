@@ -33,6 +33,13 @@ own_config() {
 	printf '{"min_participants": %s, "seed": 1%s}' "$1" "$([ "$2" = no ] || printf ', "secure_aggregation": true')"
 }
 
+# The trainer inherits its Island's environment. That is the caller's, except for the settings of another connection.
+use_trainer_environment() {
+	restore_environment
+	unset "${!PG@}" FED_MEMBER FED_TOKEN_FILE
+	PATH=${private_root:+$bindir:}$PATH
+}
+
 # show_trainer DIR: the end of one Island's log, of the first whose trainer has failed.
 show_trainer() {
 	local log

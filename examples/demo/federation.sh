@@ -59,6 +59,7 @@ found_federation() {
 	cluster_create "$1/server" scram
 	cluster_start "$1/server"
 	cp -r "$top/examples" "$1/examples"
+	chmod -R a+rX "$1/examples"
 	cluster_use "$1/server"
 	sql -c "CREATE DATABASE $database"
 	PGDATABASE=$database sql -c "CREATE EXTENSION federated CASCADE" 2>/dev/null
@@ -152,6 +153,7 @@ start_island() {
 	if [ -n "${private_workload:-}" ]; then run+=(--accept "$private_workload:$3"); fi
 	if [ -e "$home/trust" ]; then run+=(--identity "$home/identity" --trust "$home/trust"); fi
 	(
+		if [ -z "$example" ]; then use_trainer_environment; fi
 		export PGHOST=$1/server/socket PGDATABASE=$database PGPASSFILE=$home/pgpass PYTHONDONTWRITEBYTECODE=1
 		PGUSER=$(role_of "$2")
 		export PGUSER
@@ -228,6 +230,8 @@ write_stop() {
 	cat >"$1/stop" <<-TXT
 		#!/usr/bin/env bash
 		. '$top/scripts/lib/common.sh'
+		reset_environment
+		PG_CONFIG='$bindir/pg_config'
 		. '$top/scripts/lib/cluster.sh'
 		. '$top/scripts/lib/http.sh'
 		. '$top/examples/demo/federation.sh'

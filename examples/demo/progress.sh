@@ -24,13 +24,13 @@ compilations() { grep -c -E -- ' -c (-o )?' "$@" || true; }
 
 # build_with_progress LOG SECONDS: build_tree; the speed so far tells how long it still takes, and SECONDS what comes after.
 build_with_progress() {
-	local log=$1 after=$2 start=$SECONDS total compiled building status=0
+	local log=$1 after=$2 start=$SECONDS total compiled building
 	if [ "$watched" = no ]; then
 		build_tree >"$log" 2>&1
 		return
 	fi
 	total=$(make -n -C "$top" PG_CONFIG="$base_pg_config" 2>/dev/null | compilations)
-	build_tree >"$log" 2>&1 &
+	make_tree -j2 >"$log" 2>&1 &
 	building=$!
 	while kill -0 "$building" 2>/dev/null; do
 		compiled=$(compilations "$log")
@@ -41,8 +41,9 @@ build_with_progress() {
 		sleep 1
 	done
 	printf '\r\033[K'
-	wait "$building" || status=$?
-	return "$status"
+	wait "$building" || return
+	# sudo may ask for a password here, and the progress line would erase its prompt.
+	make_tree install >>"$log" 2>&1
 }
 
 # one_line_per_round: shortens the output of fed session watch, which also lists the Islands and their drop-outs.

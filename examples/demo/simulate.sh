@@ -48,5 +48,6 @@ run_simulation() {
 	fi
 	# Unlike KEY=VALUE, an object can be overridden by any later --config.
 	set -- --config '{"auto_settings": true}' "$@"
-	PG_CONFIG=$bindir/pg_config "$programs/python" -m federated._commands simulate "$@"
+	# The report describes the user's data, so their umask and time zone apply.
+	(restore_environment TZ && PG_CONFIG=$bindir/pg_config "$programs/python" -m federated._commands simulate "$@")
 }

@@ -60,11 +60,14 @@ choose_demo_installation() {
 	fi
 }
 
-# build_tree [MAKE ARGUMENT...]: builds and installs, into the private installation if there is one. Nothing to do if
-# FEDERATED_BUILT says that the tree is installed: servers that run beside this would miss files while they are replaced.
-build_tree() {
+# make_tree [MAKE ARGUMENT...]: does nothing if FEDERATED_BUILT says that the tree is installed, because servers that run
+# beside this would miss files while they are replaced.
+make_tree() {
 	local make=(make -C "$top" PG_CONFIG="$base_pg_config" DESTDIR="${private_root:-}" "$@")
 	if [ -n "${FEDERATED_BUILT:-}" ]; then return; fi
-	"${make[@]}" -j2 || return
-	if [ -w "$("$PG_CONFIG" --pkglibdir)" ]; then (umask 022 && "${make[@]}" install); else as_root "${make[@]}" install; fi
+	if [ "$1" = install ] && [ ! -w "$("$PG_CONFIG" --pkglibdir)" ]; then make=(as_root "${make[@]}"); fi
+	(umask 022 && "${make[@]}")
 }
+
+# build_tree [MAKE ARGUMENT...]: builds and installs, into the private installation if there is one.
+build_tree() { make_tree -j2 "$@" && make_tree install "$@"; }

@@ -4,7 +4,9 @@
 # The server refuses to run as root, so root starts it (and the Islands) as the user postgres that
 # Debian's package made; anybody else runs them as themselves.
 
-top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+top=$(CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+# shellcheck source=shell.sh
+. "$top/scripts/lib/shell.sh"
 
 say() { printf '%s\n' "$*"; }
 
@@ -15,14 +17,24 @@ die() {
 
 is_root() { [ "$(id -u)" = 0 ]; }
 
-# as_root COMMAND...: for installing only.
+# Succeeds if this process has a terminal, but is not in its foreground process group.
+in_background() {
+	local stat group foreground
+	read -r stat </proc/self/stat || return
+	read -r _ _ group _ _ foreground _ <<<"${stat##*) }"
+	[ "$foreground" != -1 ] && [ "$foreground" != "$group" ]
+}
+
+# as_root COMMAND...: for installing only. A background job must not ask for a password, because it would hang.
 as_root() {
 	if is_root; then
 		"$@"
-	elif command -v sudo >/dev/null; then
-		sudo "$@"
-	else
+	elif ! command -v sudo >/dev/null; then
 		die "needs root or sudo for: $*"
+	elif in_background; then
+		sudo -n "$@"
+	else
+		sudo "$@"
 	fi
 }
 

@@ -43,11 +43,37 @@ newest_pip() {
 	"$dir/bin/pip" "$@"
 }
 
+# install_cpu_torch REQUIREMENTS PIP...: if the file pins PyTorch, tries to install its CPU build, which then satisfies
+# the pin. PyPI has only the build with CUDA. The user's pip settings come first, and their own index is not bypassed.
+install_cpu_torch() {
+	local pin index=${FEDERATED_TORCH_INDEX:-} pip=("${@:2}") install
+	pin=$(grep -m 1 '^torch==' "$1") || return 0
+	install=("${pip[@]}" install --quiet --no-deps "$pin+cpu")
+	say "Installing PyTorch's CPU build, a download of about 200 MB"
+	if "${install[@]}" 2>/dev/null; then return; fi
+	if [[ -z $index && $("${pip[@]}" config list) != *.index-url=* ]]; then index=https://download.pytorch.org/whl/cpu; fi
+	if [ -n "$index" ] && "${install[@]}" --index-url "$index" --retries 0 --timeout 10 2>/dev/null; then return; fi
+	say "The CPU build is unavailable. Installing pip's default build, which downloads about 3 GB with its CUDA libraries."
+	say "To avoid this, press Ctrl-C and set FEDERATED_TORCH_INDEX to https://download.pytorch.org/whl/cpu or a mirror of it."
+}
+
+# make_torch_venv DIR: makes a virtual environment with PyTorch.
+make_torch_venv() {
+	local requirements=$top/examples/digits/requirements-torch.txt
+	/usr/bin/python3 -m venv "$1"
+	install_cpu_torch "$requirements" "$1/bin/pip"
+	"$1/bin/pip" install --quiet --requirement "$requirements" 2>"$1/pip.log" || {
+		tail -n 20 "$1/pip.log" >&2
+		die "pip could not install PyTorch"
+	}
+}
+
 # make_environment DIR < REQUIREMENTS
 make_environment() {
 	rm -rf "$1"
 	/usr/bin/python3 -m venv --without-pip "$1"
 	{ cat && echo pip; } >"$1/requirements.txt"
+	PIP_COMPILE=no install_cpu_torch "$1/requirements.txt" newest_pip --python "$1/bin/python"
 	newest_pip --python "$1/bin/python" install --quiet --no-compile -r "$1/requirements.txt" 2>"$1/pip.log" || {
 		tail -n 20 "$1/pip.log" >&2
 		die "pip could not install what the tests need"

@@ -171,7 +171,7 @@ start_nginx() { start_daemon "$1" nginx "$(nginx_command)" -e stderr -p "$1/" -c
 https_curl() {
 	local dir=$1
 	shift
-	curl --noproxy '*' --cacert "$dir/tls/ca.pem" "$@"
+	curl --disable --noproxy '*' --cacert "$dir/tls/ca.pem" "$@"
 }
 
 # http_curl DIR TOKEN_FILE PATH [ARGUMENT...]: the answer of one request; fails, with the answer on

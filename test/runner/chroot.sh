@@ -53,7 +53,7 @@ in_chroot() {
 		fi
 		env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 ${wheels:+PIP_FIND_LINKS=$wheels} \
 			FEDERATED_POSTGREST_MIRROR=http://127.0.0.1:1 \
-			$(env | grep -E "^(HF_HUB_DISABLE_XET|(HF_HUB|PIP)_[A-Z]*_TIMEOUT)=") \
+			$(env | grep -E "^(FEDERATED_TORCH_INDEX|HF_HUB_DISABLE_XET|(HF_HUB|PIP)_[A-Z]*_TIMEOUT)=") \
 			${trusted:+SSL_CERT_FILE=$trusted PIP_CERT=$trusted NODE_EXTRA_CA_CERTS=$trusted} \
 			${http_proxy:+http_proxy=$http_proxy} chroot "$dir" sh -c "cd /root/federated && exec \"\$@\"" sh "$@"
 		exit $? # this shell stays, to be the process that collects orphans
@@ -89,13 +89,43 @@ in_machine() {
 	return "$status"
 }
 
+# prepare_newcomer DIR USER: leaves the system like a new container, without package lists, and makes the tree private.
+# A user other than root gets a sudo that asks every time. The password is the user's name.
+prepare_newcomer() {
+	printf '127.0.0.1 localhost %s\n' "$HOSTNAME" >"$1/etc/hosts"
+	chmod -R go= "$1/root/federated"
+	if [ "$2" != root ]; then
+		# shellcheck disable=SC2016 # expanded by the inner shell
+		in_chroot "$1" sh -ec '
+			apt-get -qq update
+			apt-get -qq install -y --no-install-recommends sudo >/dev/null
+			echo "Defaults timestamp_timeout=0" >/etc/sudoers.d/always-ask
+			useradd --create-home --groups sudo "$0"
+			echo "$0:$0" | chpasswd
+			cp -a . "/home/$0/federated"
+			chown -R "$0:" "/home/$0"' "$2" || return
+	fi
+	rm -rf "$1"/var/lib/apt/lists/* "$1"/var/cache/apt/*.bin
+}
+
+# as_newcomer DIR USER COMMAND...: root has no LANG. Another user has a terminal and, as often over ssh, a missing locale.
+as_newcomer() {
+	if [ "$2" = root ]; then
+		in_chroot "$1" env -u LANG "${@:3}"
+	else
+		in_chroot "$1" setpriv --reuid="$2" --regid="$2" --init-groups env -C "/home/$2/federated" HOME="/home/$2" \
+			PATH=/usr/bin:/bin LANG=de_DE.UTF-8 TERM=xterm test/demo/type-password "$2" "${@:3}"
+	fi
+}
+
 # test_in_chroots DIR: the demo and the main tests in every suite; TAP, and what each said last.
 test_in_chroots() {
-	local suite script number=0 failed=0 root log arguments
+	local suite script number=0 failed=0 root log arguments user
 	for suite in $debian_suites; do
 		root=$1/$suite
 		mkdir -p "$root"
-		if ! make_chroot "$root" "$suite"; then
+		if [ "$suite" = trixie ]; then user=alice; else user=root; fi
+		if ! make_chroot "$root" "$suite" || ! prepare_newcomer "$root" "$user"; then
 			printf 'not ok %d - %s: debootstrap\n' $((number += 1)) "$suite"
 			failed=1
 			continue
@@ -108,7 +138,7 @@ test_in_chroots() {
 				arguments="$server_tests $(printf -- '--only %s ' regress unit client secagg algorithms trainer)"
 			fi
 			# shellcheck disable=SC2086 # a list of words
-			if in_chroot "$root" "$script" $arguments >"$log" 2>&1; then
+			if as_newcomer "$root" "$user" "$script" $arguments >"$log" 2>&1; then
 				printf 'ok %d - %s: %s\n' $((number += 1)) "$suite" "$script"
 			else
 				printf 'not ok %d - %s: %s\n' $((number += 1)) "$suite" "$script"

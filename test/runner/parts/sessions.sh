@@ -15,10 +15,18 @@ check_demo_output() {
 		die "the last line is not the documented one"
 }
 
+# in_odd_shell COMMAND...: runs it from the top of the tree, because CDPATH only affects relative paths.
+in_odd_shell() { env -C "$top" test/demo/odd-shell "$work/odd" "$@"; }
+
 # Masked integers instead of values must cost no more than half a point of accuracy.
 part_demo() {
-	"$top/scripts/demo" | tee "$work/plain.log"
+	in_odd_shell scripts/demo | tee "$work/plain.log"
 	check_demo_output "$work/plain.log"
+	# The demo has passed over TMPDIR, so nothing else would remove its model.
+	rm "$(model_of "$work/plain.log")"
+	rmdir "$(dirname "$(model_of "$work/plain.log")")"
+	# This test needs no pooler, and its result should not be recorded.
+	in_odd_shell env PGBOUNCER=/bin/false XDG_CACHE_HOME="$work/odd/cache" scripts/test 016_prepared
 	/usr/bin/python3 -B "$top/test/demo/psql.py"
 	"$top/scripts/demo" --secure | tee "$work/secure.log"
 	awk -v plain="$(accuracy_of "$work/plain.log")" -v secure="$(accuracy_of "$work/secure.log")" \
@@ -34,7 +42,9 @@ demo_own_trainer() {
 	/usr/bin/python3 -B "$top/examples/digits/data.py" --islands 2 --out "$dir"
 	/usr/bin/python3 -B "$top/examples/lib/make_model.py" --net mlp "$dir/base.safetensors"
 	cd "$dir" || return
-	"$top/scripts/demo" --model base.safetensors --train "$train" --islands island-a,island-b --rounds 2 \
+	# The trainer must get the caller's settings, although the demo itself ignores them.
+	FEDERATED_ENVIRONMENT='' PYTHONPATH=own PGPORT=1 "$top/scripts/demo" --model base.safetensors \
+		--train "test \"\$PYTHONPATH\" = own && $train" --islands island-a,island-b --rounds 2 \
 		--config publish=last --config '{"keep_versions": "all"}' | tee "$dir/log"
 	grep -q '^ *2 .* accuracy 0\.[1-9]' "$dir/log" || die "no metrics of the last model"
 	! "$top/scripts/demo" --config publish 2>"$dir/errors" || die "a setting without a value passes"
@@ -58,6 +68,7 @@ model_of() { sed -n 's/^demo: .* model=//p' "$1"; }
 choose_postgrest() {
 	if [ -n "${POSTGREST:-}" ]; then return; fi
 	cp -r "$top/test/http" "$work/$1-standin"
+	chmod -R a+rX "$work/$1-standin"
 	export POSTGREST=$work/$1-standin/postgrest-standin
 }
 

@@ -33,7 +33,7 @@ prove_in() {
 	exec_unprivileged env PATH="$bindir:$PATH" TESTDIR="$PWD" TESTDATADIR="$PWD/tmp_check" \
 		TESTLOGDIR="$PWD/tmp_check/log" PG_REGRESS="$tests/regress/pg_regress" \
 		PERL5LIB="${test_modules:-$tests/perl}:$PWD/test/perl${PERL5LIB:+:$PERL5LIB}" timeout 3600 \
-		prove --jobs "$jobs" --verbose --merge --exec 'test/timing/cpu_time.py run perl' "$@"
+		prove --norc --jobs "$jobs" --verbose --merge --exec 'test/timing/cpu_time.py run perl' "$@"
 }
 
 # make_template DIR: DIR/data is that of a server with the extension, as PostgreSQL::Test::Cluster makes one, for tests to
