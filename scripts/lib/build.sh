@@ -60,8 +60,8 @@ choose_demo_installation() {
 	fi
 }
 
-# make_tree [MAKE ARGUMENT...]: does nothing if FEDERATED_BUILT says that the tree is installed, because servers that run
-# beside this would miss files while they are replaced.
+# make_tree [MAKE ARGUMENT...]: does nothing if FEDERATED_BUILT says that the tree is installed, because servers that
+# run beside this would miss files while they are replaced.
 make_tree() {
 	local make=(make -C "$top" PG_CONFIG="$base_pg_config" DESTDIR="${private_root:-}" "$@")
 	if [ -n "${FEDERATED_BUILT:-}" ]; then return; fi

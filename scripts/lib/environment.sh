@@ -46,15 +46,15 @@ newest_pip() {
 # install_cpu_torch REQUIREMENTS PIP...: if the file pins PyTorch, tries to install its CPU build, which then satisfies
 # the pin. PyPI has only the build with CUDA. The user's pip settings come first, and their own index is not bypassed.
 install_cpu_torch() {
-	local pin index=${FEDERATED_TORCH_INDEX:-} pip=("${@:2}") install
+	local pin index=${FEDERATED_TORCH_INDEX:-} pip=("${@:2}") install official=https://download.pytorch.org/whl/cpu
 	pin=$(grep -m 1 '^torch==' "$1") || return 0
 	install=("${pip[@]}" install --quiet --no-deps "$pin+cpu")
 	say "Installing PyTorch's CPU build, a download of about 200 MB"
 	if "${install[@]}" 2>/dev/null; then return; fi
-	if [[ -z $index && $("${pip[@]}" config list) != *.index-url=* ]]; then index=https://download.pytorch.org/whl/cpu; fi
+	if [[ -z $index && $("${pip[@]}" config list) != *.index-url=* ]]; then index=$official; fi
 	if [ -n "$index" ] && "${install[@]}" --index-url "$index" --retries 0 --timeout 10 2>/dev/null; then return; fi
-	say "The CPU build is unavailable. Installing pip's default build, which downloads about 3 GB with its CUDA libraries."
-	say "To avoid this, press Ctrl-C and set FEDERATED_TORCH_INDEX to https://download.pytorch.org/whl/cpu or a mirror of it."
+	say "The CPU build is unavailable. Installing pip's default build, which downloads about 3 GB with CUDA."
+	say "To avoid this, press Ctrl-C and set FEDERATED_TORCH_INDEX to $official or a mirror of it."
 }
 
 # make_torch_venv DIR: makes a virtual environment with PyTorch.

@@ -20,7 +20,8 @@ package_installed() {
 
 # default_version PACKAGE: prints the N of the PACKAGE-N that it depends on, or nothing if apt has no package lists.
 default_version() {
-	{ LC_ALL=C apt-cache depends "$1" 2>/dev/null || true; } | sed -n "s/.*Depends: $1-\([0-9][0-9]*\)$/\1/p" | head -n 1
+	{ LC_ALL=C apt-cache depends "$1" 2>/dev/null || true; } |
+		sed -n "s/.*Depends: $1-\([0-9][0-9]*\)$/\1/p" | head -n 1
 }
 
 # Prints the major version to build for.
@@ -160,8 +161,8 @@ check_packages() {
 	major=$(postgres_major)
 	[ -n "$major" ] || die "apt knows no package postgresql; check its sources and your proxy"
 	((major >= oldest_postgres)) ||
-		die "federated needs PostgreSQL $oldest_postgres or later, but this system offers $major. Use Debian 12 or 13," \
-			"or add PostgreSQL's apt repository: https://wiki.postgresql.org/wiki/Apt"
+		die "federated needs PostgreSQL $oldest_postgres or later, but this system offers $major." \
+			"Use Debian 12 or 13, or add PostgreSQL's apt repository: https://wiki.postgresql.org/wiki/Apt"
 	for name in "$@"; do
 		oldest=${oldest_version_of[$name]:-}
 		requirements+=("$name${oldest:+ (>= $oldest)}")
@@ -188,8 +189,8 @@ install_missing() {
 	apt_install $missing
 }
 
-# install_packages [KIND]...: installs what the tree and the named kinds of work need, and exports PG_CONFIG if the first
-# one on the PATH is unusable.
+# install_packages [KIND]...: installs what the tree and the named kinds of work need, and exports PG_CONFIG if the
+# first one on the PATH is unusable.
 install_packages() {
 	local config
 	check_system
@@ -200,7 +201,7 @@ install_packages() {
 			fetch_package pgbouncer
 		fi
 	else
-		say "apt-get is missing, so the equivalents of these packages must be installed: $(wanted_packages "$@" | xargs)"
+		say "apt-get is missing, so you must provide the equivalents of: $(wanted_packages "$@" | xargs)"
 	fi
 	config=$(find_pg_config) || config=/usr/lib/postgresql/$(postgres_major)/bin/pg_config
 	if [ "$config" != "$(command -v "${PG_CONFIG:-pg_config}")" ]; then export PG_CONFIG=$config; fi
@@ -208,7 +209,8 @@ install_packages() {
 
 # package_file PACKAGE: prints the path of its download, which later runs on this release of Debian use again.
 package_file() {
-	say "${XDG_CACHE_HOME:-$HOME/.cache}/federated/packages/$1-$(cksum </etc/os-release | cut -d ' ' -f 1)-$HOSTTYPE.deb"
+	local cache=${XDG_CACHE_HOME:-$HOME/.cache}/federated/packages
+	say "$cache/$1-$(cksum </etc/os-release | cut -d ' ' -f 1)-$HOSTTYPE.deb"
 }
 
 # fetch_package PACKAGE: downloads it, and installs only the libraries that it needs.

@@ -108,7 +108,7 @@ prepare_newcomer() {
 	rm -rf "$1"/var/lib/apt/lists/* "$1"/var/cache/apt/*.bin
 }
 
-# as_newcomer DIR USER COMMAND...: root has no LANG. Another user has a terminal and, as often over ssh, a missing locale.
+# as_newcomer DIR USER COMMAND...: root has no LANG. Another user has a terminal and a missing locale, as over ssh.
 as_newcomer() {
 	if [ "$2" = root ]; then
 		in_chroot "$1" env -u LANG "${@:3}"
