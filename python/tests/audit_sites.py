@@ -11,10 +11,9 @@ from pathlib import Path
 
 import torch
 from forked import Forked
-from support.coordinator import Api, token
+from support.coordinator import Coordinator
 from support.waiting import PATIENCE, until
 
-import federated
 from federated._simulation.cluster import Cluster
 
 PROBE = Path(__file__).with_name("audit_probe.py").read_text()
@@ -50,19 +49,11 @@ class RecordingProxy(http.server.BaseHTTPRequestHandler):
     do_GET = do_POST = forward
 
 
-class Coordinator:
-    def __init__(self, stack):
-        self.cluster = cluster = Cluster()
-        stack.callback(cluster.close)
-        self.connection = stack.enter_context(cluster.connect())
-        self.connection.execute("CREATE ROLE alice LOGIN IN ROLE federated_creator")
-        self.api = Api(cluster)
-        stack.callback(self.api.stop)
-        self.creator = federated.connect(cluster.dsn("alice"))
-        self.admin = federated.connect(url=self.api.url, token=token(cluster, "root", "admin"))
-
-    def sql(self, query, *values):
-        return (self.connection.execute(query, values).fetchone() or [None])[0]
+def new_coordinator(stack):
+    cluster = stack.enter_context(closing(Cluster()))
+    with cluster.connect() as admin:
+        admin.execute("CREATE ROLE alice LOGIN IN ROLE federated_creator")
+    return Coordinator(cluster, stack)
 
 
 @dataclass(eq=False)

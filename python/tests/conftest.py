@@ -13,6 +13,7 @@ import sys
 import tempfile
 import threading
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,7 @@ import numpy as np
 import pytest
 from forked import fork_server
 from safetensors.numpy import load_file, save_file
+from support.coordinator import Coordinator
 
 import federated
 from federated import Island
@@ -110,6 +112,12 @@ def cluster() -> Iterator[Cluster]:
     server.close()
     for folder in server.folder.parent.glob(f"{server.folder.name}-*"):
         shutil.rmtree(folder)
+
+
+@pytest.fixture(scope="session")
+def shared_coordinator(cluster: Cluster) -> Iterator[Coordinator]:
+    with ExitStack() as stack:
+        yield Coordinator(cluster, stack)
 
 
 @pytest.fixture

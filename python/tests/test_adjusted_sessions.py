@@ -4,6 +4,7 @@ import pandas as pd
 import pytest
 from sklearn.metrics import roc_auc_score
 from support.site import clinic, journalled, sites  # noqa: F401 - fixtures
+from support.waiting import has_ended
 from test_adjusted import assert_adjusted, expected_fit, visits
 from test_regression import options_of
 from test_regression_sessions import summary_of
@@ -26,7 +27,7 @@ def test_terms_masks_and_lost_sites(sites):  # noqa: F811
     def fit(islands, **config):
         config |= {"islands": islands, "min_participants": len(islands), "heartbeat_timeout": 600}
         run = owner.creator.start("adjusted", 12, **config)
-        sites.until(lambda: run.status in ("completed", "failed"))
+        sites.until(lambda: has_ended(run))
         return run, summary_of(run)
 
     screen = sites.processes[3].log.read_text()

@@ -12,6 +12,7 @@ from conftest import Desk
 from forked import Forked
 from sites import saved_site
 from support.site import FED, clinic  # noqa: F401 - a fixture
+from support.waiting import status_of
 from test_gpu import gpu, no_device_chosen, workload  # noqa: F401 - fixtures
 from torch.optim.optimizer import register_optimizer_step_post_hook
 
@@ -144,7 +145,7 @@ def test_a_stopped_site_keeps_its_task_at_the_coordinator(clinic):
     clinic.process.wait()
     assert "declined" not in clinic.log.read_text() and run.document["participants"][0]["status"] == "training"
     clinic.start("--resume", clinic.name)
-    clinic.until(lambda: run.status == "completed")
+    clinic.until(lambda: status_of(run) == "completed")
     assert "continues round 1 after step 2 of" in clinic.log.read_text() and not clinic.home.checkpoint.exists()
     assert "loss=" not in clinic.log.read_text(), "the line of the accepted update already has the loss"
 

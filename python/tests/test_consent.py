@@ -17,7 +17,7 @@ from safetensors.numpy import save_file
 from sites import SETTINGS_OF_0_3_0, keep_only, settings_with
 from support.coordinator import token
 from support.site import Clinic, clinic, joined  # noqa: F401 - fixtures
-from support.waiting import until
+from support.waiting import has_ended, status_of, until
 
 import federated
 from federated import FederatedError, _program
@@ -100,7 +100,7 @@ def test_sessions_beyond_the_bounds_are_declined(clinic: Clinic) -> None:
         ({"local_epochs": 10}, "the policy requires differential privacy"),
     ):
         run = clinic.session(**config)
-        clinic.until(lambda: run.status == "failed")  # noqa: B023
+        clinic.until(lambda: status_of(run) == "failed")  # noqa: B023
         assert reason in run.document["reason"] and reason in run.notices[0] and reason in clinic.fed("status")
     assert not clinic.events("sending")
     clinic.session(local_epochs=10, dp_sigma=1)
@@ -149,7 +149,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
             run = lead.start(joined.name, 1, secure_aggregation=True, heartbeat_timeout=600)
         wait_for((tmp_path / "keys-west.hold.seen").exists)
         islands[1].send_signal(signal.SIGCONT)
-        wait_for(lambda: run.status == "failed")
+        wait_for(lambda: status_of(run) == "failed")
         assert "(keys-west: secure aggregation C9: " in run.document["reason"] and REMEDY in run.document["reason"]
         assert REMEDY in run.notices[0] and "C9: " in joined.fed("status", "keys-west")
         connection = ["--url", url, "--token-file", str(tmp_path / "token")]
@@ -170,7 +170,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
         wait_for(lambda: verified() == [True] * 3)
         assert joined.fed("status").count("It is ready for secure aggregation") == 3
         run = lead.start(joined.name, 1, secure_aggregation=True, heartbeat_timeout=600)
-        wait_for(lambda: run.status in ("completed", "failed"))
+        wait_for(lambda: has_ended(run))
         assert run.status == "completed", run.document["reason"]
     finally:
         for island in islands:

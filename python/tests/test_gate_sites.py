@@ -10,6 +10,7 @@ import pytest
 from sites import SETTINGS_OF_0_3_0, keep_only
 from support.coordinator import token
 from support.site import COLUMNS, FED, UPDATES, clinic, idle, journalled, patients, sites  # noqa: F401 - fixtures
+from support.waiting import status_of
 
 import federated
 from federated._client.invitations import create_invitation
@@ -79,7 +80,7 @@ def check_approved_epsilon(sites, approving, abstaining):
     assert not ledger.entries() and "record_noise_multiplier" not in open_site(approving).folder.journal.read_text()
 
     run = sites.start(1, **RECORD)
-    sites.until(lambda: run.status == "failed")
+    sites.until(lambda: status_of(run) == "failed")
     assert "(epsilon 2.5) that the site agreed to" in run.document["participants"][0]["reason"]
     assert "weights" not in journalled(approving, run)
 
@@ -118,7 +119,7 @@ def test_a_site_remembers_the_guarantee_and_the_epsilon_of_a_deleted_session(sit
     sites.launch(name, "join", "--resume", name, "--yes", "--max-epsilon=1.5")
     sites.until(lambda: "raise --max-epsilon" in " ".join(sites.log(name).read_text().split()))
     run = sites.start(1, **RECORD | {"epsilon_budget": 0.5})
-    sites.until(lambda: run.status == "failed")
+    sites.until(lambda: status_of(run) == "failed")
     assert "It is used up" in run.document["participants"][0]["reason"]
 
 
@@ -137,7 +138,7 @@ def test_a_site_with_epsilon_sends_only_noisy_figures(sites):
 def test_a_site_that_requires_record_noise_sends_nothing_else(sites):
     name = sites.join("gate-record", "--require=record-noise", "--max-epsilon=3")
     run = sites.start(1, dp_mode="central", dp_sigma=0.001)
-    sites.until(lambda: run.status == "failed")
+    sites.until(lambda: status_of(run) == "failed")
     assert "requires record-level noise" in run.document["participants"][0]["reason"] and not sites.received(run)
     run = sites.train(1, **RECORD)
     assert journalled(name, run).keys() == WITHIN_EPSILON and journalled(name).keys() == {"reason"}
@@ -152,7 +153,7 @@ def test_a_site_that_requires_record_noise_sends_nothing_else(sites):
     second = sites.join("gate-second")
     assert "is epsilon 3 per row, of which 2.00 is spent" in sites.log(second).read_text()
     run = sites.start(1, **RECORD | {"epsilon_budget": 3})
-    sites.until(lambda: run.status == "failed")
+    sites.until(lambda: status_of(run) == "failed")
     assert "budget for all workloads" in run.document["participants"][0]["reason"] and not sites.received(run)
 
 

@@ -15,6 +15,7 @@ import transformers
 from chat_bases import TEMPLATES, write_base
 from simulated_gpu import SimulatedGpu
 from support.site import COLUMNS, clinic, patients  # noqa: F401 - a fixture
+from support.waiting import status_of
 from test_record_privacy import task
 
 import federated
@@ -278,7 +279,7 @@ def test_a_site_never_holds_two_copies_of_its_base_model(in_4bit, clinic, worklo
         runs.append(clinic.session(recruit_timeout=600))
 
     def follow(*given, own=Follower.follow):
-        if runs[-1].status == "failed" or (len(runs) == 2 and runs[1].status == "completed"):
+        if status_of(runs[-1]) == "failed" or (len(runs) == 2 and status_of(runs[1]) == "completed"):
             raise EOFError
         if len(runs) == 1:
             own(*given)

@@ -14,6 +14,7 @@ import torch
 import transformers
 from PIL import Image
 from support.site import clinic  # noqa: F401 - a fixture
+from support.waiting import has_ended
 from test_image_files import edited
 from test_record_privacy import flat, independent, task
 from test_text import exported
@@ -306,7 +307,7 @@ def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F8
     assert (tmp_path / "cells-contact-sheet.png").exists() and not clinic.home.path.exists()
 
     def stop_when_done(*_):
-        if run.status in ("completed", "failed"):
+        if has_ended(run):
             raise EOFError
 
     # All in this process, because each other one would import the libraries again.

@@ -8,6 +8,7 @@ import torch
 from forked import Forked
 from sites import keep_only, set_tuning_harm, settings_with
 from support.site import FED, NO_MODEL, clinic, idle, journalled, sites  # noqa: F401 - fixtures
+from support.waiting import has_ended
 from test_recital import ADDRESS, CONFIG, PLANTED, STREET, USUAL, base  # noqa: F401 - a fixture
 
 from federated import FederatedError
@@ -155,7 +156,7 @@ def test_all_tenants_get_the_layout_of_the_largest(shop, sites):  # noqa: F811
 
 def finished(shop, count=1, **config):
     run = shop.creator.start(shop.name, 1, min_participants=count, heartbeat_timeout=600, **CONFIG | config)
-    shop.until(lambda: run.status in ("completed", "failed"))
+    shop.until(lambda: has_ended(run))
     return run
 
 

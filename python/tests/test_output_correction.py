@@ -14,6 +14,7 @@ import torch
 import transformers
 from safetensors.torch import load_file
 from support.site import FED, clinic, journalled, sites  # noqa: F401 - fixtures
+from support.waiting import has_ended, session_column
 from test_forms import ask, create, ollama  # noqa: F401 - a fixture
 from test_public_examples import conversations, write
 
@@ -293,11 +294,11 @@ def test_sessions_in_both_orders_and_a_kill(sites, tmp_path):  # noqa: F811
         assert parts == {"adapter"}
 
     run = owner.creator.start(name, 30, min_participants=1, base_version=str(plain.last().number), **RECORD)
-    sites.until(lambda: run.document["current_round"] > 1)
+    sites.until(lambda: session_column(run, "current_round") > 1)
     (killed := sites.processes.pop()).send_signal(signal.SIGKILL)
     killed.wait()
     sites.launch(name, "join", "--resume", name)
-    sites.until(lambda: run.status in ("completed", "failed"))
+    sites.until(lambda: has_ended(run))
     assert run.status == "completed" and changed(weights_in(plain.last()), weights_in(run.last())) == {"weight"}
     assert run.document["privacy"]["lineage_epsilon"] is None
 

@@ -18,7 +18,7 @@ pytest.importorskip("opacus")
 import audit_checks as checks  # noqa: E402
 import chat_bases  # noqa: E402
 from audit_files import LAYOUTS, PERSON, TICKET, Files, write_rows  # noqa: E402
-from audit_sites import Coordinator, Site  # noqa: E402
+from audit_sites import Site, new_coordinator  # noqa: E402
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -109,7 +109,7 @@ def slow_cases():
 @pytest.fixture(scope="module")
 def coordinators():
     with ExitStack() as stack:
-        yield Coordinator(stack), Coordinator(stack)
+        yield new_coordinator(stack), new_coordinator(stack)
 
 
 @pytest.fixture(scope="module")

@@ -8,7 +8,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 from conftest import add_island
-from support.waiting import until
+from support.waiting import has_ended, until
 
 from federated import _program
 
@@ -74,7 +74,7 @@ def machine(cluster, server, tmp_path, monkeypatch):
 
 
 def ended(run):
-    until(lambda: run.status in ("completed", "failed"))
+    until(lambda: has_ended(run))
     return run.document
 
 

@@ -8,7 +8,7 @@ import pytest
 from forked import Forked
 from support.coordinator import token, url  # noqa: F401 - a fixture
 from support.site import FED, NO_MODEL
-from support.waiting import while_running
+from support.waiting import has_ended, while_running
 from test_regression import assert_pooled, options_of, patients, pooled
 
 import federated
@@ -39,7 +39,7 @@ def study(cluster, url, tmp_path_factory):  # noqa: F811
 
     def start(rounds=12, **config):
         run = creator.start(NAME, rounds, **{"min_participants": 4, "heartbeat_timeout": 600, **config})
-        while_running(sites, lambda: run.status in ("completed", "failed"))
+        while_running(sites, lambda: has_ended(run))
         return run
 
     with pytest.MonkeyPatch.context() as patch:
@@ -182,7 +182,7 @@ def test_tenants_are_sites_with_pooled_metrics_and_a_small_one_is_skipped(study,
     site = Forked(NO_MODEL + FED, *arguments, log=file.with_suffix(".log"), typed=code)
     try:
         run = study.creator.start(name, 12, min_participants=4, heartbeat_timeout=600)
-        while_running([site], lambda: run.status in ("completed", "failed"))
+        while_running([site], lambda: has_ended(run))
         estimate = fed("model", "validate", name, "--folds", 2, "--json")
     finally:
         site.terminate()

@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 from conftest import add_island, in_background
 from safetensors.numpy import load_file, save_file
-from support.waiting import PATIENCE, until
+from support.waiting import PATIENCE, status_of, until
 
 import federated
 from federated import _program
@@ -69,7 +69,7 @@ def test_results_arrive_after_a_secure_session_was_refused(
             stack.enter_context(process)
             stack.callback(process.terminate)
         masked = server.start("beside", 1, min_participants=3, secure_aggregation=True)
-        until(lambda: masked.status == "failed")
+        until(lambda: status_of(masked) == "failed")
         assert "verified" in masked.document["reason"]
         plain = server.start("beside", 1, min_participants=3).wait(show=False)
         until(lambda: [got.read_text().strip() for got in tmp_path.glob("*.got")] == 3 * [str(plain.id)])

@@ -11,7 +11,7 @@ import psycopg
 import pytest
 import torch
 from conftest import add_island, in_background
-from support.waiting import PATIENCE, until
+from support.waiting import PATIENCE, status_of, until
 
 import federated
 from federated import FederatedError, Task
@@ -94,7 +94,7 @@ def test_the_best_is_published_if_the_session_ends_before_it_is_cancelled(
         """Least after the first round. After the third, when that is long enough ago, the last one comes."""
         if weights["w"] == 3:
             last_round.set()
-            until(lambda: run.status in OVER)
+            until(lambda: status_of(run) in OVER)
         return abs(float(weights["w"][0]) - 1)
 
     run = server.start(workload, 4, held_out=error, patience=2, min_participants=1)

@@ -24,6 +24,7 @@ from conftest import Desk, package_programs
 from safetensors.numpy import load_file
 from sites import saved_site, set_tuning_harm, settings_with
 from support.coordinator import TREE, free_port, sql
+from support.waiting import has_ended
 
 import federated
 from federated import FederatedError
@@ -190,7 +191,7 @@ def test_the_manual(page: Page) -> None:
     sql(page.trial, "SELECT federated_grant_credits(%s, 100, 'test')", page.trial.user)
     config = {"min_participants": 6, "max_participants": 6, "price": {"per_round": 2}, "secure_aggregation": True}
     run = page.creator.start("escalation", 1, make_current="always", **config)
-    page.until(lambda: run.status in ("completed", "failed"))
+    page.until(lambda: has_ended(run))
     assert run.status == "completed", page.log
     tenants = page.tenants()
     assert {

@@ -11,7 +11,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 from safetensors.numpy import load_file
-from support.waiting import until
+from support.waiting import has_ended, until
 
 pytest.importorskip("trl")
 
@@ -28,6 +28,7 @@ TORCHRUN = [
 HELD = f"""
 import os, pathlib, runpy, time
 import torch, trl
+from support.waiting import has_ended, session_column, status_of
 from federated._island.conversation import Conversation
 
 class Held(trl.SFTTrainer):
@@ -97,7 +98,7 @@ class Site:
             (self.folder / name).unlink()
 
     def result(self, run):
-        self.until(lambda: run.status in ("completed", "failed"))
+        self.until(lambda: has_ended(run))
         assert run.status == "completed", (self.folder / "log").read_text()
         run.last().save(self.folder / "result")
         return load_file(self.folder / "result/adapter_model.safetensors")

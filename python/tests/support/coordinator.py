@@ -9,12 +9,13 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+import federated
 from federated._simulation import cluster as clusters
 from federated._simulation.cluster import Cluster
 from support.waiting import PATIENCE
@@ -32,13 +33,15 @@ class Api:
         with socket.create_server(("127.0.0.1", 0)) as probe:
             self.dsn, self.port = cluster.dsn("federated_authenticator"), probe.getsockname()[1]
         self.url = f"http://127.0.0.1:{self.port}"
+        # PostgREST picks a free port for 0.
+        own = {"DB_URI": self.dsn, "SERVER_PORT": str(self.port), "ADMIN_SERVER_PORT": "0"}
+        # A restart must not inherit the variables that the current test has changed.
+        self.env = {**os.environ, **{f"PGRST_{name}": value for name, value in own.items()}}
         self.start()
 
     def start(self) -> None:
-        # PostgREST picks a free port for 0.
-        own = {"DB_URI": self.dsn, "SERVER_PORT": str(self.port), "ADMIN_SERVER_PORT": "0"}
-        env = {**os.environ, **{f"PGRST_{name}": value for name, value in own.items()}}
-        self.process = subprocess.Popen([POSTGREST, TREE / "http/postgrest.conf"], env=env, stdout=subprocess.DEVNULL)
+        command = [POSTGREST, TREE / "http/postgrest.conf"]
+        self.process = subprocess.Popen(command, env=self.env, stdout=subprocess.DEVNULL)
         deadline = time.monotonic() + PATIENCE
         while not self.is_ready():
             assert self.process.poll() is None and time.monotonic() < deadline, f"{POSTGREST} did not start"
@@ -55,12 +58,36 @@ class Api:
         self.process.terminate()
         self.process.wait()
 
+    @contextmanager
+    def restoring(self) -> Iterator[None]:
+        """Restart the server after a test that stopped it, and so may have left it down or with other settings."""
+        original = self.process
+        try:
+            yield
+        finally:
+            if original.poll() is not None:
+                self.stop()
+                self.start()
+
+
+class Coordinator:
+    """Holds a cluster's API and open connections, because a new backend must compile each function that it calls."""
+
+    def __init__(self, cluster: Cluster, stack: ExitStack) -> None:
+        self.cluster = cluster
+        self.connection = stack.enter_context(cluster.connect())
+        self.api = Api(cluster)
+        stack.callback(self.api.stop)
+        self.creator = federated.connect(cluster.dsn("alice"))
+        self.admin = federated.connect(url=self.api.url, token=token(cluster, "root", "admin"))
+
+    def sql(self, query: str, *values: Any) -> Any:
+        return (self.connection.execute(query, values).fetchone() or [None])[0]
+
 
 @pytest.fixture(scope="module")
-def url(cluster: Cluster) -> Iterator[str]:
-    api = Api(cluster)
-    yield api.url
-    api.stop()
+def url(shared_coordinator: Coordinator) -> str:
+    return shared_coordinator.api.url
 
 
 def token(cluster: Cluster, subject: str, role: str) -> str:

@@ -20,11 +20,10 @@ from sites import SETTINGS_OF_0_3_0, keep_only
 import federated
 from federated import _commands as commands
 from federated._client.invitations import create_invitation
-from federated._simulation.cluster import Cluster
 from federated._site import runner
 from federated._site.site import Site, folder_of, open_site
-from support.coordinator import Api, token
-from support.waiting import until, while_running
+from support.coordinator import Coordinator
+from support.waiting import has_ended, status_of, until, while_running
 
 pytest.importorskip("torch")
 pytest.importorskip("charset_normalizer")
@@ -56,10 +55,10 @@ def patients(path: Path, rows: int, labeled: int = 1000, seed: int = 1, wrong: C
 class Clinic:
     """A site with its Island, and the creator of its workload. Both are named after the test."""
 
-    def __init__(self, name: str, cluster: Cluster, folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
-        self.name, self.cluster, self.folder, self.capsys = name, cluster, folder, capsys
-        self.api = Api(cluster)
-        self.creator = federated.connect(cluster.dsn("alice"))
+    def __init__(self, name: str, coordinator: Coordinator, folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+        self.name, self.folder, self.capsys = name, folder, capsys
+        self.cluster, self.api, self.sql = coordinator.cluster, coordinator.api, coordinator.sql
+        self.creator, self.admin = coordinator.creator, coordinator.admin
         self.training = self.creator.create(name, "table", columns=COLUMNS, target="ill").training
         self.file = patients(folder / "patients.csv", 200)
         self.home, self.log = folder_of(name), folder / "log"
@@ -69,14 +68,9 @@ class Clinic:
     def site(self) -> Site:
         return Site(self.home)
 
-    def sql(self, query: str, *values: Any) -> Any:
-        with self.cluster.connect() as admin:
-            return (admin.execute(query, values).fetchone() or [None])[0]
-
     def invitation(self, options: Sequence[str] = ("--compare", "no")) -> list[str]:
         """The arguments of fed join for a new one."""
-        admin = federated.connect(url=self.api.url, token=token(self.cluster, "root", "admin"))
-        (self.folder / "code").write_text(admin.invite(self.name, self.name))
+        (self.folder / "code").write_text(self.admin.invite(self.name, self.name))
         return [self.api.url, str(self.file), "--code-file", str(self.folder / "code"), *options]
 
     def fed(self, *arguments: str | Path, status: int = 0) -> str:
@@ -108,7 +102,7 @@ class Clinic:
     def train(self, **config: Any) -> int:
         """The version that a session results in."""
         run = self.session(**config)
-        self.until(lambda: run.status in ("completed", "failed"))
+        self.until(lambda: has_ended(run))
         return int(run.document["result_version"])
 
     def redefine(self, **columns: Any) -> None:
@@ -163,7 +157,7 @@ class Clinic:
 
 @pytest.fixture
 def clinic(
-    cluster: Cluster,
+    shared_coordinator: Coordinator,
     tmp_path: Path,
     request: pytest.FixtureRequest,
     monkeypatch: pytest.MonkeyPatch,
@@ -171,13 +165,13 @@ def clinic(
 ) -> Iterator[Clinic]:
     for name in ("XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"):
         monkeypatch.setenv(name, str(tmp_path))
-    found = Clinic(request.node.name[5:45].replace("_", "-").strip("-"), cluster, tmp_path, capsys)
-    yield found
-    found.stop()
+    found = Clinic(request.node.name[5:45].replace("_", "-").strip("-"), shared_coordinator, tmp_path, capsys)
+    with found.api.restoring():
+        yield found
+        found.stop()
     # The lock skips a session that the worker is just ending.
     unfinished = "SELECT id FROM federated.sessions WHERE name = %s AND finished_at IS NULL FOR NO KEY UPDATE"
     found.sql(f"SELECT federated_cancel_session(id) FROM ({unfinished}) s", found.name)
-    found.api.stop()
 
 
 @pytest.fixture
@@ -193,7 +187,7 @@ class Consortium:
 
     def __init__(self, owner, stack):
         self.owner, self.stack, self.workload, self.processes = owner, stack, owner.name, []
-        self.admin = federated.connect(url=owner.api.url, token=token(owner.cluster, "root", "admin"))
+        self.admin = owner.admin
         self.program = NO_MODEL + FED
 
     def join(self, name, *options, max_islands=None, **policy):
@@ -226,8 +220,8 @@ class Consortium:
 
     def train(self, count, **config):
         run = self.start(count, **config)
-        self.until(lambda: run.status in ("completed", "failed"))
-        assert run.status == "completed", run.document["reason"]
+        self.until(lambda: has_ended(run))
+        assert status_of(run) == "completed", run.document["reason"]
         return run
 
     def summary(self, name):

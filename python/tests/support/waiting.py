@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
     from forked import Forked
+
+    from federated import Run
 
 T = TypeVar("T")
 # Seconds after which a test gives up. A test that passes never waits that long.
@@ -34,3 +36,19 @@ def while_running(sites: Collection[Forked], condition: Callable[[], object]) ->
     until(
         condition, lambda: all(site.poll() is None for site in sites), lambda: [site.log.read_text() for site in sites]
     )
+
+
+def session_column(run: Run, column: str) -> Any:
+    """Read one column of a session's row. The properties of `Run` build its whole document, too slowly for polling."""
+    way = run._way
+    if hasattr(way, "query"):
+        return way.rows("sessions", id=run.id)[0][column]
+    return way.request(f"sessions?id=eq.{run.id}&select={column}")[0][column]
+
+
+def status_of(run: Run) -> str:
+    return session_column(run, "status")
+
+
+def has_ended(run: Run) -> bool:
+    return status_of(run) in ("completed", "failed")
