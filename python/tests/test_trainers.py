@@ -246,6 +246,8 @@ def peak_rates(desk, own):
         pytest.param(stable_decay(12, 4), [0.1, 0.1, 0.05], id="the session"),
         pytest.param(stable_decay(None, 4), [0.1, 0.1, 0.05], id="the given total"),
         pytest.param({"lr_scheduler_type": "constant_with_warmup", "warmup_steps": 10}, [0.01, 0.09, 0.1], id="ramp"),
+        pytest.param(stable_decay(0, 16), [0.1, 0.05, 0.0125], id="the session, from its first step"),
+        pytest.param({"lr_scheduler_type": "inverse_sqrt", "warmup_steps": 1}, [0.1, 0.1 / 8**0.5, 0.1 / 14**0.5]),
     ],
 )
 def test_a_schedule_restarts_if_it_is_sized_for_a_round(desk, tmp_path, arguments, peaks):
@@ -257,6 +259,7 @@ def test_a_schedule_restarts_if_it_is_sized_for_a_round(desk, tmp_path, argument
     [
         lambda optimizer: torch.optim.lr_scheduler.StepLR(optimizer, 1),
         lambda optimizer: torch.optim.lr_scheduler.OneCycleLR(optimizer, 0.1, total_steps=2),
+        lambda optimizer: torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, 2, eta_min=0.01),
     ],
 )
 def test_the_fixed_schedule_of_a_subclass_restarts(desk, tmp_path, create):
@@ -266,6 +269,13 @@ def test_the_fixed_schedule_of_a_subclass_restarts(desk, tmp_path, create):
 
     first, *later = peak_rates(desk, Fixed(bert(), trainer(tmp_path).args, train_dataset=ROWS))
     assert first > 0.01 and later == [first, first]
+
+
+@pytest.mark.parametrize("rounds", [2, 4])
+def test_a_schedule_that_drops_once_a_round_continues(rounds):
+    from federated._models.schedules import spans_session
+
+    assert spans_session(lambda _, steps: [0.5 ** (step // 10) for step in range(steps)], 10, 10 * rounds)
 
 
 def test_a_warm_up_longer_than_the_session_is_noticed(desk: Callable[..., Any], tmp_path: Path) -> None:

@@ -19,6 +19,8 @@ from .task import Task
 
 # The keys of a parameter group that PyTorch's schedulers change.
 SCHEDULED_KEYS = ("lr", "momentum", "betas")
+# A model learns next to nothing below this share of the peak rate.
+NEGLIGIBLE_SHARE = 1e-3
 
 
 @contextmanager
@@ -29,8 +31,8 @@ def continued_schedule(trainer: Any, task: Task) -> Iterator[None]:
     def create_scheduler(num_training_steps: int, *arguments: Any, **options: Any) -> Any:
         total = num_training_steps * task.total_rounds
 
-        def plan(length: int) -> list[float]:
-            return planned_rates(trainer, create_own, length, total)
+        def plan(length: int, steps: int) -> list[float]:
+            return planned_rates(trainer, create_own, length, steps)
 
         if trainer.lr_scheduler is None and not spans_session(plan, num_training_steps, total):
             create_own(num_training_steps, *arguments, **options)
@@ -54,16 +56,24 @@ def continued_schedule(trainer: Any, task: Task) -> Iterator[None]:
         yield
 
 
-def spans_session(plan: Callable[[int], list[float]], round_steps: int, total: int) -> bool:
-    """Return whether a schedule suits the whole session. `plan` gives its rates if it is created for a length."""
-    rates = plan(total)
+def spans_session(plan: Callable[[int, int], list[float]], round_steps: int, total: int) -> bool:
+    """Return whether a schedule suits the whole session. `plan(length, steps)` creates it and lists its first rates."""
+    rates = plan(total, total)
     if not any(rates[total - round_steps :]):
         return False
-    if rates != plan(2 * total):
+    if rates != plan(2 * total, total):
         return True
-    # This schedule has a length of its own. A restart would cut off a warm-up or decay that is sized for the session.
+    # This schedule ignores the session's length. A restart would cut off a warm-up or a decay that is still under way.
     first_round = rates[: round_steps + 1]
-    return first_round == sorted(first_round)
+    if first_round == sorted(first_round):
+        return True
+    peak = max(first_round)
+    if max(rates[total // 2 :]) < NEGLIGIBLE_SHARE * peak:
+        return False
+    # Look beyond the session, because a short one may end before the next drop of a stepwise decay.
+    lowest_later = min((plan(total, 2 * total) or rates)[round_steps:], default=peak)
+    lowest_so_far = min(first_round[first_round.index(peak) :])
+    return lowest_later < lowest_so_far and not math.isclose(lowest_later, lowest_so_far)
 
 
 def planned_rates(trainer: Any, create: Callable[..., Any], length: int, steps: int) -> list[float]:
