@@ -211,3 +211,5 @@ def test_a_column_that_may_be_the_answer_is_no_prompt(tmp_path):
         notes("dialogue", "note")
     assert notes("dialogue", "note", prompt="note") == ""
     assert 'from the column "message"' in notes("subject", "message")
+    for first, second in [("note", "summary"), ("note", "diagnosis"), ("abstract", "title"), ("report", "hospital")]:
+        assert f'from the column "{first}"' in notes(first, second)

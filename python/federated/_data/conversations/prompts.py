@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from ..._declaration import ADVICE
@@ -54,8 +55,10 @@ def as_pairs(sheet: Sheet) -> Sheet:
 
 
 def announce_guess(sheet: Sheet, column: str, has_answers: bool) -> None:
-    """Say which column has the questions, or ask if it may have the answers to another one."""
-    rivals = [name for name in sheet.columns if name != column and has_free_text(sheet, name)]
+    """Say which column has the questions, or ask if it may have the answers to an earlier one."""
+    # Files have their inputs first: "note" is the answer in dialogue,note, but the question in note,summary.
+    earlier = takewhile(lambda name: name != column, sheet.columns)
+    rivals = [name for name in earlier if has_free_text(sheet, name)]
     if rivals and not has_answers and OUTPUT_NAME.search(plain_name(column)):
         text = f'"{column}" may have the answers. {ADVICE} Which column has the questions?'
         raise Question("prompt", text, [*rivals, column])
