@@ -212,7 +212,9 @@ fed_cards_print(const FedSession *session)
 	fflush(stdout);
 }
 
-/* A log gets a line for each round. A new status adds one, and so does a lost Island, except in a fleet. */
+/*
+ * A log gets a line for each round. A new status or evaluation adds one, and so does a lost Island, except in a fleet.
+ */
 static void
 describe_stage(const FedSession *session, char *out, size_t size)
 {
@@ -220,7 +222,8 @@ describe_stage(const FedSession *session, char *out, size_t size)
 
 	for (size_t i = 0; i < session->n_participants && session->n_participants <= MOST_IN_A_LINE; i++)
 		absent += session->participants[i].reason[0] != '\0';
-	snprintf(out, size, "%" PRId64 " %s %s %zu", session->current_round, session->status, session->recruiting, absent);
+	snprintf(out, size, "%" PRId64 " %s %s %zu %s", session->current_round, session->status, session->recruiting,
+			 absent, session->metrics);
 }
 
 static void

@@ -11,7 +11,7 @@ typedef struct FedCards
 {
 	int			lines;			/* drawn last, on a terminal */
 	bool		has_estimate;	/* a log has named the expected end */
-	char		stage[160];		/* of the log's last line */
+	char		stage[512];		/* of the log's last line */
 	char		notices[sizeof(((FedSession *) NULL)->notices)];	/* likewise */
 } FedCards;
 

@@ -250,6 +250,16 @@ def test_a_log_has_one_line_a_round_and_names_a_drop_out(coordinator):
     ]
 
 
+def test_a_log_has_the_evaluation_of_every_round(coordinator):
+    rounds = [{"kind": "train", "round": number, "evaluation": {"loss": 1 / number}} for number in (1, 2)]
+    # The final evaluation has the same number and status as the last round.
+    last_round = {"status": "training", "current_round": 2, "total_rounds": 2, "participants": []}
+    documents = [*({**last_round, "rounds": rounds[:closed]} for closed in (1, 2, 2)), DOCUMENT]
+    coordinator.answers["session"] = lambda: documents.pop(0)
+    log = piped(coordinator, f"session watch {ID}").stdout
+    assert re.findall(r"training \[after round (\d)", log) == ["0", "1"]
+
+
 @pytest.mark.parametrize(("samples", "mode"), [(0, "none"), (1, "record"), (40, "none")])
 def test_a_hidden_count_is_not_shown(coordinator, samples, mode):
     document, is_noisy = coordinator.answers["session"], mode == "record"
