@@ -1,6 +1,7 @@
 """Checks the scores of fed ask --file against scikit-learn, and what --record stores."""
 
 import json
+import sys
 from pathlib import Path
 
 import numpy as np
@@ -13,6 +14,8 @@ from test_image import LABELS, write_base, write_images
 
 from federated._commands import run as fed
 from federated._results.answers import Answerer, Completion
+from federated._results.predictions import Prediction
+from federated._results.table_predictor import Predictor
 from federated.recipes import recipe_of
 
 COLUMNS = [{"name": "age", "range": [0, 100]}, {"name": "ill", "values": ["no", "yes"]}]
@@ -96,6 +99,31 @@ def test_the_error_of_a_number_is_not_clamped(ask, publish):
     rows = PATIENTS.replace({99: 500})
     result = ask(publish("table", columns=COLUMNS, target="age"), rows, "--format=csv")
     assert values(result) == {"mae": pytest.approx((rows.age - result["answers"].prediction).abs().mean(), 1e-3)}
+
+
+@pytest.mark.parametrize("scale", [{}, {"scale": "log"}])
+def test_a_huge_target_is_reported_and_not_scored(ask, publish, scale):
+    version = publish("table", columns=[{"name": "age", "range": [1, 100], **scale}, COLUMNS[1]], target="age")
+    ages = [*range(1, 41), "1e99", "1e120", "1e200", "1e308", "1e308", "-1e308", "1e999", "inf", "NaN"]
+    result = ask(version, {"age": ages, "ill": "no"}, "--compare=1")
+    assert values(result) == {"mae": pytest.approx(1e99 / 41)} and len(result["answers"]) == len(ages)
+    notes = "\n".join(result["notes"])
+    assert "age is not between -1e+100 and 1e+100" in notes and "2.44e+97" in notes
+
+
+def test_a_huge_prediction_has_no_error_figure(ask, publish, monkeypatch):
+    version = publish("table", columns=COLUMNS, target="age")
+    for value in (1e308, np.inf, np.nan):
+        monkeypatch.setattr(Predictor, "_decide", lambda *_, value=value: Prediction(value, str(value)))
+        result = ask(version, PATIENTS, "--compare=1")
+        assert not values(result) and "version 2 has no mean absolute error" in "\n".join(result["notes"])
+
+
+def test_the_audience_is_named_before_scores_are_sent(ask, publish, monkeypatch):
+    version = publish("table", columns=COLUMNS, target="ill")
+    monkeypatch.setattr("federated._commands.ask.record", lambda *_: print("sending", file=sys.stderr))
+    said = ask(version, PATIENTS, "--record")["said"]
+    assert said.index("Anyone who can see the version") < said.index("sending")
 
 
 def test_texts_are_scored_in_a_table_and_in_folders(ask, publish):

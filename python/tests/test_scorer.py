@@ -12,6 +12,8 @@ from rouge_score.rouge_scorer import RougeScorer
 from scipy import stats
 from statsmodels.stats.proportion import proportion_confint
 
+from federated._comparison.intervals import auc_figure, mean_figure
+from federated._comparison.statistics import student_quantile
 from federated._results.answer_scores import answer_measures, answer_scores, field_counts, is_exact
 from federated._results.scoring import measures
 from federated._results.scoring.texts import tokens_of
@@ -144,3 +146,32 @@ def test_equal_models_seldom_differ_and_intervals_cover(rows, rate):
 
 def test_a_tiny_difference_has_the_decimals_of_its_interval():
     assert measures.figure_text({"value": 2.9e-5, "low": -0.0012, "high": 0.0013}) == "0.0000 (-0.0012 to 0.0013)"
+
+
+@pytest.mark.parametrize("z", [1.96, 3.09])
+def test_students_quantile_agrees_with_scipy(z):
+    for count in (2, 3, 3.4, 5, 30, 1e4, 1e8):
+        assert student_quantile(z, count) == pytest.approx(stats.t.isf(stats.norm.sf(z), count - 1), rel=1e-7)
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("size", [1e-320, 1e100, 1e120, 1e200, 1e308, np.inf, np.nan])
+def test_extreme_errors_give_a_finite_figure_or_none(size):
+    errors, groups = np.array([0, 0, 0, size, size]), np.arange(5)
+    json.dumps(mean_figure(errors, np.ones(5), groups), allow_nan=False)
+    found = measures.mean_error(errors, groups)
+    assert (found is not None) == (size <= 1e100)
+    if found:
+        difference = measures.difference(found, measures.mean_error(np.zeros(5), groups))
+        assert all(len(measures.figure_text(one)) < 40 for one in (found.figure, difference))
+
+
+def test_probabilities_that_are_not_numbers_have_no_auc():
+    arguments = np.array([0.1, 0.2, np.nan, np.nan]), np.arange(4) > 1, np.arange(4)
+    assert measures.auc(*arguments) is None and auc_figure(*arguments)["value"] is None
+
+
+@pytest.mark.parametrize("number", ["1e308", "1e999", "1e" + "9" * 30, "NaN", "-Infinity"])
+def test_extreme_numbers_in_json_are_scored(number):
+    extreme, plain = f'{{"dose": {number}}}', '{"dose": 1}'
+    assert figures((extreme, [extreme]), (extreme, [plain]), (plain, [extreme]))["exact_match"] == 1 / 3

@@ -131,6 +131,13 @@ def test_small_sites_measure_the_design_effect_of_the_auc() -> None:
     assert totals[0] / totals[1] == pytest.approx(1, abs=0.1)
 
 
+def test_students_quantile_agrees_with_scipy(db: Any) -> None:
+    student = pytest.importorskip("scipy.stats").t
+    for count in (2, 2.3, 3, 4, 10.9, 11, 30, 1e9):
+        (found,) = db.execute("SELECT federated.t_quantile(%s)", [count]).fetchone()
+        assert found == pytest.approx(student.ppf(0.975, count - 1), abs=5e-5)
+
+
 def test_the_groups_with_errors_set_the_degrees_of_freedom(db: Any) -> None:
     """Misclassify two rows in each of 6 groups, among 100 groups of five rows."""
     student, errors = pytest.importorskip("scipy.stats").t, np.zeros((100, 5), int)

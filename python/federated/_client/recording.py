@@ -13,8 +13,8 @@ from ..errors import FederatedError
 from .versions import TEST_ROWS, Version, find_version
 
 NOTICE = (
-    "Only the numbers were sent, and no noise protects them. Anyone who can see the version can read them: its sites,"
-    " other creators, viewers, auditors and administrators.\n"
+    "Only the numbers will be sent, and no noise protects them. Anyone who can see the version can read them: its"
+    " sites, other creators, viewers, auditors and administrators. The event log keeps them permanently.\n"
     "They do not change the current version. A tested version counts as evaluated, so a later result with privacy"
     " noise may need a comparison before it replaces this one."
 )

@@ -361,6 +361,8 @@ class Asked:
             refuse_unwritable(out, args.file)
         to_record = {named(version): version for version in self.versions} if args.record else {}
         refuse_other_metrics(to_record.values())
+        if to_record:
+            print(NOTICE, file=sys.stderr)
         while True:
             try:
                 sheet, answers = ask()
@@ -372,7 +374,7 @@ class Asked:
         if to_record:
             sys.stdout.flush()
             record(to_record, self.scorecard)
-            print(f"The scores are recorded with {' and '.join(to_record)}.", NOTICE, sep="\n", file=sys.stderr)
+            print(f"The scores are recorded with {' and '.join(to_record)}.", file=sys.stderr)
 
     def report(self, sheet: Sheet, out: Path) -> None:
         if self.args.json and out != STREAM:

@@ -39,6 +39,8 @@ def accuracy_figure(correct: Array, groups: Array) -> dict[str, float | None]:
 
 def auc_figure(scores: Array, is_positive: Array, groups: Array) -> dict[str, float | None]:
     """Return the AUC with DeLong's variance for clusters (Obuchowski 1997), on the logit scale."""
+    if np.isnan(scores).any():
+        return figure(math.nan, math.nan, math.nan)
     placements = np.empty(len(scores))
     for side, sign in ((is_positive, 1), (~is_positive, -1)):
         own, others = sign * scores[side], np.sort(sign * scores[~side])

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 import numpy as np
 
+from ..recipes.regression.fit import critical_value
 from .scores import Array, Scores
 
 # Normal quantiles: of a two-sided 95% interval, for a power of 80%, and of the alarm's one-sided test at 1%.
@@ -39,11 +41,13 @@ def effective_groups(groups: Array, weights: Array) -> float:
     return round(float(1 / (shares @ shares)), 6)
 
 
+@lru_cache(maxsize=1024)
 def student_quantile(z: float, count: float) -> float:
-    """Return Student's quantile for a mean of so many values, by the Cornish-Fisher expansion of the normal one."""
-    return z + (z**3 + z) / (4 * (count - 1)) + (5 * z**5 + 16 * z**3 + 3 * z) / (96 * (count - 1) ** 2)
+    """Return Student's quantile for a mean of so many values, at the level of the normal quantile `z`."""
+    return critical_value(count - 1, alpha=math.erfc(z / math.sqrt(2)))
 
 
+@np.errstate(over="ignore", invalid="ignore")
 def paired(differences: Array, weights: Array, groups: Array, z: float = Z_95) -> Difference:
     """A paired t interval. The examples of one group, such as a patient, count as one observation."""
     mean = float(weights @ differences / weights.sum())
@@ -54,7 +58,7 @@ def paired(differences: Array, weights: Array, groups: Array, z: float = Z_95) -
     error = math.sqrt(variance * count / (count - 1))
     t = student_quantile(z, count)
     # Differences of losses are very skewed. Hall's transformation (1992) corrects the interval for that.
-    skew = float(np.sum(residuals**3)) / variance**1.5 if variance > 1e-100 else 0
+    skew = float(np.sum((residuals / math.sqrt(variance)) ** 3)) if variance > 1e-100 else 0
     low, high = (3 / skew * (np.cbrt(1 + skew * (end - skew / 6)) - 1) if abs(skew) > 1e-6 else end for end in (t, -t))
     return Difference(mean, error, float(mean - low * error), float(mean - high * error), count)
 

@@ -37,18 +37,41 @@ $$;
 COMMENT ON FUNCTION federated.ratio(jsonb, jsonb, jsonb) IS
 	'Return the ratio of two totals with its variance, and the denominator with its effective number of groups (Kish)';
 
+CREATE OR REPLACE FUNCTION federated.t_tail(t float8, df float8) RETURNS float8
+LANGUAGE plpgsql IMMUTABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT sum(x * (1 + (t + x) ^ 2 / df) ^ (-(df + 1) / 2)) / 4
+			FROM (SELECT exp(generate_series(-80, 80) / 4::float8)) grid (x));
+END
+$$;
+COMMENT ON FUNCTION federated.t_tail(float8, float8) IS
+	'Integrate Student''s unnormalized density from t to infinity, by the trapezoidal rule on a log scale';
+
+-- The Cornish-Fisher expansion is within 0.00005 from 10 degrees of freedom on. With fewer it is up to 11% too low, so
+-- Newton's method refines it. An effective number of observations need not be an integer.
 CREATE OR REPLACE FUNCTION federated.t_quantile(observations float8) RETURNS float8
 LANGUAGE plpgsql IMMUTABLE STRICT
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	df CONSTANT float8 := greatest(1, observations - 1);
+	t float8 := 1.96 + 2.3723 / df + 2.8225 / df ^ 2 + 2.5558 / df ^ 3 + 1.5895 / df ^ 4;
+	target float8;
 BEGIN
-	RETURN 1.96 + 2.3723 / df + 2.8225 / df ^ 2 + 2.5558 / df ^ 3 + 1.5895 / df ^ 4;
+	IF df < 10 THEN
+		target := 0.05 * federated.t_tail(0, df);
+		FOR step IN 1 .. 3
+		LOOP
+			t := t + (federated.t_tail(t, df) - target) * (1 + t ^ 2 / df) ^ ((df + 1) / 2);
+		END LOOP;
+	END IF;
+	RETURN t;
 END
 $$;
 COMMENT ON FUNCTION federated.t_quantile(float8) IS
-	'Return the 97.5% quantile of Student''s t for a mean of so many observations, by its Cornish-Fisher expansion';
+	'Return the 97.5% quantile of Student''s t for a mean of so many observations';
 
 CREATE OR REPLACE FUNCTION federated.wilson(share float8, size float8) RETURNS jsonb
 LANGUAGE sql IMMUTABLE

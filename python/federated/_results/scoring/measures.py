@@ -17,6 +17,8 @@ from ...recipes.sums import auc_influence
 Figure = dict[str, Any]
 # Fewer groups cannot show how far their items are independent.
 MIN_GROUPS = 20
+# Sums of squares cannot overflow below this size.
+MAX_NUMBER = 1e100
 LABELS = {
     "auc": "AUC",
     "accuracy": "accuracy",
@@ -75,7 +77,7 @@ def mean_score(scores: Array, groups: Array) -> Measure:
 
 
 def mean_error(errors: Array, groups: Array) -> Measure | None:
-    if not np.isfinite(errors).all():
+    if not (errors <= MAX_NUMBER).all():
         return None
     found = mean_figure(errors, np.ones(len(errors)), groups)
     if found["low"] is not None:
@@ -84,7 +86,8 @@ def mean_error(errors: Array, groups: Array) -> Measure | None:
 
 
 def auc(scores: Array, is_positive: Array, groups: Array) -> Measure | None:
-    if not (rarer := min(len(set(groups[side])) for side in (is_positive, ~is_positive))):
+    rarer = min(len(set(groups[side])) for side in (is_positive, ~is_positive))
+    if not rarer or np.isnan(scores).any():
         return None
     influence = auc_influence(scores, is_positive, groups)[0] if rarer >= MIN_AUC_CASES else scores * np.nan
     return Measure(auc_figure(scores, is_positive, groups), influence, groups)
@@ -122,6 +125,8 @@ def figure_text(found: Figure | None) -> str:
     # The largest of the three numbers gets at least two significant digits.
     decimals = max(3, 1 - math.floor(math.log10(size))) if size else 3
     form = ",.0f" if size >= 100 else f".{decimals}f"
+    if size >= 1e15 or decimals > 15:
+        form = ".3g"
     interval = "too few cases" if found["low"] is None else f"{found['low']:{form}} to {found['high']:{form}}"
     return f"{found['value']:{form}} ({interval})"
 

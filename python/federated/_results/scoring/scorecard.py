@@ -74,6 +74,9 @@ class Scorecard:
         chosen = {name: [own[line] for line in lines] for name, own in models.items()}
         measures = {name: prediction_measures(predictor, own, actual, groups) for name, own in chosen.items()}
         self.add(sheet, measures, groups)
+        for name, found in measures.items():
+            if not predictor.class_names and "mae" not in found:
+                sheet.notes.append(f"{name} has no mean absolute error, because a prediction is huge or not a number.")
         sheet.notes += baseline_notes(predictor, actual)
 
     def leave_out(self, sheet: Sheet, reasons: Mapping[int, str]) -> None:

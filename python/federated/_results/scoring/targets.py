@@ -20,7 +20,7 @@ from ...recipes.metrics import UNKNOWN, YES
 from ...recipes.table.cells import read_cells
 from ..predictions import BasePredictor, Prediction
 from ..table_predictor import Predictor
-from .measures import Measure, auc, defined, mean_error, share
+from .measures import MAX_NUMBER, Measure, auc, defined, mean_error, share
 
 # The targets by line, and the reason for each line without one.
 Targets = tuple[Mapping[int, Any], Mapping[int, str]]
@@ -45,8 +45,12 @@ def table_targets(predictor: Predictor, sheet: Sheet) -> Targets:
     for line, cell in zip(sheet.lines.tolist(), cells, strict=True):
         if math.isnan(cell.number):
             reasons[line] = cell.remark
+        elif column.classes:
+            targets[line] = cell.number
+        elif column.scaled(-MAX_NUMBER) <= cell.number <= column.scaled(MAX_NUMBER):
+            targets[line] = column.unscaled(cell.number)
         else:
-            targets[line] = cell.number if column.classes else column.unscaled(cell.number)
+            reasons[line] = f"{column.name} is not between {-MAX_NUMBER:g} and {MAX_NUMBER:g}"
     return targets, reasons
 
 

@@ -104,10 +104,12 @@ def log_p_value(statistic: float, freedom: float) -> float:
     return log_tail(statistic) - log_tail(0)
 
 
-def critical_value(freedom: float) -> float:
-    """Return the half-width of a 95% confidence interval in standard errors, by bisection."""
+def critical_value(freedom: float, alpha: float = 0.05) -> float:
+    """Return the half-width of a confidence interval in standard errors, by bisection. `alpha` is at most 0.3."""
     low, high = 1.0, 13.0
+    while log_p_value(high, freedom) > math.log(alpha):
+        high *= 2
     while high - low > 1e-8:
         middle = (low + high) / 2
-        low, high = (middle, high) if log_p_value(middle, freedom) > math.log(0.05) else (low, middle)
+        low, high = (middle, high) if log_p_value(middle, freedom) > math.log(alpha) else (low, middle)
     return low
