@@ -136,4 +136,61 @@ CALL test.drive(:'sid');
 SELECT test.give('{"round": 3}', '{1,3}');
 SELECT rounds FROM federated.privacy_spent WHERE session_id = :'sid';
 
+-- The region's noise protects only its own Islands: in a round's result, in the parent's model, and in its descendants
+SET client_min_messages = error;
+SET federated.island_timeout = '1h';
+SELECT test.workload('noisy', 0, 0) AS workload \gset
+UPDATE federated.heartbeats SET last_seen = now() - interval '2 seconds';
+SET application_name = 'fed/0.9.0';
+SELECT test.wake('ab') \gset
+SELECT test.outcome(role, format('SELECT federated_accept_workload(%s, 100, ''row'')', :workload))
+FROM unnest('{regress_a,regress_b}'::name[]) role;
+CREATE PROCEDURE test.train_family(config jsonb, model real[])
+LANGUAGE plpgsql
+AS $$
+DECLARE
+	workload CONSTANT bigint := federated_find_workload('noisy');
+	task CONSTANT jsonb := '{"workload": "noisy", "round": 1, "total_rounds": 1}'::jsonb
+		|| jsonb_build_object('session_id', gen_random_uuid());
+	session CONSTANT uuid := test.ask(task, '{0,0}', config) ->> 'session_id';
+	descendant uuid;
+BEGIN
+	PERFORM test.give(task, '{0,0}', config);
+	CALL test.drive(session);
+	PERFORM test.submit(i, session, 1, '{0.1,0.1}') FROM unnest('{a,b}'::text[]) i;
+	CALL test.drive(session);
+	PERFORM test.give(task || '{"kind": "evaluate"}', model, config);
+	CALL test.finish(session, '{0.1,0.1}');
+	PERFORM federated_import_model(workload, federated_export_model(workload));
+	descendant := test.start('descendant', workload, 1, config);
+	CALL test.finish(descendant, '{0.1,0.1}');
+	PERFORM federated_rollback(workload, 1);
+END
+$$;
+CALL test.train_family('{"dp_mode": "central", "dp_sigma": 4, "dp_delta": 1e-5, "min_participants": 2}', '{5,5}');
+CALL test.train_family('{"dp_mode": "record", "dp_sigma": 3.2, "min_participants": 2}', '{6,6}');
+SELECT test.start('unrelated', :workload, 1, '{"dp_sigma": 4, "dp_delta": 1e-5}') AS unrelated \gset
+CALL test.finish(:'unrelated', '{0.1,0.1}');
+CREATE VIEW test.claims AS
+SELECT v.version, s.name, g.unit, round(g.epsilon, 4) AS epsilon, g.scope,
+	   g.exceptions ~ 'parent coordinator' AS has_exception,
+	   ARRAY(SELECT place FROM (VALUES ('guarantee', g.statement), ('provenance', facts #>> '{privacy,statement}'),
+									   ('session', federated_session(s.id) #>> '{privacy,statement}'),
+									   ('card', federated_model_card(v.id)),
+									   ('file', convert_from(federated.export_header(v), 'UTF8'))) shown (place, text)
+			 WHERE regexp_count(text, 'only for the Islands of this region') = 1) AS limited_in
+FROM federated.model_versions v JOIN federated.sessions s ON s.id = (federated.full_version(v)).session_id,
+	 federated_statement(v.id) facts,
+	 jsonb_to_record(facts -> 'guarantee') g (unit text, epsilon numeric, scope text, statement text, exceptions text)
+WHERE v.workload_id = :workload AND v.round_no > 0;
+CREATE TABLE test.right_claims AS TABLE test.claims;
+TABLE test.right_claims ORDER BY version;
+SELECT federated_plan_session(:workload, 1, '{"dp_mode": "record", "dp_sigma": 3.2, "base_version": "9"}')
+	#>> '{notices,0}' AS notice;
+-- Release 0.9.0 stored no such limit
+UPDATE federated.model_versions
+SET provenance = regexp_replace(provenance::text, ' This holds only[^"]*', '')::jsonb
+	|| '{"software": {"federated": "0.9.0"}}';
+SELECT count(*) AS wrong FROM (TABLE test.claims EXCEPT TABLE test.right_claims) changed;
+
 DROP FUNCTION test.give(jsonb, real[], jsonb), test.answer(jsonb), test.ask(jsonb, real[], jsonb, text), test.upper(uuid);

@@ -35,9 +35,10 @@ export const evaluatorCount = (round: Round): number | null => round.evaluators?
 
 export function protectionWords(privacy: SessionPrivacy | null | undefined, isMasked: boolean): string {
   if (!privacy || !isPrivate(privacy) || privacy.insecure_seed) return isMasked ? 'with secure aggregation, but without differential privacy' : 'without differential privacy or secure aggregation';
-  const { epsilon, unit } = privacy.guarantee ?? {};
+  const { epsilon, unit, scope } = privacy.guarantee ?? {};
+  const limit = scope === 'region' ? ', in this region only' : '';
   const total =
-    epsilon == null ? 'no epsilon is claimed for the model' : `epsilon ${formatEpsilon(epsilon)} per ${unit}`;
+    epsilon == null ? 'no epsilon is claimed for the model' : `epsilon ${formatEpsilon(epsilon)} per ${unit}${limit}`;
   const level = `${isRecordLevel(privacy) ? 'record' : 'participant'}-level differential privacy (${total})`;
   return `with ${level}${isMasked ? ' and secure aggregation' : ''}`;
 }

@@ -208,6 +208,7 @@ export type SecaggHashes = Record<'base' | 'c0' | 'ctx' | 'sets', string | null>
 export interface Guarantee {
   unit: string | null;
   epsilon: number | null;
+  scope?: string | null;
   statement: string;
   exceptions: string[];
 }

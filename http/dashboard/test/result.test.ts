@@ -58,12 +58,13 @@ test('noise from a test seed is not called differential privacy', () => {
 });
 
 test('a model has the epsilon of its guarantee, never that of one session', () => {
-  const words = (mode: string, unit: string | null, epsilon: number | null) => {
-    const guarantee = { unit, epsilon, statement: '', exceptions: [] };
+  const words = (mode: string, unit: string | null, epsilon: number | null, scope = 'lineage') => {
+    const guarantee = { unit, epsilon, scope, statement: '', exceptions: [] };
     return protectionWords({ mode, statement: '', epsilon: 1, guarantee }, false);
   };
   assert.match(words('record', 'row', 2.991), /record-level .*\(epsilon 2\.991 per row\)/);
   assert.match(words('local', 'participant', 1.5), /participant-level .*\(epsilon 1\.5 per participant\)/);
+  assert.match(words('central', 'participant', 1.5, 'region'), /per participant, in this region only\)/);
   assert.match(words('central', null, null), /\(no epsilon is claimed for the model\)/);
 });
 

@@ -33,6 +33,8 @@ UPDATE federated.rounds r SET few_reports = r.few_reports;
 SELECT federated.count_earlier_rounds();
 SELECT federated.screen_earlier_sessions();
 SELECT federated.backfill_versions();
+UPDATE federated.model_versions v SET provenance = jsonb_set(v.provenance, '{privacy}', federated.corrected_privacy(v))
+WHERE v.provenance -> 'privacy' <> federated.corrected_privacy(v);
 
 -- It only writes functions of the HTTP interface.
 DROP FUNCTION federated.define_endpoint(text, text, text, text, text[], text, text);

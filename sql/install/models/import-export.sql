@@ -398,7 +398,8 @@ AS $$
 				  version.session_id::text, version.round_no::text, version.provenance ->> 'algorithm', version.provenance ->> 'participants',
 				  version.provenance ->> 'updates', version.provenance ->> 'samples',
 				  version.provenance ->> 'lost_sites',
-				  CASE WHEN NOT federated.is_simulation() THEN version.provenance ->> 'privacy' END,
+				  CASE WHEN NOT federated.is_simulation()
+					   THEN federated.corrected_privacy(export_header.version)::text END,
 				  -- The file of a version never changes, so that of an earlier release stays without its recipe.
 				  CASE WHEN version.provenance #>> '{software,federated}' !~ '^0[.][1-4][.]'
 					   THEN (federated.training_of(w, version.version)

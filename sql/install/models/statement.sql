@@ -196,7 +196,7 @@ AS $$
 		'held_out', version.held_out, 'creator_test', federated.creator_test(version.held_out) -> 'summary',
 		'guarantee', guarantee,
 		-- Clients before 0.9.0 print this statement as the version's guarantee.
-		'privacy', (version.provenance -> 'privacy') || federated.record_caveats(version)
+		'privacy', federated.corrected_privacy(version) || federated.record_caveats(version)
 			|| jsonb_build_object('statement', guarantee -> 'statement'),
 		'secure_aggregation', (SELECT federated.uses_secagg(s.config) FROM federated.sessions s WHERE s.id = (federated.full_version(version)).session_id))
 		|| federated.stated_columns(federated.training_of(w, version.version) -> 'options')

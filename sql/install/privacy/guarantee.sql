@@ -3,6 +3,48 @@
 -- Each stage of a lineage (models/version-islands.sql) has the privacy of its own session in its provenance, which
 -- outlasts the session. The functions here take these objects as "stages", the newest first.
 
+-- Every round of a region starts from a version that it has received, and only that version names the parent's session.
+CREATE OR REPLACE FUNCTION federated.privacy_stages(version_id bigint) RETURNS jsonb[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	lineage CONSTANT bigint[] := federated.lineage_stages(version_id);
+BEGIN
+	RETURN ARRAY(
+		SELECT coalesce(nullif(v.provenance -> 'privacy', 'null'), '{}') || jsonb_build_object(
+			'version', v.version, 'regional', v.provenance ? 'upper_session' OR parent.provenance ? 'upper_session')
+		FROM federated.model_versions v JOIN federated.model_versions parent ON parent.id = v.parent_id
+		WHERE v.id = ANY (lineage) ORDER BY v.id DESC);
+END
+$$;
+COMMENT ON FUNCTION federated.privacy_stages(bigint) IS
+	'List the privacy of the sessions in a version''s lineage, the newest first';
+
+CREATE OR REPLACE FUNCTION federated.session_stages(session federated.sessions, privacy jsonb DEFAULT '{}')
+RETURNS jsonb[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN array_prepend(privacy || jsonb_build_object('regional', session.upper_session IS NOT NULL),
+						 federated.privacy_stages(session.base_version_id));
+END
+$$;
+COMMENT ON FUNCTION federated.session_stages(federated.sessions, jsonb) IS
+	'List the stages of a version that a session would make with this privacy';
+
+CREATE OR REPLACE FUNCTION federated.region_caveat(stages jsonb[]) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ' This holds only for the Islands of this region. The model also contains weights from the parent'
+		' coordinator, for whose other Islands nothing is claimed.'
+	WHERE to_jsonb(stages) @> '[{"regional": true}]'
+$$;
+COMMENT ON FUNCTION federated.region_caveat(jsonb[]) IS
+	'Return the sentences that limit a statement to a region, or NULL if no stage has a parent coordinator''s weights';
+
 CREATE OR REPLACE FUNCTION federated.no_guarantee(statement text) RETURNS jsonb
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -12,14 +54,18 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.no_guarantee(text) IS 'Return the guarantee of a version that has no epsilon';
 
-CREATE OR REPLACE FUNCTION federated.unprotected_lineage(version integer, unit text) RETURNS text
+CREATE OR REPLACE FUNCTION federated.unprotected_lineage(stages jsonb[]) RETURNS text
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format('it continues version %s, whose lineage has a session without %s', version,
+	SELECT format('it continues version %s, whose lineage has a session without %s', stages[2] -> 'version',
 				  CASE unit WHEN 'participant' THEN 'participant-level noise' ELSE 'record-level noise per ' || unit END)
+	FROM (SELECT stages[1] ->> 'unit') newest (unit)
+	WHERE EXISTS (SELECT FROM unnest(stages) s
+				  WHERE s ->> 'unit' IS DISTINCT FROM unit OR s @> '{"insecure_seed": true}')
 $$;
-COMMENT ON FUNCTION federated.unprotected_lineage(integer, text) IS 'Say why a version has no epsilon for a unit';
+COMMENT ON FUNCTION federated.unprotected_lineage(jsonb[]) IS
+	'Say why some stages have no epsilon for the unit of the newest, or return NULL if they have one';
 
 CREATE OR REPLACE FUNCTION federated.session_only_statement(workload_id bigint, reason text, unit text, epsilon float8,
 															delta float8) RETURNS text
@@ -37,7 +83,7 @@ $$;
 COMMENT ON FUNCTION federated.session_only_statement(bigint, text, text, float8, float8) IS
 	'State that only the last session of a lineage has an epsilon';
 
-CREATE OR REPLACE FUNCTION federated.record_guarantee(version federated.model_versions, stages jsonb[]) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.record_guarantee(workload_id bigint, stages jsonb[]) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -48,7 +94,9 @@ DECLARE
 	unit text;
 BEGIN
 	IF scope = 'lineage' THEN
-		epsilon := federated.lineage_epsilon(to_jsonb(stages));
+		SELECT (federated.compose_privacy(array_agg(federated.record_cost(s, (s -> 'rounds')::bigint)
+													ORDER BY place DESC), delta)).epsilon INTO epsilon
+		FROM unnest(stages) WITH ORDINALITY u (s, place) WHERE (s -> 'rounds')::bigint > 0;
 	ELSE
 		epsilon := stages[1] ->> 'workload_epsilon';
 		-- That total includes sessions outside the lineage. Only the stored statement says which unit they had.
@@ -56,13 +104,12 @@ BEGIN
 			stages[1] := stages[1] - 'conversations';
 		END IF;
 	END IF;
-	unit := federated.stated_unit(version.workload_id, stages);
+	unit := federated.stated_unit(workload_id, stages);
 	RETURN jsonb_build_object('unit', unit, 'epsilon', epsilon, 'delta', delta, 'scope', scope,
-		'statement', federated.record_sentence(version.workload_id, unit, epsilon, delta, scope),
-		'exceptions', federated.record_exceptions(version.id));
+		'statement', federated.record_sentence(workload_id, unit, epsilon, delta, scope), 'exceptions', '[]'::jsonb);
 END
 $$;
-COMMENT ON FUNCTION federated.record_guarantee(federated.model_versions, jsonb[]) IS
+COMMENT ON FUNCTION federated.record_guarantee(bigint, jsonb[]) IS
 	'Return the guarantee of a version whose stages all have record-level privacy for one unit';
 
 CREATE OR REPLACE FUNCTION federated.compose_stages(stages jsonb[], OUT epsilon float8, OUT delta float8)
@@ -113,19 +160,47 @@ $$;
 COMMENT ON FUNCTION federated.participant_guarantee(jsonb[]) IS
 	'Return the guarantee of a version whose stages all have central, local or distributed noise';
 
+CREATE OR REPLACE FUNCTION federated.stages_guarantee(workload_id bigint, stages jsonb[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	reason CONSTANT text := federated.unprotected_lineage(stages);
+	caveat CONSTANT text := federated.region_caveat(stages);
+	guarantee jsonb;
+BEGIN
+	IF reason IS NOT NULL THEN
+		guarantee := federated.no_guarantee(federated.session_only_statement(
+			workload_id, reason, federated.stated_unit(workload_id, stages[:1]),
+			(stages[1] ->> 'epsilon')::float8, (stages[1] ->> 'delta')::float8));
+	ELSIF stages[1] ->> 'unit' = 'participant' THEN
+		guarantee := federated.participant_guarantee(stages);
+	ELSE
+		guarantee := federated.record_guarantee(workload_id, stages);
+	END IF;
+	IF caveat IS NULL THEN
+		RETURN guarantee;
+	END IF;
+	RETURN guarantee || jsonb_build_object(
+		'scope', CASE WHEN reason IS NULL THEN 'region' END,
+		'statement', (guarantee ->> 'statement') || caveat,
+		'exceptions', (guarantee -> 'exceptions') || jsonb_build_array(
+			'everything else in the parent coordinator''s model, such as the updates of its other Islands, or of this'
+			' region in sessions outside this version''s lineage'));
+END
+$$;
+COMMENT ON FUNCTION federated.stages_guarantee(bigint, jsonb[]) IS
+	'Return the guarantee of stages whose newest has noise, without the exceptions of record-level privacy';
+
 CREATE OR REPLACE FUNCTION federated.guarantee(version federated.model_versions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	lineage CONSTANT bigint[] := federated.lineage_stages(version.id);
-	stages jsonb[];
-	numbers integer[];
-	unit text;
+	stages CONSTANT jsonb[] := federated.privacy_stages(version.id);
+	unit CONSTANT text := stages[1] ->> 'unit';
+	guarantee jsonb;
 BEGIN
-	SELECT array_agg(v.provenance -> 'privacy' ORDER BY v.id DESC), array_agg(v.version ORDER BY v.id DESC)
-	INTO stages, numbers FROM federated.model_versions v WHERE v.id = ANY (lineage) AND v.parent_id IS NOT NULL;
-	unit := stages[1] ->> 'unit';
 	IF federated.is_simulation() THEN
 		RETURN federated.no_guarantee('This training was simulated: no privacy guarantee. One machine had all the data,'
 									  ' and no privacy ledger was charged.');
@@ -135,21 +210,44 @@ BEGIN
 		RETURN federated.no_guarantee(federated.noiseless_statement(version));
 	ELSIF stages[1] @> '{"insecure_seed": true}' THEN
 		RETURN federated.no_guarantee(federated.privacy_said(NULL, NULL, NULL, NULL, insecure_seed => true));
-	ELSIF EXISTS (SELECT FROM unnest(stages) s
-				  WHERE s ->> 'unit' IS DISTINCT FROM unit OR s @> '{"insecure_seed": true}') THEN
-		RETURN federated.no_guarantee(federated.session_only_statement(version.workload_id,
-			federated.unprotected_lineage(numbers[2], unit), federated.stated_unit(version.workload_id, stages[:1]),
-			(stages[1] ->> 'epsilon')::float8, (stages[1] ->> 'delta')::float8))
-			|| jsonb_build_object('exceptions',
-				CASE unit WHEN 'participant' THEN '{}' ELSE federated.record_exceptions(version.id) END);
-	ELSIF unit = 'participant' THEN
-		RETURN federated.participant_guarantee(stages);
 	END IF;
-	RETURN federated.record_guarantee(version, stages);
+	guarantee := federated.stages_guarantee(version.workload_id, stages);
+	IF unit = 'participant' THEN
+		RETURN guarantee;
+	END IF;
+	RETURN jsonb_set(guarantee, '{exceptions}',
+					 to_jsonb(federated.record_exceptions(version.id)) || (guarantee -> 'exceptions'));
 END
 $$;
 COMMENT ON FUNCTION federated.guarantee(federated.model_versions) IS
 	'Return the unit, epsilon, delta, scope, statement and exceptions of a version''s differential privacy';
+
+-- Releases before 0.10.0 stored totals that began anew at each import, and did not limit a region's statement. Their
+-- rows can still arrive in a dump. All others stay as they are, so that their exported files keep their bytes.
+CREATE OR REPLACE FUNCTION federated.corrected_privacy(version federated.model_versions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	privacy CONSTANT jsonb := nullif(version.provenance -> 'privacy', 'null');
+	stages jsonb[];
+	caveat text;
+BEGIN
+	IF privacy IS NULL OR version.provenance #>> '{software,federated}' !~ '^0[.][1-9][.]' THEN
+		RETURN privacy;
+	END IF;
+	stages := federated.privacy_stages(version.id);
+	caveat := federated.region_caveat(stages);
+	IF jsonb_array_length(nullif(privacy -> 'lineage', 'null')) < cardinality(stages) THEN
+		RETURN privacy || federated.lineage_totals(version.workload_id, stages);
+	ELSIF strpos(privacy ->> 'statement', caveat) = 0 THEN
+		RETURN privacy || jsonb_build_object('statement', (privacy ->> 'statement') || caveat);
+	END IF;
+	RETURN privacy;
+END
+$$;
+COMMENT ON FUNCTION federated.corrected_privacy(federated.model_versions) IS
+	'Return the privacy in a version''s provenance, corrected if an earlier release claimed too much';
 
 CREATE OR REPLACE FUNCTION federated.import_statement(version federated.model_versions) RETURNS text
 LANGUAGE sql STABLE
@@ -180,14 +278,16 @@ CREATE OR REPLACE FUNCTION federated.session_caveat(session federated.sessions) 
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	stages CONSTANT jsonb[] := federated.session_stages(session);
 BEGIN
-	RETURN CASE WHEN federated.previous_stage(session.base_version_id) IS NULL THEN '' ELSE
+	RETURN concat(CASE WHEN cardinality(stages) > 1 THEN
 		' This covers only what the session adds to its base version. The model card has the guarantee of the model.'
-	END;
+	END, federated.region_caveat(stages));
 END
 $$;
 COMMENT ON FUNCTION federated.session_caveat(federated.sessions) IS
-	'Return the sentences that limit a participant-level statement to its session, if its base has a history';
+	'Return the sentences that limit a participant-level statement to its session and its region, where they apply';
 
 CREATE OR REPLACE FUNCTION federated.result_guarantee(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE

@@ -161,65 +161,18 @@ COMMENT ON FUNCTION federated.unable_islands_notice(federated.sessions) IS
 
 -- The guarantee
 
--- Each version stores the whole list, because the sessions of its ancestors may be deleted.
-CREATE OR REPLACE FUNCTION federated.record_lineage(session federated.sessions, rounds bigint) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.lineage_totals(workload_id bigint, stages jsonb[]) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT CASE WHEN base.source_id IS NULL THEN '[]'
-				WHEN base.provenance #> '{privacy,unit}' = plan -> 'unit'
-				THEN nullif(base.provenance #> '{privacy,lineage}', 'null') END
-		|| jsonb_build_array(plan - '{scope,unit,epsilon_budget}'::text[] || jsonb_build_object('rounds', rounds))
-	FROM federated.model_versions base, LATERAL (SELECT session.config -> 'dp_record') s (plan)
-	WHERE base.id = session.base_version_id
+	SELECT jsonb_build_object('lineage_epsilon', guarantee -> 'epsilon', 'statement', guarantee -> 'statement',
+		'lineage', (SELECT jsonb_agg(stage - '{scope,unit,mode,epsilon,epsilon_budget,statement,lineage,lineage_epsilon,
+											   version,regional}'::text[] ORDER BY place DESC)
+					FROM unnest(stages) WITH ORDINALITY s (stage, place) WHERE guarantee ->> 'unit' IS NOT NULL))
+	FROM federated.stages_guarantee(workload_id, stages) guarantee
 $$;
-COMMENT ON FUNCTION federated.record_lineage(federated.sessions, bigint) IS
-	'List the noise and rounds of all sessions behind the version that a session makes in so many rounds; NULL if one'
-	' of them did not protect the same unit';
-
-CREATE OR REPLACE FUNCTION federated.lineage_epsilon(lineage jsonb) RETURNS float8
-LANGUAGE sql STABLE STRICT
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT (federated.compose_privacy(array_agg(federated.record_cost(plan, (plan -> 'rounds')::bigint)),
-									  coalesce(min((plan -> 'delta')::float8), 1e-5))).epsilon
-	FROM jsonb_array_elements(lineage) plan WHERE (plan -> 'rounds')::bigint > 0
-$$;
-COMMENT ON FUNCTION federated.lineage_epsilon(jsonb) IS 'Return the total epsilon of a result of record_lineage()';
-
-CREATE OR REPLACE FUNCTION federated.unprotected_base(session federated.sessions) RETURNS text
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT federated.unprotected_lineage(v.version, session.config #>> '{dp_record,unit}')
-	FROM federated.model_versions v WHERE v.id = session.base_version_id
-$$;
-COMMENT ON FUNCTION federated.unprotected_base(federated.sessions) IS
-	'Say why the versions of a session have no epsilon, if record_lineage() is NULL';
-
-CREATE OR REPLACE FUNCTION federated.lineage_guarantee(session federated.sessions, rounds bigint) RETURNS jsonb
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	plan CONSTANT jsonb := session.config -> 'dp_record';
-	lineage CONSTANT jsonb := federated.record_lineage(session, rounds);
-	total CONSTANT float8 := federated.lineage_epsilon(lineage);
-	delta CONSTANT float8 := plan ->> 'delta';
-	statement text;
-BEGIN
-	IF rounds > 0 AND lineage IS NULL THEN
-		statement := federated.session_only_statement(session.workload_id, federated.unprotected_base(session),
-			federated.stated_unit(session.workload_id, ARRAY[plan]), federated.record_epsilon(plan, rounds), delta);
-	ELSIF rounds > 0 THEN
-		statement := federated.record_sentence(
-			session.workload_id, federated.total_unit(session), total, delta, 'lineage');
-	END IF;
-	RETURN jsonb_build_object('lineage', lineage, 'lineage_epsilon', total, 'statement', statement);
-END
-$$;
-COMMENT ON FUNCTION federated.lineage_guarantee(federated.sessions, bigint) IS
-	'Return the guarantee after so many rounds of a session that chooses record-level privacy';
+COMMENT ON FUNCTION federated.lineage_totals(bigint, jsonb[]) IS
+	'Return the guarantee of some stages as the keys lineage, lineage_epsilon and statement of a session''s privacy';
 
 -- A deleted session is known only by the versions that it published.
 CREATE OR REPLACE FUNCTION federated.noiseless_sessions(workload federated.workloads) RETURNS bigint
@@ -259,19 +212,23 @@ AS $$
 DECLARE
 	plan CONSTANT jsonb := session.config -> 'dp_record';
 	epsilon CONSTANT float8 := plan -> 'epsilon_budget';
-	lineage CONSTANT jsonb := federated.record_lineage(session, (plan -> 'rounds')::bigint);
-	total CONSTANT float8 := CASE WHEN jsonb_array_length(lineage) > 1 THEN federated.lineage_epsilon(lineage) END;
+	stages CONSTANT jsonb[] := federated.session_stages(session, plan);
+	reason CONSTANT text := federated.unprotected_lineage(stages);
+	guarantee CONSTANT jsonb :=
+		CASE WHEN cardinality(stages) > 1 THEN federated.stages_guarantee(session.workload_id, stages) END;
+	total CONSTANT float8 := guarantee ->> 'epsilon';
 BEGIN
 	RETURN NEXT federated.message('epsilon_share', concat(
 		format('this session spends record-level epsilon %s, with dp_sigma %s; the protected unit is %s',
 			   federated.short_bound(epsilon), plan -> 'noise_multiplier', federated.unit_text(session)),
 		'; with the earlier sessions of its lineage, the model will have epsilon ' || federated.short_bound(total)
-			|| CASE WHEN federated.total_unit(session) = federated.planned_unit(plan) THEN '' ELSE ' per row' END,
+			|| CASE WHEN guarantee ->> 'unit' = federated.planned_unit(plan) THEN '' ELSE ' per row' END
+			|| CASE guarantee ->> 'scope' WHEN 'region' THEN ' for the Islands of this region' ELSE '' END,
 		' (' || federated.privacy_warning(greatest(epsilon, total), NULL) || '; raise dp_sigma or set epsilon_budget)'));
-	IF lineage IS NULL THEN
+	IF reason IS NOT NULL THEN
 		RETURN NEXT federated.message('unprotected_base', format(
-			'the model will have no epsilon: %s. Set base_version to an imported version, such as 1',
-			federated.unprotected_base(session)));
+			'the model will have no epsilon: %s. Set base_version to a version that no session has trained, such as 1',
+			reason));
 	END IF;
 	RETURN QUERY
 	SELECT n FROM federated.unable_islands_notice(session) n WHERE n IS NOT NULL

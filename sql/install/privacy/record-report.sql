@@ -138,7 +138,8 @@ AS $$
 		'a person with several rows, unless the unit is a person; and a person at several sites, whose epsilons add up',
 		'any use of the same data without epsilon, such as another workload or a model tuned at a site']
 		|| ARRAY(SELECT format('in particular the imported version %s, from which this model starts', a.version)
-				 FROM federated.ancestry(version_id) a WHERE a.session_id IS NULL AND a.version > 1)
+				 FROM unnest(federated.lineage_stages(version_id)) stage, federated.get_version(stage) a
+				 WHERE a.parent_id IS NULL AND a.version > 1 ORDER BY a.version)
 		|| (SELECT federated.chosen_exceptions(v)
 			FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
 			WHERE v.id = version_id AND w.training -> 'privacy' IS NULL)
@@ -167,22 +168,25 @@ AS $$
 DECLARE
 	plan CONSTANT jsonb := session.config -> 'dp_record';
 	rounds CONSTANT bigint := federated.charged_rounds(session.id);
+	spent CONSTANT jsonb := plan - 'learning_rate' || jsonb_build_object('mode', 'record', 'rounds', rounds,
+		'epsilon', CASE rounds WHEN 0 THEN 0 ELSE federated.record_epsilon(plan, rounds) END);
+	stages CONSTANT jsonb[] := federated.session_stages(session, spent);
 	total float8;
-	guarantee jsonb;
+	totals jsonb;
 BEGIN
 	IF federated.chooses_record_privacy(session.config) THEN
-		guarantee := federated.lineage_guarantee(session, rounds);
+		totals := federated.lineage_totals(session.workload_id, stages);
 	ELSE
 		total := federated.workload_epsilon(session.workload_id, NULL);
 		SELECT jsonb_build_object('workload_epsilon', total, 'workload_budget', w.training #> '{privacy,epsilon}',
-			'statement', CASE WHEN rounds > 0 THEN federated.record_sentence(session.workload_id,
-				federated.total_unit(session), total, (plan -> 'delta')::float8, 'workload') END)
-		INTO guarantee FROM federated.workloads w WHERE w.id = session.workload_id;
+			'statement', concat(federated.record_sentence(session.workload_id, federated.total_unit(session), total,
+				(plan -> 'delta')::float8, 'workload'), federated.region_caveat(stages)))
+		INTO totals FROM federated.workloads w WHERE w.id = session.workload_id;
 	END IF;
-	RETURN plan - 'learning_rate' || guarantee || jsonb_build_object(
-		'mode', 'record', 'rounds', rounds,
-		'epsilon', CASE rounds WHEN 0 THEN 0 ELSE federated.record_epsilon(plan, rounds) END,
-		'statement', coalesce(guarantee ->> 'statement', 'Nothing has been released yet.'));
+	IF rounds = 0 THEN
+		totals := totals || '{"statement": "Nothing has been released yet."}';
+	END IF;
+	RETURN spent || totals;
 END
 $$;
 COMMENT ON FUNCTION federated.record_provenance(federated.sessions) IS

@@ -65,16 +65,11 @@ AS $$
 	WITH charged (plan) AS (
 		SELECT session.config -> 'dp_record'
 		UNION ALL
-		SELECT earlier FROM jsonb_array_elements(federated.record_lineage(session, 0)) earlier
-		WHERE federated.chooses_record_privacy(session.config) AND (earlier -> 'rounds')::bigint > 0
-		UNION ALL
-		SELECT c.plan FROM federated.record_charges c
-		WHERE NOT federated.chooses_record_privacy(session.config)
-		  AND c.workload_id = session.workload_id AND c.rounds > 0)
+		SELECT c.plan FROM federated.record_charges c WHERE c.workload_id = session.workload_id AND c.rounds > 0)
 	SELECT federated.stated_unit(session.workload_id, array_agg(plan)) FROM charged
 $$;
 COMMENT ON FUNCTION federated.total_unit(federated.sessions) IS
-	'Return the unit that all charges of a session''s lineage or workload protect';
+	'Return the unit that all charges of a session''s workload protect';
 
 CREATE OR REPLACE FUNCTION federated.conversation_exceptions(version_id bigint) RETURNS text[]
 LANGUAGE sql STABLE
