@@ -44,7 +44,8 @@ def test_the_screen(joined: Clinic, tmp_path: Path) -> None:
     for phrase in (
         "administrators can read your updates, unless a session uses secure aggregation",
         "You may be the only site in a session",
-        "The model is shared with the workload's owner, a session's creator, the administrators and the other sites",
+        screen.AUDIENCE,
+        "Anyone who gets the model can pass it on",
         "Models can memorise",
         "Local epochs: at most 10 in a round",
         "Secure aggregation: not guaranteed; each session decides",

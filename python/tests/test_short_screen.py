@@ -46,6 +46,7 @@ def checked_screen(idle, monkeypatch):
         assert len(opening) <= 15 and opening[0].startswith("Workload") and "fed leave" in opening[-1]
         assert len(starting("Noise: |Secure aggregation: ", opening)) == 2
         assert starting("Sent |Also sent", opening) == starting("Sent |Also sent", full)
+        assert screen.AUDIENCE in "\n".join(opening) and screen.AUDIENCE in "\n".join(full)
         for content in sent.contents:
             assert content.label in starting(f"Sent {sent.occasion(content)}: ", opening)[0]
             assert content.share or (content.note or "") in " ".join(short)

@@ -38,6 +38,12 @@ SMALL_SPLIT = 1000
 LONG_COMPARISON_SECONDS = 3600
 # A checkpoint has the weights and two moments, and exists twice while it is replaced. A task and tuning add the rest.
 WORKING_COPIES = 12
+# test_audience.py compares this sentence with the privileges of the coordinator's roles.
+AUDIENCE = (
+    "Viewers and auditors can see what you report and when,\n"
+    "other sites can get the model, and the administrators, the workload's owner and anyone who may start a session"
+    " can do both."
+)
 
 
 def offer(invitation: Mapping[str, Any]) -> str:
@@ -117,12 +123,12 @@ def scope(settings: Settings) -> Iterator[str]:
 def audience(sent: Sent) -> Iterator[str]:
     """Say in two lines who sees what is sent."""
     if not sent.has("weights"):
-        yield "You join only to validate, and send neither rows nor weights."
+        opening = "You join only to validate, and send neither rows nor weights."
     elif "secure_aggregation" in sent.gate.rules.get("require", ()):
-        yield "Your rows are not sent. The coordinator sees only the sum of the sites' updates, and all get the model."
+        opening = "Your rows are not sent. The coordinator sees only the sum of the sites' updates."
     else:
-        yield "Your rows are not sent. The coordinator can see your updates. The owner and other sites get the model."
-    yield "A session's creator and the coordinator's administrators and viewers can see what you report, and when."
+        opening = "Your rows are not sent. The coordinator can see your updates."
+    yield from f"{opening} {AUDIENCE}".split("\n")
 
 
 def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
@@ -295,9 +301,7 @@ def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
             yield detail(
                 "You may be the only site in a session. In that case, the session's model reveals your update."
             )
-    yield detail(
-        "The model is shared with the workload's owner, a session's creator, the administrators and the other sites."
-    )
+    yield detail("Anyone who gets the model can pass it on, for example to a parent coordinator and its sites.")
     if settings.is_always_noisy:
         yield f"Models can memorise. The noise limits what anybody can learn about one {unit_word(settings)}."
     else:
