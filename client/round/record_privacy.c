@@ -30,21 +30,23 @@ static bool
 check_terms(json_t *terms, FedError *err)
 {
 	double		epsilon, site_epsilon, delta, rate, learning_rate, clip_norm;
+	double		own_epsilon = DBL_MAX;
 	const char *cap_file, *cap_dataset;
 	const char *unit, *ledger, *dataset, *workload, *by;
 	int			steps;
 	json_error_t why;
 
 	if (json_unpack_ex(terms, &why, JSON_STRICT,
-					   "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s, s:s, s?s, s?{s:s, s:s}}",
+					   "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s, s:s, s?s, s?F, s?{s:s, s:s}}",
 					   "epsilon", &epsilon, "delta", &delta,
 					   "unit", &unit, "sampling_rate", &rate, "steps", &steps, "learning_rate", &learning_rate, "clip_norm", &clip_norm,
 					   "ledger", &ledger, "site_epsilon", &site_epsilon, "dataset", &dataset, "workload", &workload,
-					   "by", &by,
+					   "by", &by, "own_epsilon", &own_epsilon,
 					   "cap", "file", &cap_file, "dataset", &cap_dataset) != 0)
 		return fed_error_set(err, FED_ERR_USAGE, OPTION " is invalid: %s (required keys: \"ledger\" and all keys of the workload's"
-							 " \"privacy\" object; optional keys: \"site_epsilon\", \"dataset\" and \"workload\")", why.text);
-	return (epsilon > 0 && site_epsilon > 0 && delta > 0 && delta <= FED_SITE_DELTA && rate > 0 &&
+							 " \"privacy\" object; optional keys: \"site_epsilon\", \"own_epsilon\", \"dataset\" and"
+							 " \"workload\")", why.text);
+	return (epsilon > 0 && site_epsilon > 0 && own_epsilon > 0 && delta > 0 && delta <= FED_SITE_DELTA && rate > 0 &&
 			rate <= 1 && steps > 0 && learning_rate > 0 && clip_norm > 0) ||
 		fed_error_set(err, FED_ERR_USAGE, "the numbers in " OPTION " must be above 0, \"delta\" at most 1e-5, and \"sampling_rate\" at most 1");
 }

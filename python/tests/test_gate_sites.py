@@ -3,6 +3,7 @@
 # ruff: noqa: F811 - the tests take imported fixtures
 import json
 import re
+import signal
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -11,10 +12,11 @@ from sites import SETTINGS_OF_0_3_0, keep_only
 from support.coordinator import token
 from support.site import COLUMNS, FED, UPDATES, clinic, idle, journalled, patients, sites  # noqa: F401 - fixtures
 from support.waiting import status_of
+from test_privacy_reservations import TERMS
 
 import federated
 from federated._client.invitations import create_invitation
-from federated._site.budget import ledger
+from federated._site.budget import accounts, ledger
 from federated._site.gate import Gate
 from federated._site.site import open_site
 
@@ -155,6 +157,37 @@ def test_a_site_that_requires_record_noise_sends_nothing_else(sites):
     run = sites.start(1, **RECORD | {"epsilon_budget": 3})
     sites.until(lambda: status_of(run) == "failed")
     assert "budget for all workloads" in run.document["participants"][0]["reason"] and not sites.received(run)
+
+
+def test_an_island_keeps_its_own_limit_after_another_has_raised_the_cap(sites):
+    for name, epsilon in (("gate-heart", 2), ("gate-kidney", 8)):
+        sites.workload = name
+        sites.owner.creator.create(name, "table", columns=COLUMNS, target="ill", epsilon=6)
+        sites.join(name, f"--max-epsilon={epsilon}")
+        (process := sites.processes.pop()).send_signal(signal.SIGKILL)
+        process.wait()
+    screen = sites.log("gate-kidney").read_text()
+    assert "would also change the cap of gate-heart from 2 to 8. Its own workload stays limited to 2" in screen
+    sites.launch(name := "gate-heart", "join", "--resume", name, "--yes", "--max-epsilon=2")
+    assert "may spend 8, which gate-kidney has set" in sites.log(name).read_text()
+    sites.workload = name
+    run = sites.start(1, epsilon_budget=4)
+    sites.until(lambda: status_of(run) == "failed")
+    assert "own limit" in run.document["participants"][0]["reason"] and not ledger.entries()
+    sites.train(1, epsilon_budget=2)
+    (status,) = json.loads(sites.owner.fed("status", name, "--json"))
+    assert [status["privacy"][key] for key in ("own_epsilon", "epsilon", "site_epsilon")] == [2, 6, 8]
+    assert "you have approved 2 in total" in " ".join(status["messages"])
+
+
+@pytest.mark.parametrize(("options", "limit"), [((), 2), (("--max-epsilon=4",), 4)], ids=["stored", "new"])
+def test_a_gained_epsilon_keeps_the_limit(idle, options, limit):
+    idle.fed("join", *idle.invitation(), "--yes", "--max-epsilon=2")
+    private = {**idle.training, "privacy": {**TERMS, "epsilon": 6}}
+    idle.creator.way.call("set_training", workload_id=idle.creator.workload(idle.name), training=private)
+    idle.fed("join", "--resume", idle.name, "--accept-changes", *options)
+    terms = accounts.terms(idle.site.settings, "")
+    assert terms["own_epsilon"] == terms["site_epsilon"] == idle.site.settings.own_epsilon == limit
 
 
 def test_status_begins_with_the_guarantee_of_the_model_in_use(sites):

@@ -10,7 +10,7 @@ import pytest
 from conftest import add_island
 from support.waiting import has_ended, until
 
-from federated import _program
+from federated import FederatedError, _program
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 TERMS = {"epsilon": 3, "delta": 1e-5, "unit": "row", "sampling_rate": 0.2, "steps": 10}
@@ -134,6 +134,39 @@ def test_one_island_without_budget_declines_before_key_agreement_lets_the_others
     until(lambda: any("--max-epsilon" in (one["reason"] or "") for one in run.document["participants"]))
     run.cancel()
     assert_free(run)
+
+
+def test_an_islands_own_limit_bounds_only_its_own_workload_also_after_a_kill(machine):
+    first, second = machine.workload(), machine.workload()
+    limited = machine.island(first, site_epsilon=50, own_epsilon=2)
+    machine.island(second, site_epsilon=50)
+    refused = machine.session(first)
+    assert "own limit for this workload (epsilon 2)" in ended(refused)["reason"]
+    assert_free(refused)
+    assert ended(machine.session(second))["status"] == "completed"
+    Path(f"{limited}.held").touch()
+    run = machine.session(first, epsilon_budget=2)
+    until(Path(f"{limited}.training").exists)
+    machine.kill(limited)
+    Path(f"{limited}.held").unlink()
+    machine.start(limited)
+    assert ended(run)["status"] == "completed"
+    assert "own limit" in ended(machine.session(first, epsilon_budget=0.5))["reason"]
+    assert len(charges(limited)) == 4 and charges()[-1]["workload_spent"] <= 2 < 3 < charges()[-1]["site_spent"]
+
+
+def test_an_island_takes_no_share_of_a_session_beyond_its_own_limit(machine):
+    workload = machine.workload()
+    limited, other = machine.island(workload, own_epsilon=1), machine.island(workload)
+    assert ended(machine.session(workload))["status"] == "completed"
+    assert (len(charges(limited)), len(charges(other))) == (0, 4)
+
+
+@pytest.mark.parametrize("value", [0, -1, "2", None])
+def test_an_own_limit_is_a_positive_number(value, tmp_path):
+    terms = {**TERMS, "ledger": str(tmp_path / "ledger"), "own_epsilon": value}
+    with pytest.raises(FederatedError, match="--record-privacy"):
+        _program.run("island", "budget", json.dumps(terms))
 
 
 # One round of the first session and all of the second cost 3.3, and both sessions 4.3.

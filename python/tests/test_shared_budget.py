@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 
 import numpy as np
@@ -28,6 +29,7 @@ from federated._site.settings import Budget, Tenancy
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 TABLE = {"recipe": "table"}
 PERSONS = {**TABLE, "options": {"group": "patient"}}
+PRIVATE = {**TABLE, "privacy": {**TERMS, "epsilon": 6}}
 RECORD = {"dp_mode": "record", "epsilon_budget": 3}
 CHARGE_OF_0_7_0 = {"workload": "", "session_id": "s", "round": 1, "unit": "row", "dataset": ""}
 CHARGE_OF_0_7_0 |= {"noise_multiplier": 2.0, "sampling_rate": 0.2, "steps": 10}
@@ -72,19 +74,71 @@ def test_a_unit_keeps_a_cap_of_its_own():
     assert (caps.limit(rows.settings), caps.limit(persons.settings)) == (3, 5)
 
 
+def restart(site, epsilon):
+    site.settings = apply_options(site.settings, {"--max-epsilon": epsilon}, {})
+    caps.save_and_tell(site)
+    site.save()
+    return caps.limit(site.settings)
+
+
 @pytest.mark.parametrize("training", [TABLE, {**TABLE, "privacy": TERMS}])
 def test_only_a_new_value_moves_a_cap(training, capsys):
     first, second = joined("first", 8, training=training), joined("second", 2, training=training)
-
-    def restart(site, epsilon):
-        site.settings = apply_options(site.settings, {"--max-epsilon": epsilon}, {})
-        caps.save_and_tell(site)
-        site.save()
-        return caps.limit(site.settings)
-
     assert restart(first, 8) == 2 and "--max-epsilon 2 of second also caps first" in " ".join(description(first))
     assert restart(first, 7) == 7 and "the cap of second from 2 to 7" in capsys.readouterr().out
     assert restart(second, 2) == 7 and "also caps" not in " ".join(description(first) + description(second))
+    assert "may spend 7, which first has set" in " ".join(description(second))
+
+
+def enforced_limit(settings):
+    """Return the most that fed lets the site's own workload spend, whatever the shared cap."""
+    if terms := accounts.terms(settings, ""):
+        return terms.get("own_epsilon", terms["epsilon"])
+    return Gate(settings).rules["record_epsilon"]
+
+
+@pytest.mark.parametrize("training", [TABLE, PRIVATE], ids=["sessions", "workloads"])
+def test_no_sequence_of_restarts_lets_a_value_pass_in_silence(training):
+    for starts in product(product("ab", (2, 5)), repeat=3):
+        shutil.rmtree(root(), ignore_errors=True)
+        sites = {name: joined(name, 3, training=training) for name in "ab"}
+        own, cap = dict.fromkeys(sites, 3), 3
+        for name, value in starts:
+            site, other = sites[name], "b" if name == "a" else "a"
+            new = cap if value == own[name] else value
+            site.settings = apply_options(site.settings, {"--max-epsilon": value}, {})
+            named = [effect.partition(".")[0] for effect in caps.effects_on_peers(site)]
+            assert named == ([f"the cap of {other} from {cap} to {new}"] if new != cap else []), starts
+            site.settings = caps.save_limit(site.settings)
+            site.save()
+            own[name], cap = value, new
+            for one in sites.values():
+                assert (enforced_limit(one.settings), caps.limit(one.settings)) == (own[one.name], cap), starts
+                figures = set(re.findall(r"\d", " ".join(describe.at_start(one))))
+                assert figures == ({str(cap), str(own[one.name])} if cap != own[one.name] else set()), starts
+
+
+def test_a_proposal_names_the_islands_of_another_unit_but_not_of_other_data():
+    rows, _, _ = joined("rows", 3, "ward"), joined("persons", None, "ward", training=PERSONS), joined("lab", 4, "lab")
+    rows.settings = apply_options(rows.settings, {"--max-epsilon": 6}, {})
+    before = snapshot(root())
+    assert caps.effects_on_peers(rows) == ["the cap of persons from 3 to 6"] and snapshot(root()) == before
+
+
+def test_each_tenant_gets_the_own_limit():
+    site, _ = joined("shops", 2, training=PRIVATE, tenants=Tenancy("00", 5, "shop")), joined("b", 9, training=PRIVATE)
+    terms = accounts.terms(site.settings, site.members.get("acme").dataset)
+    assert (terms["own_epsilon"], terms["site_epsilon"], terms["by"]) == (2, 9, "shop")
+
+
+def test_a_used_up_limit_is_named_unless_the_workload_has_nothing_left():
+    low, high = joined("low", 2, training=PRIVATE), joined("high", 50, training=PRIVATE)
+    assert "declines all" not in " ".join(describe.at_start(low))
+    for site, steps in ((low, 40), (high, 400)):
+        ledger.add_lacking([{**CHARGE_OF_0_7_0, "host_id": site.name, "workload": site.name, "steps": steps}])
+    for lines in (describe.at_start(low), description(low)):
+        assert "is spent and you have approved 2 in total" in " ".join(lines)
+    assert not list(describe.at_start(high))
 
 
 def test_a_site_is_told_of_paired_sums_until_it_has_seen_them():

@@ -42,6 +42,8 @@ SITES = {
     "noise-and-chosen-share": ("0.5.0", "bounds", {**SHARING, "chose_share": True, "bounds": Bounds(5, ("noise",))}),
     "epsilon": ("0.5.0", "record-level privacy", {"training": PRIVATE, "budget": Budget("north")}),
     "max-epsilon": ("0.8.0", "shared epsilon", {"budget": Budget(session_epsilon=3)}),
+    "own-epsilon": ("0.10.0", "own epsilon", {"training": PRIVATE, "budget": Budget(given_epsilon=2)}),
+    "whole-epsilon": ("0.5.0", "record-level privacy", {"training": PRIVATE, "budget": Budget(given_epsilon=3)}),
     "raised-policy": (
         "0.8.0",
         "agreed epsilon",

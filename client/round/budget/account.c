@@ -86,6 +86,7 @@ new_plan(const json_t *terms, const char *host_id, const FedTask *task, double r
 	json_object_set(plan, "epsilon", json_object_get(terms, "epsilon"));
 	json_object_set(plan, "delta", json_object_get(terms, "delta"));
 	json_object_set(plan, "site_epsilon", json_object_get(terms, "site_epsilon"));
+	json_object_set(plan, "own_epsilon", json_object_get(terms, "own_epsilon"));
 	return plan;
 }
 
@@ -112,7 +113,7 @@ is_exhausted(const json_t *limits, const FedLedger *ledger, json_t *entry, const
 	return reached;
 }
 
-/* Checks both limits, and stores in the entry the totals that it leads to. what is "round" or "session". */
+/* Checks all limits, and stores in the entry the totals that it leads to. what is "round" or "session". */
 static bool
 check_limits(const json_t *limits, const FedLedger *ledger, json_t *entry, const char *what, FedError *err)
 {
@@ -120,6 +121,7 @@ check_limits(const json_t *limits, const FedLedger *ledger, json_t *entry, const
 	const char *const *keys = json_string_length(json_object_get(entry, "workload")) == 0 ? of_island : of_workload;
 	double		by_workload = fed_ledger_epsilon(ledger, entry, keys, number(limits, "delta"));
 	double		by_site = fed_ledger_epsilon(ledger, entry, of_site, FED_SITE_DELTA);
+	double		own = number(limits, "own_epsilon");
 
 	if (!(by_workload <= number(limits, "epsilon")))
 		return fed_error_public(err, FED_ERR_TRAINER, "this %s would exceed the privacy budget (epsilon %g) that the"
@@ -131,6 +133,10 @@ check_limits(const json_t *limits, const FedLedger *ledger, json_t *entry, const
 		return fed_error_public(err, FED_ERR_TRAINER, "this session would exceed the site's budget for all workloads"
 								" that use this data (epsilon %g). The site can raise it with --max-epsilon",
 								number(limits, "site_epsilon"));
+	/* Another Island can raise the site's cap, but not this limit. Both have the same delta. */
+	if (own > 0 && !(fed_ledger_epsilon(ledger, entry, keys, FED_SITE_DELTA) <= own))
+		return fed_error_public(err, FED_ERR_TRAINER, "this %s would exceed the site's own limit for this workload"
+								" (epsilon %g). The site can raise it with --max-epsilon", what, own);
 	json_object_set_new(entry, "workload_spent", json_real(by_workload));
 	json_object_set_new(entry, "site_spent", json_real(by_site));
 	return true;

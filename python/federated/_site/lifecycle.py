@@ -17,7 +17,7 @@ from .._data.sheet import GROUP, MAP
 from .._text import one_line, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, new_rows, runner, service
-from .budget import accounts, caps, ledger
+from .budget import accounts, caps, describe, ledger
 from .consent import gaps, policy, screen, units
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
@@ -35,8 +35,8 @@ from .gate import (
     withdraw_summary,
 )
 from .invitation import fetch_ca, normalize_address
-from .options import apply_options, with_default_share
-from .settings import Settings
+from .options import apply_options, with_default_share, with_own_epsilon
+from .settings import Settings, with_options
 from .site import Site
 from .status import State
 from .tenants.data import data_of
@@ -142,6 +142,10 @@ def review_and_start(site: Site, request: Request) -> None:
     saved, data = site.settings, data_of(site)
     site.settings = apply_options(saved, request.options, request.answers)
     workload = adopt_workload(site, request)
+    if site.settings.has_record_privacy != saved.has_record_privacy:
+        # Each kind of workload stores --max-epsilon in its own field.
+        budget = with_options(saved.budget, request.options)
+        site.settings = with_own_epsilon(replace(site.settings, budget=budget), saved.budget)
     if (changes := review(data, saved, workload, request)) is None:
         return say(NOT_CHANGED)
     ensure_not_running(site, request)
@@ -415,6 +419,7 @@ def ensure_not_running(site: Site, request: Request) -> None:
 
 def start(data: SiteData, request: Request) -> None:
     accounts.store_approval(data.site)
+    say(*describe.at_start(data.site))
     return service.install(data.site) if request.background else runner.run(data)
 
 

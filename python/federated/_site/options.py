@@ -47,7 +47,7 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
 
 
 def with_own_epsilon(settings: Settings, saved: Budget) -> Settings:
-    """Store --max-epsilon with the site. Repeating it changes nothing, even if another Island has moved the cap."""
+    """Store --max-epsilon with the site. Only a new value moves the cap of all workloads, so no restart does."""
     budget, epsilon = settings.budget, settings.budget.max_epsilon
     if not epsilon:
         return settings

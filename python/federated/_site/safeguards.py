@@ -87,6 +87,8 @@ SAFEGUARDS = (
     ),
     # Version 0.7.0 counts each workload by itself.
     Safeguard("shared epsilon", "0.8.0", ("budget.session_epsilon",), lambda site: site.budget.session_epsilon),
+    # Version 0.9.0 applies only the cap of all workloads, which another Island can raise.
+    Safeguard("own epsilon", "0.10.0", ("budget.given_epsilon",), lambda site: site.lowers_workload_epsilon),
     Safeguard("agreed epsilon", "0.8.0", ("budget.agreed_epsilon",), limits_policy_epsilon),
     Safeguard(
         "record-level noise only", "0.8.0", ("bounds.require",), lambda site: RECORD_NOISE in site.bounds.require
@@ -119,8 +121,6 @@ SAFEGUARDS = (
 
 NO_SAFEGUARD = (
     *("url", "workload", "file", "split_salt", "system"),
-    # The cap itself is in a file that every release reads.
-    "budget.given_epsilon",
     # A release that ignores them only redacts more.
     "public_answers",
     # These concern only what happens at the site.

@@ -7,6 +7,7 @@ Each field also needs its place in safeguards.py.
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, is_dataclass, replace
 from functools import cached_property
@@ -49,7 +50,7 @@ class Budget:
     max_epsilon: float | None = option("--max-epsilon")
     # That option in a workload without an epsilon: the most that its own sessions with dp_mode record may spend.
     session_epsilon: float | None = None
-    # That option as it was last given in a workload with an epsilon, so that a restart can repeat it without effect.
+    # That option as it was last given in a workload with an epsilon: the most that this workload may spend.
     given_epsilon: float | None = None
     # The epsilon, from that option or the policy, that the site has accepted in place of a safeguard, or 0.
     agreed_epsilon: float | None = None
@@ -148,6 +149,16 @@ class Settings(Baseline):
     @property
     def has_record_privacy(self) -> bool:
         return bool(self.spec.privacy)
+
+    @property
+    def own_epsilon(self) -> float | None:
+        """Return the --max-epsilon that this site was last given. It still holds if the workload gains an epsilon."""
+        return (self.budget.given_epsilon if self.has_record_privacy else None) or self.budget.session_epsilon
+
+    @property
+    def lowers_workload_epsilon(self) -> bool:
+        """Return whether that option leaves a workload with an epsilon less than all of it."""
+        return self.has_record_privacy and (self.own_epsilon or math.inf) < self.spec.privacy["epsilon"]
 
     @property
     def requires_record_noise(self) -> bool:

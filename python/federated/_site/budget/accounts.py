@@ -30,6 +30,8 @@ def terms(settings: Settings, dataset: str) -> dict[str, Any] | None:
         return None
     own: dict[str, Any] = {"ledger": str(ledger.path()), "site_epsilon": caps.limit(settings), "dataset": dataset}
     own["cap"] = {"file": str(caps.limits_file()), "dataset": settings.budget.dataset}
+    if settings.lowers_workload_epsilon:
+        own["own_epsilon"] = settings.own_epsilon
     return {**privacy, **own, **scope_of(settings)}
 
 
@@ -67,6 +69,7 @@ def account(settings: Settings, dataset: str) -> dict[str, Any] | None:
         return None
     return {
         **{key: own[key] for key in ("unit", "epsilon", "delta", "site_epsilon", "dataset")},
+        "own_epsilon": settings.own_epsilon,
         **spent(own),
         "outside_epsilon": EXCEPTIONS,
     }

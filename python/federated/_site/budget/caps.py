@@ -32,13 +32,21 @@ def limits(for_sessions: bool = False) -> dict[str, dict[str, float]]:
         raise FederatedError(f'"{path}" is damaged; restore the file from a backup') from None
 
 
-def session_caps(settings: Settings, unit: str) -> dict[str, float]:
+def stored_caps(settings: Settings, proposal: Settings | None) -> dict[str, dict[str, float]]:
+    """Return the caps of this site's kind, as they will be once another site's --max-epsilon has been saved."""
+    stored = limits(for_sessions=not settings.has_record_privacy)
+    if proposal and proposal.budget.max_epsilon:
+        stored.setdefault(proposal.spec.privacy_unit, {})[proposal.budget.dataset] = proposal.budget.max_epsilon
+    return stored
+
+
+def session_caps(settings: Settings, unit: str, proposal: Settings | None) -> dict[str, float]:
     known: dict[str, float] = {}
     # Version 0.7.0 stored the option only with each site, and promised each its own figure as the total.
     for one in (settings, *(site.settings for site in readable_sites())):
         if (approved := one.budget.session_epsilon) and one.spec.privacy_unit == unit:
             known[one.budget.dataset] = min(approved, known.get(one.budget.dataset, approved))
-    return known | limits(for_sessions=True).get(unit, {})
+    return known | stored_caps(settings, proposal).get(unit, {})
 
 
 def cap_on(dataset: str, caps: Mapping[str, float]) -> float | None:
@@ -46,24 +54,18 @@ def cap_on(dataset: str, caps: Mapping[str, float]) -> float | None:
     return caps.get(dataset, min((cap for other, cap in caps.items() if "" in (dataset, other)), default=None))
 
 
-def limit(settings: Settings) -> float | None:
-    """Return the cap of all workloads of this site's kind on its data."""
+def limit(settings: Settings, proposal: Settings | None = None) -> float | None:
+    """Return the cap of all workloads of this site's kind on its data, optionally after a peer's proposal."""
     unit, budget = settings.spec.privacy_unit, settings.budget
     if budget.max_epsilon:
         return budget.max_epsilon
     if settings.has_record_privacy:
         # The first workload sets the cap. Only the site can change it afterwards.
-        return (
-            cap_on(budget.dataset, limits().get(unit, {})) or budget.given_epsilon or settings.spec.privacy["epsilon"]
-        )
+        cap = cap_on(budget.dataset, stored_caps(settings, proposal).get(unit, {}))
+        return cap or settings.own_epsilon or settings.spec.privacy["epsilon"]
     # The totals of the two units are never added, but a unit without a cap of its own inherits the other's.
-    other = "row" if unit == "person" else "person"
-    return cap_on(budget.dataset, session_caps(settings, unit)) or cap_on(budget.dataset, session_caps(settings, other))
-
-
-def own_option(settings: Settings) -> float | None:
-    """Return the --max-epsilon that this site was last given."""
-    return settings.budget.given_epsilon if settings.has_record_privacy else settings.budget.session_epsilon
+    units = unit, "row" if unit == "person" else "person"
+    return next(filter(None, (cap_on(budget.dataset, session_caps(settings, one, proposal)) for one in units)), None)
 
 
 def peers(site: Site) -> list[Site]:
@@ -80,13 +82,22 @@ def peers(site: Site) -> list[Site]:
     ]
 
 
+def effects_on_peers(site: Site) -> list[str]:
+    """Describe how a site's unsaved --max-epsilon changes the cap of each other Island."""
+    effects = []
+    for other in peers(site) if site.settings.budget.max_epsilon else []:
+        old, new, own = limit(other.settings), limit(other.settings, site.settings), other.settings.own_epsilon
+        if new and new != old:
+            kept = f". Its own workload stays limited to {own:g}" if own and own < new else ""
+            effects.append(f"the cap of {other.name} from {f'{old:g}' if old else 'none'} to {new:g}{kept}")
+    return effects
+
+
 def save_and_tell(site: Site) -> None:
     """Save a site's cap, and name the other Islands for which that changes it."""
-    before = [(other, limit(other.settings)) for other in peers(site)] if site.settings.budget.max_epsilon else []
+    effects = effects_on_peers(site)
     site.settings = save_limit(site.settings)
-    for other, old in before:
-        if (new := limit(other.settings)) != old:
-            say(f"This also changes the cap of {other.name} from {f'{old:g}' if old else 'none'} to {new:g}.")
+    say(*(f"This also changes {effect}." for effect in effects))
 
 
 def save_limit(settings: Settings) -> Settings:

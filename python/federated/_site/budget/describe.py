@@ -24,6 +24,7 @@ def describe(settings: Settings, dataset: str, member: Member | None = None) -> 
     if found := account(settings, dataset):
         charges = [one for one in ledger.entries() if found["spent"] and one["workload"] == settings.workload]
         yield from account_lines(settings, found, wording.protected_unit(settings, member, charges))
+        yield from workload_exhaustion(found)
 
 
 def account_lines(settings: Settings, found: Mapping[str, Any], unit: str) -> Iterator[str]:
@@ -60,25 +61,42 @@ def describe_sessions(site: Site, member: Member | None, found: Mapping[str, Any
         )
         yield from exhaustion(found)
     yield from foreign_cap(site)
+    for effect in caps.effects_on_peers(site):
+        yield f"Warning: --max-epsilon {settings.budget.max_epsilon:g} would also change {effect}."
     yield from other_totals(site, member)
 
 
 def foreign_cap(site: Site) -> Iterator[str]:
-    """Warn if another Island has set a cap below what this site was given, or below its workload's epsilon."""
+    """Warn if the cap of all workloads is not this site's --max-epsilon, or is below its workload's epsilon."""
     settings = site.settings
     if not (settings.has_record_privacy or settings.spec.leaves_privacy_to_sessions):
         return
-    cap, own = caps.limit(settings), caps.own_option(settings)
-    if not cap or cap >= (own or settings.spec.privacy.get("epsilon", math.inf)):
+    cap, own = caps.limit(settings), settings.own_epsilon
+    if not cap or cap == own:
         return
-    names = [other.name for other in caps.peers(site) if caps.own_option(other.settings) == cap]
-    if names or own:
+    names = [other.name for other in caps.peers(site) if other.settings.own_epsilon == cap]
+    setter, resume = " and ".join(names) or "another Island", f"fed join --resume {site.name} --max-epsilon E"
+    if own and own < cap:
+        yield (
+            f"Warning: the --max-epsilon {own:g} of {site.name} limits only its own workload. All workloads together"
+            f" may spend {cap:g}, which {setter} has set. To lower that total, run {resume} with a value other than"
+            f" {own:g}, because a repeated value does not move it."
+        )
+    elif own or (names and cap < settings.spec.privacy.get("epsilon", math.inf)):
         repeated = f". Repeating your stored {own:g} changes nothing" if own else ""
         yield (
-            f"Warning: the --max-epsilon {cap:g} of {' and '.join(names) or 'another Island'} also caps {site.name},"
-            f" which declines sessions beyond it. To raise it, run fed join --resume {site.name} --max-epsilon"
-            f" E{repeated}. Data on other people can have their own --dataset NAME."
+            f"Warning: the --max-epsilon {cap:g} of {setter} also caps {site.name}, which declines sessions beyond it."
+            f" To raise it, run {resume}{repeated}. Data on other people can have their own --dataset NAME."
         )
+
+
+def at_start(site: Site) -> Iterator[str]:
+    """Name a --max-epsilon that is not the cap in force, and a limit that keeps a workload from its epsilon."""
+    # The running site reports a damaged file.
+    with contextlib.suppress(FederatedError):
+        yield from foreign_cap(site) if site.settings.own_epsilon else ()
+        if not site.settings.tenants and (found := account(site.settings, site.settings.budget.dataset)):
+            yield from workload_exhaustion(found)
 
 
 def other_totals(site: Site, member: Member | None) -> Iterator[str]:
@@ -109,11 +127,21 @@ def neighbours(site: Site) -> Iterator[str]:
             )
 
 
+def is_used_up(total: float, approved: float | None) -> bool:
+    # The noise is planned to end just below a budget.
+    return total >= 0.999 * (approved or math.inf)
+
+
+def workload_exhaustion(found: Mapping[str, Any]) -> Iterator[str]:
+    """Warn if --max-epsilon stops a workload that has some of its epsilon left."""
+    if not is_used_up(found["spent"], found["epsilon"]):
+        yield from exhaustion({**found, "epsilon": found["own_epsilon"]})
+
+
 def exhaustion(found: Mapping[str, Any]) -> Iterator[str]:
     """Yield a warning if a total leaves nothing of its limit."""
     for total, approved in ((found["site_spent"], found["site_epsilon"]), (found["spent"], found["epsilon"])):
-        # The noise is planned to end just below a budget.
-        if total >= 0.999 * (approved or math.inf):
+        if is_used_up(total, approved):
             yield (
                 f"Warning: this Island declines all sessions with dp_mode record, because epsilon {epsilon_text(total)}"
                 f" is spent and you have approved {approved:g} in total. To take part, raise --max-epsilon."
