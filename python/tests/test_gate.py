@@ -24,6 +24,7 @@ from sites import settings_with
 from support.coordinator import TREE
 
 from federated import FederatedError
+from federated._site.budget import readiness
 from federated._site.gate import Gate
 from federated._site.options import apply_options
 
@@ -196,6 +197,7 @@ def test_a_site_offers_dp_sgd_only_where_no_safeguard_is_lost_without_approval(p
         approved = POLICIES[policy].get("record_epsilon", epsilon)
         takes_part = approved or not (masks or policy.startswith("noise"))
         assert (gate.dp_sgd_unit, gate.rules.get("record_epsilon")) == ("row" if takes_part else None, approved)
+        assert readiness.has_opted_in(gate) == bool(approved or policy == "record noise")
 
 
 def test_only_recipes_with_the_shared_loop_offer_dp_sgd():

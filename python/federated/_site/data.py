@@ -19,6 +19,7 @@ from .._collector import freeze_imports
 from .._connections.coordinator import Coordinator
 from .._data import Question
 from .._data.conversations.decisions import completed, decisions_in, without_decisions
+from .._data.memory import memory_errors_explained
 from .._data.tenant_ids import true_id
 from .._island.island import show_event
 from .._island.worker import Declined, Evaluate, Train, Worker, with_count
@@ -29,15 +30,16 @@ from ..errors import FederatedError
 from ..recipes import recipe_in
 from ..recipes.context import rebind
 from . import checkpoints, dataset, new_rows
-from .budget import accounts
+from .budget import accounts, readiness
 from .consent import units
 from .consent.changes import data_changes, usable
 from .context import context_of
 from .gate import Gate
 from .members import Member
 from .memorised import MASKED, strings_of
+from .settings import Settings
 from .site import Site
-from .status import State, update_status
+from .status import Readiness, State, read_status, update_status
 from .validation import Turn
 
 if TYPE_CHECKING:
@@ -78,11 +80,28 @@ class MemberData:
     @cached_property
     def private(self) -> MemberData:
         """The same rows for a session that chooses record-level privacy, with no example depending on another unit."""
+        return self.read_privately()
+
+    def read_privately(self) -> MemberData:
         recipe, sheet = self.recipe._with_privacy(), copy.copy(self.reading.sheet)
         sheet.notes, sheet.found, sheet.layout = [], dict(sheet.found), {}
         reading = replace(self.reading, sheet=sheet, examples=dataset.examples_of(recipe, sheet))
         # The ordinary reading has been compared with the consent.
         return MemberData(replace(self.member, baseline=None), recipe, reading)
+
+    def readiness(self, settings: Settings) -> Readiness:
+        """Find the reasons for which for_task() or the coordinator would leave this member out of a session."""
+        if not self.recipe.privacy:
+            try:
+                # The examples are not kept, because they would double the memory until such a session begins.
+                with memory_errors_explained(self.reading.file):
+                    self.read_privately()
+            except FederatedError as error:
+                return Readiness(problem=one_line(str(error))[:1000])
+        spec = settings.spec
+        can_have_conversations = spec.descriptor.generates_text and spec.privacy_unit == "row" and not spec.is_custom
+        is_settled = units.conversation_key(settings) and self.reading.examples.sources.conversation_key
+        return Readiness(lacks_conversations=can_have_conversations and not is_settled)
 
     def for_task(self, task: Mapping[str, str]) -> MemberData:
         if units.promises_conversations(task) and not self.reading.examples.sources.conversation_key:
@@ -127,6 +146,8 @@ class SiteData:
         self.last_announced: object = None
         self.last_losses: set[str] = set()
         self.deferred_warnings: list[str] = []
+        # By host id and digest, so that only changed data are tried again.
+        self.readiness: dict[tuple[str, str], Readiness] = {}
         # The state of the file and the answers at the last reading.
         self.last_source: object = None
         self.declared_samples: int | None = None
@@ -271,12 +292,26 @@ class SiteData:
             say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")
             self.announce_warnings()
         self.last_announced = identity
+        self.record_readiness()
         self.record_new_rows()
 
+    def record_readiness(self) -> None:
+        """Record whether each member could train with record-level privacy, and tell the owner of any change."""
+        known, self.readiness, has_opted_in = self.readiness, {}, readiness.has_opted_in(self.gate)
+        for host_id, data in self.members.items():
+            key, found = (host_id, data.reading.digest), None
+            if has_opted_in:
+                found = self.readiness[key] = known.get(key) or data.readiness(self.site.settings)
+            with contextlib.suppress(OSError):
+                if found != read_status(data.member.folder).readiness:
+                    update_status(data.member.folder, readiness=found)
+        said = list(readiness.warnings(self.site, list(known.values())))
+        say(*(line for line in readiness.warnings(self.site, list(self.readiness.values())) if line not in said))
+
     def announce_warnings(self) -> None:
-        """Print the last reading's warnings. Those about the unit of privacy wait for a task with noise."""
+        """Print the last reading's warnings. Those about the unit of privacy wait until the site expects noise."""
         warnings = self.largest.reading.sheet.warnings if len(self.members) == 1 else []
-        if not self.site.settings.is_always_noisy:
+        if not readiness.has_opted_in(self.gate):
             self.deferred_warnings = list(filter(units.is_about_unit, warnings))
         say(*(line for line in warnings if line not in self.deferred_warnings))
 

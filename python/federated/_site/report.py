@@ -14,7 +14,7 @@ from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
 from . import keys, lifecycle, memorised, new_rows
-from .budget import accounts, describe, repair
+from .budget import accounts, describe, readiness, repair
 from .consent import gaps, guarantees, wording
 from .consent.changes import workload_change
 from .gate import hides_labels, labels_notice, pairs_notice, sends_unnamed_pairs
@@ -65,6 +65,9 @@ class SiteReport:
             if self.model and self.outdated and not self.news and not self.alerts:
                 self.alert(self.staleness)
             self.alerts += new_rows.last_findings(site.folder).alerts
+            # A site that misses only some of these sessions, or only with some tenants, gets a mere warning.
+            if readiness.is_unable(found := readiness.last_found(site)):
+                self.alert(next(readiness.warnings(site, found)))
 
     @property
     def staleness(self) -> str:
@@ -254,7 +257,8 @@ class SiteReport:
         with contextlib.suppress(FederatedError):
             if site.status.state is not State.LEFT and sends_unnamed_pairs(site.settings):
                 yield pairs_notice(site.name)
-        yield from describe.abstention(site) if site.status.state is not State.LEFT else ()
+        if site.status.state is not State.LEFT:
+            yield from (*describe.abstention(site), *readiness.warnings(site, readiness.last_found(site)))
         yield from self.budget_lines()
         if isinstance(members, Tenants):
             yield from tenant_report.overview(site, tenant_report.facts_of(members))

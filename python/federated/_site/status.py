@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from enum import Enum
 from typing import Any
 
@@ -21,6 +21,16 @@ class State(str, Enum):
     TRAINING = "training"
     NEEDS_CONSENT = "needs consent"
     LEFT = "left"
+
+
+@dataclass(frozen=True)
+class Readiness:
+    """Records whether a member's data can be used in sessions with record-level privacy."""
+
+    # Why it would decline all of them.
+    problem: str | None = None
+    # It could train in all except those that protect conversations.
+    lacks_conversations: bool = False
 
 
 @dataclass(frozen=True)
@@ -48,6 +58,8 @@ class Status:
     warnings: Sequence[str] | None = None
     # The number of conversations of which the newest rules for reading would learn more.
     withheld: int | None = None
+    # None unless the site has opted into record-level privacy.
+    readiness: Readiness | None = None
 
 
 def read_status(folder: Folder) -> Status:
@@ -68,4 +80,4 @@ def update_status(folder: Folder, **changes: Any) -> None:
     if "problem" in changes:
         changes.setdefault("file_missing", None)
     status = replace(read_status(folder), **changes)
-    write_json(folder.status, {name: value for name, value in vars(status).items() if value is not None})
+    write_json(folder.status, {name: value for name, value in asdict(status).items() if value is not None})

@@ -18,7 +18,7 @@ from ..._data.sheet import WARNING
 from ..._text import duration, one_line, say, size_text
 from ..._training import RECIPE_CONTENTS, TrainingSpec
 from ...errors import FederatedError
-from ..budget import accounts, describe, repair
+from ..budget import accounts, describe, readiness, repair
 from ..data import SiteData
 from ..dataset import ALL_COLUMNS_USED, Reading, account
 from ..gate import Gate
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from .dry_run import DryRun
 
 USUAL_ROUNDS = 10
-SMALL_SPLIT = 1000
 LONG_COMPARISON_SECONDS = 3600
 # A checkpoint has the weights and two moments, and exists twice while it is replaced. A task and tuning add the rest.
 WORKING_COPIES = 12
@@ -135,12 +134,10 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
     """Describe the file as the site's sessions read it. Those with record-level noise redact much less."""
     settings, shown, private = data.site.settings, data.largest, None
     notes = []
-    # Under noise each unit is held out independently, so a small site may have none to evaluate.
-    may_be_too_small = "record_epsilon" in gate.rules and len(shown.reading.examples.held_out) < SMALL_SPLIT
-    if gate.dp_sgd_unit and (settings.redacts or may_be_too_small):
+    if gate.dp_sgd_unit and readiness.has_opted_in(gate):
         try:
-            # The copy keeps this reading out of the cache, because the settings are not final yet.
-            private = replace(shown).private
+            # This reading stays out of the cache, because the settings are not final yet.
+            private = shown.read_privately()
         except FederatedError as error:
             notes.append(one_line(f"{WARNING}your data cannot be used in sessions with dp_mode record: {error}"))
     if private and settings.redacts and settings.requires_record_noise:

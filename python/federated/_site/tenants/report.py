@@ -84,12 +84,18 @@ def new_row_alerts(site: Site) -> dict[str, str]:
     return {tenant: lines[0] for tenant, lines in found.items() if lines}
 
 
+def unreadiness(member: Member) -> Iterator[str]:
+    if (found := read_status(member.folder).readiness) and found.problem:
+        yield f"It cannot train in sessions with dp_mode record: {found.problem.rstrip('.')}."
+
+
 def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     states = Counter(one["state"] for one in facts)
     others = "".join(f", {count:,} {state}" for state, count in sorted(states.items()) if state != TAKES_PART)
     yield f"Tenants: {states[TAKES_PART]:,} taking part{others}. For details, add --tenants or --tenant ID."
     yield from listed({one["tenant"]: one["reason"] for one in facts if one["reason"]})
     yield from listed(new_row_alerts(site))
+    yield from listed({true_id(str(one.tenant)): line for one in site.members.active() for line in unreadiness(one)})
     if verdicts := Counter(one["comparison"]["verdict"] for one in facts if one["comparison"]):
         yield f"Did joining pay? {', '.join(f'{word}: {count:,}' for word, count in verdicts.most_common())}."
     if alarms := sum(one["comparison"]["memorisation"]["alarm"] for one in facts if one["comparison"]):
@@ -125,6 +131,7 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     yield from budget_lines.describe_sessions(site, member, in_sessions := accounts.session_account(site, member))
     if in_sessions or site.settings.has_record_privacy:
         yield from wording.exceptions(wording.exceptions_of(site.settings))
+    yield from unreadiness(member) if tenants.serves(member) else ()
     yield from memorised.describe(member.folder)
     yield from new_rows.describe(member.folder, tenants.folder.name)
     if model and tenants.serves(member):
