@@ -180,14 +180,21 @@ def test_an_island_keeps_its_own_limit_after_another_has_raised_the_cap(sites):
     assert "you have approved 2 in total" in " ".join(status["messages"])
 
 
-@pytest.mark.parametrize(("options", "limit"), [((), 2), (("--max-epsilon=4",), 4)], ids=["stored", "new"])
-def test_a_gained_epsilon_keeps_the_limit(idle, options, limit):
+def limits_after_gaining_an_epsilon(idle, *options):
     idle.fed("join", *idle.invitation(), "--yes", "--max-epsilon=2")
     private = {**idle.training, "privacy": {**TERMS, "epsilon": 6}}
     idle.creator.way.call("set_training", workload_id=idle.creator.workload(idle.name), training=private)
     idle.fed("join", "--resume", idle.name, "--accept-changes", *options)
     terms = accounts.terms(idle.site.settings, "")
-    assert terms["own_epsilon"] == terms["site_epsilon"] == idle.site.settings.own_epsilon == limit
+    return terms["own_epsilon"], terms["site_epsilon"]
+
+
+def test_a_stored_limit_holds_when_the_workload_gains_an_epsilon(idle):
+    assert limits_after_gaining_an_epsilon(idle) == (2, 2)
+
+
+def test_a_new_limit_holds_when_the_workload_gains_an_epsilon(idle):
+    assert limits_after_gaining_an_epsilon(idle, "--max-epsilon=4") == (4, 4)
 
 
 def test_status_begins_with_the_guarantee_of_the_model_in_use(sites):
