@@ -37,7 +37,7 @@ sub play
 	manage();
 	gate();
 	$documents{expected_duration} = expected_duration();
-	%documents = (%documents, retraining(), public_examples());
+	%documents = (%documents, retraining(), public_examples(), guarantees(), recorded_test(), slow_session());
 	my %exits = exits();
 	$http->stop;
 	return {
@@ -244,6 +244,7 @@ sub retraining
 	my $short_id = substr $session, 0, 8;
 	$fed->play($session, @islands);
 	$found{settings_note} = document("federated_session('$short_id') -> 'settings_note'");
+	$found{ending} = document("federated_session('$short_id') -> 'ending'");
 	$found{tested_judgement} = document("judgement FROM federated.versions WHERE workload = 'weekly' AND version = 2");
 
 	$fed->sql("SELECT federated_suspend_island('island-8', 'has left'), federated_rollback('weekly', 1)");
@@ -265,6 +266,50 @@ sub public_examples
 	$fed->sql("SELECT federated_import_model(federated_create_workload('faq'), federated_model_from_array('{1, 2}'));
 		SELECT federated_set_training('faq', '$training')");
 	return (public_examples => document("public_examples FROM federated.lineage WHERE workload = 'faq'"));
+}
+
+# Returns the shapes of the guarantees of a version with participant-level noise, and of one with record-level noise.
+sub guarantees
+{
+	my $workload = $fed->new_workload;
+	my %config = (min_participants => 3, dp_sigma => 4, dp_clip_norm => 1);
+	my $session = $fed->start_session($workload, 1, %config);
+	my $guarantee = "federated_statement(result_version_id) -> 'guarantee' FROM federated.sessions";
+
+	$fed->play($session, $fed->islands);
+	return (
+		guarantee => document("$guarantee WHERE id = '$session'"),
+		record_guarantee => document("$guarantee WHERE name = 'rows'"));
+}
+
+# Returns the documents of the creator's test of a version that the sites have evaluated, and of one that they have not.
+sub recorded_test
+{
+	my $test = Study::creator_test();
+	my $judgement = 'judgement FROM federated.versions WHERE version_id = federated_find_version';
+
+	$fed->sql("SELECT federated_set_held_out(federated_find_version('$_'), '$test')") for qw(weekly faq);
+	return (
+		creator_test => document("$judgement('weekly')"),
+		creator_test_only => document("$judgement('faq')"),
+		statement => document("federated_statement(federated_find_version('weekly'))"));
+}
+
+# Returns the documents of a session whose slowest site needs longer for a round than the deadline allows.
+sub slow_session
+{
+	my $workload = $fed->new_workload;
+	my $name = $fed->sql("SELECT name FROM federated.workloads WHERE id = $workload");
+	my $timed = $json->encode({ data => { $name => { examples => 100, seconds_a_round => 5000 } } });
+
+	$fed->sql(qq{SELECT federated_set_training($workload, '{"recipe": "table"}');
+		UPDATE federated.islands SET capabilities = '$timed' WHERE host_id = 'island-1'});
+	my %found = (slow_plan => document(qq{federated_plan_session($workload, 1, '{"round_timeout": 3600}')}));
+	my $session = $fed->start_session($workload, 1, round_timeout => 3600);
+	$fed->wait_for_round($session, 1);
+	$found{expected_end} = document("federated_session('$session') #> '{expected_duration,end}'");
+	$found{deadline_notice} = document("federated_session('$session') #> '{notice_details,0}'");
+	return %found;
 }
 
 # The commands with which a creator lists and controls workloads and sessions.

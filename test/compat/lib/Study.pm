@@ -35,6 +35,14 @@ sub clear_gain
 	return encode_json({ evaluation => { accuracy => $task->{kind} eq 'train' ? 0.5 : 0.9, num_examples => 100 } });
 }
 
+# Returns the held-out metrics that fed ask --compare --record stores.
+sub creator_test
+{
+	my %figures = (rouge_l => 0.22, rouge_l_low => 0.18, rouge_l_high => 0.27, compared_version => 1);
+	my %difference = (rouge_l_difference => 0.11, rouge_l_difference_low => 0.07, rouge_l_difference_high => 0.16);
+	return encode_json({ creator_test_rows => 100, %figures, %difference });
+}
+
 # Returns a site's update. The first round fills the first row. The second clears it, and has the converged fit.
 sub update
 {
