@@ -1,4 +1,4 @@
-# Islands and server of different versions: fed of each released version with the server of the tree, and the other way
+# Islands and server of different versions: fed of each live release with the server of the tree, and the other way
 # round. One Island comes over libpq, one over HTTP, and the third has the server's own version.
 
 use strict;
@@ -10,10 +10,10 @@ use lib "$FindBin::RealBin/lib";
 use FederatedTest;
 use FederatedTest::Host;
 use FederatedTest::Http;
-use File::Basename qw(basename);
 use InitdbCache;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
+use Releases;
 use Test::More;
 
 plan skip_all => 'the released versions are not here' unless $ENV{FEDERATED_RELEASES};
@@ -137,12 +137,13 @@ sub check
 	return;
 }
 
-my %programs = map { basename($_) => "$_/bin" } glob "$ENV{FEDERATED_RELEASES}/*";
+my @versions = Releases::live(Releases::installed());
+my %programs = map { $_ => Releases::folder($_) . '/bin' } @versions;
 
 open_server('tree', $bindir);
-check("fed-$_", $bindir, $programs{$_}) for sort keys %programs;
+check("fed-$_", $bindir, $programs{$_}) for @versions;
 close_server();
-for my $version (sort keys %programs)
+for my $version (@versions)
 {
 	open_server("server-$version", $programs{$version});
 	check("server-$version", $programs{$version}, $bindir);

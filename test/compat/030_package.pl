@@ -1,4 +1,4 @@
-# The Python package of each released version with the server of the tree, and the other way round: a small federation gives
+# The Python package of each live release with the server of the tree, and the other way round: a small federation gives
 # programs all that the released version has promised.
 
 use strict;
@@ -10,15 +10,16 @@ use lib "$FindBin::RealBin/lib";
 use Compare qw(broken);
 use Face;
 use Package;
+use Releases;
 use Test::More;
 
-my @releases = grep { -d "$_/python/federated" } glob(($ENV{FEDERATED_RELEASES} // '/nowhere') . '/*');
-plan skip_all => 'the released versions are not here' unless @releases;
+my @versions = Releases::live(grep { -d Releases::folder($_) . '/python/federated' } Releases::installed());
+plan skip_all => 'the released versions are not here' unless @versions;
 chomp(my $bindir = `pg_config --bindir`);
 
-for my $release (@releases)
+for my $version (@versions)
 {
-	my ($version) = $release =~ /([^\/]+)$/;
+	my $release = Releases::folder($version);
 	my $released = Face::load("$FindBin::RealBin/released/$version");
 	my %found = (
 		"package $version" => Package::play("$release/bin", $bindir, "$release/python"),

@@ -10,7 +10,8 @@ releases="0.1.0 3141d86db631511fe68bc4e24b15df9e76f9754d
 0.5.0 3db7b0208825b55b7fb81c0958594f7cbaa1416d
 0.6.0 6956254e884d44f77bb1e50bcd1824b8e1aafc80
 0.7.0 cde96bc54f39f1c479ad551bebe8fe39791c7dd9
-0.8.0 be078bfe8feca35e82df2b28088734c8c68a33fa"
+0.8.0 be078bfe8feca35e82df2b28088734c8c68a33fa
+0.9.0 d3ca96b2c3b08568e8567187a15a3d081ca4189c"
 
 extension_sources="Makefile federated.control src client http sql scripts/check-jansson.c"
 
@@ -95,6 +96,9 @@ make_package_python() {
 use_release() {
 	local dir=${FEDERATED_RELEASES:-$1} version
 	export FEDERATED_PYTHON=$1.python/bin/python
+	for version in ${FEDERATED_LIVE_RELEASES:-}; do
+		[[ $'\n'$releases == *$'\n'"$version "* ]] || die "FEDERATED_LIVE_RELEASES names $version, which is no release"
+	done
 	if [ -d "$dir" ]; then export FEDERATED_RELEASES=$dir; fi
 	# The tests loop over the releases that are present, and would not notice a missing one.
 	while read -r version _; do

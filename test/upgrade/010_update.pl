@@ -1,6 +1,7 @@
 # An update in place, from each released version. The server gets the new library first and runs the old extension with it.
 # Then the extension is updated: no data is lost, and the catalogue equals that of a new installation.
 # A dump of the same database is then restored, because building that database a second time would take long.
+# Every release's sessions complete after the update. Those of a live release also complete after the restore.
 
 use strict;
 use warnings;
@@ -16,6 +17,7 @@ use FederatedTest::Connection;
 use FederatedTest::Http;
 use FederatedTest::Processes;
 use PostgreSQL::Test::Utils;
+use Releases;
 use Test::More;
 use Time::HiRes qw(usleep);
 
@@ -24,7 +26,8 @@ plan skip_all => 'the released versions are not here' unless $ENV{FEDERATED_RELE
 my $update = 'ALTER EXTENSION federated UPDATE';
 my ($from, $old, $fed, $before);    # the version, the consortium, its server, and the catalogue that the version has made
 my %wanted;    # the catalogue of a new installation by schema, and its roles
-my @releases = glob "$ENV{FEDERATED_RELEASES}/*";
+my @releases = Releases::installed();
+my %is_live = map { $_ => 1 } Releases::live(@releases);
 
 sub version { return $fed->sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") }
 
@@ -48,7 +51,8 @@ sub hand_in
 # The new version is installed, but the server still runs.
 sub update_too_early
 {
-	my $path = $fed->sql("SELECT target FROM pg_extension_update_paths('federated') WHERE source = '$from' AND path IS NOT NULL ORDER BY 1 DESC LIMIT 1");
+	my $path = $fed->sql("SELECT target FROM pg_extension_update_paths('federated')
+		WHERE source = '$from' AND path IS NOT NULL ORDER BY string_to_array(target, '.')::integer[] DESC LIMIT 1");
 	my $hasty = FederatedTest::Connection->new($fed->node);
 	$hasty->query("$update TO '$path'");
 	like($hasty->error, qr/HINT:  Restart the server/, "$from: an update before the restart is refused");
@@ -163,7 +167,7 @@ sub check_and_revoke_overload
 	return;
 }
 
-# Of a database that was used, and of one with the extension in another schema, where nothing was ever stored.
+# Of a database that was used.
 sub compare_catalogues
 {
 	my $roles = roles();
@@ -172,7 +176,12 @@ sub compare_catalogues
 	check_and_revoke_overload();
 	my @differences = differences(catalogue($fed->{admin}), $wanted{public});
 	is(scalar @differences, 0, "$from: its catalogue is that of a new installation") or diag(join "\n", @differences);
+	return;
+}
 
+# Nothing was ever stored in the database that has the extension in another schema.
+sub update_other_schema
+{
 	my $elsewhere = FederatedTest::Connection->new($fed->node, undef, 'elsewhere');
 	update_beside_island($elsewhere);
 	is_deeply([ differences(catalogue($elsewhere), $wanted{learning}) ], [],
@@ -187,7 +196,7 @@ sub go_on
 	ok($fed->wait_for("worker_pid IS NOT NULL AND state <> 'version_mismatch' FROM federated.worker_status()"), "$from: the worker is back");
 	$old->completes($from, $old->running);
 	$old->completes_region($from) if $old->session('region');
-	$old->completes_import($from);
+	$old->completes_uploads($from);
 	is($fed->sql('SELECT bool_and(ok) FROM federated_verify_events()'), 't', "$from: the chains of events are whole");
 	is_deeply([ grep { /^\S+ 1 train/ } $old->host(4)->trained ], [ $old->session('open') . ' 1 train' ],
 		"$from: a host sends what it had trained before, and does not train again");
@@ -215,8 +224,8 @@ sub use_tokens
 
 for my $release (@releases)
 {
-	($from) = $release =~ /([^\/]+)$/;
-	$old = Consortium->new("from-$from", "$release/bin");
+	$from = $release;
+	$old = Consortium->new("from-$from", Releases::folder($from) . '/bin');
 	$fed = $old->fed;
 	$before = catalogue($fed->{admin});
 
@@ -228,10 +237,11 @@ for my $release (@releases)
 	fail_update() if $release eq $releases[0];
 	update($new);
 	compare_catalogues();
+	update_other_schema() if $is_live{$from};
 	go_on();
 	use_tokens();
 	unlike(slurp_file($fed->node->logfile), qr/PANIC|terminated by signal/, "$from: no process has crashed");
 	$old->end;
-	Dump::check("restored-$from", $old, $wanted{public});
+	Dump::check("restored-$from", $old, $wanted{public}, $is_live{$from});
 }
 done_testing();

@@ -10,6 +10,7 @@ use lib "$FindBin::RealBin/lib";
 use Consortium;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
+use Releases;
 use Test::More;
 
 my $newer = $ENV{FEDERATED_NEWER_SERVER};
@@ -44,13 +45,11 @@ sub upgrade
 	$fed->sql("SELECT federated_charge_lost_rounds('" . $old->session($_) . "', 0, 'the old server stands still')") for $old->private;
 	$fed->sql("SELECT federated_resume_session('" . $old->session($_) . "')") for @running;
 	$old->completes($name, @running);
+	$old->completes_uploads($name);
 	$old->end;
 	return;
 }
 
-if ($ENV{FEDERATED_RELEASES})
-{
-	for my $release (glob "$ENV{FEDERATED_RELEASES}/*") { upgrade($release =~ /([^\/]+)$/, "$release/bin") }
-}
+upgrade($_, Releases::folder($_) . '/bin') for Releases::installed();
 upgrade('same', $bindir);
 done_testing();

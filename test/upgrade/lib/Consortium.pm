@@ -61,6 +61,7 @@ sub new
 	if ($self->has('0.6.0')) { $self->$_ for qw(delete_evaluation stop_early start_validation reserve_epsilon) }
 	if ($self->has('0.7.0')) { $self->$_ for qw(upload_bases choose_record_privacy) }
 	if ($self->has('0.8.0')) { $self->$_ for qw(finish_better start_automatic) }
+	if ($self->has('0.9.0')) { $self->$_ for qw(finish_declared start_slow) }
 	# Hosts come last, because they poll for as long as they run.
 	$self->$_ for qw(start_open start_masked start_aggregating);
 	# what has to be there afterwards
@@ -102,7 +103,7 @@ sub running
 {
 	return grep { $_[0]->session($_) }
 	  qw(aggregating trained private open masked hidden corrected buffered group record intermittent devices
-	  left_out queued chosen automatic);
+	  left_out queued chosen automatic slow);
 }
 
 # Those that cannot resume on another cluster until an administrator has charged their lost rounds.
@@ -476,6 +477,44 @@ sub start_automatic
 	return;
 }
 
+# A chat workload declares its task. Its creator has recorded a test of the trained version.
+sub finish_declared
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $workload = $fed->new_workload($self->players);
+	my $options = { inputs => [qw(section dialogue)], target => 'note', system => 'Be brief.', max_length => 128 };
+	my $training = JSON::PP::encode_json({ recipe => 'chat', recipe_revision => 2, options => $options });
+	my $test = Study::creator_test();
+
+	$fed->sql("SELECT federated_set_training($workload, '$training')");
+	my $session = $fed->start_session($workload, 1, min_participants => PLAYERS, make_current => 'always');
+	$self->{sessions}{declared} = $session;
+	$fed->play($session, $self->players);
+	$fed->sql("SELECT federated_set_held_out(federated_find_version($workload), '$test')");
+	return;
+}
+
+# Automatic settings have raised a session's deadline for a slow site. The session is between two rounds.
+sub start_slow
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $workload = $fed->new_workload($self->players);
+	my $name = $fed->sql("SELECT name FROM federated.workloads WHERE id = $workload");
+	my $timed = JSON::PP::encode_json({ data => { $name => { examples => 100, seconds_a_round => 50_000 } } });
+	my $config = JSON::PP::encode_json({ min_participants => PLAYERS, heartbeat_timeout => 600, auto_settings => \1 });
+
+	$fed->sql(qq{SELECT federated_set_training($workload, '{"recipe": "table", "recipe_revision": 3,
+		"config": {"local_epochs": 5, "learning_rate": 0.002}}')});
+	$_->sql("SELECT federated_accept_workload($workload, 100), federated_heartbeat('$timed')") for $self->players;
+	my $session = $fed->sql("SELECT federated_start_session('slow', $workload, 2, '$config')");
+	$self->{sessions}{slow} = $session;
+	$self->play_round($session, 1);
+	$fed->wait_for_round($session, 2);
+	return;
+}
+
 # Returns the Islands that the test plays in a session.
 sub participants
 {
@@ -707,7 +746,6 @@ sub completes
 	$fed->wait_for_status($self->session($_), 'completed') for grep { /masked|hidden/ } @names;
 	is($fed->status($self->session($_)), 'completed', "$name: the session '$_' completes") or diag($fed->reason($self->session($_))) for @names;
 	is($fed->sql('SELECT count(*) FROM federated_audit_ledger()'), 0, "$name: the ledger is right afterwards");
-	$self->completes_bases($name) if $self->{bases};
 	is($self->failed_steps, 0, "$name: no step has failed");
 	return;
 }
@@ -719,6 +757,14 @@ sub end
 	$_->end for values %{ $self->{hosts} };
 	$self->fed->disconnect;
 	$self->fed->node->stop;
+	return;
+}
+
+sub completes_uploads
+{
+	my ($self, $name) = @_;
+	$self->completes_import($name);
+	$self->completes_bases($name) if $self->{bases};
 	return;
 }
 
@@ -839,7 +885,7 @@ sub public_values
 sub additions
 {
 	my ($self) = @_;
-	my $record = $self->session('record');
+	my ($record, $declared) = map { $self->session($_) } qw(record declared);
 	my %query = (
 		groups => 'SELECT host_id, max_islands, group_name, retired_at FROM federated.islands WHERE max_islands > 0 OR group_name IS NOT NULL',
 		'record-level charges' => 'SELECT session_id, workload_id, plan, rounds FROM federated.record_charges',
@@ -876,7 +922,7 @@ sub additions
 			WHERE privacy_unit IS NOT NULL',
 		'epsilons of lineages' => "SELECT id, epsilon FROM federated.sessions,
 			json_extract_path_text(federated_session(id), 'privacy', 'lineage_epsilon') epsilon
-			WHERE epsilon IS NOT NULL",
+			WHERE config ?| '{dp_sigma,epsilon_budget}' AND epsilon IS NOT NULL",
 		judgements => "SELECT version_id, judgement -> 'code', judgement -> 'evidence' FROM federated.versions
 			WHERE judgement ? 'evidence' AND published_at IS NOT NULL") if $self->has('0.7.0');
 	%query = (
@@ -891,6 +937,19 @@ sub additions
 		'Islands of versions' => 'SELECT version_id, host_id, departed, gap, since_version
 			FROM federated.version_islands
 			WHERE version_id IN (SELECT result_version_id FROM federated.sessions)') if $self->has('0.8.0');
+	%query = (
+		%query,
+		'declared tasks' => "SELECT id, training FROM federated_api.workloads WHERE training -> 'options' ? 'inputs'",
+		'recorded tests' => "SELECT version_id, held_out, judgement -> 'creator_test',
+			federated_statement(version_id) -> 'creator_test' FROM federated.versions
+			WHERE judgement ? 'creator_test'",
+		guarantees => "SELECT id, g ->> 'unit', g ->> 'epsilon', g ->> 'delta', g ->> 'scope', g ->> 'statement'
+			FROM federated.model_versions, jsonb_extract_path(federated_statement(id)::jsonb, 'guarantee') g
+			WHERE provenance -> 'privacy' ? 'unit' AND status = 'ready' AND g ->> 'epsilon' IS NOT NULL",
+		'automatic deadlines' => "SELECT id, config -> 'round_timeout' FROM federated.sessions
+			WHERE auto_settings -> 'chosen' ? 'round_timeout'",
+		endings => "SELECT id, result_version, current_version, federated_session(id) #>> '{ending,current_version}'
+			FROM federated.session_list WHERE id = '$declared'") if $self->has('0.9.0');
 	my %found = map { $_ => $self->fed->sql("SELECT * FROM ($query{$_}) q ORDER BY q::text") } keys %query;
 
 	$found{$_} ne '' or die "the database has no $_" for keys %found;

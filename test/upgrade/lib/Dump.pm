@@ -69,14 +69,13 @@ sub go_on
 	$fed->sql("SELECT federated_charge_lost_rounds('" . $old->session($_) . "', 0, 'the old server stands still')") for grep { !/hidden/ } $old->private;
 	$fed->sql("SELECT federated_resume_session('" . $old->session($_) . "')") for @running;
 	$old->completes($from, @running);
-	$old->completes_import($from);
 	return;
 }
 
 # Tests the dump, once the consortium has ended on its old server. A new installation has the wanted catalogue.
 sub check
 {
-	my ($from, $old, $wanted) = @_;
+	my ($from, $old, $wanted, $is_live) = @_;
 
 	for my $dir (host_dirs($old))
 	{
@@ -85,7 +84,8 @@ sub check
 	$old->move_to(restore($from, $old));
 	is_like_new($from, $old, $wanted);
 	$old->keeps_data($from);
-	go_on($from, $old);
+	go_on($from, $old) if $is_live;
+	$old->completes_uploads($from);
 	$old->end;
 	return;
 }
