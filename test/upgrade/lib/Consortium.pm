@@ -922,7 +922,7 @@ sub additions
 			WHERE privacy_unit IS NOT NULL',
 		'epsilons of lineages' => "SELECT id, epsilon FROM federated.sessions,
 			json_extract_path_text(federated_session(id), 'privacy', 'lineage_epsilon') epsilon
-			WHERE config ?| '{dp_sigma,epsilon_budget}' AND epsilon IS NOT NULL",
+			WHERE epsilon IS NOT NULL",
 		judgements => "SELECT version_id, judgement -> 'code', judgement -> 'evidence' FROM federated.versions
 			WHERE judgement ? 'evidence' AND published_at IS NOT NULL") if $self->has('0.7.0');
 	%query = (
