@@ -164,6 +164,11 @@ def test_recording_repeats_and_extends_but_never_replaces(ask, publish, server):
     assert kept["auc_difference"] == pytest.approx(kept["auc"] - stored(version, 1)["auc"])
     assert f"On the creator's test of 100 examples, AUC is {kept['auc']:.3f}" in version.card
 
+    # Release 0.9.0 stored slightly narrower intervals. The same test corrects them, and keeps the comparison.
+    narrower = kept | {"auc_low": kept["auc_low"] + 1e-4}
+    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=narrower)
+    assert ask(version, PATIENTS, "--record") and stored(version) == kept
+
     assert "figures of another test" in ask(version, PATIENTS[:50], "--record", status=1)
     server.version(version.workload)._note_held_out({"loss": 1})
     assert stored(version) == kept

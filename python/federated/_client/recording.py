@@ -34,6 +34,11 @@ def includes(whole: Mapping[str, float], part: Mapping[str, float]) -> bool:
     return all(math.isclose(whole.get(name, math.nan), part[name], rel_tol=1e-6, abs_tol=1e-9) for name in part)
 
 
+def estimates(metrics: Mapping[str, float]) -> dict[str, float]:
+    """Leave out the intervals, which release 0.9.0 computed with less accurate quantiles."""
+    return {name: value for name, value in metrics.items() if not name.endswith(("_low", "_high"))}
+
+
 def refusal(version: Version, reason: str) -> FederatedError:
     version_id = version.facts["version_id"]
     removal = f"in psql: SELECT federated_set_held_out({version_id}, '{{}}')"
@@ -67,7 +72,7 @@ def refuse_incomplete(usable: int, unusable: int, target: str) -> None:
 
 
 def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
-    """Store each version's scores. Repeating a test changes nothing, but it may add a first comparison."""
+    """Store each version's scores. Repeating a test only corrects its intervals, or adds a first comparison."""
     scores = scorecard.scores
     scored = min((one["examples"] for one in scores.values()), default=0)
     refuse_incomplete(scored, scorecard.unscored, scorecard.target)
@@ -78,9 +83,9 @@ def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
         stored = find_version(version.server, version.facts["workload_id"], version.number).facts.get("held_out") or {}
         if includes(stored, metrics):
             continue
-        if not includes(metrics, stored):
+        if not includes(metrics, estimates(stored)) and not includes(stored, estimates(metrics)):
             raise refusal(version, "the figures of another test or comparison")
-        pending[name] = metrics
+        pending[name] = stored | metrics
     for done, (name, metrics) in enumerate(pending.items()):
         try:
             versions[name]._way.call("set_held_out", version_id=versions[name].facts["version_id"], metrics=metrics)
