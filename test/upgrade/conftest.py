@@ -19,9 +19,12 @@ def preloaded_torch():
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "since(version): run only where the fixture trial has at least this release")
+    config.addinivalue_line("markers", "releases(*versions): run only where the fixture trial has one of these")
 
 
 def applies(item: pytest.Function) -> bool:
+    if any(item.callspec.params["trial"] not in mark.args for mark in item.iter_markers("releases")):
+        return False
     return all(Version(item.callspec.params["trial"]) >= Version(*mark.args) for mark in item.iter_markers("since"))
 
 

@@ -25,7 +25,6 @@ from support.waiting import until
 TREE = Path(__file__).parents[2]
 # The libraries read these when they are imported.
 os.environ.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1")
-RELEASES = Path(os.environ.get("FEDERATED_RELEASES", "/nowhere"))
 NEW = {"PYTHONPATH": str(TREE / "python")}
 COLUMNS = {
     "age": {"unit": "years", "range": [0, 100]},
@@ -98,7 +97,7 @@ class Machine:
     folder: Path
     port: int
     dsn: str = ""
-    started_at: Any = None
+    started_at: dict[str, Any] = field(default_factory=dict)
     sites: dict[str, Forked] = field(default_factory=dict)
 
     def sql(self, query: str, *values: Any) -> Any:
@@ -126,7 +125,7 @@ class Machine:
         return Ended(process.wait(), process.log.read_text())
 
     def start_site(self, package: dict[str, str], recipe: str, arguments: list[str]) -> None:
-        self.started_at = self.sql("SELECT now()")
+        self.started_at[recipe] = self.sql("SELECT now()")
         self.sites[recipe] = self.start(package, recipe, (recipe, arguments))
 
     def stop_sites(self, *names: str) -> None:
@@ -137,10 +136,10 @@ class Machine:
             site.wait()
 
     def is_ready(self, workload: str) -> bool:
-        """Return whether the workload's site can train it, and has sent a heartbeat since the last start_site()."""
+        """Return whether the workload's site can train it, and has sent a heartbeat since its start."""
         query = """SELECT bool_or(e.eligible AND i.last_seen > %s)
                    FROM federated_eligible_islands(federated_find_workload(%s)) e JOIN federated_api.islands i USING (host_id)"""
-        return bool(self.sql(query, self.started_at, workload))
+        return bool(self.sql(query, self.started_at[workload], workload))
 
     def set_option(self, workload: str, name: str, value: Any) -> None:
         """Change an option of the workload's recipe, which needs new consent at each site."""

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 from federated._commands import run
 from forked import Forked
-from machine import RELEASES, TREE, write_bases
+from machine import TREE, write_bases
+from releases import RELEASES
 
 pytestmark = pytest.mark.skipif(not (RELEASES / "0.7.0").exists(), reason="needs the releases 0.6.0 and 0.7.0")
 

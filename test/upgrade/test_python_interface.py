@@ -12,13 +12,14 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+import releases
 
 # Griffe has an environment of its own, so that the large one with PyTorch need not change with it.
 sys.path += map(str, Path(os.environ["FEDERATED_GRIFFE"]).glob("lib/python3*/site-packages"))
 import griffe
 
 TREE = Path(__file__).parents[2]
-RELEASES = sorted(path.parents[1] for path in Path(os.environ.get("FEDERATED_RELEASES", "/nowhere")).glob("*/python/federated"))
+RELEASES = [releases.RELEASES / version for version in releases.installed("python/federated")]
 # The manual imports from these modules, so their __all__ counts too.
 MODULES = ("data", "flower", "recipes", "writers")
 RECIPE_NAMES = {f"recipes.{name}" for name in ("FileLine", "Recipe", "Row", "Sheet", "split", "steps")}
@@ -29,6 +30,7 @@ NAMES = {
     "0.6.0": {"__version__", *RECIPE_NAMES},
     "0.7.0": {"__version__", *RECIPE_NAMES},
     "0.8.0": {"__version__", "recipes.chat.Chat", *RECIPE_NAMES},
+    "0.9.0": {"__version__", "recipes.chat.Chat", *RECIPE_NAMES},
 }
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)

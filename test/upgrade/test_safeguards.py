@@ -6,7 +6,6 @@ import socket
 import subprocess
 import sys
 from dataclasses import fields, replace
-from pathlib import Path
 
 import pytest
 from federated._site.folder import Folder, read_json
@@ -16,10 +15,10 @@ from federated._site.safeguards import NO_SAFEGUARD, SAFEGUARDS, is_in_force, re
 from federated._site.settings import SHARES, Bounds, Budget, Settings, Tenancy, write_settings
 from federated._site.site import Site
 from packaging.version import Version
+from releases import RELEASES, installed
 
-RELEASES = Path(os.environ.get("FEDERATED_RELEASES", "/nowhere"))
 # Earlier releases have no fed join.
-VERSIONS = sorted(path.parents[3].name for path in RELEASES.glob("*/python/federated/recipes/__init__.py"))
+VERSIONS = installed("python/federated/recipes")
 CHAT = {"recipe": "chat", "base": {"name": "acme/tiny"}}
 REGRESSION = {"recipe": "regression"}
 PRIVATE = {"recipe": "table", "privacy": {"unit": "row", "epsilon": 3, "delta": 1e-5}}

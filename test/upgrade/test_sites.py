@@ -15,7 +15,8 @@ from typing import Any
 
 import pytest
 from federated.cluster import Cluster
-from machine import COLUMNS, NEW, RELEASES, TREE, Ended, Machine, free_port, prepared_folder, write_bases, write_data
+from machine import COLUMNS, NEW, TREE, Ended, Machine, free_port, prepared_folder, write_bases, write_data
+from releases import RELEASES
 
 RELEASE = RELEASES / "0.3.0"
 OLD = {"PYTHONPATH": str(RELEASE / "python"), "FEDERATED_FED": str(RELEASE / "bin/fed")}

@@ -1,6 +1,7 @@
 """A folder of fed serve, sites' folders and saved models, as releases since 0.4.0 left them: used with this version.
 
-The tests use only the command line, documented Python names and documented files.
+The tests use only the command line, documented Python names and documented files. The sites of every release resume.
+Only those of a live release train again, and only then do the release's own programs join new workloads.
 
 Each release has trained once, and stored/VERSION.tar.xz has what it left: a dump of its database, the sites' folders,
 the data, the models and its predictions. Nothing in there expires. This command writes such an archive:
@@ -20,7 +21,7 @@ import subprocess
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -29,12 +30,15 @@ import pytest
 import torch
 import transformers
 from federated.cluster import Cluster
-from machine import COLUMNS, NEW, RELEASES, Machine, free_port, prepared_folder, until, write_bases, write_data
+from machine import COLUMNS, NEW, Machine, free_port, prepared_folder, until, write_bases, write_data
 from packaging.version import Version
 from PIL import Image
+from releases import RELEASES, live
 from snapshots import pack, unpack
 
 VERSIONS = ("0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0")
+LIVE = live(VERSIONS)
+if_live = pytest.mark.releases(*LIVE)
 STORED = Path(__file__).with_name("stored")
 STORED_FILES = "*.csv *.dump *.safetensors results.json hook-versions bases images home state exported-*".split()
 RECIPES = ("table", "text", "image", "chat")
@@ -46,6 +50,7 @@ CHAT = ["--recipe", "chat", "--base", "bases/chat", "--option", "rank=2"]
 SYSTEM = "Be brief."
 UNITS = ["--answer", "conversation=Docket", "--answer", "person=Party"]
 RECORD_NOISE = ["--require", "record-noise", "--max-epsilon", "4", "--dataset", "tickets"]
+TASK = ["--like", "notes.csv", "--target", "note", "--ignore", "ID", "--option", f"system={SYSTEM}", "--yes"]
 PUBLIC_ANSWERS = ("The red desk.", "The blue desk.")
 # By workload: the options of fed workload create, and the data and options of fed join. Its site is WORKLOAD-site.
 WORKLOADS = {
@@ -75,22 +80,27 @@ WORKLOADS = {
         [*CHAT, "--option", "max_length=64", "--public-examples", "faq.csv", "--upload-base", "--yes"],
         ["triage.csv", "--redact", "yes", *UNITS, *RECORD_NOISE, *NO_COMPARISON],
     ),
+    # This site has another name for one of the declared inputs.
+    "notes": ([*CHAT, *TASK], ["visits.csv", "--answer", "dialogue=transcript", "--compare", "yes"]),
 }
 REGRESSIONS = ("cox", "logistic")
-CHATS = ("chat", "support", "triage")
+CHATS = ("chat", "support", "triage", "notes")
 # The first release that can make each workload.
 SINCE = dict.fromkeys(WORKLOADS, "0.4.0") | dict.fromkeys(("cost", "documents", *REGRESSIONS), "0.5.0")
-SINCE |= dict.fromkeys(("support", "noisy"), "0.7.0") | {"triage": "0.8.0"}
+SINCE |= dict.fromkeys(("support", "noisy"), "0.7.0") | {"triage": "0.8.0", "notes": "0.9.0"}
 # Options of fed join that the sites of a release and all later ones add.
 LATER_OPTIONS = {"chat": ("0.6.0", ["--mask", "yes", "--mask-pattern", r"desk 3\d"])}
-EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS, "support", "triage")
+EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS, "support", "triage", "notes")
 VALIDATE = ["model", "validate", "logistic", "--folds", "2", "--json"]
 STOPPED = [workload for workload in WORKLOADS if workload != "running"]
 # The new workloads that live sites of a release train: those that it was the first to train in today's way.
 ADMITTED = {"0.5.0": STOPPED, "0.6.0": ["chat", "cost", "logistic"], "0.7.0": ["chat", "cost", "support", "noisy"]}
-ADMITTED |= {"0.8.0": ["chat", "cost", "triage"]}
+ADMITTED |= {"0.8.0": ["chat", "cost", "triage"], "0.9.0": ["chat", "cost", "notes"]}
+# The live releases whose own sites work with this version's commands.
+ADMITTED_LIVE = live(list(ADMITTED))
+if_admitted = pytest.mark.releases(*ADMITTED_LIVE)
 QUESTIONS = dict.fromkeys(WORKLOADS, "table-new.csv") | dict.fromkeys(CHATS, "chat-new.csv")
-QUESTIONS |= {"text": "text-new.csv", "documents": "text-new.csv", "image": "images"}
+QUESTIONS |= {"text": "text-new.csv", "documents": "text-new.csv", "image": "images", "notes": "notes-new.csv"}
 # The last tenant opts out before the update.
 TENANTS = ("a", "b", "c")
 # The models that fed ask is given, by workload and place.
@@ -98,13 +108,21 @@ MODELS = [(recipe, place) for recipe in EXPORTED for place in ("site", "server",
 MODELS += [("private", "site"), ("tenants", "site"), ("tenants", "a"), ("tenants", "b")]
 MODELS += [("cost", "download"), ("cox", "download"), ("noisy", "site")]
 LOADED = [(recipe, place) for recipe in EXPORTED if recipe not in CHATS for place in ("site", "export")]
+# federated.load() has opened chat models since 0.9.0.
+LOADED_CHATS = [("notes", "site"), ("notes", "export")]
+# The commands of the creator's tests, by workload.
+RECORD = {
+    "table": ["ask", "table", "--file", "table.csv", "--compare", "1"],
+    "notes": ["ask", "notes", "--file", "notes.csv", "--compare", "--max-new-tokens", "6"],
+}
 LOAD = """
 import json, os, sys
 import federated
 assert federated.__file__.startswith(os.environ["PYTHONPATH"])
 for recipe, (folder, rows) in json.loads(sys.argv[1]):
     os.environ["FEDERATED_BASE"] = os.path.abspath(f"bases/{recipe}")
-    print(json.dumps(list(federated.load(folder).predict(rows)), default=str))
+    limit = {"max_new_tokens": 6} if recipe == "notes" else {}
+    print(json.dumps(list(federated.load(folder).predict(rows, **limit)), default=str))
 """
 
 
@@ -164,6 +182,21 @@ def write_triage(folder: Path) -> None:
     for name, rows in {"faq": [header, *pairs[:10]], "triage": [["Docket", "Party", *header], *tickets]}.items():
         with (folder / f"{name}.csv").open("w", newline="") as file:
             csv.writer(file).writerows(rows)
+
+
+def write_notes(folder: Path) -> None:
+    """Write the creator's sample of a task with two inputs, a site's file, and inputs without their answers."""
+    colours = ("red", "blue")
+    rows = [[n, colours[n % 2], f"Where is parcel {n}?", f"{colours[n % 2]} desk {n % 3}"] for n in range(60)]
+    tables = {
+        "notes": [["ID", "section", "dialogue", "note"], *rows[:12]],
+        "visits": [["ID", "section", "transcript", "note"], *rows[12:]],
+        "notes-new": [["section", "dialogue"], *(row[1:3] for row in rows[:8])],
+    }
+    for name, lines in tables.items():
+        with (folder / f"{name}.csv").open("w", newline="") as file:
+            csv.writer(file).writerows(lines)
+    (folder / "bases/notes").symlink_to("chat")
 
 
 def write_texts(folder: Path) -> None:
@@ -232,6 +265,10 @@ class Trial(Machine):
     """A coordinator of fed serve, and a site for each workload."""
 
     release: Path
+
+    @property
+    def is_live(self) -> bool:
+        return self.release.name in LIVE
 
     @property
     def old(self) -> dict[str, str]:
@@ -351,6 +388,8 @@ class Trial(Machine):
         self.run_sessions(name, self.workloads(), tenants)
         current = self.sql("SELECT jsonb_object_agg(name, current_version) FROM federated_api.workloads")
         compared = {"table": current["table"], **dict.fromkeys(tenants, current["tenants"])}
+        if name == "before" and "notes" in current:
+            compared["notes"] = current["notes"]
 
         def is_installed(workload: str) -> bool:
             newest = self.folder / f"home/federated/{workload}-site/models/newest.json"
@@ -362,7 +401,7 @@ class Trial(Machine):
             if has_models and all((found[one]["comparison"] or {}).get("version") == compared[one] for one in compared):
                 return True
             # Each fed status is a new process, which takes the processor from the sites.
-            time.sleep(3 * (time.monotonic() - began))
+            time.sleep(min(3 * (time.monotonic() - began), 30))
             return False
 
         self.wait_until(lambda: all(map(is_installed, self.workloads())))
@@ -392,7 +431,7 @@ class Trial(Machine):
 
     def predictions(self, package: dict[str, str], status: dict[str, Any]) -> dict[str, Any]:
         """Return the predictions of federated.load() for each model."""
-        models = [model for model in LOADED if model[0] in self.workloads()]
+        models = [model for model in LOADED + LOADED_CHATS if model[0] in self.workloads()]
         folders = [(name, status[name]["folder"] if place == "site" else f"exported-{name}") for name, place in models]
         process = self.start(package, "load", *((recipe, [folder, QUESTIONS[recipe]]) for recipe, folder in folders), code=LOAD)
         assert process.wait() == 0, process.log.read_text()
@@ -416,6 +455,18 @@ class Trial(Machine):
             "reports": [re.sub("<[^>]*>", " ", report) for report in reports],
             "sql": {name: self.predict_in_sql(name) for name in ("table", "cost", *REGRESSIONS)},
         }
+
+    def record_tests(self, package: dict[str, str]) -> list[Any]:
+        """Score the models on files with the expected answers, record these tests, and return the scores."""
+        if not self.has("0.9.0"):
+            return []
+        options = ["--out", "scored.csv", "--record", "--json"]
+        commands = [(workload, [*ask, *options]) for workload, ask in RECORD.items()]
+        scores = []
+        for command in commands:
+            scores += [document["scores"] for document in self.run(package, command)]
+            (self.folder / "scored.csv").unlink()
+        return scores
 
     def validate(self, package: dict[str, str], workload: str, folds: int) -> None:
         """Cross-validate a workload of the 150 people, and check that each was predicted once."""
@@ -455,24 +506,35 @@ class Observed:
     ledger: str
     identities: dict[str, str]
     trainings: dict[str, Any]
+    samples: dict[str, int]
     answers: dict[str, Any]
     predictions: dict[str, Any]
     study: dict[str, Any]
+    scores: list[Any] = field(default_factory=list)
 
 
 def results(trial: Trial, package: dict[str, str], status: dict[str, Any]) -> dict[str, Any]:
     answers, predictions = trial.answers(package), trial.predictions(package, status)
-    return {"answers": answers, "predictions": predictions, "study": trial.study(package)}
+    study, scores = trial.study(package), trial.record_tests(package)
+    return {"answers": answers, "predictions": predictions, "study": study, "scores": scores}
 
 
 def observe(trial: Trial, package: dict[str, str], stored: dict[str, Any] | None = None) -> Observed:
     status = trial.status(package)
     found = stored or results(trial, package, status)
-    return Observed(status, trial.ledger, identities(trial), trainings(trial), **found)
+    return Observed(status, trial.ledger, identities(trial), trainings(trial), samples(trial), **found)
 
 
 def trainings(trial: Trial) -> dict[str, Any]:
     return trial.sql("SELECT jsonb_object_agg(name, training) FROM federated.workloads")
+
+
+def samples(trial: Trial) -> dict[str, int]:
+    """Return the number of training examples that each Island has declared."""
+    return trial.sql(
+        """SELECT jsonb_object_agg(i.host_id, c.num_samples) FROM federated.consents c
+           JOIN federated.islands i ON i.id = c.island_id WHERE NOT starts_with(i.host_id, 'new-')"""
+    )
 
 
 def identities(trial: Trial) -> dict[str, str]:
@@ -509,6 +571,7 @@ def store(release: Path, archive: Path) -> None:
         write_bases(folder / "bases")
         for write in (write_studies, write_tenants, write_message_log, write_triage, write_texts, write_images):
             write(folder)
+        write_notes(folder)
         use_release(trial := Trial(folder, free_port(), release=release))
         tops = [path for pattern in STORED_FILES for path in folder.glob(pattern)]
         pack(folder, trial.port, [*tops, *(path for top in tops for path in top.rglob("*"))], archive)
@@ -533,9 +596,10 @@ def trial(request: pytest.FixtureRequest) -> Iterator[Trial]:
 def before(trial: Trial) -> Observed:
     with trial.serving(old := trial.old):
         assert trial.sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") == trial.release.name
-        trial.start_site(old, "running", ["join", "--resume", "running-site"])
-        trial.wait_until(lambda: trial.is_ready("running"))
-        if trial.workloads(["cost"]):
+        if trial.is_live:
+            trial.start_site(old, "running", ["join", "--resume", "running-site"])
+            trial.wait_until(lambda: trial.is_ready("running"))
+        if trial.release.name in ADMITTED_LIVE:
             trial.start_site(old, "cost", ["join", "--resume", "cost-site"])
             trial.wait_until(lambda: trial.is_ready("cost"))
             trial.validate(NEW, "cost", 2)
@@ -551,10 +615,16 @@ def after(trial: Trial, before: Observed) -> Iterator[Observed]:
 
 @pytest.fixture(scope="module")
 def resumed(trial: Trial, after: Observed) -> dict[str, Any]:
-    """Return the status after another session. The sites have neither --yes nor a terminal, so they cannot consent again."""
+    """Return the status once the sites have resumed. Those of a live release have then trained in another session.
+
+    The sites have neither --yes nor a terminal, so they cannot consent again.
+    """
     for workload in trial.workloads(STOPPED):
         trial.start_site(NEW, workload, ["join", "--resume", f"{workload}-site"])
-    trial.train(NEW, "after", TENANTS[:-1])
+    if trial.is_live:
+        trial.train(NEW, "after", TENANTS[:-1])
+    else:
+        trial.wait_until(lambda: all(map(trial.is_ready, trial.workloads(STOPPED))))
     trial.stop_sites()
     return trial.status(NEW)
 
@@ -572,14 +642,15 @@ def test_versions_get_their_kind_and_convergence(trial: Trial, after: Observed) 
     assert trial.sql(query)[:4] == [["import", None], ["training", True], ["fold", True], ["fold", True]]
 
 
+@if_live
 def test_a_running_site_reconnects(trial: Trial, resumed: object) -> None:
     assert list(trial.updates("running", "after")) == ["running-site"]
 
 
 @pytest.mark.parametrize("name", [*cases(STOPPED), *TENANTS])
-def test_status_reads_the_folders(before: Observed, after: Observed, name: str) -> None:
+def test_status_reads_the_folders(trial: Trial, before: Observed, after: Observed, name: str) -> None:
     expected = json.dumps(before.status[name])
-    if name == "triage":
+    if name == "triage" and not trial.has("0.9.0"):
         # Release 0.8.0 wrongly said that this private chat model reports an accuracy.
         expected = expected.replace("the updates, the models and the final accuracy", "the updates and the models")
         expected = expected.replace(" The accuracy and its number of examples include noise.", "")
@@ -601,7 +672,34 @@ def test_load_gives_the_same_predictions(before: Observed, after: Observed, mode
     assert_kept(before.predictions[name], after.predictions[name])
 
 
-@pytest.mark.parametrize("workload", cases([*RECIPES, "tenants", "cost", "documents", "support"]))
+@pytest.mark.parametrize("model", cases(LOADED_CHATS))
+def test_load_generates_the_same_answers(before: Observed, after: Observed, model: tuple[str, str]) -> None:
+    name = "-".join(model)
+    assert len({row["note"] for row in before.predictions[name]}) > 1, "a constant answer would prove nothing"
+    assert_kept(before.predictions[name], after.predictions[name])
+
+
+@pytest.mark.since("0.9.0")
+def test_a_recorded_test_can_be_repeated(trial: Trial, before: Observed, after: Observed) -> None:
+    assert [len(models) for models in before.scores] == [2] * len(RECORD)
+    assert_kept(before.scores, after.scores)
+    query = """SELECT json_object_agg(workload, held_out -> 'creator_test_rows') FROM federated.versions
+               WHERE version = 2 AND held_out ? 'creator_test_rows'"""
+    assert trial.sql(query).items() >= {"table": 80, "notes": 12}.items()
+
+
+@pytest.mark.since("0.9.0")
+def test_a_site_keeps_its_scores_of_generated_answers(after: Observed) -> None:
+    assert after.status["notes"]["answer_scores"]["examples"] > 0
+
+
+def test_sites_resume_with_as_many_examples(trial: Trial, before: Observed, resumed: object) -> None:
+    assert len(set(before.samples.values())) > 3
+    assert samples(trial) == before.samples
+
+
+@if_live
+@pytest.mark.parametrize("workload", cases([*RECIPES, "tenants", "cost", "documents", "support", "notes"]))
 def test_a_site_keeps_its_encoding_and_split(trial: Trial, resumed: object, workload: str) -> None:
     """Each version evaluated the first session's result on the held-out examples: one after training it, and one before."""
     old = trial.updates(workload, "before")
@@ -631,17 +729,25 @@ def test_tenants_keep_their_tuned_models(after: Observed) -> None:
     assert len({json.dumps(after.answers[f"tenants-{place}"]) for place in ("site", "a", "b")}) == 3
 
 
+@if_live
 def test_tenants_keep_their_islands_and_opt_outs(trial: Trial, before: Observed, resumed: dict[str, Any]) -> None:
     assert set(trial.updates("tenants", "after")) == {before.status[tenant]["host_id"] for tenant in "ab"}
     assert [(resumed[one]["state"], resumed[one]["updates"]) for one in TENANTS] == [("takes part", 2), ("takes part", 2), ("opted out", 1)]
 
 
+@if_live
 def test_the_ledger_keeps_what_was_spent(trial: Trial, before: Observed, resumed: dict[str, Any]) -> None:
     old, new = before.status["private"]["privacy"], resumed["private"]["privacy"]
     assert trial.ledger.startswith(before.ledger)
     # Both sessions had the same share, so a site that forgot the first would report the same figures again.
     assert new["spent"] > 1.2 * old["spent"] > 0 and new["site_spent"] > 1.2 * old["site_spent"] > 0
     assert new["site_epsilon"] == 5
+
+
+def test_resuming_leaves_the_ledger_whole(trial: Trial, before: Observed, resumed: dict[str, Any]) -> None:
+    assert trial.ledger.startswith(before.ledger)
+    assert resumed["private"]["privacy"]["site_spent"] >= before.status["private"]["privacy"]["site_spent"] > 0
+    assert resumed["private"]["privacy"]["site_epsilon"] == 5
 
 
 def test_yes_agrees_to_a_change_and_records_it(trial: Trial, resumed: object) -> None:
@@ -675,6 +781,7 @@ def test_a_report_keeps_its_words_and_figures(trial: Trial, before: Observed, af
         assert_words_kept(re.sub(caption, "", old.replace(note, "")), new)
 
 
+@if_live
 @pytest.mark.since("0.5.0")
 @pytest.mark.parametrize("workload", REGRESSIONS)
 def test_a_new_fit_has_the_same_coefficients(trial: Trial, resumed: object, workload: str) -> None:
@@ -685,6 +792,7 @@ def test_a_new_fit_has_the_same_coefficients(trial: Trial, resumed: object, work
     assert_kept(old, new)
 
 
+@if_live
 @pytest.mark.since("0.6.0")
 @pytest.mark.parametrize("workload", REGRESSIONS)
 def test_a_site_goes_on_adjusting(trial: Trial, resumed: object, workload: str) -> None:
@@ -695,6 +803,7 @@ def test_a_site_goes_on_adjusting(trial: Trial, resumed: object, workload: str) 
     assert_kept(old, new)
 
 
+@if_live
 @pytest.mark.since("0.6.0")
 def test_a_site_goes_on_sending_what_it_has_agreed_to(trial: Trial, resumed: object) -> None:
     *_, evaluated = trial.updates("chat", "after")["chat-site"]
@@ -727,6 +836,7 @@ def test_a_site_finds_its_downloaded_base_and_can_download_it_again(trial: Trial
     assert dry_run.returncode == 0 and "Downloading" in dry_run.output, dry_run.output
 
 
+@if_live
 @pytest.mark.parametrize("workload", cases(["noisy", "triage"]))
 def test_sessions_with_record_privacy_add_up(trial: Trial, before: Observed, resumed: Any, workload: str) -> None:
     query = """SELECT federated_session(id) -> 'privacy' FROM federated.sessions
@@ -743,6 +853,7 @@ def test_sessions_with_record_privacy_add_up(trial: Trial, before: Observed, res
         assert budget["site_spent"] == pytest.approx(budget["spent"])
 
 
+@if_live
 @pytest.mark.since("0.8.0")
 @pytest.mark.parametrize(("workload", "dataset", "cap"), [("noisy", "", 5), ("triage", "tickets", 4)])
 def test_workloads_go_on_sharing_epsilon(before: Observed, resumed: Any, workload: str, dataset: str, cap: int) -> None:
@@ -767,6 +878,7 @@ def test_a_site_keeps_its_public_answers_units_and_noise(trial: Trial, resumed: 
     assert "declines all other sessions" in " ".join(screen.split()), screen
 
 
+@if_live
 @pytest.mark.since("0.8.0")
 @pytest.mark.parametrize("workload", ["table", "chat"])
 def test_a_site_goes_on_sending_paired_sums(trial: Trial, resumed: object, workload: str) -> None:
@@ -805,26 +917,26 @@ def recreated(trial: Trial, resumed: object) -> None:
         trial.stop_sites()
 
 
-@pytest.mark.since("0.5.0")
+@if_admitted
 def test_an_unchanged_command_admits_released_sites(trial: Trial, recreated: None) -> None:
     for workload in trial.workloads(ADMITTED[trial.release.name]):
         kinds = [first["kind"] for first, *_ in trial.updates(f"new-{workload}", "recreated").values()]
         assert kinds == ["train"] * (len(TENANTS) if workload == "tenants" else 1), workload
 
 
-@pytest.mark.since("0.5.0")
+@if_admitted
 def test_a_released_site_trains_with_auto_settings(trial: Trial, recreated: None) -> None:
     assert trial.sql("SELECT config ->> 'learning_rate_schedule' FROM federated.sessions WHERE name = 'automatic'")
     assert [first["kind"] for first, *_ in trial.updates("new-chat", "automatic").values()] == ["train"]
 
 
-@pytest.mark.since("0.5.0")
+@if_admitted
 def test_a_released_site_goes_on_after_the_base_is_uploaded(trial: Trial, recreated: None) -> None:
     assert trial.sql("SELECT status FROM federated.bases WHERE workload = 'new-chat'") == "stored"
     assert [first["kind"] for first, *_ in trial.updates("new-chat", "uploaded").values()] == ["train"]
 
 
-@pytest.mark.since("0.5.0")
+@if_admitted
 def test_a_release_trains_and_reads_a_version_with_a_recorded_test(trial: Trial, recreated: None) -> None:
     base = trial.sql(
         """SELECT to_jsonb(v) FROM federated.model_versions v JOIN federated.sessions s ON s.base_version_id = v.id
@@ -835,12 +947,13 @@ def test_a_release_trains_and_reads_a_version_with_a_recorded_test(trial: Trial,
     trial.run(trial.old_user("new-"), ("chat", ask), ("", ["status"]))
 
 
-@pytest.mark.since("0.5.0")
+@if_admitted
 @pytest.mark.parametrize("workload", cases(STOPPED))
 def test_new_workloads_have_the_same_defaults(trial: Trial, before: Observed, recreated: None, workload: str) -> None:
     assert_kept(before.trainings[workload], trainings(trial)[f"new-{workload}"])
 
 
+@if_live
 @pytest.mark.parametrize("trial", ["0.4.0"], indirect=True)
 def test_an_older_revision_admits_older_sites(trial: Trial, resumed: object) -> None:
     revisions = {"private": 2, "text": 2, "image": 1}
