@@ -1,1 +1,7 @@
 -- After 0.9.0: changes of tables, and functions whose name, arguments or result changed.
+
+DROP FUNCTION IF EXISTS federated.is_deserted(federated.sessions);
+
+ALTER TABLE federated.consents ADD COLUMN renewed_at timestamptz;
+ALTER TABLE federated.tasks ADD COLUMN retries integer NOT NULL DEFAULT 0;
+CREATE INDEX ON federated.tasks (island_id, round_id) WHERE state = 'dropped';

@@ -42,6 +42,9 @@ BEGIN
 		PERFORM federated.log_event(NULL, 'workload_accepted', detail);
 		PERFORM federated.wake_worker();
 	END IF;
+	-- A round that needs this Island can now offer it a declined task again.
+	UPDATE federated.consents c SET renewed_at = clock_timestamp()
+	WHERE is_repeated AND c.island_id = me.id AND c.workload_id = workload.id;
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text) IS

@@ -29,6 +29,7 @@ BEGIN
 		WHEN 'close_evaluation' THEN federated.close_evaluation(session, round)
 		WHEN 'call_back' THEN federated.call_back_returned(session, round, attempt)
 		WHEN 'extend_attempt' THEN federated.extend_attempt(session, round, attempt)
+		WHEN 'prolong_stage' THEN federated.prolong_stage(session, round, attempt)
 		WHEN 'retry_attempt' THEN federated.try_again(session, round, attempt, reason, federated.accused_owner(attempt))
 		WHEN 'fail_reveal' THEN federated.fail_reveal(session, attempt) END;
 END

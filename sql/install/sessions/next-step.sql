@@ -104,18 +104,14 @@ DECLARE
 	silent_at timestamptz;
 	waiting bigint;
 	accepted bigint;
+	recall_at CONSTANT timestamptz := (SELECT min(r.due_at) FROM federated.recalls(session, round) r);
 BEGIN
 	SELECT c.* INTO waiting, accepted, silent_at FROM federated.task_counts(session, round) c;
-	IF round.kind = 'train' AND round.deadline > statement_timestamp() AND federated.restarted_islands(session, round) <> '{}' THEN
-		IF waiting + accepted < (session.config -> 'min_updates')::integer OR federated.too_few_left(session.id) IS NOT NULL
-			OR waiting = 0 AND NOT federated.trusted_is_in(session, round) THEN
-			step := 'recall_restarted';
-			due_at := statement_timestamp();
-			RETURN;
-		END IF;
-	END IF;
 	due_at := round.deadline;
-	IF round.kind = 'evaluate' OR (accepted >= (session.config -> 'min_updates')::integer AND federated.trusted_is_in(session, round)) THEN
+	IF federated.retry_has_failed(round) AND federated.too_few_left(session.id) IS NOT NULL THEN
+		step := 'fail_dropped';
+		due_at := statement_timestamp();
+	ELSIF round.kind = 'evaluate' OR (accepted >= (session.config -> 'min_updates')::integer AND federated.trusted_is_in(session, round)) THEN
 		step := 'freeze';
 		due_at := CASE WHEN waiting = 0 THEN statement_timestamp() ELSE least(due_at, federated.grace_ends(session, round)) END;
 	ELSIF waiting = 0 AND federated.too_few_left(session.id) IS NOT NULL THEN
@@ -131,6 +127,10 @@ BEGIN
 	IF silent_at <= greatest(due_at, statement_timestamp()) THEN
 		step := 'drop_silent';
 		due_at := silent_at;
+	END IF;
+	IF recall_at <= greatest(due_at, statement_timestamp()) THEN
+		step := 'recall_restarted';
+		due_at := recall_at;
 	END IF;
 END
 $$;

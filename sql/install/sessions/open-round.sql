@@ -183,13 +183,13 @@ BEGIN
 	-- One sample for all: what the round can cost, and who has a task in it.
 	present := federated.present_islands(session, federated.drawing_window(session));
 	wanted := ARRAY(SELECT federated.choose_participants(session, session.current_round + 1, present));
-	IF NOT intermittent AND (cardinality(present) = 0 OR federated.is_deserted(session)) THEN
+	too_few := federated.too_few_left(session.id);
+	IF too_few IS NOT NULL OR NOT intermittent AND cardinality(present) = 0 THEN
 		-- Trained is trained: without Islands the last version is not evaluated.
 		IF NOT federated.trains_next(session) THEN
 			RETURN federated.complete_session(session);
 		END IF;
-		too_few := coalesce(federated.too_few_left(session.id),
-							federated.message('nobody_connected', 'no participant is connected'));
+		too_few := coalesce(too_few, federated.message('nobody_connected', 'no participant is connected'));
 		PERFORM federated.finish_session(session.id, 'failed', ARRAY[too_few]);
 		RETURN 'session_failed';
 	END IF;
@@ -252,17 +252,3 @@ END
 $$;
 COMMENT ON FUNCTION federated.log_opened(federated.sessions, federated.rounds) IS
 	'Log that a round was opened and with whom; who was drawn in secret stands in an event of its own';
-
--- Those who dropped out of the last round but are there again are in.
-CREATE OR REPLACE FUNCTION federated.is_deserted(session federated.sessions) RETURNS boolean
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN (
-		SELECT count(*) FILTER (WHERE p.status = 'dropped' AND (p.left_at IS NOT NULL OR NOT federated.is_alive(session, p.island_id))) * 2 > count(*)
-		FROM federated.counted_participants(session.id) p
-	);
-END
-$$;
-COMMENT ON FUNCTION federated.is_deserted(federated.sessions) IS 'Whether more than half of the participants are out and cannot come back now';

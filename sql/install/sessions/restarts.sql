@@ -1,7 +1,9 @@
--- Islands that stop and are started again.
+-- Islands that stop, lose their connection or decline, and then return to their round.
 --
 -- A round does not wait for an Island that has stopped, as long as the others are enough. Otherwise the Island gets
 -- heartbeat_timeout to come back, like one that was killed: Islands on one machine are often restarted together.
+--
+-- An Island that is back gets its task again. One that has declined is asked again only if the round needs it.
 
 CREATE OR REPLACE FUNCTION federated.restart_deadline(session federated.sessions, round federated.rounds) RETURNS timestamptz
 LANGUAGE plpgsql STABLE
@@ -13,6 +15,7 @@ DECLARE
 	needed CONSTANT integer := CASE WHEN federated.uses_secagg(session.config) THEN federated.fewest_updates(session)
 									ELSE (session.config -> 'min_updates')::integer END;
 	latest timestamptz;
+	gone_ids bigint[];
 BEGIN
 	-- Drop-outs after the last training round cannot fail the session, and intermittent Islands are replaced at once.
 	IF NOT coalesce(round.kind = 'train', federated.trains_next(session)) OR federated.is_intermittent(session.config)
@@ -23,12 +26,13 @@ BEGIN
 	END IF;
 	-- Islands that restart again and again must not hold a round forever.
 	latest := coalesce(round.deadline, (SELECT max(r.closed_at) FROM federated.rounds r WHERE r.session_id = session.id));
+	gone_ids := federated.gone_islands(session, round);
 	RETURN (
 		WITH members AS (
 			SELECT t.state,
 				   -- Within a round, only Islands with a task can drop out.
 				   CASE WHEN round.id IS NULL OR t.state = 'assigned' THEN p.left_at IS NOT NULL OR NOT federated.is_alive(session, p.island_id)
-						ELSE p.status = 'dropped' END AS absent,
+						ELSE p.island_id = ANY (gone_ids) END AS absent,
 				   CASE WHEN p.left_at IS NOT NULL OR i.suspended_at IS NOT NULL THEN NULL
 						WHEN h.gone THEN greatest(least(h.stopped_at, latest), session.silence_from) + patience
 						-- An Island whose trainer is interrupted declines its task first, and reports a moment later that it stops.
@@ -50,63 +54,342 @@ $$;
 COMMENT ON FUNCTION federated.restart_deadline(federated.sessions, federated.rounds) IS
 	'Until when a session waits for Islands that have just stopped and that it cannot do without; NULL: it does not wait';
 
+CREATE OR REPLACE FUNCTION federated.has_restarted(task federated.tasks) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM federated.heartbeats h
+				   WHERE h.island_id = task.island_id AND h.stopped_at BETWEEN task.finished_at AND clock_timestamp());
+END
+$$;
+COMMENT ON FUNCTION federated.has_restarted(federated.tasks) IS
+	'Test whether an Island, which the caller knows to be running, announced a stop after it declined a task';
+
 CREATE OR REPLACE FUNCTION federated.restarted_islands(session federated.sessions, round federated.rounds) RETURNS bigint[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 BEGIN
 	RETURN ARRAY(
 		SELECT r.island_id
 		FROM (SELECT t.island_id FROM federated.tasks t
-			  JOIN federated.participants p ON p.session_id = session.id AND p.island_id = t.island_id AND p.left_at IS NULL
-			  JOIN federated.heartbeats h ON h.island_id = t.island_id
-			  -- An Island that declines again without stopping is not asked again.
-			  WHERE t.round_id = round.id AND t.state IN ('declined', 'dropped')
-				AND (h.stopped_at BETWEEN CASE t.state WHEN 'declined' THEN t.finished_at ELSE round.opened_at END
-									  AND clock_timestamp()
-					 -- An Island that is killed or cut off does not report that it stops.
-					 OR t.state = 'dropped' AND NOT federated.is_intermittent(session.config)
-						AND federated.last_heard(t.island_id) > t.finished_at) OFFSET 0) r
-		WHERE federated.is_alive(session, r.island_id));
+			  WHERE t.round_id = round.id AND CASE t.state
+				WHEN 'declined' THEN federated.has_restarted(t)
+				WHEN 'dropped' THEN EXISTS (SELECT FROM federated.heartbeats h WHERE h.island_id = t.island_id
+											AND h.stopped_at BETWEEN round.opened_at AND clock_timestamp())
+					-- An Island that is killed or cut off does not report that it stops.
+					OR NOT federated.is_intermittent(session.config)
+					   AND federated.last_heard(t.island_id) > t.finished_at END OFFSET 0) r
+		WHERE federated.is_alive(session, r.island_id) AND federated.may_rejoin(session, round, r.island_id));
 END
 $$;
 COMMENT ON FUNCTION federated.restarted_islands(federated.sessions, federated.rounds) IS
 	'Islands that lost their task in a round when they stopped or were unresponsive, and are running again';
 
+CREATE OR REPLACE FUNCTION federated.may_rejoin(session federated.sessions, round federated.rounds, island_id bigint)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM federated.participants p
+				   WHERE p.session_id = session.id AND p.island_id = may_rejoin.island_id AND p.left_at IS NULL)
+		AND (NOT federated.masks_round(session, round.kind)
+			 OR federated.fits_attempt(federated.live_attempt(round.id), island_id));
+END
+$$;
+COMMENT ON FUNCTION federated.may_rejoin(federated.sessions, federated.rounds, bigint) IS
+	'Test whether a round could still use the update of an Island that has dropped out';
+
+CREATE OR REPLACE FUNCTION federated.recalls_everybody(config jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN NOT (config @> '{"intermittent": true}' OR config ? 'max_concurrency');
+COMMENT ON FUNCTION federated.recalls_everybody(jsonb) IS
+	'Test whether a session recalls every Island that returns. The others give its place to another Island';
+
+CREATE OR REPLACE FUNCTION federated.invites_everybody(session federated.sessions, round federated.rounds)
+RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN round.kind = 'train' AND (session.config -> 'participation_fraction')::numeric = 1
+		AND NOT (federated.is_intermittent(session.config) OR federated.is_buffered(session.config)
+				 OR federated.draws_islands(session.config));
+END
+$$;
+COMMENT ON FUNCTION federated.invites_everybody(federated.sessions, federated.rounds) IS
+	'Test whether a training round is meant for all participants, and not for a sample';
+
+CREATE OR REPLACE FUNCTION federated.latecomers(session federated.sessions, round federated.rounds) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+DECLARE
+	late bigint[];
+BEGIN
+	IF NOT federated.invites_everybody(session, round) THEN
+		RETURN '{}';
+	END IF;
+	late := ARRAY(
+		SELECT p.island_id
+		FROM (SELECT a.island_id FROM federated.participants a
+			  WHERE a.session_id = session.id AND a.status = 'dropped' AND a.left_at IS NULL OFFSET 0) p
+		WHERE NOT EXISTS (SELECT FROM federated.tasks t
+						  WHERE t.round_id = round.id AND t.island_id = p.island_id OFFSET 0)
+		  AND federated.last_heard(p.island_id) > round.opened_at AND federated.is_alive(session, p.island_id)
+		  AND federated.may_rejoin(session, round, p.island_id));
+	-- The credits were checked only for the Islands that were there when the round opened.
+	IF late <> '{}' AND NOT federated.can_pay_round(session,
+		cardinality(late) + (SELECT count(*) FROM federated.tasks t WHERE t.round_id = round.id)) THEN
+		RETURN '{}';
+	END IF;
+	RETURN late;
+END
+$$;
+COMMENT ON FUNCTION federated.latecomers(federated.sessions, federated.rounds) IS
+	'List the participants that were gone when a round opened, and are back and can join it';
+
+-- The reason of a decline is the site's own text, so only another offer shows whether its cause has passed.
+CREATE OR REPLACE FUNCTION federated.retry_time(session federated.sessions, round federated.rounds,
+												task federated.tasks) RETURNS timestamptz
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	IF task.retries >= 3 OR federated.is_intermittent(session.config)
+		OR round.kind = 'evaluate' AND NOT federated.masks_round(session, round.kind)
+		OR NOT federated.may_rejoin(session, round, task.island_id) THEN
+		RETURN NULL;
+	END IF;
+	-- fed announces no stop when a signal ends it, but every release accepts its workloads at each start.
+	IF EXISTS (SELECT FROM federated.consents c
+			   WHERE c.island_id = task.island_id AND c.workload_id = session.workload_id
+				 AND c.renewed_at > task.finished_at AND c.renewed_at <= clock_timestamp()) THEN
+		RETURN task.finished_at;
+	END IF;
+	RETURN task.finished_at + CASE task.retries WHEN 0 THEN interval '5 minutes' WHEN 1 THEN interval '15 minutes'
+		-- The last offer comes late, so that it is still unused when an operator has removed the cause and restarts.
+		ELSE greatest(interval '15 minutes', federated.time_between(task.finished_at, round.deadline) / 2) END;
+END
+$$;
+COMMENT ON FUNCTION federated.retry_time(federated.sessions, federated.rounds, federated.tasks) IS
+	'Return from when a declined task may be offered again; NULL if it may not';
+
+CREATE OR REPLACE FUNCTION federated.is_short(session federated.sessions, round federated.rounds) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	IF federated.masks_round(session, round.kind) THEN
+		RETURN federated.attempt_is_short(session, federated.live_attempt(round.id));
+	END IF;
+	RETURN round.kind = 'train' AND (
+		(SELECT count(*) FROM federated.tasks t WHERE t.round_id = round.id AND t.state IN ('assigned', 'done'))
+			< (session.config -> 'min_updates')::integer
+		OR session.config ? 'trusted_island' AND NOT EXISTS (
+			SELECT FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
+			WHERE t.round_id = round.id AND t.state IN ('assigned', 'done')
+			  AND i.host_id = session.config ->> 'trusted_island'));
+END
+$$;
+COMMENT ON FUNCTION federated.is_short(federated.sessions, federated.rounds) IS
+	'Test whether an open round stalls even if every Island that has a task finishes it';
+
+CREATE OR REPLACE FUNCTION federated.needs_decliners(session federated.sessions, round federated.rounds,
+													 declined bigint[]) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.is_short(session, round)
+		OR 2 * cardinality(federated.ids_except(federated.gone_islands(session, round) || declined, '{}'))
+		   > (SELECT count(*) FROM federated.counted_participants(session.id));
+END
+$$;
+COMMENT ON FUNCTION federated.needs_decliners(federated.sessions, federated.rounds, bigint[]) IS
+	'Test whether a round stalls, or its session fails, without the Islands that have declined it';
+
+CREATE OR REPLACE FUNCTION federated.recalls(session federated.sessions, round federated.rounds)
+RETURNS TABLE (island_id bigint, due_at timestamptz, is_retry boolean)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+DECLARE
+	returned bigint[];
+	declined bigint[];
+BEGIN
+	IF round.deadline <= statement_timestamp()
+		OR federated.is_intermittent(session.config) AND federated.masks_round(session, round.kind) THEN
+		RETURN;
+	END IF;
+	returned := federated.restarted_islands(session, round) || federated.latecomers(session, round);
+	IF returned <> '{}' AND (federated.recalls_everybody(session.config) OR federated.is_short(session, round)) THEN
+		RETURN QUERY SELECT unnest(returned), statement_timestamp(), false;
+		RETURN;
+	ELSIF federated.is_intermittent(session.config) THEN
+		RETURN;
+	END IF;
+	declined := ARRAY(SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'declined');
+	IF declined <> '{}' AND federated.needs_decliners(session, round, declined) THEN
+		RETURN QUERY
+		SELECT t.island_id, retry.at, true FROM federated.tasks t, federated.retry_time(session, round, t) retry (at)
+		WHERE t.round_id = round.id AND t.state = 'declined' AND retry.at < round.deadline
+		  AND federated.is_alive(session, t.island_id);
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.recalls(federated.sessions, federated.rounds) IS
+	'List the Islands that an open round gives a task next, and when: those that are back, or else those that have'
+	' declined and are needed';
+
 CREATE OR REPLACE FUNCTION federated.recall_restarted(session federated.sessions, round federated.rounds) RETURNS text
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	recall record;
 BEGIN
-	PERFORM federated.call_back(session, round, federated.restarted_islands(session, round));
+	FOR recall IN
+		SELECT r.* FROM federated.recalls(session, round) r WHERE r.due_at <= statement_timestamp()
+		ORDER BY (SELECT i.host_id COLLATE "C" FROM federated.islands i WHERE i.id = r.island_id)
+	LOOP
+		UPDATE federated.tasks t SET retries = t.retries + 1
+		WHERE t.round_id = round.id AND t.island_id = recall.island_id AND recall.is_retry;
+		PERFORM federated.assign_task(round, recall.island_id);
+	END LOOP;
 	PERFORM federated.announce_task(session.id);
 	RETURN 'islands_returned';
 END
 $$;
-COMMENT ON FUNCTION federated.recall_restarted(federated.sessions, federated.rounds) IS 'Give restarted Islands their tasks again';
+COMMENT ON FUNCTION federated.recall_restarted(federated.sessions, federated.rounds) IS
+	'Give tasks to the Islands whose recall is due';
+
+-- An Island that trains through an outage stops, or discards its update, if its first call finds no task. So that call
+-- takes the task back itself, and does not leave it to the worker.
+CREATE OR REPLACE FUNCTION federated.reclaim_task(round federated.rounds, island_id bigint) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+DECLARE
+	session CONSTANT federated.sessions := (SELECT s FROM federated.sessions s WHERE s.id = round.session_id);
+BEGIN
+	-- An older snapshot could miss that secure aggregation has moved on.
+	IF NOT federated.recalls_everybody(session.config) OR NOT federated.at_home(session)
+		OR current_setting('transaction_isolation') <> 'read committed'
+		OR NOT federated.may_rejoin(session, round, island_id) THEN
+		RETURN false;
+	END IF;
+	round := federated.share_round(round.id);
+	PERFORM federated.lock_task(round.id, island_id);
+	IF round.state <> 'open' OR round.deadline <= statement_timestamp()
+		OR NOT federated.may_rejoin(session, round, island_id)
+		OR NOT EXISTS (SELECT FROM federated.tasks t
+					   WHERE t.round_id = round.id AND t.island_id = reclaim_task.island_id
+						 AND t.state IN ('dropped', 'assigned')) THEN
+		RETURN false;
+	END IF;
+	PERFORM federated.assign_task(round, island_id);
+	PERFORM federated.wake_worker();
+	RETURN true;
+END
+$$;
+COMMENT ON FUNCTION federated.reclaim_task(federated.rounds, bigint) IS
+	'Give the calling Island back the task that it lost while it was out of touch, and return whether it has it';
+
+-- An Island is in few sessions at a time, so its latest losses are enough. The worker finds any others.
+CREATE OR REPLACE FUNCTION federated.reclaim_tasks(island_id bigint) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+BEGIN
+	RETURN (SELECT bool_or(federated.reclaim_task(r.round, island_id)) IS TRUE
+			FROM (SELECT t.round_id FROM federated.tasks t
+				  WHERE t.island_id = reclaim_tasks.island_id AND t.state = 'dropped'
+				  ORDER BY t.round_id DESC LIMIT 5) lost,
+				LATERAL (SELECT a AS round FROM federated.rounds a WHERE a.id = lost.round_id OFFSET 0) r
+			WHERE (r.round).state = 'open');
+END
+$$;
+COMMENT ON FUNCTION federated.reclaim_tasks(bigint) IS
+	'Give the calling Island back its tasks in open rounds, and return whether there were any';
+
+-- Declines alone fail a session only when no Island is training any more, but a lost Island fails it at once. If that
+-- was put off to ask the others again, their answer decides.
+CREATE OR REPLACE FUNCTION federated.retry_has_failed(round federated.rounds) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	RETURN round.kind = 'train' AND (
+		SELECT bool_or(t.state = 'dropped') AND bool_or(t.state = 'declined' AND t.retries > 0)
+		FROM federated.tasks t WHERE t.round_id = round.id) IS TRUE;
+END
+$$;
+COMMENT ON FUNCTION federated.retry_has_failed(federated.rounds) IS
+	'Test whether a training round has lost an Island, and another one has declined it more than once';
+
+CREATE OR REPLACE FUNCTION federated.missing_islands(session federated.sessions, round federated.rounds)
+RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	IF round.state = 'aggregating' THEN
+		RETURN federated.awaited_islands(session, round, federated.live_attempt(round.id));
+	ELSIF NOT federated.is_short(session, round) OR EXISTS (SELECT FROM federated.substitutes(session, round)) THEN
+		RETURN '{}';
+	END IF;
+	RETURN ARRAY(SELECT p.island_id FROM federated.participants p
+				 WHERE p.session_id = session.id AND p.status = 'dropped');
+END
+$$;
+COMMENT ON FUNCTION federated.missing_islands(federated.sessions, federated.rounds) IS
+	'List the Islands that have dropped out or are out of touch, if a round cannot finish without some of them';
 
 CREATE OR REPLACE FUNCTION federated.stalled_notice(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 DECLARE
 	round CONSTANT federated.rounds := federated.open_round_of(session.id);
+	missing bigint[];
+	remedy text := 'Restart the missing Islands, or cancel the session';
 BEGIN
 	IF session.status <> 'training' OR round.id IS NULL OR federated.is_intermittent(session.config)
-		OR federated.draws_islands(session.config) OR federated.masks_round(session, round.kind)
-		OR EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'assigned')
-		OR (federated.next_while_open(session, round)).step <> 'extend_round' THEN
+		OR federated.draws_islands(session.config) THEN
 		RETURN NULL;
 	END IF;
+	missing := federated.missing_islands(session, round);
+	IF missing = '{}' THEN
+		RETURN NULL;
+	ELSIF NOT federated.masks_round(session, round.kind) THEN
+		remedy := format('%s and start one that needs fewer (min_updates is %s)', remedy,
+						 session.config -> 'min_updates');
+	END IF;
 	RETURN (
-		SELECT federated.message('round_stalled', format(
-			'round %s needs more updates, but no Island is training%s. Restart the missing Islands, or cancel the'
-			' session and start one that needs fewer (min_updates is %s)', round.round_no,
-			' (' || string_agg(format('%s: %s', host_id, reason), '; ') || ')', session.config -> 'min_updates'),
-			array_agg(host_id))
-		FROM (SELECT i.host_id, t.reason FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
-			  WHERE t.round_id = round.id AND t.state <> 'done' ORDER BY i.host_id COLLATE "C" LIMIT 3) missing);
+		SELECT federated.message('round_stalled', format('round %s is waiting for %s%s. %s', round.round_no,
+			string_agg(format('%s (%s)', m.host_id, m.cause), ', '),
+			CASE WHEN cardinality(missing) > 3 THEN ' and others' END, remedy), array_agg(m.host_id))
+		FROM (SELECT i.host_id, concat_ws('; ', coalesce(p.reason, 'has not answered'),
+				CASE WHEN t.state = 'declined' AND t.retries >= 3 THEN 'not asked again before the deadline' END)
+			  FROM unnest(missing) g (id) JOIN federated.islands i ON i.id = g.id
+			  JOIN federated.participants p ON p.session_id = session.id AND p.island_id = g.id
+			  LEFT JOIN federated.tasks t ON t.round_id = round.id AND t.island_id = g.id
+			  ORDER BY i.host_id COLLATE "C" LIMIT 3) m (host_id, cause));
 END
 $$;
 COMMENT ON FUNCTION federated.stalled_notice(federated.sessions) IS
-	'Say that the open round waits for updates which no Island is computing; NULL if it does not';
+	'Name the Islands without which the open round cannot finish; NULL if it can';

@@ -191,29 +191,58 @@ $$;
 COMMENT ON FUNCTION federated.counted_participants(uuid) IS
 	'Those of whom more than half must not drop out: who is in the session, and who has left it and was not replaced';
 
+-- The status "dropped" alone says too little: its Island may be back, or may only have missed a deadline.
+CREATE OR REPLACE FUNCTION federated.gone_islands(session federated.sessions, round federated.rounds) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	RETURN ARRAY(
+		SELECT p.island_id FROM federated.counted_participants(session.id) p
+		LEFT JOIN LATERAL (SELECT a AS task FROM federated.tasks a
+						   WHERE a.round_id = round.id AND a.island_id = p.island_id OFFSET 0) t ON true
+		WHERE p.status = 'dropped'
+		  AND (p.left_at IS NOT NULL OR NOT federated.is_alive(session, p.island_id)
+			   OR (t.task).state = 'declined' AND NOT federated.has_restarted(t.task)
+				  AND (federated.retry_time(session, round, t.task) <= statement_timestamp()) IS NOT TRUE));
+END
+$$;
+COMMENT ON FUNCTION federated.gone_islands(federated.sessions, federated.rounds) IS
+	'List the participants that have left, are out of touch, or have declined a round and cannot be asked again now';
+
 -- Intermittent Islands have their own rules in intermittent.sql.
 CREATE OR REPLACE FUNCTION federated.too_few_left(session_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	config CONSTANT jsonb := (SELECT s.config FROM federated.sessions s WHERE s.id = session_id);
+	session CONSTANT federated.sessions := (SELECT s FROM federated.sessions s WHERE s.id = session_id);
+	round federated.rounds;
+	gone bigint[];
+	participants bigint;
 BEGIN
-	IF federated.is_intermittent(config) THEN
+	IF federated.is_intermittent(session.config) THEN
 		RETURN NULL;
 	END IF;
-	RETURN (
-		SELECT federated.dropout_reason(count(*) FILTER (WHERE p.status = 'dropped'), count(*),
-			-- The names would tell who was sampled in secret.
-			CASE WHEN NOT federated.draws_islands(config)
-				 THEN jsonb_object_agg((SELECT i.host_id FROM federated.islands i WHERE i.id = p.island_id), p.reason)
-					  FILTER (WHERE p.status = 'dropped') END)
-		FROM federated.counted_participants(too_few_left.session_id) p
-		HAVING count(*) FILTER (WHERE p.status = 'dropped') * 2 > count(*));
+	-- A session that only evaluates is judged after its round has closed.
+	round := CASE session.kind WHEN 'evaluation' THEN federated.base_evaluation(session)
+							   ELSE federated.open_round_of(session.id) END;
+	gone := federated.gone_islands(session, round);
+	participants := count(*) FROM federated.counted_participants(session.id);
+	IF cardinality(gone) * 2 <= participants THEN
+		RETURN NULL;
+	END IF;
+	RETURN federated.dropout_reason(cardinality(gone), participants, (
+		SELECT jsonb_object_agg((SELECT i.host_id FROM federated.islands i WHERE i.id = g.id),
+								(SELECT p.reason FROM federated.participants p
+								 WHERE p.session_id = session.id AND p.island_id = g.id))
+		-- The names would tell who was sampled in secret.
+		FROM unnest(gone) g (id) WHERE NOT federated.draws_islands(session.config)));
 END
 $$;
 COMMENT ON FUNCTION federated.too_few_left(uuid) IS
-	'Return the reason if more than half of a session''s participants have dropped out, otherwise NULL';
+	'Return the reason if more than half of a session''s participants are gone, otherwise NULL';
 
 -- A session of 1,000 Islands and 1,000 rounds has a million updates: what is final is counted once.
 CREATE OR REPLACE FUNCTION federated.count_updates(round federated.rounds) RETURNS void

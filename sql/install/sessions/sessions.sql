@@ -354,7 +354,7 @@ BEGIN
 	PERFORM federated.count_earlier_rounds(id);
 	PERFORM federated.lock_round(r.id) FROM federated.open_round_of(id) r WHERE federated.takes_messages(r);
 	UPDATE federated.rounds r SET deadline = statement_timestamp() + federated.round_timeout(session)
-	WHERE r.session_id = federated_resume_session.id AND r.state = 'open';
+	WHERE r.id = (federated.open_round_of(federated_resume_session.id)).id AND federated.takes_messages(r);
 	UPDATE federated.secagg_attempts a SET deadline = statement_timestamp() + federated.stage_timeout(session, a.state)
 	WHERE a.session_id = federated_resume_session.id AND a.state IN ('advertise', 'share', 'agree', 'reveal');
 	PERFORM federated.log_event(id, 'session_resumed', jsonb_build_object('seconds_paused', extract(epoch FROM away)));

@@ -284,12 +284,15 @@ CREATE TABLE federated.tasks (
 	finished_at	timestamptz,
 	given_round_id bigint REFERENCES federated.rounds,
 	reserves_epsilon boolean NOT NULL DEFAULT false,
+	retries		integer NOT NULL DEFAULT 0,
 	PRIMARY KEY (round_id, island_id)
 );
 CREATE INDEX ON federated.tasks (island_id) WHERE state = 'assigned';
+CREATE INDEX ON federated.tasks (island_id, round_id) WHERE state = 'dropped';
 CREATE UNIQUE INDEX ON federated.tasks (given_round_id, island_id) WHERE given_round_id IS NOT NULL;
 COMMENT ON TABLE federated.tasks IS 'The selected Islands of each round, with the state of their tasks';
 COMMENT ON COLUMN federated.tasks.reason IS 'Why it was declined or dropped';
+COMMENT ON COLUMN federated.tasks.retries IS 'How often it was offered again after a decline, apart from extensions';
 COMMENT ON COLUMN federated.tasks.fetched_at IS 'When the Island first received it';
 COMMENT ON COLUMN federated.tasks.reserves_epsilon IS
 	'With record-level privacy: whether the Island may have charged this round to its own ledger';

@@ -149,6 +149,7 @@ AS $$
 DECLARE
 	workload_id bigint;
 	has_task boolean;
+	has_lost_task boolean;
 	may_owe boolean;
 	round federated.rounds;
 	session federated.sessions;
@@ -162,9 +163,13 @@ BEGIN
 	END IF;
 	-- Most polls end here.
 	SELECT EXISTS (SELECT FROM federated.tasks t WHERE t.island_id = me.id AND t.state = 'assigned'),
+		   EXISTS (SELECT FROM federated.tasks t WHERE t.island_id = me.id AND t.state = 'dropped'),
 		   EXISTS (SELECT FROM federated.secagg_attempts a WHERE a.state IN ('agree', 'reveal')), federated.make_lazy(),
 		   CASE WHEN me.group_name IS NULL THEN federated.note_process(me, served) END
-	INTO has_task, may_owe;
+	INTO has_task, has_lost_task, may_owe;
+	IF has_lost_task THEN
+		has_task := federated.reclaim_tasks(me.id) OR has_task;
+	END IF;
 	IF NOT has_task AND NOT may_owe THEN
 		RETURN NULL;
 	END IF;
