@@ -13,7 +13,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from sites import settings_with
 
-from federated import FederatedError
+from federated import FederatedError, _cgroups
+from federated._bases.loading import device_memory
 from federated._data import encodings, memory, read, separated
 from federated._data.numbers import number
 from federated._site import dataset, lifecycle
@@ -382,7 +383,8 @@ def system(tmp_path, monkeypatch):
     put("proc/self/status", "Name:\tfed\nVmSize:\t 1000 kB\n")
     put("proc/self/cgroup", "4:memory:/old\n3:cpu:/\n0::/user/fed\n")
     monkeypatch.setattr(memory, "PROC", tmp_path / "proc")
-    monkeypatch.setattr(memory, "CGROUPS", tmp_path / "groups")
+    monkeypatch.setattr(_cgroups, "PROC", tmp_path / "proc")
+    monkeypatch.setattr(_cgroups, "CGROUPS", tmp_path / "groups")
     return put
 
 
@@ -397,6 +399,15 @@ def test_the_tightest_limit_decides_on_the_available_memory(system, monkeypatch)
     assert memory.available_memory() == 3e9
     monkeypatch.setattr(memory.resource, "getrlimit", lambda _: (10**9, -1))
     assert memory.available_memory() == 1e9 - 1024000
+
+
+def test_training_respects_the_limit_of_a_service(system):
+    pytest.importorskip("torch")
+    system("groups/memory.max", "900000000\n")
+    system("groups/user/fed/memory.max", "max\n")
+    assert device_memory("cpu") == 9e8
+    system("groups/user/memory.max", "500000000\n")
+    assert device_memory("cpu") == 5e8
 
 
 def test_a_file_that_cannot_fit_is_refused_before_it_is_read(system, tmp_path):

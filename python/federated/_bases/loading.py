@@ -15,6 +15,7 @@ from typing import Any
 
 from safetensors import SafetensorError, safe_open
 
+from .._cgroups import memory_limits
 from .._progress import progress
 from .._text import one_line, pip_command
 from ..errors import FederatedError
@@ -60,7 +61,7 @@ def device_name(kind: str | None = None) -> str:
 
 
 def device_memory(kind: str | None = None) -> int:
-    """Return the device's memory in bytes, respecting a container's memory limit."""
+    """Return the device's memory in bytes, within the limits of a container, a service or a job."""
     import torch
 
     if (kind := kind or device()) == "mps":
@@ -68,10 +69,7 @@ def device_memory(kind: str | None = None) -> int:
     if kind == "cuda":
         return int(torch.cuda.get_device_properties(0).total_memory)
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    for limit in ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"):
-        with suppress(OSError, ValueError):
-            memory = min(memory, int(Path(limit).read_text()))
-    return memory
+    return min([memory, *(limit.total for limit in memory_limits())])
 
 
 def has_native_bf16() -> bool:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import math
-import re
 import resource
 from collections.abc import Iterator
 from pathlib import Path
 
+from .._cgroups import PROC, memory_limits, numbers_in
 from ..errors import FederatedError
 
 # Lower bounds, so that nothing is refused that would fit: for a byte of a file, for a cell in a typed column, and for
@@ -17,12 +17,6 @@ BYTES_PER_BYTE, BYTES_PER_TYPED_CELL, BYTES_PER_CELL = 3, 4, 40
 # Less than this is not worth a look at the system's files.
 NEGLIGIBLE = 2**24
 ADVICE = "Use a machine with more memory, or export fewer rows or columns"
-PROC, CGROUPS = Path("/proc"), Path("/sys/fs/cgroup")
-# A control group's files with its limit and its usage, and the key of its file cache in memory.stat.
-CGROUP_FILES = {
-    "": ("memory.max", "memory.current", "file"),
-    "memory": ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_cache"),
-}
 
 
 def require_memory(needed: int, what: str) -> None:
@@ -57,28 +51,10 @@ def available_memory() -> float:
     try:
         system, process = numbers_in(PROC / "meminfo"), numbers_in(PROC / "self/status")
         swap = 1024 * system["SwapFree"]
-        bounds = [1024 * system["MemAvailable"] + swap, *(free + swap for free in free_in_control_groups())]
+        bounds = [1024 * system["MemAvailable"] + swap, *(limit.free + swap for limit in memory_limits())]
     except (OSError, KeyError):
         return math.inf
     for kind, used in ((resource.RLIMIT_AS, "VmSize"), (resource.RLIMIT_DATA, "VmData")):
         if (limit := resource.getrlimit(kind)[0]) != resource.RLIM_INFINITY:
             bounds.append(limit - 1024 * process.get(used, 0))
     return max(0, min(bounds))
-
-
-def free_in_control_groups() -> Iterator[int]:
-    """Yield what the limits of a container or a service leave. The kernel drops cached files when it must."""
-    for line in (PROC / "self/cgroup").read_text().splitlines():
-        _, controller, name = line.split(":", 2)
-        if controller in CGROUP_FILES:
-            limit, usage, cache = CGROUP_FILES[controller]
-            for group in (Path(name), *Path(name).parents):
-                folder = CGROUPS / controller / group.relative_to("/")
-                # A group without a limit has "max", or no such file.
-                with contextlib.suppress(OSError, ValueError, KeyError):
-                    used = int((folder / usage).read_text()) - numbers_in(folder / "memory.stat")[cache]
-                    yield int((folder / limit).read_text()) - used
-
-
-def numbers_in(file: Path) -> dict[str, int]:
-    return {name: int(value) for name, value in re.findall(r"(?m)^(\w+):?\s+(\d+)", file.read_text(errors="replace"))}
