@@ -16,6 +16,7 @@ from support.waiting import status_of
 from test_gpu import gpu, no_device_chosen, workload  # noqa: F401 - fixtures
 from torch.optim.optimizer import register_optimizer_step_post_hook
 
+from federated._island.conversation import Cancelled
 from federated._site import checkpoints, lifecycle
 from federated._site.data import SiteData
 from federated._site.memorised import MASKED, add_strings
@@ -124,6 +125,16 @@ def test_a_signal_waits_for_the_end_of_the_optimizers_step(site_of):
     finally:
         assert signal.signal(signal.SIGTERM, before) is signal.default_int_handler
     assert north.run() == (STEPS - 1, expected)
+
+
+def test_a_signal_is_not_lost_if_the_step_is_cancelled(site_of):
+    def stop_and_cancel(*_):
+        signal.raise_signal(signal.SIGINT)
+        raise Cancelled
+
+    north = site_of("table")
+    with register_optimizer_step_post_hook(stop_and_cancel):
+        north.interrupt()
 
 
 def test_a_cancellation_during_the_save_loses_nothing(site_of, monkeypatch):

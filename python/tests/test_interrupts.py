@@ -49,6 +49,37 @@ def cancel_when(started: threading.Event, work: Interruptible) -> None:
     threading.Thread(target=lambda: started.wait() and work.cancel(), daemon=True).start()
 
 
+@pytest.mark.parametrize("stop", [KeyboardInterrupt, SystemExit])
+def test_a_cancellation_does_not_replace_a_stop(stop: type[BaseException]) -> None:
+    work, stopping = Interruptible(), threading.Event()
+
+    def stop_slowly() -> None:
+        try:
+            raise stop
+        finally:
+            spin(stopping)
+
+    def stop_after_cancellation() -> None:
+        never_mind(stopping)
+        raise stop
+
+    for function in (stop_slowly, stop_after_cancellation):
+        stopping.clear()
+        cancel_when(stopping, work)
+        with pytest.raises(stop):
+            work.run(function)
+
+
+def test_a_stop_that_predates_the_task_is_not_raised_again() -> None:
+    work, started = Interruptible(), threading.Event()
+    cancel_when(started, work)
+    try:
+        raise SystemExit
+    except SystemExit:
+        with pytest.raises(Cancelled):
+            work.run(lambda: spin(started))
+
+
 def test_a_module_is_loaded_to_its_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     work, loading, looks = Interruptible(), threading.Event(), []
 

@@ -31,6 +31,16 @@ class Cancelled(BaseException):
     """The task that is being done is not wanted any more."""
 
 
+def replaced_stop(cancelled: Cancelled, handled: BaseException | None) -> BaseException | None:
+    """Return the request to stop, such as KeyboardInterrupt, that was under way. `handled` predates the task."""
+    error = cancelled.__context__
+    while error is not None and error is not handled:
+        if not isinstance(error, (Exception, Cancelled, GeneratorExit)):
+            return error
+        error = error.__context__
+    return None
+
+
 def imports(thread: int) -> bool:
     """Whether the function that a thread runs is loading a module. It may be part of one itself."""
     frame = sys._current_frames().get(thread)
@@ -64,8 +74,15 @@ class Interruptible:
         self.cancelled = self.can_wake = False
 
     def run(self, function: Callable[[], T]) -> T:
-        with waking_on_signal() as self.can_wake:
-            return self.run_cancellable(function)
+        handled = sys.exc_info()[1]
+        try:
+            with waking_on_signal() as self.can_wake:
+                return self.run_cancellable(function)
+        except Cancelled as cancelled:
+            # systemd signals fed too, whose end cancels the task while this process is already stopping.
+            if stop := replaced_stop(cancelled, handled):
+                raise stop from None
+            raise
 
     def run_cancellable(self, function: Callable[[], T]) -> T:
         with self.lock:

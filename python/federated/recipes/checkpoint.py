@@ -51,7 +51,7 @@ class Checkpoint:
             with self.deferring_signals():
                 yield
         except BaseException as reason:
-            # After an error the task is declined, so nothing will continue.
+            # After an error the state cannot be trusted, so a second attempt continues from the last save.
             if not isinstance(reason, Exception) and not self.is_updating:
                 try:
                     self.save()
@@ -69,10 +69,13 @@ class Checkpoint:
         self.optimizer.step()
         self.position = Position(self.position.steps + 1, loss_sum, weight_sum, torch.get_rng_state())
         self.is_updating = False
-        if self.deferred:
-            signal.raise_signal(self.deferred.pop())
+        self.raise_deferred()
         if time.monotonic() - self.saved_at >= INTERVAL_SECONDS:
             self.save()
+
+    def raise_deferred(self) -> None:
+        if self.deferred:
+            signal.raise_signal(self.deferred.pop())
 
     @contextmanager
     def deferring_signals(self) -> Iterator[None]:
@@ -85,6 +88,8 @@ class Checkpoint:
                 handlers[number](number, frame)
 
         with ExitStack() as stack:
+            # A cancellation may end the step for which a signal waits.
+            stack.callback(self.raise_deferred)
             for number, handler in handlers.items():
                 if callable(handler) and threading.current_thread() is threading.main_thread():
                     stack.callback(signal.signal, number, signal.signal(number, handle))
