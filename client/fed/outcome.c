@@ -103,15 +103,17 @@ print_verdict(FILE *stream, const json_t *judgement, bool with_details)
 	}
 }
 
-/* A command is never wrapped, so that it can be copied. */
+/* A command is never wrapped or cut, so that it can be copied. */
 static void
 print_command(FILE *stream, const char *command)
 {
-	char		line[2048];
+	char	   *line = strdup(command);
 
-	snprintf(line, sizeof(line), "%s", command);
+	if (line == NULL)
+		return;
 	fed_text_clean(line);
 	fprintf(stream, "  %s\n", line);
+	free(line);
 }
 
 static void

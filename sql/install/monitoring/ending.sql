@@ -1,5 +1,10 @@
 -- The ending of a training session: the version that is in use now, and the commands to run next.
 
+CREATE OR REPLACE FUNCTION federated.shell_word(word text) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN word ~ '^[A-Za-z0-9_.-]+$' THEN word ELSE '''' || replace(word, '''', $q$'"'"'$q$) || '''' END;
+COMMENT ON FUNCTION federated.shell_word(text) IS 'Quote a word for the shell, if it needs that';
+
 -- fed would take a name with a leading hyphen for an option, and a number for another workload's id.
 CREATE OR REPLACE FUNCTION federated.workload_argument(workload_id bigint) RETURNS text
 LANGUAGE plpgsql STABLE
@@ -8,9 +13,7 @@ AS $$
 DECLARE
 	name CONSTANT text := (SELECT w.name FROM federated.workloads w WHERE w.id = workload_id);
 BEGIN
-	RETURN CASE WHEN name ~ '^-|^[0-9]+$|[[:cntrl:]]' THEN workload_id::text
-				WHEN name ~ '^[A-Za-z0-9_.-]+$' THEN name
-				ELSE '''' || replace(name, '''', $q$'"'"'$q$) || '''' END;
+	RETURN CASE WHEN name ~ '^-|^[0-9]+$|[[:cntrl:]]' THEN workload_id::text ELSE federated.shell_word(name) END;
 END
 $$;
 COMMENT ON FUNCTION federated.workload_argument(bigint) IS 'Name a workload in a fed command, quoted for the shell';
@@ -81,6 +84,7 @@ BEGIN
 		WHEN session.status = 'failed'
 			THEN federated.command_step('To see which Islands can train', 'fed island list --workload', workload) END,
 		federated.command_step('To see which versions can be used', 'fed model list', workload))];
+	steps := array_remove(steps || federated.continuation_step(session), NULL);
 	-- These decisions leave the choice to the creator.
 	IF result.id > in_use.id
 		AND federated.decision_of(session) ->> 'code' IN ('never', 'noisy_result', 'not_compared') THEN

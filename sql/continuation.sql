@@ -1,0 +1,87 @@
+-- The ending of a failed or cancelled session has the command that continues it.
+\pset format unaligned
+\pset tuples_only on
+SET client_min_messages = error;
+SELECT test.wake('abcd');
+SELECT test.workload('notes', 0) AS workload \gset
+SELECT count(test.run_as('regress_' || i,
+						 format('SELECT federated_accept_workload(%s, 100, privacy_unit => ''row'')', :workload)))
+FROM string_to_table('abc', NULL) i;
+CREATE FUNCTION test.stop_after(session uuid, rounds integer) RETURNS uuid LANGUAGE plpgsql AS $$
+BEGIN
+	PERFORM test.until_null(session);
+	FOR round IN 1 .. rounds LOOP
+		PERFORM test.submit(i, session, 1, '{1}') FROM string_to_table('abc', NULL) i;
+		PERFORM test.until_null(session);
+	END LOOP;
+	PERFORM federated_cancel_session(session);
+	RETURN session;
+END
+$$;
+CREATE FUNCTION test.stopped(workload bigint, rounds integer, done integer, config jsonb DEFAULT '{}') RETURNS uuid
+LANGUAGE sql RETURN test.stop_after(test.start('long', workload, rounds, config), done);
+CREATE FUNCTION test.step(session uuid) RETURNS json LANGUAGE sql
+RETURN federated_session(session) #> '{ending,next_steps,1}';
+CREATE FUNCTION test.advice(session uuid) RETURNS text LANGUAGE sql
+RETURN (SELECT (s ->> 'text') || ': ' || (s ->> 'command') FROM test.step(session) s);
+CREATE FUNCTION test.continue(session uuid) RETURNS uuid LANGUAGE sql
+RETURN test.run_as('regress_creator', test.step(session) ->> 'sql')::uuid;
+
+-- The statement starts from the weights of the last round. Its session can be continued in turn, even without a round.
+SELECT test.stopped(:workload, 5, 2) AS first \gset
+SELECT test.advice(:'first');
+UPDATE federated.sessions SET status = 'failed' WHERE id = :'first';
+SELECT test.stop_after(test.continue(:'first'), 0) AS second \gset
+SELECT test.advice(:'second');
+SELECT test.stop_after(test.continue(:'second'), 3) AS third \gset
+SELECT test.weights(:'third'), test.advice(:'third');
+
+-- There is nothing to continue before the first round has closed, nor once the weights are gone.
+SELECT test.stopped(:workload, 5, 0) AS early \gset
+SELECT FROM federated_delete_version(:workload, 3);
+SELECT test.step(:'early') IS NULL, test.step(:'first') IS NULL;
+
+-- The schedule goes on, and the participants stay open if they were.
+CREATE FUNCTION test.continued(workload bigint, rounds integer, done integer, config jsonb) RETURNS text
+LANGUAGE plpgsql AS $$
+DECLARE
+	session CONSTANT uuid := test.stopped(workload, rounds, done, config);
+BEGIN
+	RETURN regexp_replace(test.step(session) ->> 'command',
+						  '"(seed|heartbeat_timeout|base_version)": [^,}]+(, )?', '', 'g');
+END
+$$;
+SELECT test.continued(:workload, 5, 2, config) FROM jsonb_array_elements('[
+	{"learning_rate": 0.1, "learning_rate_schedule": "linear"},
+	{"warmup_rounds": 3, "learning_rate_schedule": "cosine"}, {"allow_join": true}, {"auto_settings": true},
+	{"islands": ["island-a", "island-b", "island-c", "it''s"]}]') config;
+
+-- The noise stays, and both sessions together keep the budget.
+SELECT test.continued(:workload, 10, 2, config) FROM jsonb_array_elements('[
+	{"dp_sigma": 5}, {"dp_sigma": 5, "epsilon_budget": 2}, {"dp_sigma": 5, "epsilon_budget": 1.3},
+	{"dp_sigma": 5, "epsilon_budget": 4, "dp_sampling": "poisson"},
+	{"dp_mode": "record", "dp_sigma": 3}, {"dp_mode": "record", "epsilon_budget": 4}]') config;
+SELECT test.stopped(:workload, 4, 2, '{"dp_mode": "record", "epsilon_budget": 4}') AS noisy \gset
+SELECT test.continue(:'noisy') AS rest \gset
+SELECT test.stop_after(:'rest', 2) IS NOT NULL;
+SELECT (federated.guarantee(v) -> 'epsilon')::numeric BETWEEN 3.9 AND 4
+FROM federated.sessions s JOIN federated.model_versions v ON v.id = s.current_version_id WHERE s.id = :'rest';
+
+-- A site has paid for a round that it has begun.
+SELECT test.start('paid', :workload, 4, '{"dp_mode": "record", "epsilon_budget": 4}') AS paid \gset
+SELECT test.until_null(:'paid');
+SELECT count(test.submit(i, :'paid', 1, '{1}')) FROM string_to_table('abc', NULL) i;
+SELECT test.until_null(:'paid');
+SELECT test.run_as('regress_a', format('SELECT federated_next_task(%L) IS NOT NULL', :'paid'));
+SELECT FROM federated_cancel_session(:'paid');
+SELECT substring(test.advice(:'paid') FROM '--rounds [0-9]+');
+
+-- On a workload with an epsilon, the shares of sessions are added up.
+SELECT test.workload('private', 0) AS private \gset
+SELECT federated_set_training(:private, '{"recipe": "own:Recipe", "privacy": {"epsilon": 8, "delta": 1e-5,
+	"unit": "row", "sampling_rate": 0.1, "steps": 10, "learning_rate": 0.1, "clip_norm": 1}}');
+SELECT count(test.run_as('regress_' || i,
+						 format('SELECT federated_accept_workload(%s, 1, privacy_unit => ''row'')', :private)))
+FROM string_to_table('abc', NULL) i;
+SELECT test.continued(:private, 4, 1, '{"epsilon_budget": 2}');
+SELECT test.continued(:private, 4, 1, '{}');
