@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import inspect
 import json
+import os
 import random
 import sys
 import tempfile
@@ -52,6 +54,11 @@ def with_count(evaluate: Evaluate | None) -> Evaluate | None:
     return evaluate
 
 
+def is_full_disk(error: Exception) -> bool:
+    """Recognize a full disk by its message, because safetensors raises no OSError."""
+    return any(os.strerror(number) in str(error) for number in (errno.ENOSPC, errno.EDQUOT))
+
+
 class Declined(Exception):
     """Declines a task. The argument names one of the fixed reasons in client/trainer/worker.c."""
 
@@ -78,6 +85,8 @@ class Worker:
         self.data = data
         self.samples = count(data, name) if is_number(data) else model.samples or count(data, name)
         self.has_worked = False
+        # Whether the Island stays if its first task fails on a full disk, so that the task can be offered again.
+        self.outlasts_full_disk = False
         self.turn: AbstractContextManager[Any] = nullcontext()
         # Gets the workload's file, of a version or of the current one.
         self.fetch: Callable[[Path, int | None], None] | None = None
@@ -92,6 +101,12 @@ class Worker:
             return
         words = " ".join(f"{name}={value:.4g}" for name, value in metrics.items())
         say(f"{self.host_id} round {task.round}/{task.total_rounds}: {words}")
+
+    def is_fatal(self, error: Exception) -> bool:
+        """Return whether a task's error ends the Island. One in the first task is likely to recur in every task."""
+        if self.outlasts_full_disk and is_full_disk(error):
+            return False
+        return not self.has_worked or isinstance(error, ModelError)
 
     def last_words(self, error: Exception) -> None:
         """Before the server hears that the Island fails, and closes the session."""
@@ -186,7 +201,7 @@ class Worker:
 
 
 def serve_tasks(conversation: Conversation, worker_for: Callable[[Mapping[str, str]], Worker]) -> None:
-    """Until fed ends. A failed task is declined. If it is a worker's first, or the error is a ModelError, it raises."""
+    """Until fed ends. A failed task is declined. If its error is fatal, it raises."""
     try:
         for files in conversation.tasks():
             worker = worker_for(files)
@@ -199,7 +214,7 @@ def serve_tasks(conversation: Conversation, worker_for: Callable[[Mapping[str, s
             except Cancelled:
                 say("the task was cancelled because it timed out or the round is over")
             except Exception as error:
-                ends = not worker.has_worked or isinstance(error, ModelError)
+                ends = worker.is_fatal(error)
                 if ends:
                     worker.last_words(error)
                 conversation.answer(f"{type(error).__name__}: {error}")

@@ -167,6 +167,7 @@ class CheckedTasks(Conversation):
         terms = {"policy": rules, "dp_sgd": data.gate.dp_sgd_unit}
         self.island = site.connection.island(site.host_id, **terms, **files, **data.fed_options())
         self.worker = data.make_worker()
+        self.worker.outlasts_full_disk = True
         self.follower = Follower(site, partial(data.release, self.worker))
         self.checked_sessions: set[str] = set()
         self.budgeted_round: tuple[str, str] | None = None
