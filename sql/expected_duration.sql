@@ -63,6 +63,11 @@ SELECT test.deadline(:w, 10000, '{"dp_sigma": 1, "dp_mode": "record"}') AS recor
 SELECT federated_plan_session(:w, 4) #>> '{expected_duration,text}';
 SELECT federated_plan_session(:w, 4, '{"auto_settings": true, "local_epochs": 1}') #>> '{settings_note,text}';
 
+-- A raised deadline also allows for a reboot, unless heartbeat_timeout is given or the Islands are intermittent.
+SELECT config, federated_plan_session(:w, 4, '{"auto_settings": true}' || config) #> '{config,heartbeat_timeout}'
+FROM jsonb_array_elements('[{}, {"heartbeat_timeout": 60}, {"intermittent": true}, {"round_timeout": 86400},
+	{"islands": ["island-b", "island-c"]}]') config;
+
 -- The start warns its creator. Islands read only about their own lateness.
 CREATE FUNCTION test.notices(session uuid) RETURNS TABLE (reader text, notices text) LANGUAGE sql AS $$
 	SELECT r, test.run_as('regress_' || r, format('SELECT federated_session(%L) -> ''notices''', session))
@@ -94,4 +99,19 @@ SELECT * FROM test.notices(:'s');
 SELECT test.send('abc', :'s');
 CALL test.drive(:'s');
 SELECT * FROM test.notices(:'s');
+SELECT federated_cancel_session(:'s');
+
+-- The deadline and the expected times cover a first round's own work, which does not grow with the epochs.
+SELECT test.report('a', '{"seconds_a_round": 100, "startup_seconds": 18000}'),
+	   test.report('b', '{"seconds_a_round": 200, "startup_seconds": "long"}');
+SELECT p #> '{config,round_timeout}', p #>> '{expected_duration,text}', p #>> '{notice_details,0,text}'
+FROM jsonb_array_elements('[{"auto_settings": true, "local_epochs": 2}, {"learning_rate": 1}]') config,
+	 federated_plan_session(:w, 10, config) p;
+SELECT test.start('embedding', :w, 10, '{"min_participants": 3, "round_timeout": 86400}') AS s \gset
+CALL test.drive(:'s');
+SELECT test.ending(:'s');
+SELECT test.send('abc', :'s');
+CALL test.drive(:'s');
+UPDATE federated.rounds SET opened_at = closed_at - interval '5 hours' WHERE session_id = :'s' AND state = 'closed';
+SELECT test.ending(:'s');
 SELECT federated_cancel_session(:'s');

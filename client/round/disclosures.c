@@ -189,7 +189,9 @@ const FedDisclosure fed_disclosures[] = {
 		.share = "site-results", .refusal = FED_REASON_NO_SITE_RESULTS,
 	},
 	{
-		CONTENT(row_counts), FED_IN_THE_OPEN, {"summary.examples", "summary.left_out", "summary.samples"},
+		/* A first round's extra time is mostly that of embedding each row, so it stays wherever their number does. */
+		CONTENT(row_counts), FED_IN_THE_OPEN,
+		{"summary.examples", "summary.left_out", "summary.samples", "summary.startup_seconds"},
 		AT_CONSENT, "the numbers of examples and left-out rows",
 		.is_total = true,
 	},

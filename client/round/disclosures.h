@@ -53,7 +53,7 @@ typedef struct FedDisclosure
 	const char *name;			/* in consents and journals, so it never changes */
 	FedAction	actions[FED_SAFEGUARDS];
 	FedChannel	channel;
-	const char *fields[4];		/* where a message has it; PART.* stands for all other keys of a part */
+	const char *fields[5];		/* where a message has it; PART.* stands for all other keys of a part */
 	const char *when;			/* these three are for the consent screen and the FAQ */
 	const char *label;
 	const char *note;

@@ -52,7 +52,7 @@ SUMMARY = {
     r".*\.capabilities\..*\.(examples|left_out)": "numbers of examples and left-out rows",
     r".*\.capabilities\..*\.labels\..*": "count of each label",
     r".*\.capabilities\..*\.missing\..*": "missing cells",
-    r".*\.capabilities\..*\.seconds_a_round": "time of a round",
+    r".*\.capabilities\..*\.(seconds_a_round|startup_seconds)": "time of a round",
     **TERMS,
 }
 EXACT = {

@@ -86,7 +86,7 @@ EVALUATION = {
     "counts": "sums",
 }
 NOISY = {"noisy_accuracy": "noisy.accuracy", "noisy_evaluated": "noisy.num_examples"}
-ROW_COUNTS = {f"row_counts/{key}": f"summary.{key}" for key in ("examples", "left_out", "samples")}
+ROW_COUNTS = {f"row_counts/{key}": f"summary.{key}" for key in ("examples", "left_out", "samples", "startup_seconds")}
 SUMMARY = ROW_COUNTS | {
     "labels": "summary.labels",
     "missing": "summary.missing",

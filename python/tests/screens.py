@@ -23,6 +23,7 @@ FROM federated.islands i WHERE %s IN (host_id, group_name)
 """
 SUMMARY = {"examples": "row_counts", "left_out": "row_counts", "labels": "labels", "missing": "missing"}
 SUMMARY |= {"seconds_a_round": "round_time", "tenants": "tenant_count", "samples": "samples"}
+SUMMARY |= {"startup_seconds": "row_counts"}
 TRAINING = {"local_steps": "steps", "loss": "training_metrics"}
 NOISY = {"accuracy": "noisy_accuracy", "num_examples": "noisy_evaluated"}
 # The sessions of the tests need not cause these.

@@ -1,6 +1,7 @@
 """Checks the times on the consent screen, with a clock that counts tokens."""
 
 # ruff: noqa: F811 - the tests take imported fixtures
+import json
 import time
 from random import Random
 from types import SimpleNamespace
@@ -13,6 +14,7 @@ from test_gpu import no_device_chosen, workload  # noqa: F401 - fixtures
 from federated._site import lifecycle
 from federated._site.consent.dry_run import DryRun, DryRunTask, dry_run
 from federated._site.data import SiteData
+from federated._site.gate import Gate
 from federated.recipes import Examples
 
 
@@ -35,6 +37,24 @@ def test_a_round_with_skewed_lengths_takes_the_stated_time(config, system, workl
         recipe.session_metrics(net, task := DryRunTask(data, config, 1, 10))
     recipe.train(net.train(), task)
     assert stated == pytest.approx(sum(ticks), rel=0.12)
+
+
+@pytest.mark.parametrize(
+    ("first_seconds", "rules", "sent"),
+    [(18010, {}, 18000), (70, {}, 60), (50, {}, None), (18010, {"secagg_weights": "hidden"}, None)],
+)
+def test_the_time_of_a_first_round_is_sent_only_with_the_row_count(
+    first_seconds, rules, sent, workload, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.setattr(SiteData, "dry_run", lambda _: DryRun(100, 1, {}, [], first_seconds))
+    recipe, _, file = workload("table")
+    (policy := tmp_path / "policy.json").write_text(json.dumps(rules))
+    site = saved_site("north", training=recipe.training, file=str(file), split_salt="a", policy=str(policy))
+    (data := SiteData(site)).read()
+    lifecycle.ask_consent(data, SimpleNamespace(options={}, dry_run=False, confirm=None, yes=True))
+    assert Gate(site.settings, is_proposal=True).summary().get("startup_seconds") == sent
+    assert ("The first one after" in " ".join(capsys.readouterr().out.split())) == (first_seconds >= 60)
 
 
 @pytest.mark.parametrize(

@@ -5,3 +5,7 @@ DROP FUNCTION IF EXISTS federated.is_deserted(federated.sessions);
 ALTER TABLE federated.consents ADD COLUMN renewed_at timestamptz;
 ALTER TABLE federated.tasks ADD COLUMN retries integer NOT NULL DEFAULT 0;
 CREATE INDEX ON federated.tasks (island_id, round_id) WHERE state = 'dropped';
+
+-- The expected times now include the extra work of a first round.
+DROP FUNCTION IF EXISTS federated.slowest_round(federated.sessions, federated.workloads),
+	federated.expected_end(federated.sessions, numeric);

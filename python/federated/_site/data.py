@@ -151,6 +151,8 @@ class SiteData:
         # The state of the file and the answers at the last reading.
         self.last_source: object = None
         self.declared_samples: int | None = None
+        # The extra time of a first round, as a consent screen has shown it.
+        self.startup_seconds = 0.0
         self.is_released = self.has_tried_model = False
         # By host id. The final evaluation depends on all of a member's turns, whatever was read in between.
         self.paid: defaultdict[str, Paid] = defaultdict(dict)
@@ -219,7 +221,8 @@ class SiteData:
         self.last_source = stamp, dict(answers)
 
     def summary(self, seconds: float) -> dict[str, Any]:
-        return dataset.summary_of([data.reading for data in self.members.values()], self.recipe, seconds)
+        readings = [data.reading for data in self.members.values()]
+        return dataset.summary_of(readings, self.recipe, seconds) | dataset.startup_of(self.startup_seconds)
 
     def take_baseline(self, summary: Mapping[str, Any]) -> None:
         """Make the last reading the one that later ones are compared with, in the unsaved settings."""

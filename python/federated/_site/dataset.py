@@ -156,6 +156,11 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
     return summary | ({"missing": dict(missing.most_common(MAX_MISSING_COLUMNS))} if is_known else {})
 
 
+def startup_of(seconds: float) -> dict[str, int]:
+    """Return the part of a summary that has a first round's extra time. Less than a minute matters to no deadline."""
+    return {"startup_seconds": 60 * round(seconds / 60)} if seconds >= 60 else {}
+
+
 def account(sheet: Sheet, examples: Examples) -> Iterator[str]:
     """Yield the lines that tell a site what became of its file."""
     total = len(examples.trained) + len(examples.held_out) + len(examples.left_out)

@@ -34,8 +34,9 @@ COMMENT ON FUNCTION federated.round_ratio(numeric, numeric, numeric) IS
 	'Return how many times as long a round takes as the timed one. All arguments count epochs of training';
 
 -- A site has timed a round with the workload's config. A group reports one time for all its members, who take turns.
-CREATE OR REPLACE FUNCTION federated.slowest_round(session federated.sessions, workload federated.workloads)
-RETURNS numeric
+-- A first round also loads the model and may embed all rows, however little it trains.
+CREATE OR REPLACE FUNCTION federated.round_times(session federated.sessions, workload federated.workloads,
+												 OUT seconds numeric, OUT first_seconds numeric)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
@@ -48,18 +49,21 @@ DECLARE
 	-- A tenth of the rows is held out, and a forward pass takes half the time of training.
 	evaluation CONSTANT numeric := CASE WHEN federated.protects_records(session.config) THEN 0 ELSE 0.05 END;
 BEGIN
-	RETURN (SELECT max(federated.amount_of(summary -> 'seconds_a_round')
-					   * federated.round_ratio(federated.round_epochs(session.config, used),
-											   nullif(federated.round_epochs(timed, used), 0), evaluation))
-			FROM federated.islands site, jsonb_extract_path(site.capabilities, 'data', workload.name) summary,
-				 LATERAL (SELECT federated.amount_of(summary -> 'examples')
-								 - coalesce(federated.amount_of(summary -> 'left_out'), 0)) examples (used)
-			WHERE site.host_id = ANY (ARRAY(SELECT DISTINCT coalesce(i.group_name, i.host_id)
-											FROM federated.islands i WHERE i.id = ANY (among))));
+	SELECT max(usual), max(usual + coalesce(federated.amount_of(summary -> 'startup_seconds'), 0))
+	INTO seconds, first_seconds
+	FROM federated.islands site, jsonb_extract_path(site.capabilities, 'data', workload.name) summary,
+		 LATERAL (SELECT federated.amount_of(summary -> 'examples')
+						 - coalesce(federated.amount_of(summary -> 'left_out'), 0)) examples (used),
+		 LATERAL (SELECT federated.amount_of(summary -> 'seconds_a_round') * federated.round_ratio(
+			 federated.round_epochs(session.config, used), nullif(federated.round_epochs(timed, used), 0),
+			 evaluation)) scaled (usual)
+	WHERE site.host_id = ANY (ARRAY(SELECT DISTINCT coalesce(i.group_name, i.host_id)
+									FROM federated.islands i WHERE i.id = ANY (among)));
 END
 $$;
-COMMENT ON FUNCTION federated.slowest_round(federated.sessions, federated.workloads) IS
-	'Return the seconds that the slowest site should need for a round of a session, or NULL if none has reported any';
+COMMENT ON FUNCTION federated.round_times(federated.sessions, federated.workloads) IS
+	'Return the seconds that the slowest site should need for a round of a session, and for its first round. Both are'
+	' NULL if no site has reported a time';
 
 -- Every Island reads the config, so the value must not reveal another site's exact time.
 CREATE OR REPLACE FUNCTION federated.sufficient_timeout(round_seconds numeric) RETURNS integer
@@ -75,7 +79,7 @@ AS $$
 DECLARE
 	allowed CONSTANT numeric := session.config -> 'round_timeout';
 	needed CONSTANT numeric := (
-		SELECT federated.slowest_round(session, w) FROM federated.workloads w
+		SELECT (federated.round_times(session, w)).first_seconds FROM federated.workloads w
 		WHERE w.id = session.workload_id AND w.training IS NOT NULL AND session.total_rounds > 0);
 BEGIN
 	IF needed > allowed THEN
@@ -92,7 +96,8 @@ COMMENT ON FUNCTION federated.deadline_notice(federated.sessions) IS
 	'Return a notice if the slowest site is expected to miss the deadline. Islands must not read it';
 
 -- Watchers poll less often while the document stays the same, so this counts from the round's start and not from now.
-CREATE OR REPLACE FUNCTION federated.expected_end(session federated.sessions, reported_seconds numeric) RETURNS json
+CREATE OR REPLACE FUNCTION federated.expected_end(session federated.sessions, reported_seconds numeric,
+												  startup_seconds numeric) RETURNS json
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -107,12 +112,14 @@ BEGIN
 	IF began IS NULL OR session.status <> 'training' THEN
 		RETURN NULL;
 	END IF;
-	-- A pause or a straggler does not distort the median.
+	-- A pause or a straggler does not distort the median. A first round with work of its own would.
 	SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY extract(epoch FROM r.closed_at - r.opened_at)) INTO seconds
 	FROM federated.rounds r
 	WHERE r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed'
-	  AND r.round_no BETWEEN session.current_round - 10 AND session.current_round - 1;
-	seconds := coalesce(seconds, reported_seconds) * (session.total_rounds - session.current_round + 1);
+	  AND r.round_no BETWEEN session.current_round - 10 AND session.current_round - 1
+	  AND (r.round_no > 1 OR startup_seconds = 0);
+	seconds := coalesce(seconds, reported_seconds) * (session.total_rounds - session.current_round + 1)
+		+ CASE WHEN session.current_round = 1 THEN startup_seconds ELSE 0 END;
 	-- A short wait needs no forecast, and a site's absurd report must not overflow the timestamp.
 	IF seconds NOT BETWEEN 300 AND 1e9 THEN
 		RETURN NULL;
@@ -123,8 +130,8 @@ BEGIN
 		session.current_round));
 END
 $$;
-COMMENT ON FUNCTION federated.expected_end(federated.sessions, numeric) IS
-	'Return when a training session should end, from its recent rounds or else the reported time of a round';
+COMMENT ON FUNCTION federated.expected_end(federated.sessions, numeric, numeric) IS
+	'Return when a training session should end, from its recent rounds or else the reported times';
 
 CREATE OR REPLACE FUNCTION federated.expected_duration(session federated.sessions) RETURNS json
 LANGUAGE plpgsql STABLE
@@ -133,22 +140,29 @@ AS $$
 DECLARE
 	workload federated.workloads;
 	seconds numeric;
+	startup numeric;
+	total numeric;
 BEGIN
 	IF session.finished_at IS NOT NULL OR session.total_rounds = 0 OR federated.is_intermittent(session.config)
 	   OR federated.caller_island() IS NOT NULL THEN
 		RETURN NULL;
 	END IF;
 	SELECT * INTO workload FROM federated.workloads w WHERE w.id = session.workload_id AND w.training IS NOT NULL;
-	seconds := CASE WHEN FOUND THEN federated.slowest_round(session, workload) END;
+	IF FOUND THEN
+		SELECT t.seconds, t.first_seconds - t.seconds INTO seconds, startup
+		FROM federated.round_times(session, workload) t;
+	END IF;
 	IF seconds IS NULL THEN
 		RETURN NULL;
 	END IF;
 	-- Sites report whole seconds, and no round is instant.
 	seconds := greatest(1, seconds);
-	RETURN json_build_object('seconds', round(seconds * session.total_rounds), 'text', format(
-		'the session should take about %s, because its slowest site needs about %s for a round',
-		federated.duration_words(seconds * session.total_rounds), federated.duration_words(seconds)),
-		'end', federated.expected_end(session, seconds));
+	total := seconds * session.total_rounds + startup;
+	RETURN json_build_object('seconds', round(total), 'text', format(
+		'the session should take about %s, because its slowest site needs about %s for a round%s',
+		federated.duration_words(total), federated.duration_words(seconds),
+		CASE WHEN startup > 0 THEN format(', and up to %s more for the first', federated.duration_words(startup)) END),
+		'end', federated.expected_end(session, seconds, startup));
 END
 $$;
 COMMENT ON FUNCTION federated.expected_duration(federated.sessions) IS

@@ -226,12 +226,35 @@ BEGIN
 		OR 'round_timeout' = ANY (federated.given_settings(session, workload)) THEN
 		RETURN NULL;
 	END IF;
-	timeout := federated.sufficient_timeout(federated.slowest_round(session, workload));
+	timeout := federated.sufficient_timeout((federated.round_times(session, workload)).first_seconds);
 	RETURN CASE WHEN timeout > (session.config -> 'round_timeout')::numeric THEN least(timeout, 64 * 3600) END;
 END
 $$;
 COMMENT ON FUNCTION federated.auto_timeout(federated.sessions, federated.workloads) IS
 	'Choose a higher round_timeout for a config that has its round length, or return NULL to keep the present one';
+
+-- The deadline is then at least two hours, so a round can afford to wait for a reboot.
+CREATE OR REPLACE FUNCTION federated.derive_timeouts(session federated.sessions, workload federated.workloads)
+RETURNS TABLE (key text, value jsonb, reason text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	timeout CONSTANT integer := federated.auto_timeout(session, workload);
+BEGIN
+	IF timeout IS NULL THEN
+		RETURN;
+	END IF;
+	RETURN QUERY VALUES ('round_timeout', to_jsonb(timeout), format('%s hours, for the slowest site', timeout / 3600));
+	-- Intermittent Islands that go offline must be replaced soon.
+	IF NOT federated.is_intermittent(session.config)
+		AND 'heartbeat_timeout' <> ALL (federated.given_settings(session, workload)) THEN
+		RETURN QUERY VALUES ('heartbeat_timeout', '900'::jsonb, '15 minutes, so that a site can reboot');
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.derive_timeouts(federated.sessions, federated.workloads) IS
+	'List the timeouts that auto_settings raises for a config that has its round length, each with its reason';
 
 CREATE OR REPLACE FUNCTION federated.with_auto_settings(session federated.sessions, workload federated.workloads)
 RETURNS federated.sessions
@@ -241,7 +264,7 @@ AS $$
 DECLARE
 	chosen jsonb;
 	choices text;
-	timeout integer;
+	timeout record;
 BEGIN
 	IF NOT session.config @> '{"auto_settings": true}' OR session.kind = 'evaluation' THEN
 		RETURN session;
@@ -251,13 +274,11 @@ BEGIN
 	INTO chosen, choices
 	FROM federated.derive_settings(session, workload) WITH ORDINALITY s;
 	session.config := federated.complete_config(chosen || session.given, workload, session.total_rounds);
-	timeout := federated.auto_timeout(session, workload);
-	IF timeout IS NOT NULL THEN
-		chosen := chosen || jsonb_build_object('round_timeout', timeout);
-		session.config := session.config || jsonb_build_object('round_timeout', timeout);
-		choices := concat_ws(', ', choices,
-							 format('round_timeout %s (%s hours, for the slowest site)', timeout, timeout / 3600));
-	END IF;
+	FOR timeout IN SELECT * FROM federated.derive_timeouts(session, workload) LOOP
+		chosen := chosen || jsonb_build_object(timeout.key, timeout.value);
+		session.config := session.config || jsonb_build_object(timeout.key, timeout.value);
+		choices := concat_ws(', ', choices, format('%s %s (%s)', timeout.key, timeout.value, timeout.reason));
+	END LOOP;
 	choices := coalesce(choices, 'nothing, because ' || CASE
 		WHEN federated.protects_records(session.config) THEN 'record-level privacy has its own settings'
 		WHEN coalesce(workload.training ->> 'recipe' LIKE '%:%', true) THEN 'it knows only the built-in recipes'

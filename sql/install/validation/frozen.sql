@@ -33,7 +33,8 @@ BEGIN
 				 CAST(jsonb_path_query_first(s.summary, '$.examples - $.left_out', silent => true) AS numeric) usable
 		)
 		SELECT coalesce(jsonb_object_agg(c.site, jsonb_build_object(
-			'summary', c.summary - '{terms,seconds_a_round}'::text[], 'fits', c.fits, 'samples', c.samples)), '{}')
+			'summary', c.summary - '{terms,seconds_a_round,startup_seconds}'::text[],
+			'fits', c.fits, 'samples', c.samples)), '{}')
 		FROM checked c WHERE jsonb_typeof(c.summary) = 'object'
 		  AND (c.summary ? 'labels' OR c.summary @> '{"terms": {"share": ["cohort"]}}'));
 END

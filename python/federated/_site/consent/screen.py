@@ -20,7 +20,7 @@ from ..._training import RECIPE_CONTENTS, TrainingSpec
 from ...errors import FederatedError
 from ..budget import accounts, describe, readiness, repair
 from ..data import SiteData
-from ..dataset import ALL_COLUMNS_USED, Reading, account
+from ..dataset import ALL_COLUMNS_USED, Reading, account, startup_of
 from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
@@ -74,6 +74,7 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None, skips_lon
     if is_dry_run:
         say(*header, file)
     found = data.dry_run()
+    data.startup_seconds = found.first_seconds
     if skips_long_comparison and is_long_comparison(found.seconds):
         data.site.settings = replace(data.site.settings, compare=False)
     sent = Sent(data, found, gate)
@@ -186,7 +187,7 @@ def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str
 def round_cost(found: DryRun) -> str:
     seconds = found.correction_seconds or found.seconds
     line = f"A round takes {duration(seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
-    if found.first_seconds > max(5, seconds):
+    if found.first_seconds > max(5, seconds) or startup_of(found.first_seconds):
         line += f" The first one after the Island starts takes {duration(found.first_seconds)} longer."
     return line
 
