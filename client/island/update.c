@@ -141,12 +141,19 @@ send_patiently(FedIsland *island, const FedTask *task, const FedSpool *spool, Fe
 	return true;
 }
 
+/*
+ * The policy may have changed since a result was kept (NULL: none is). If the
+ * journal has that result already, its cost must not be counted twice.
+ */
 static bool
-allowed(FedIsland *island, const FedTask *task, FedError *why)
+allowed(FedIsland *island, const FedTask *task, const FedSpool *kept, FedError *why)
 {
-	FedSpent	spent;
+	FedSpent	spent = {0};
+	bool		is_paid = false;
 
-	return fed_journal_spent(island->journal, &spent, why) && fed_policy_allows(island->policy, task, &spent, why);
+	return (kept == NULL || fed_journal_has(island->journal, task, kept->digest, &is_paid, why)) &&
+		(is_paid || fed_journal_spent(island->journal, &spent, why)) &&
+		fed_policy_allows(island->policy, task, &spent, why);
 }
 
 /*
@@ -210,10 +217,9 @@ fed_island_update(FedIsland *island, const FedTask *task, FedError *err)
 
 	if (!find_kept(island, task, &spool, &found, err))
 		return false;
-	/* Not asked for a result that is kept: it was allowed, and is in the journal's sum already. */
-	if (!found && (!allowed(island, task, &why) || !train(island, task, &spool, &why)))
+	if (!found && (!allowed(island, task, NULL, &why) || !train(island, task, &spool, &why)))
 		return fed_island_give_back(island, task, &why, err);
-	ok = send_patiently(island, task, &spool, &why);
+	ok = (!found || allowed(island, task, &spool, &why)) && send_patiently(island, task, &spool, &why);
 	fed_spool_close(&spool);
 	return ok || fed_island_give_back(island, task, &why, err);
 }

@@ -5,11 +5,14 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+import threading
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import numpy as np
-from conftest import add_island, in_background
+import pytest
+from conftest import add_island
 from psycopg.conninfo import conninfo_to_dict
 from safetensors.numpy import load_file
 from support.coordinator import own_home  # noqa: F401 - a fixture
@@ -29,6 +32,13 @@ def step(weights: dict[str, Any], task: Task) -> None:
     weights["w"] = weights["w"] + 0.25
 
 
+def take_part(island: federated.Island) -> None:
+    # An Island raises the reason of a failed session.
+    with suppress(federated.FederatedError):
+        island.run(WORKLOAD, {}, step, samples=1, until_done=True)
+
+
+@pytest.mark.filterwarnings("ignore:this session does not protect")
 def test_the_printed_command_trains_the_remaining_rounds(
     cluster: Cluster, server: federated.Server, tmp_path: Path
 ) -> None:
@@ -41,7 +51,9 @@ def test_the_printed_command_trains_the_remaining_rounds(
         return subprocess.run(command, shell=True, env=env, cwd=tmp_path, capture_output=True, text=True)
 
     def train(run: federated.Run) -> None:
-        threads = [in_background(island, WORKLOAD, {}, step, samples=1) for island in islands]
+        threads = [threading.Thread(target=take_part, args=[island], daemon=True) for island in islands]
+        for thread in threads:
+            thread.start()
         until(lambda: has_ended(run))
         for thread in threads:
             thread.join(PATIENCE)

@@ -36,4 +36,19 @@ is($fed->events($session, 'participant_dropped'), 0, 'without a drop-out');
 is(slurp_file("$dir/runs"), "run\nrun\n", 'and with one run of the trainer for the round, and one for the evaluation');
 $real->end('TERM', 1);
 
+# Its owner tightens the policy while a result is kept.
+my @options = ('--accept', "$name:10", '--train',
+	'cp "$FED_MODEL" "$FED_UPDATE"; echo \'{"num_samples": 10}\' > "$FED_RESULT"');
+$fed->configure('federated.max_storage' => '1MB');
+$real->run(1, @options);
+$session = $fed->start_session($workload, 1, min_participants => 1);
+ok($fed->wait_for("count(*) > 0 FROM federated.rejections WHERE session_id = '$session'"), 'another result is kept');
+$real->end('TERM', 1);
+$fed->configure('federated.max_storage' => 0);
+append_to_file("$dir/policy.json", '{"min_cohort": 2}');
+$real->run(1, @options, '--policy', "$dir/policy.json");
+ok($fed->wait_for_status($session, 'failed'), 'and not sent if the policy has come to forbid it');
+like($real->log_of(1), qr/declined, the policy requires a cohort of at least 2/, 'which the Island says');
+$real->end('TERM', 1);
+
 done_testing();
