@@ -18,8 +18,8 @@ SELECT test.submit('c', :'sid', 1, '{0,0}') AS returned;
 SELECT test.silence('b', :'sid');
 SELECT test.wake('ac');
 SELECT federated.advance(:'sid'), test.tasks(:'sid'), test.participants(:'sid');
-SELECT test.submit('b', :'sid', 1, '{9,9}') LIKE 'rejected: stale_round: this Island is no longer in round %: sent no heartbeat for more than 86400 s' AS too_late;
 SELECT test.submit('a', :'sid', 1, '{1,1}');
+SELECT federated.advance(:'sid'), test.submit('b', :'sid', 1, '{9,9}') AS too_late;
 -- sending is a sign of life as well: b is back
 CALL test.drive(:'sid');
 SELECT test.weights(:'sid'), test.tasks(:'sid');

@@ -1,12 +1,14 @@
-"""Checks the rules for fleets that come and go, on a simulated clock.
+"""Checks the rules for fleets that come and go, and for outages in rounds of hours, on a simulated clock.
 
-FEDERATED_TEST_SEED plays another seed, and FEDERATED_TEST_SEEDS that many seeds from there on.
+FEDERATED_TEST_SEED plays another seed, and FEDERATED_TEST_SEEDS that many seeds from there on. Each seed stands for
+a batch of histories with outages.
 """
 
 import os
 import unittest
 
 from database import restart_with_clock
+from outages import Consortium, History
 from world import World
 
 FIRST_SEED = int(os.environ.get("FEDERATED_TEST_SEED", "1"))
@@ -16,6 +18,11 @@ SITUATIONS = {
     *("newcomer", "poll within the share", "punctual return", "early return", "late return"),
     *("deadline_moved", "stage's deadline moved", "dead device dropped", "queued parts"),
     *("analyze", "churn", "renewals", "suspension", "batches", "heartbeat"),
+}
+HISTORIES_PER_SEED = 20
+OUTAGE_SITUATIONS = {
+    *("task returned", "task returned after a stop", "latecomer", "retry after a pause", "retry after a restart"),
+    *("finished site awaited", "dropped_out", "too_few_updates", "plain session completed", "masked session completed"),
 }
 
 
@@ -46,3 +53,15 @@ class FleetTest(unittest.TestCase):
 
     def test_paced_silence_is_no_outage(self):
         self.assertIn("dead device dropped", self.play(World.play_paced_silence, FIRST_SEED))
+
+    def test_outages_in_rounds_of_hours(self):
+        consortium = Consortium(self.clock)
+        self.addCleanup(consortium.database.drop)
+        for number in range(SEEDS.start * HISTORIES_PER_SEED, SEEDS.stop * HISTORIES_PER_SEED):
+            history = History(consortium, number)
+            try:
+                history.play()
+            except AssertionError as error:
+                error.add_note("\n".join([history.notes[0], *history.notes[1:][-40:]]))
+                raise
+        self.assertFalse(OUTAGE_SITUATIONS - set(+consortium.seen), "these situations never arose")

@@ -275,6 +275,87 @@ class DropOuts(Case):
         self.check_sum([1, 2, 3, 5])
 
 
+class Outages(Case):
+    """Islands are out of touch, or fail once, in a round whose deadline is far away."""
+
+    def switch_off(self, *numbers):
+        server().run("UPDATE federated.heartbeats SET last_seen = now() - interval '2 days' WHERE island_id IN"
+                     " (SELECT id FROM federated.islands WHERE host_id = ANY (%s))", [player(n).host for n in numbers])
+        server().run("UPDATE federated.sessions SET silence_from = now() - interval '2 days' WHERE id = %s",
+                     self.session)
+
+    def pass_round_deadline(self):
+        server().run("UPDATE federated.rounds SET deadline = now() - interval '2 seconds' WHERE session_id = %s",
+                     self.session)
+
+    def awaited(self):
+        notices = server().value("SELECT federated_session(%s) -> 'notice_details'", self.session)
+        return [host for notice in notices if notice["code"] == "round_stalled" for host in notice["subjects"]]
+
+    def test_finished_island_is_awaited(self):
+        for stage in "agree", "reveal":
+            self.begin([1, 2, 3], secagg_reveal_timeout=600)
+            self.until(stage)
+            self.everybody([1, 2])
+            self.switch_off(3)
+            self.assertEqual(self.expire(), ["deadline_moved"])
+            self.check_state(stage)
+            self.assertEqual(self.awaited(), ["island-3"])
+            player(3).call("federated_heartbeat")
+            self.assertEqual(server().drive(self.session), [])
+            self.until("done")
+            self.check_sum([1, 2, 3])
+
+    def test_wait_ends_at_the_deadline(self):
+        self.begin([1, 2, 3])
+        self.until("reveal")
+        self.everybody([1, 2])
+        self.switch_off(3)
+        self.pass_round_deadline()
+        self.expire()
+        self.check_failed("received only 2 of the 3 required shares")
+
+    def test_retry_does_not_wait_if_enough_remain(self):
+        self.begin([1, 2, 3, 4, 5, 6, 7])
+        self.until("agree")
+        self.everybody([1, 2, 3, 4])
+        self.switch_off(5, 6, 7)
+        self.expire()
+        self.check_state("advertise", 2)
+
+    def test_returned_island_is_summed(self):
+        self.begin([1, 2, 3, 4, 5])
+        self.until("mask")
+        self.everybody([1, 2, 3])
+        self.switch_off(5)
+        self.assertEqual(server().drive(self.session), ["participants_dropped"])
+        self.everybody([5, 4])
+        self.until("done")
+        self.check_sum([1, 2, 3, 4, 5])
+
+    def test_island_without_shares_is_not_recalled(self):
+        self.begin([1, 2, 3, 4])
+        self.switch_off(4)
+        self.until("mask", [1, 2, 3])
+        self.assertIsNone(player(4).task(self.session))
+        self.assertEqual(server().drive(self.session), [])
+        self.until("done")
+        self.check_sum([1, 2, 3])
+
+    def test_declined_task_is_offered_after_a_restart(self):
+        self.begin([1, 2, 3])
+        self.until("mask")
+        task = player(3).task(self.session)
+        player(3).call("federated_decline_task", task["round_id"], "No space left on device")
+        self.everybody([1, 2])
+        self.assertIsNone(player(3).task(self.session))
+        self.assertEqual(self.awaited(), ["island-3"])
+        player(3).call("federated_accept_workload", task["workload_id"], player(3).samples)
+        self.assertEqual(server().drive(self.session), ["islands_returned"])
+        self.until("done")
+        self.check_sum([1, 2, 3])
+
+
 class Refusals(Case):
     def test_advertise(self):
         self.begin([1, 2, 3])

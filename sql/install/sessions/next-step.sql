@@ -111,7 +111,8 @@ BEGIN
 	IF federated.retry_has_failed(round) AND federated.too_few_left(session.id) IS NOT NULL THEN
 		step := 'fail_dropped';
 		due_at := statement_timestamp();
-	ELSIF round.kind = 'evaluate' OR (accepted >= (session.config -> 'min_updates')::integer AND federated.trusted_is_in(session, round)) THEN
+	ELSIF round.kind = 'evaluate'
+		OR (accepted >= (session.config -> 'min_updates')::integer AND federated.trusted_is_in(session, round)) THEN
 		step := 'freeze';
 		due_at := CASE WHEN waiting = 0 THEN statement_timestamp() ELSE least(due_at, federated.grace_ends(session, round)) END;
 	ELSIF waiting = 0 AND federated.too_few_left(session.id) IS NOT NULL THEN
