@@ -73,7 +73,7 @@ SELECT test.silence('abcd', :'sid');
 SELECT test.until_null(:'sid');
 SELECT test.status(:'sid'), test.weights(:'sid');
 
--- A restarted Island gets its task back only if the round needs it
+-- A restarted Island gets its task back, even if the round could do without it
 SELECT test.begin(1) AS sid \gset
 SELECT test.run_as('regress_a', 'SELECT federated_away()');
 SELECT test.until_null(:'sid');

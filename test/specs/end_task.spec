@@ -47,12 +47,14 @@ step send		{ SELECT federated_submit_update((SELECT max(id) FROM federated.round
 step evaluate	{ SELECT federated_submit_evaluation((SELECT max(id) FROM federated.rounds), 10, jsonb_build_object()) ->> 'status' AS one; }
 step decline	{ SELECT federated_decline_task((SELECT max(id) FROM federated.rounds), 'busy'); }
 step leave		{ SELECT federated_leave((SELECT session_id FROM federated.rounds ORDER BY id DESC LIMIT 1)); }
+step poll		{ SELECT federated_next_task() IS NOT NULL AS one; }
 step commit		{ COMMIT; }
 
 session other
 setup			{ SET SESSION AUTHORIZATION regress_iso_a; }
 step o_send		{ SELECT federated_submit_update((SELECT max(id) FROM federated.rounds), '\x0000803f', 10) ->> 'status' AS other; }
 step o_evaluate	{ SELECT federated_submit_evaluation((SELECT max(id) FROM federated.rounds), 10, jsonb_build_object()) ->> 'status' AS other; }
+step o_poll		{ SELECT federated_next_task() IS NOT NULL AS other; }
 step o_decline	{ SELECT federated_decline_task((SELECT max(id) FROM federated.rounds), 'busy'); }
 step o_leave	{ SELECT federated_leave((SELECT session_id FROM federated.rounds ORDER BY id DESC LIMIT 1)); }
 
@@ -65,6 +67,11 @@ step last_round
 	SET SESSION AUTHORIZATION regress_iso_b;
 	SELECT federated_submit_update((SELECT max(id) FROM federated.rounds), '\x0000803f', 10) ->> 'status' AS b;
 	RESET SESSION AUTHORIZATION;
+}
+step lose
+{
+	SELECT federated.drop_participant(r.session_id, r.id, i.id, 'dropped', 'no heartbeat') AS lost
+	FROM federated.rounds r, federated.islands i WHERE r.state = 'open' AND i.role_name = 'regress_iso_a';
 }
 step advance	{ SELECT federated.advance(id) FROM federated.sessions WHERE status = 'training'; }
 step state
@@ -88,3 +95,8 @@ permutation last_round advance advance begin evaluate o_decline commit state
 permutation last_round advance advance begin decline o_evaluate commit state
 permutation last_round advance advance begin evaluate o_leave commit state
 permutation last_round advance advance begin leave o_evaluate commit state
+
+# A poll takes a lost task back, unless its Island is leaving.
+permutation lose begin poll o_poll commit state
+permutation lose begin leave o_poll commit state
+permutation lose begin poll o_leave commit state
