@@ -63,7 +63,9 @@ BEGIN
 		  AND CASE WHEN t.state IS NULL THEN attempt.state = 'advertise' AND federated.invites_everybody(session, round)
 				   WHEN t.state = 'dropped' THEN attempt.state = 'advertise'
 				   ELSE federated.due_call(attempt, p.island_id, t.state) IS NOT NULL END
-		  AND (NOT federated.is_alive(session, p.island_id) OR federated.last_heard(p.island_id) < since)));
+		  -- A paced Island is not out of touch before its time to return.
+		  AND (NOT federated.is_alive(session, p.island_id) OR since > greatest(federated.last_heard(p.island_id),
+				(SELECT h.due_at FROM federated.heartbeats h WHERE h.island_id = p.island_id)))));
 	is_worth_waiting := absent <> '{}' AND CASE attempt.state
 		WHEN 'advertise' THEN cardinality(federated.ids_except(absent || federated.task_holders(session.id), '{}'))
 							  >= federated.fewest_updates(session)

@@ -267,7 +267,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_decline_task(bigint, text) IS
-	'Decline a task with a reason. The Island skips this round and may take part in the next';
+	'Decline a task with a reason. The Island is asked again in the next round, or if this one needs it';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_decline_task(bigint, text) TO federated_island;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_leave(session_id uuid, reason text DEFAULT NULL) RETURNS void
