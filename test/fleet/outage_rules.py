@@ -103,9 +103,6 @@ class Rules:
             assert now <= round.deadline + HEARTBEAT_TIMEOUT + TICK, "a round is held beyond its deadline"
             longest = (1 + round.extensions) * (ROUND_TIMEOUT + HEARTBEAT_TIMEOUT + TICK) + 2 * OUTAGE_TIMEOUT
             assert round.deadline <= round.opened + longest, "returning sites have moved the deadline"
-        if round.stage in ("agree", "reveal") and now - max(site.heard for site in self.sites) < TICK:
-            finished = [site for site in self.sites if site.part(round.id).is_accepted]
-            self.seen["finished site awaited"] += any(now - site.heard > HOUR for site in finished)
 
     def check_failure(self, code: str, round: Round | None, now: float) -> None:
         """Check the failure of a session, in the round that was open before the worker's turn."""

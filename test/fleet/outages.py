@@ -20,7 +20,7 @@ from outage_rules import (
     Round,
     Rules,
 )
-from outage_sites import HOUR, TICK, Site, draw_mishaps
+from outage_sites import HOUR, TICK, Mishap, Site, draw_mishaps
 
 ROUNDS, MOST_SITES = 2, 7
 # Each round may use all its extensions and attempts, and wait for an outage and for its shares.
@@ -56,14 +56,16 @@ class Consortium:
 
 
 class History:
+    sizes: tuple[int, ...] = (3, 3, 3, 4, 4, 5, 6, 7)
+
     def __init__(self, consortium: Consortium, seed: int) -> None:
         self.clock, self.database, self.seen = consortium.clock, consortium.database, consortium.seen
         self.clock.advance(2 * HOUR)
         self.began, self.random = self.clock.now, random.Random(seed)
         self.notes: list[str] = []
-        self.workload_id = self.database.call("create_workload", f"history-{seed}")
+        self.workload_id = self.database.call("create_workload", f"history-{self.began:.0f}")
         self.database.call("import_model", self.workload_id, safetensors(numpy.zeros(2)))
-        names = list(consortium.members)[: self.random.choice([3, 3, 3, 4, 4, 5, 6, 7])]
+        names = list(consortium.members)[: self.random.choice(self.sizes)]
         self.sites = [self.draw_site(consortium, name) for name in names]
         config = self.draw_config()
         self.note(f"seed {seed}: {config}")
@@ -179,3 +181,24 @@ class History:
                     self.rules.check_round(self.round, now)
                 return True
         raise AssertionError("the steps do not end")
+
+
+class Night(History):
+    """Switches the fastest of three sites off after its masked upload. Chance seldom does that for long enough."""
+
+    sizes = (3,)
+
+    def __init__(self, consortium: Consortium, mode: str) -> None:
+        self.mode = mode
+        super().__init__(consortium, 0)
+
+    def draw_site(self, consortium: Consortium, name: str) -> Site:
+        site = super().draw_site(consortium, name)
+        site.seconds_per_round, site.mishaps = HOUR, []
+        if name == "site1":
+            site.seconds_per_round = HOUR / 4
+            site.mishaps = [Mishap("reboot", self.began + HOUR / 2, self.began + 3.5 * HOUR)]
+        return site
+
+    def draw_config(self) -> dict[str, Any]:
+        return super().draw_config() | MASKED | {"secagg_mode": self.mode, "min_updates": 3}

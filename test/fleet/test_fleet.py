@@ -8,7 +8,7 @@ import os
 import unittest
 
 from database import restart_with_clock
-from outages import Consortium, History
+from outages import Consortium, History, Night
 from world import World
 
 FIRST_SEED = int(os.environ.get("FEDERATED_TEST_SEED", "1"))
@@ -22,7 +22,7 @@ SITUATIONS = {
 HISTORIES_PER_SEED = 20
 OUTAGE_SITUATIONS = {
     *("task returned", "task returned after a stop", "latecomer", "retry after a pause", "retry after a restart"),
-    *("finished site awaited", "dropped_out", "too_few_updates", "plain session completed", "masked session completed"),
+    *("dropped_out", "too_few_updates", "plain session completed", "masked session completed"),
 }
 
 
@@ -65,3 +65,10 @@ class FleetTest(unittest.TestCase):
                 error.add_note("\n".join([history.notes[0], *history.notes[1:][-40:]]))
                 raise
         self.assertFalse(OUTAGE_SITUATIONS - set(+consortium.seen), "these situations never arose")
+
+    def test_finished_site_is_off_for_the_night(self):
+        consortium = Consortium(self.clock)
+        self.addCleanup(consortium.database.drop)
+        for mode in "active", "semi_honest":
+            Night(consortium, mode).play()
+        self.assertEqual(consortium.seen["masked session completed"], 2)
