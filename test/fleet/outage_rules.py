@@ -57,8 +57,13 @@ class Rules:
         has_shared = site.part(round.id).shared_in == round.attempt
         return not round.attempt or round.stage == "advertise" or round.stage == "mask" and has_shared
 
-    def is_stalled(self, round: Round) -> bool:
-        willing = [site for site in self.sites if site.part(round.id).declined_at is None]
+    def is_stalled(self, round: Round, now: float) -> bool:
+        willing = [
+            site
+            for site in self.sites
+            # A site that has just lost touch may hold an offer that it has not seen.
+            if site.part(round.id).declined_at is None or TICK < now - site.heard <= HEARTBEAT_TIMEOUT + TICK
+        ]
         return round.kind == "train" and len(willing) < self.needed
 
     def note_decline(self, site: Site, round: Round) -> None:
@@ -85,7 +90,7 @@ class Rules:
         part = site.part(round.id)
         is_wanted = round.is_open and now < round.deadline and not part.is_accepted and self.fits(site, round)
         if part.declined_at is not None and not part.has_stopped:
-            is_wanted = is_wanted and self.is_stalled(round) and self.may_be_asked_again(site, round, now)
+            is_wanted = is_wanted and self.is_stalled(round, now) and self.may_be_asked_again(site, round, now)
         if not is_wanted or round.kind == "evaluate" and not part.had_task:
             part.idle_polls = 0
             return
