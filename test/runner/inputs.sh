@@ -84,14 +84,9 @@ inputs_of() {
 	echo all
 }
 
-# list_inputs: prints a line "GROUP PATH FACT" for the mode and for the digest of each file in the tree.
-list_inputs() (
-	cd "$top" || exit
-	# git still lists a deleted file, which then has no line.
-	{
-		tree_files | xargs -0 stat --format='%A  %n' 2>/dev/null | sed -E 's/^...(.)[^ ]*/\1/' || true
-		tree_files | xargs -0 sha256sum 2>/dev/null || true
-	} | awk '
+# add_groups < LINES: turns each "FACT  PATH" into "GROUP PATH FACT".
+add_groups() {
+	awk '
 		NR == FNR {
 			for (i = 2; i <= NF; i++) {
 				gsub(/\./, "[.]", $i); gsub(/\*/, ".*", $i)
@@ -103,12 +98,22 @@ list_inputs() (
 			path = substr($0, length($1) + 3)
 			for (i = 1; i <= n && path !~ pattern[i]; i++);
 			print (i <= n ? group[i] : "unknown"), path, $1
-		}' <(input_groups) - | LC_ALL=C sort
+		}' <(input_groups) -
+}
+
+# list_inputs: prints a line "GROUP PATH FACT" for the mode and for the digest of each file in the tree.
+list_inputs() (
+	cd "$top" || exit
+	# git still lists a deleted file, which then has no line.
+	{
+		tree_files | xargs -0 stat --format='%A  %n' 2>/dev/null | sed -E 's/^...(.)[^ ]*/\1/' || true
+		tree_files | xargs -0 sha256sum 2>/dev/null || true
+	} | add_groups | LC_ALL=C sort
 )
 
 # describe_machine: prints what decides, apart from the tree, which tests run and with which programs.
 describe_machine() {
-	local settings='FEDERATED_(DATA|.*_(SLOW|SUITES|VERSIONS|VENV|MINUTES))|POSTGREST|PGBOUNCER|PYTEST_ADDOPTS'
+	local settings='FEDERATED_(DATA|.*_(SLOW|SUITES|VERSIONS|VENV|MINUTES|RELEASES))|POSTGREST|PGBOUNCER|PYTEST_ADDOPTS'
 	env | { grep -E "^($settings)=" || true; } | sort
 	{
 		id -u

@@ -4,7 +4,7 @@
 #
 # They begin in this order: the longest first, so that none is left alone at the end. The part tap begins later: it
 # and browser both poll, so each costs more CPU time while the other slows it down.
-#   when   quick: always, by default only the tests that quick.sh selects; ci: with --ci and --all; slow: with --all
+#   when   quick: always, by default only the tests that selection.sh names; ci: with --ci and --all; slow: with --all
 #   needs  installed: the extension; the other words are kinds of packages (install.sh)
 #   files  the tests that can run by name; part_NAME then gets their paths
 parts_table() {
@@ -99,7 +99,7 @@ list_parts() {
 	local name when
 	for when in quick ci slow; do
 		case $when in
-			quick) printf 'by default, as far as test/runner/quick.sh selects their tests:\n' ;;
+			quick) printf 'by default, as far as test/runner/selection.sh selects their tests:\n' ;;
 			ci) printf 'with --ci and --all:\n' ;;
 			slow) printf 'with --all:\n' ;;
 		esac

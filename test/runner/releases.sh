@@ -106,14 +106,11 @@ use_release() {
 	done <<<"$releases"
 }
 
-# major_of PG_CONFIG
-major_of() { "$1" --version | sed 's/^[^0-9]*\([0-9]*\).*/\1/'; }
-
 # newer_pg_config: prints that of an installed PostgreSQL with server headers that is newer than PG_CONFIG's.
 newer_pg_config() {
 	local config
 	for config in /usr/lib/postgresql/*/bin/pg_config /usr/pgsql-*/bin/pg_config; do
-		if [ -x "$config" ] && [ -d "$("$config" --includedir-server)" ] && [ "$(major_of "$config")" -gt "$(major_of "$PG_CONFIG")" ]; then
+		if [ -x "$config" ] && [ -d "$("$config" --includedir-server)" ] && [ "$(pg_major "$config")" -gt "$(pg_major "$PG_CONFIG")" ]; then
 			printf '%s\n' "$config"
 			return
 		fi
@@ -126,7 +123,7 @@ newer_pg_config() {
 find_newer_server() {
 	local config
 	if ! config=$(newer_pg_config); then
-		printf '# figure: pg_upgrade is skipped: no PostgreSQL newer than %s is installed with server headers\n' "$(major_of "$PG_CONFIG")"
+		printf '# figure: pg_upgrade is skipped: no PostgreSQL newer than %s is installed with server headers\n' "$(pg_major "$PG_CONFIG")"
 		return
 	fi
 	PG_CONFIG=$config copy_server "$1"

@@ -6,11 +6,10 @@ stems() { printf '%s\n' "$@" | sed 's|.*/||; s|\..*||' | paste -s -d ' '; }
 
 # part_unit [FILE... | --extension-objects]: the option needs the part build, and saves compiling src/core twice more.
 part_unit() {
-	if [ "${1:-}" = --extension-objects ]; then
+	if [[ ${1:-} == --extension-objects || $chosen == rotation ]]; then
 		make -j2 -O -C "$top/test/unit" check-extension
-	else
-		make -j2 -O -C "$top/test/unit" check ${1:+TESTS="$(stems "$@")"}
 	fi
+	[ "${1:-}" = --extension-objects ] || make -j2 -O -C "$top/test/unit" check ${1:+TESTS="$(stems "$@")"}
 }
 
 part_client() { make -j2 -k -O -C "$top/client" check ${1:+TESTS="$(stems "$@" | sed 's|[^ ]*|obj/test/&|g')"}; }

@@ -4,6 +4,7 @@
 # keep_environment: sets kept to the virtual environment with what the package and its tests need. Bytecode is kept there,
 # not beside the sources.
 keep_environment() {
+	local plugins="${top@Q}/test/timing ${top@Q}/test/selection"
 	kept=$(find_package_environment)
 	OLLAMA=$(find_program ollama)
 	LLAMA_SERVER=$(find_program llama.cpp llama-server)
@@ -11,7 +12,7 @@ keep_environment() {
 		printf '# figure: not all was tried with Ollama and llama.cpp, which come with micromamba\n'
 	fi
 	# report_skips reads pytest's reasons for skipping, and read_durations its times.
-	export PYTEST_ADDOPTS="-rsfE -o pythonpath=${top@Q}/test/timing -p timed_pytest ${PYTEST_ADDOPTS:-}"
+	export PYTEST_ADDOPTS="-rsfE -o pythonpath=${plugins@Q} -p timed_pytest ${PYTEST_ADDOPTS:-}"
 	export OLLAMA LLAMA_SERVER
 	export PYTHONPYCACHEPREFIX=$kept/bytecode FEDERATED_TREE=$top FLWR_TELEMETRY_ENABLED=0
 }
@@ -59,8 +60,8 @@ part_python() {
 		return
 	fi
 	# A test that hangs ends the part, with its name and the stacks of its threads. The limit is above that of waiting.py.
-	test_package "$dir" --numprocesses 2 --dist loadfile --max-worker-restart 0 \
-		-o faulthandler_timeout=1200 -o faulthandler_exit_on_timeout=true -m 'not slow' "${@#python/tests/}"
+	test_package "$dir" --numprocesses 2 --dist loadfile --max-worker-restart 0 -p cheap_pytest "${@/#/--whole=}" \
+		-o faulthandler_timeout=1200 -o faulthandler_exit_on_timeout=true -m 'not slow'
 	cd "$top/python" || return
 	"$kept/bin/mypy" --cache-dir="$kept/mypy"
 	MYPYPATH=$top/python:$top/bench "$kept/bin/mypy" --cache-dir="$kept/mypy" --follow-imports=silent --ignore-missing-imports \
