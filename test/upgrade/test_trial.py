@@ -36,7 +36,7 @@ from PIL import Image
 from releases import RELEASES, live
 from snapshots import pack, unpack
 
-VERSIONS = ("0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0")
+VERSIONS = ("0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0")
 LIVE = live(VERSIONS)
 if_live = pytest.mark.releases(*LIVE)
 STORED = Path(__file__).with_name("stored")
@@ -250,6 +250,9 @@ def assert_kept(old: Any, new: Any, path: str = "") -> None:
             assert_kept(old[key], new[key], f"{path}/{key}")
     elif path.endswith("/notes"):
         assert set(old) <= set(new), path
+    elif path.startswith("scores/") and path.endswith(("/low", "/high")):
+        # Release 0.9.0 approximated Student's quantile, which made its intervals on 12 rows 0.1% too narrow.
+        assert -1e-4 < (new - old if path.endswith("/high") else old - new) < 1e-3, path
     elif path == "/summary":
         assert_words_kept(old, new)
     elif isinstance(old, list):
@@ -675,14 +678,14 @@ def test_load_gives_the_same_predictions(before: Observed, after: Observed, mode
 @pytest.mark.parametrize("model", cases(LOADED_CHATS))
 def test_load_generates_the_same_answers(before: Observed, after: Observed, model: tuple[str, str]) -> None:
     name = "-".join(model)
-    assert len({row["note"] for row in before.predictions[name]}) > 1, "a constant answer would prove nothing"
+    assert len({row["answer"] for row in before.predictions[name]}) > 1, "a constant answer would prove nothing"
     assert_kept(before.predictions[name], after.predictions[name])
 
 
 @pytest.mark.since("0.9.0")
 def test_a_recorded_test_can_be_repeated(trial: Trial, before: Observed, after: Observed) -> None:
     assert [len(models) for models in before.scores] == [2] * len(RECORD)
-    assert_kept(before.scores, after.scores)
+    assert_kept(before.scores, after.scores, "scores")
     query = """SELECT json_object_agg(workload, held_out -> 'creator_test_rows') FROM federated.versions
                WHERE version = 2 AND held_out ? 'creator_test_rows'"""
     assert trial.sql(query).items() >= {"table": 80, "notes": 12}.items()
