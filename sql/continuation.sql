@@ -54,7 +54,7 @@ $$;
 SELECT test.continued(:workload, 5, 2, config) FROM jsonb_array_elements('[
 	{"learning_rate": 0.1, "learning_rate_schedule": "linear"},
 	{"warmup_rounds": 3, "learning_rate_schedule": "cosine"}, {"allow_join": true}, {"auto_settings": true},
-	{"islands": ["island-a", "island-b", "island-c", "it''s"]}]') config;
+	{"islands": ["island-a", "island-b", "island-c", "absent"], "hyperparameters": {"note": "it''s"}}]') config;
 
 -- The noise stays, and both sessions together keep the budget.
 SELECT test.continued(:workload, 10, 2, config) FROM jsonb_array_elements('[

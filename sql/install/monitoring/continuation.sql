@@ -50,7 +50,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	paid CONSTANT numeric := federated.session_credits(session) ->> 'paid';
-	config jsonb := federated.continued_participants(session) || coalesce(session.given, session.config)
+	config jsonb := coalesce(session.given, session.config) || federated.continued_participants(session)
 		|| federated.repeated_auto_settings(session) || federated.continued_schedule(session, done)
 		|| jsonb_build_object('base_version', base_version::text);
 BEGIN
@@ -155,7 +155,8 @@ BEGIN
 			'fed model export', argument, format('version-%1$s.safetensors --version %1$s', last.version));
 	END IF;
 	RETURN federated.command_step(
-			concat('To continue from version ', last.version, ', the result of round ' || nullif(done, 0)),
+			concat('To continue from version ', last.version, ', the result of round ' || nullif(done, 0),
+				   CASE WHEN config ? 'islands' THEN ', once all its sites are online' END),
 			'fed session start --workload', argument, '--rounds ' || rounds,
 			'--config', federated.shell_word(config::text))
 		|| jsonb_build_object('sql', format('SELECT federated_start_session(%L, %s, %s, %L);',
