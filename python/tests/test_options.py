@@ -25,7 +25,7 @@ import numpy as np
 import pytest
 from modes import IGNORED, JOIN, KEY, MODES, NEW_SESSION, NO_WORKLOAD, TRAINER, Mode
 from safetensors.numpy import save_file
-from support.coordinator import TREE, token, url  # noqa: F401 - a fixture
+from support.coordinator import TREE, Api, token
 from terminal import on_a_terminal
 
 import federated
@@ -103,6 +103,13 @@ def cluster() -> Iterator[Cluster]:
         admin.execute("SELECT federated_register_island('north', role_name => 'north')")
     yield server
     server.close()
+
+
+@pytest.fixture(scope="module")
+def url(cluster: Cluster) -> Iterator[str]:
+    api = Api(cluster)
+    yield api.url
+    api.stop()
 
 
 class Empty(http.server.BaseHTTPRequestHandler):
@@ -216,7 +223,7 @@ def test_no_option_is_ignored(
     cluster: Cluster,
     files: Path,
     tls: Any,
-    url: str,  # noqa: F811
+    url: str,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -394,7 +401,7 @@ def test_login(
     cluster: Cluster,
     files: Path,
     tls: Any,
-    url: str,  # noqa: F811
+    url: str,
     toy: None,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
@@ -446,7 +453,7 @@ def test_login(
 def test_lists_and_sessions(
     fed: Fed,
     cluster: Cluster,
-    url: str,  # noqa: F811
+    url: str,
     toy: None,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
