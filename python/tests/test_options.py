@@ -528,7 +528,7 @@ def test_both_programs_read_config_alike(fed: Fed, cluster: Cluster, tmp_path: P
             read_config([setting])
 
 
-def test_workload_delete(fed: Fed, cluster: Cluster, url: str, tmp_path: Path) -> None:  # noqa: F811
+def test_workload_delete(fed: Fed, cluster: Cluster, url: str, tmp_path: Path) -> None:
     (tmp_path / "token").touch(0o600)
     (tmp_path / "token").write_text(token(cluster, "alice", "creator"))
     server = federated.connect(cluster.dsn("alice"))
