@@ -110,7 +110,7 @@ use_release() {
 newer_pg_config() {
 	local config
 	for config in /usr/lib/postgresql/*/bin/pg_config /usr/pgsql-*/bin/pg_config; do
-		if [ -x "$config" ] && [ -d "$("$config" --includedir-server)" ] && [ "$(pg_major "$config")" -gt "$(pg_major "$PG_CONFIG")" ]; then
+		if is_usable_postgres "$config" && (($(pg_major "$config") > $(pg_major "$PG_CONFIG"))); then
 			printf '%s\n' "$config"
 			return
 		fi
@@ -123,7 +123,7 @@ newer_pg_config() {
 find_newer_server() {
 	local config
 	if ! config=$(newer_pg_config); then
-		printf '# figure: pg_upgrade is skipped: no PostgreSQL newer than %s is installed with server headers\n' "$(pg_major "$PG_CONFIG")"
+		say "# figure: pg_upgrade is skipped: no PostgreSQL newer than $(pg_major "$PG_CONFIG") has server headers here"
 		return
 	fi
 	PG_CONFIG=$config copy_server "$1"

@@ -73,11 +73,10 @@ live_releases() {
 select_rotation() {
 	local selection part files
 	selection=$(describe_tests | "$top/test/selection/choose.py" "$(count_commits)")
-	left_out=$(tail -n 1 <<<"$selection")
 	while read -r part files; do
 		add_part "$part"
 		tests_of[$part]=$files
 	done < <(head -n -1 <<<"$selection")
 	export FEDERATED_LIVE_RELEASES=${FEDERATED_LIVE_RELEASES:-$(live_releases "$(count_commits)")}
-	left_out+=$'\n'"Of the released versions, only these trained live: $FEDERATED_LIVE_RELEASES."
+	left_out=$(tail -n 1 <<<"$selection")$'\n'"Of the released versions, only these trained live: $FEDERATED_LIVE_RELEASES."
 }

@@ -115,7 +115,7 @@ def main(commits: int) -> None:
         if names := " ".join(Path(test.name).name for test in chosen[before:]):
             print(textwrap.fill(f"{reason}: {names}", 120), file=sys.stderr)
 
-    related = related_tests(rows["changed"], tests, inputs)
+    related = related_tests(rows["changed"], tests, inputs) if rows["changed"] else []
     others = in_turn([test for test in tests if test not in chosen] or tests, commits)
     choose("For recent changes", related, BUDGET - TURN)
     choose("In turn", others, BUDGET)
