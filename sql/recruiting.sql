@@ -121,6 +121,7 @@ SELECT test.run_as('regress_admin', $$SELECT federated_reinstate_island('island-
 SELECT test.run_as('regress_' || x, format('SELECT federated_decline_task(%s, %L)', r.id, 'ward of ' || x))
 FROM federated.rounds r, unnest('{b,c,d}'::text[]) x WHERE r.session_id = :'sid';
 UPDATE federated.tasks SET finished_at = finished_at - interval '5 seconds' WHERE state = 'declined'; -- they have not stopped
+UPDATE federated.consents SET renewed_at = NULL; -- nor restarted
 CALL test.drive(:'sid');
 SELECT r, test.run_as(r, format('SELECT federated_session(%L) ->> ''reason''', :'sid')) AS reason FROM unnest('{regress_creator,regress_a}'::name[]) r;
 SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L)', :'sid')) WHERE test.status(:'sid') !~ 'failed|completed';
