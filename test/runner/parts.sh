@@ -13,6 +13,8 @@ parts_table() {
 		build      | quick |                        |                              | extension and client, warnings as errors, installed into a private copy of PostgreSQL
 		browser    | ci    | installed http browser torch | test/browser/tests/*.spec.ts | the dashboard in Chromium, against a federation that trains
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
+		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of each release, with this server and package; each release's Python names
+		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
 		regress    | quick | installed              | sql/*.sql test/specs/*.spec  | make installcheck on a default server
 		hook       | ci    | installed              |                              | the parser hook on PostgreSQL 18
 		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
@@ -26,8 +28,6 @@ parts_table() {
 		layers     | ci    |                        |                              | which file includes what (scripts/check-layers)
 		lint       | ci    |                        |                              | shellcheck, ruff, mypy, actionlint, cppcheck, perlcritic, banned phrases, and that CI tests every guarantee
 		docs       | ci    | installed http browser |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
-		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
-		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of each release, with this server and package; each release's Python names
 		chaos      | ci    | installed http         |                              | 3 runs of sessions while processes die, disks fill and the network fails
 		decision   | ci    | installed              | test/decision/test_*.py      | the current version after sequences of sessions, rollbacks and imports, against a model of the manual
 		fleet      | ci    | installed              | test/fleet/test_*.py         | two fleets that come and go and three sites, on a simulated clock: recruiting, pacing, deadlines, locks and cost

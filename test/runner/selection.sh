@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # globals shared with the other files here
 # Selects the quick tests of plain `scripts/test`, and the tests of `scripts/test --rotate`.
 
-# These run whole in every rotation: the linters, the manual, and the cheap parts that need no server.
-always_parts="build layers lint dashboard regress hook docs unit client trainer algorithms"
+# These run whole in every rotation: the linters, the manual, and the cheap parts. So do the quick unit tests.
+always_parts="build layers lint dashboard regress hook docs trainer algorithms"
 # These are selected by file. Any other part is selected as a whole, because much of its time goes into its setup.
 divided_parts="python tap secagg browser sites"
 recent_hours=12
@@ -77,6 +77,7 @@ select_rotation() {
 		add_part "$part"
 		tests_of[$part]=$files
 	done < <(head -n -1 <<<"$selection")
+	if [[ " ${parts[*]} " != *" unit "* ]]; then add_part unit && tests_of[unit]=$(quick_arguments unit); fi
 	export FEDERATED_LIVE_RELEASES=${FEDERATED_LIVE_RELEASES:-$(live_releases "$(count_commits)")}
 	left_out=$(tail -n 1 <<<"$selection")$'\n'"Of the released versions, only these trained live: $FEDERATED_LIVE_RELEASES."
 }
