@@ -15,8 +15,9 @@ from typing import Any
 import pytest
 from federated._simulation.cluster import Cluster
 from forked import Forked
-from machine import COLUMNS, NEW, RELEASES, write_data
+from machine import COLUMNS, NEW, write_data
 from relay import Relay
+from releases import RELEASES
 from support.coordinator import Coordinator
 from support.waiting import until
 
