@@ -11,6 +11,8 @@ from .errors import FederatedError
 RELEASE = "0.9.0"
 OPTIONS = ("inputs", "target", "system")
 DEFAULT_MAX_LENGTH = 512
+# The kinds of answer.
+JSON, LABEL, TEXT = "json", "label", "text"
 # Every warning about a guessed task ends with this.
 ADVICE = "A workload that declares its task (--like FILE --target COLUMN) needs no guesses."
 
@@ -23,10 +25,14 @@ class Declaration:
     target: str
     system: str = ""
     max_length: int = DEFAULT_MAX_LENGTH
+    # The kind of answer. A workload that records none reads its cells as version 0.9.0 does.
+    kind: str | None = None
+    # The frequent top-level keys of a JSON answer, in the order in which they are written.
+    keys: tuple[str, ...] = ()
 
     @classmethod
-    def parse(cls, options: Mapping[str, Any]) -> Declaration | None:
-        """Return the declaration in a workload's options, or None if they have none."""
+    def parse(cls, options: Mapping[str, Any], answer: Mapping[str, Any] | None = None) -> Declaration | None:
+        """Return the declaration in a workload's options and its record of the answer, or None if it has none."""
         if not (given := [name for name in OPTIONS if name in options]):
             return None
         if "inputs" not in options or "target" not in options:
@@ -39,7 +45,8 @@ class Declaration:
             raise FederatedError(f'option "target" is {target!r:.80}, but must name a column that is not an input')
         if not isinstance(system, str):
             raise FederatedError(f'option "system" is {system!r:.80}, but must be a text')
-        return cls(inputs, target, system, options.get("max_length", DEFAULT_MAX_LENGTH))
+        kind, keys = (answer or {}).get("kind"), tuple((answer or {}).get("keys", ()))
+        return cls(inputs, target, system, options.get("max_length", DEFAULT_MAX_LENGTH), kind, keys)
 
     @property
     def columns(self) -> tuple[str, ...]:

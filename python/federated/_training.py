@@ -186,13 +186,15 @@ class TrainingSpec:
     is_adjusted: bool = False
     # The file name, count and digest of the examples on which the first version was trained.
     public_examples: Mapping[str, Any] | None = None
+    # The kind of a declared answer and the order of its keys. Version 0.9.0 would refuse them among the options.
+    answer: Mapping[str, Any] | None = None
 
     @classmethod
     def parse(cls, training: Mapping[str, Any] | None) -> TrainingSpec:
         given = training or {}
         parts: dict[str, Any] = {key: given.get(key) or {} for key in ("options", "config", "base", "privacy")}
         parts |= {"adapter": given.get("adapter"), "is_adjusted": bool(given.get("adjusted"))}
-        parts["public_examples"] = given.get("public_examples")
+        parts |= {key: given.get(key) for key in ("public_examples", "answer")}
         return cls(given.get("recipe") or "", given.get("recipe_revision", 1), **parts)
 
     @property
@@ -206,7 +208,7 @@ class TrainingSpec:
 
     @property
     def declaration(self) -> Declaration | None:
-        return Declaration.parse(self.options) if self.descriptor.takes_declaration else None
+        return Declaration.parse(self.options, self.answer) if self.descriptor.takes_declaration else None
 
     @property
     def correction_tokens(self) -> int:
