@@ -22,6 +22,11 @@ FROM unnest(ARRAY['[]', 'null', '{}', '{"recipe": 1}', '{"recipe": "chat; rm"}',
 	'{"recipe": "chat", "recipe_revision": 0}', '{"recipe": "chat", "recipe_revision": 1.5}', '{"recipe": "chat", "recipe_revision": "2"}',
 	'{"recipe": "chat", "requires_fed": "0.4"}', '{"recipe": "chat", "requires_fed": null}',
 	'{"recipe": "chat", "base": {"name": "a", "license": ["mit"]}}', '{"recipe": "chat", "base": {"name": "a", "language": "en"}}']) given;
+SELECT answer, split_part(test.try('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload,
+	jsonb_build_object('recipe', 'chat', 'answer', answer))), ' | ', 2) AS problem
+FROM unnest(ARRAY['null', '"json"', '{}', '{"kind": "prose"}', '{"kind": "label", "labels": ["a"]}',
+	'{"kind": "json", "keys": "a"}', '{"kind": "json", "keys": [["a"]]}', '{"kind": "text", "json_inputs": [1]}',
+	'{"kind": "json", "keys": ["b", "a"], "json_inputs": []}']::jsonb[]) answer;
 SELECT given, test.outcome('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, given))
 FROM unnest(ARRAY['{"recipe": "table"}', '{"recipe": "chat", "base": {"name": "a", "license": "other", "license_name": "clinic", "license_link": "LICENSE", "language": ["en"]}}', '{"recipe": "our.recipes:Notes", "base": {"name": "a"}, "options": {}}', NULL]) given;
 

@@ -13,6 +13,9 @@ OPTIONS = ("inputs", "target", "system")
 DEFAULT_MAX_LENGTH = 512
 # The kinds of answer.
 JSON, LABEL, TEXT = "json", "label", "text"
+KIND_NAMES = {JSON: "JSON", LABEL: "labels", TEXT: "text"}
+# The first release that stores the kind of answer, and reads by it.
+KIND_RELEASE = "0.10.0"
 # Every warning about a guessed task ends with this.
 ADVICE = "A workload that declares its task (--like FILE --target COLUMN) needs no guesses."
 
@@ -29,6 +32,8 @@ class Declaration:
     kind: str | None = None
     # The frequent top-level keys of a JSON answer, in the order in which they are written.
     keys: tuple[str, ...] = ()
+    # The inputs whose cells are objects or lists. The text of any other input stays as it is written.
+    json_inputs: tuple[str, ...] = ()
 
     @classmethod
     def parse(cls, options: Mapping[str, Any], answer: Mapping[str, Any] | None = None) -> Declaration | None:
@@ -45,8 +50,17 @@ class Declaration:
             raise FederatedError(f'option "target" is {target!r:.80}, but must name a column that is not an input')
         if not isinstance(system, str):
             raise FederatedError(f'option "system" is {system!r:.80}, but must be a text')
-        kind, keys = (answer or {}).get("kind"), tuple((answer or {}).get("keys", ()))
-        return cls(inputs, target, system, options.get("max_length", DEFAULT_MAX_LENGTH), kind, keys)
+        answer, max_length = answer or {}, options.get("max_length", DEFAULT_MAX_LENGTH)
+        if (kind := answer.get("kind")) not in (None, *KIND_NAMES):
+            raise FederatedError(f"the kind of answer is {kind!r:.80}, which this version does not know; update fed")
+        keys, json_inputs = (tuple(answer.get(name, ())) for name in ("keys", "json_inputs"))
+        return cls(inputs, target, system, max_length, kind, keys, json_inputs)
+
+    @property
+    def answer(self) -> dict[str, Any]:
+        """The part "answer" of a workload's `training`."""
+        inputs = {"json_inputs": list(self.json_inputs)} if self.json_inputs else {}
+        return {"kind": self.kind, "keys": list(self.keys), **inputs}
 
     @property
     def columns(self) -> tuple[str, ...]:

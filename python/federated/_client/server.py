@@ -80,6 +80,8 @@ class Server(Aliased):
     _on_creation_notes: Callable[..., None] | None = None
     # The commands read public examples through this function, which can ask the user.
     _review_public: Callable[[Any], Any] | None = None
+    # The kind of answer that a command has drafted from a sample, for the workload that it creates.
+    _drafted_answer: Mapping[str, Any] | None = None
 
     def __init__(
         self, dsn: str = "", *, env: Mapping[str, object] | None = None, way: Coordinator | None = None
@@ -216,7 +218,15 @@ class Server(Aliased):
                 declare the task.
         """
         from ..recipes import add_evaluation, describe, public, recipe_class, recipe_of, with_privacy
-        from ..recipes.creation import creation_notes, given_defaults, settle_adapter, settle_adjustment, tried_model
+        from ..recipes.creation import (
+            creation_notes,
+            given_defaults,
+            kind_notes,
+            settle_adapter,
+            settle_adjustment,
+            stores_kind,
+            tried_model,
+        )
         from ..recipes.revisions import required_coordinator, training_for
 
         chosen = f"revision {recipe_revision} of " if recipe_revision else ""
@@ -242,11 +252,15 @@ class Server(Aliased):
             if not is_older(release, "0.7.0") and (origin := exported_version(base)):
                 training["base"]["origin"] = origin
         settle_adapter(training, existing, release, recipe_revision is not None)
+        has_kind = stores_kind(training, existing, release)
+        if has_kind and self._drafted_answer:
+            training["answer"] = self._drafted_answer
         start = None
         if public_examples is not None:
             review = self._review_public or public.read_unattended
-            start = review(partial(public.PublicExamples, training, Path(public_examples)))
+            start = review(partial(public.PublicExamples, training, Path(public_examples), drafts_kind=has_kind))
             training["public_examples"] = start.description
+            training |= {"answer": start.recipe._spec.answer} if start.recipe._spec.answer else {}
         if epsilon is not None or privacy is not None:
             if reason:
                 raise FederatedError(f"{reason}, which does not support record-level privacy")
@@ -279,7 +293,7 @@ class Server(Aliased):
         if ready.privacy and "local_steps" in training["config"]:
             raise FederatedError("local_steps cannot be used with epsilon, whose accounting fixes the steps of a round")
         if ready.is_built_in and self._on_creation_notes:
-            self._on_creation_notes(*creation_notes(ready))
+            self._on_creation_notes(*creation_notes(ready), *kind_notes(ready, existing, release))
         net = tried_model(ready)
         if ready.is_built_in and getattr(net, "calibration", None) is not None:
             self._way.require("0.5.0", 'the option "calibrate"')

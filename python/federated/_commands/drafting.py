@@ -200,8 +200,9 @@ def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str,
     draft = draft_task(args, options)
     say(f"Task, drafted from {args.like}:", *(f"  {note}" for note in [*draft.notes, *draft.costs]))
     say("The model will see:", *(f"    {line}" for line in draft.example.split("\n")))
-    say("Invited sites will see the column names, the system message and max_length, but no row of the sample.")
-    args.shown_notes = draft.costs
+    stored = "the kind of answer with its keys" if draft.answer["keys"] else "the kind of answer"
+    say(f"Invited sites will see the column names, the system message, max_length and {stored}, but no value.")
+    args.shown_notes, args.drafted_answer = draft.costs, draft.answer
     return draft.options if is_confirmed(args) else None
 
 
@@ -219,7 +220,9 @@ def unreviewed(args: argparse.Namespace, options: Mapping[str, Any]) -> tuple[di
     if recipe.is_tabular:
         return (draft := draft_columns(args, options)).options, draft.notes
     if recipe.generates_text:
-        return (task := draft_task(args, options)).options, task.notes
+        task = draft_task(args, options)
+        args.drafted_answer = task.answer
+        return task.options, task.notes
     sample = (image_sample if recipe.input is Input.IMAGES else text_sample)(args, options)
     found = {"labels": list(sample.counts), **(sample.ranges if recipe.has_brightness_range else {})}
     return {**found, **({"multi_label": True} if sample.is_multi_label else {}), **options}, [

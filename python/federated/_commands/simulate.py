@@ -22,7 +22,7 @@ from .._data.conversations.rules import NEW_SITE_RULES
 from .._data.mapping import as_answers, parse_maps
 from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
-from .._declaration import ADVICE, Declaration
+from .._declaration import ADVICE, TEXT, Declaration
 from .._study import checks, identifiers, notation, partition, reading
 from .._study.consortium import Consortium
 from .._study.forks import can_fork
@@ -68,7 +68,7 @@ def parser() -> Parser:
     add("--recipe", default="table", help="table (the default), regression, text, image, chat, or MODULE:CLASS")
     workload.add_recipe_options(cli)
     drafting.add_options(cli)
-    cli.set_defaults(name=WORKLOAD, draft=None, yes=False, notes=Notes(), public=None)
+    cli.set_defaults(name=WORKLOAD, draft=None, yes=False, notes=Notes(), public=None, drafted_answer=None)
     return cli
 
 
@@ -253,7 +253,7 @@ def keep_inputs_together(args: argparse.Namespace, sites: partition.Sites) -> No
     # The sites' rows no longer have the column of --by.
     args.ignore = [name for name in args.ignore if plain_name(name) != plain_name(args.by or "")]
     args.options = with_columns(sample, args.options, [*args.ignore, *sample.matches(args.by or "")])
-    task = Declaration(tuple(args.options["inputs"]), args.options["target"])
+    task = Declaration(tuple(args.options["inputs"]), args.options["target"], kind=TEXT)
     for sheet in sites.values():
         drafting.answering(changed(args, answer=[]), partial(reading.identify_by_input, sheet, task))
 
@@ -274,6 +274,7 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
         sample = changed(sample, like=file, columns=None, answer=[f"{key}={text}" for key, text in answers.items()])
     if args.drafts:
         options, notes = drafting.unreviewed(sample, options)
+        args.drafted_answer = sample.drafted_answer
         args.notes.say(notes)
         if notes and args.descriptor.is_tabular:
             say(f"To change the draft, edit {DRAFT} in the result's folder, and run again with --option columns=@FILE.")

@@ -39,7 +39,7 @@ def parser() -> Parser:
     add("--draft", type=Path, metavar="FILE", help="write a table's draft to a file, and create no workload")
     add("--yes", action="store_true", help="accept the draft or the public examples without being asked")
     add_server(cli)
-    cli.set_defaults(shown_notes=())
+    cli.set_defaults(shown_notes=(), drafted_answer=None)
     return cli
 
 
@@ -165,6 +165,7 @@ def create_version(
 ) -> Version:
     if args.public_examples:
         recipe_args = {**recipe_args, "public_examples": args.public_examples}
+    server._drafted_answer = args.drafted_answer
     return server.create(
         args.name,
         args.recipe,

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from .._declaration import Declaration
+from .._declaration import JSON, Declaration
 from .._text import short_list
 from ..errors import FederatedError
 from .conversations.messages import text_of
@@ -16,12 +16,13 @@ from .lists import parsed
 from .reader import read
 from .sheet import FILE_ANSWERS, Question, Row, Sheet
 from .summary import lines_of
+from .values import NULLS, cell_text, decoded
 from .white_space import untrimmed
 
 # These keys of --answer have another meaning.
 RESERVED = (*FILE_ANSWERS, "conversation", "person", "author", "role")
-# Databases export a missing value so. Other words, such as N/A and null, can be real answers.
-NULLS = ("", "NULL", "\\N")
+# Under this prefix, a row has the fields of an object that version 0.9.0 parses differently. The split hashes those.
+EARLIER = "\0earlier "
 
 
 def read_declared(path: Path, names: Iterable[str], answers: Mapping[str, str]) -> Sheet:
@@ -34,20 +35,21 @@ def answer_key(name: str) -> str:
     return f"column:{name}" if name in RESERVED else name
 
 
-def unnest(sheet: Sheet, names: Collection[str]) -> None:
+def unnest(sheet: Sheet, names: Collection[str], reads_values: bool) -> None:
     """Replace each object that a name such as "translation.en" leads into by a column for each of its fields."""
     for name in names:
         for path in (name[:at] for at, char in enumerate(name) if char == "."):
             for column in () if sheet.matches(name) else sheet.matches(path):
-                add_fields(sheet, column, keeps_object=path in names)
+                add_fields(sheet, column, path in names, reads_values)
 
 
-def add_fields(sheet: Sheet, column: str, keeps_object: bool) -> None:
+def add_fields(sheet: Sheet, column: str, keeps_object: bool, reads_values: bool) -> None:
     rows, added = [], dict[str, Any]()
     for line, row in sheet.rows:
-        cell = parsed(row.get(column))
-        fields = {f"{column}.{key}": value for key, value in cell.items()} if isinstance(cell, dict) else {}
-        rows.append(Row(line, {**row, **fields}))
+        earlier = fields_in(column, parsed(earlier_cell(row, column)))
+        fields = fields_in(column, decoded(row.get(column))) if reads_values else earlier
+        changed = [name for name in {**earlier, **fields} if repr(earlier.get(name)) != repr(fields.get(name))]
+        rows.append(Row(line, {**row, **fields, **{EARLIER + name: earlier.get(name) for name in changed}}))
         added |= fields
     if added:
         at = sheet.columns.index(column)
@@ -55,8 +57,16 @@ def add_fields(sheet: Sheet, column: str, keeps_object: bool) -> None:
         sheet.rows, sheet.columns = rows, [name for name in dict.fromkeys(names) if keeps_object or name != column]
 
 
+def fields_in(column: str, cell: Any) -> dict[str, Any]:
+    return {f"{column}.{key}": value for key, value in cell.items()} if isinstance(cell, dict) else {}
+
+
+def earlier_cell(row: Mapping[str, Any], column: str) -> Any:
+    return row.get(EARLIER + column, row.get(column))
+
+
 def exact_text(cell: Any) -> str:
-    """Return a cell's text with its white space, or "" for a missing value."""
+    """Return a cell's text as version 0.9.0 reads it, or "" for a missing value. The split hashes this text."""
     text = text_of(untrimmed(cell))
     is_missing = text.strip() in NULLS or (isinstance(cell, float) and math.isnan(cell))
     return "" if is_missing else text
@@ -64,7 +74,7 @@ def exact_text(cell: Any) -> str:
 
 def find_columns(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[list[str], str | None]:
     """Return the file's names for the inputs and for the answer."""
-    unnest(sheet, [sheet.answers.get(answer_key(name), name) for name in task.columns])
+    unnest(sheet, [sheet.answers.get(answer_key(name), name) for name in task.columns], task.kind is not None)
     found = {name: sheet.find(answer_key(name), name) for name in task.columns}
     if missing := [name for name in (task.columns if needs_target else task.inputs) if found[name] is None]:
         lacks = f"The task needs {', '.join(missing)}, but the columns are {short_list(sheet.columns)}."
@@ -82,13 +92,33 @@ def find_columns(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[l
     return inputs, target
 
 
+def columns_found(sheet: Sheet, task: Declaration) -> list[str]:
+    """Return the file's names for the inputs and the answer, once its rows have been read."""
+    return [sheet.found[answer_key(name)] for name in task.columns]
+
+
+def written(cell: Any, name: str, task: Declaration) -> str:
+    """Write the cell of an input or of the answer, by its declared name, as the task's model reads and writes it."""
+    if task.kind is None:
+        return exact_text(cell)
+    if name == task.target:
+        return cell_text(cell, task.kind == JSON, task.keys)
+    return cell_text(cell, name in task.json_inputs)
+
+
+def written_cells(row: Mapping[str, Any], columns: Sequence[str | None], task: Declaration) -> list[str]:
+    """Write a row's inputs and its answer. `columns` has the file's names for them."""
+    cells = (None if column is None else row.get(column) for column in columns)
+    return [written(cell, name, task) for cell, name in zip(cells, task.columns, strict=True)]
+
+
 def declared_prompts(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[dict[int, Prompt], dict[int, str]]:
     """Return each row's prompt with its answer, and the reason for each row that has none."""
     inputs, target = find_columns(sheet, task, needs_target)
     prompts, left_out, gaps = {}, {}, dict[str, list[int]]()
     for line, row in sheet.rows:
-        texts = {column: exact_text(row.get(column)) for column in inputs}
-        answer = exact_text(row.get(target)) if target else ""
+        *cells, answer = written_cells(row, [*inputs, target], task)
+        texts = dict(zip(inputs, cells, strict=True))
         if not any(texts.values()):
             left_out[line] = f"the input is empty ({', '.join(inputs)})"
         elif needs_target and not answer:

@@ -9,7 +9,10 @@ from functools import cached_property
 
 from .header import Grid
 from .summary import lines_of
-from .white_space import INDENTATION, trimmed
+from .white_space import INDENTATION, trimmed, unquoted
+
+# A cell that goes on after its closing quote was written without any quoting.
+CONTINUES_AFTER_QUOTE = re.compile(r'\s*"(?:[^"]|"")*"(?!")\s*\S')
 
 
 class Window:
@@ -68,7 +71,7 @@ class Splitter:
             spans.append(range(start, end))
             if any(stripped := [cell.strip() for cell in cells]):
                 if self.keeps_space:
-                    stripped = list(map(trimmed, self.with_leading_spaces(cells, start, end)))
+                    stripped = self.with_quotes(self.with_leading_spaces(cells, start, end), start, end)
                 elif stripped != cells:
                     self.unindented.update(at for at, cell in enumerate(cells) if re.match(INDENTATION, cell))
                 grid.append((self.window.first_line + start, stripped))
@@ -86,6 +89,18 @@ class Splitter:
         exact = next(csv.reader(self.window.lines[start:end], delimiter=self.separator))
         is_same = [cell.strip() for cell in exact] == [cell.strip() for cell in cells]
         return exact if is_same and not self.pads_separators else cells
+
+    def with_quotes(self, cells: list[str], start: int, end: int) -> list[str]:
+        """Trim the cells, each of which remembers its white space and the quotes that are a part of its text."""
+        written = self.window.lines[start].removesuffix("\n").split(self.separator)
+        if end > start + 1 or len(written) != len(cells):
+            return list(map(trimmed, cells))
+        return [
+            unquoted(cell, raw.lstrip(" ") if self.pads_separators else raw)
+            if CONTINUES_AFTER_QUOTE.match(raw)
+            else trimmed(cell)
+            for cell, raw in zip(cells, written, strict=True)
+        ]
 
     def parse(self, lines: Iterator[str], strict: bool = False) -> tuple[list[str], int]:
         """Return the cells of the first record and the number of lines that it spans."""

@@ -6,7 +6,7 @@ import io
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping
-from datetime import date, datetime, time
+from datetime import date, datetime, time, timezone
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +22,7 @@ from .parquet import parquet_file, parquet_folder
 from .separated import SAMPLE_ROWS
 from .sheet import Sheet, text_of_cell
 from .statistical_dates import converted
+from .values import Pairs, WallClock
 from .white_space import INDENTATION, trimmed
 
 READSTAT_FUNCTIONS = {SPSS: "read_sav", STATA: "read_dta", SAS: "read_sas7bdat", SAS_TRANSPORT: "read_xport"}
@@ -63,6 +64,8 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
     for name, raw, column, bad in zip(sheet.columns, table.columns, columns, impossible, strict=True):
         if bad is not None:
             stored.objects[name] = np.where(bad.to_numpy(), IMPOSSIBLE, np.array(column.to_pylist(), object)).tolist()
+        elif keeps_space and (getattr(raw.type, "tz", None) or "map<" in str(raw.type)):
+            stored.objects[name] = exact_cells(raw, column)
         if pa.types.is_dictionary(raw.type) and raw.num_chunks:
             sheet.orders[name] = raw.chunk(0).dictionary.to_pylist() * raw.type.ordered
         if column.type == pa.string() and name not in labels:
@@ -72,6 +75,28 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
             elif pc.any(pc.match_substring_regex(texts[:SAMPLE_ROWS], INDENTATION)).as_py():
                 sheet.unindented.add(name)
     return sheet
+
+
+def exact_cells(raw: pa.ChunkedArray, column: pa.ChunkedArray) -> list[Any]:
+    """Return the cells of a normalized column in subclasses that remember a time zone, or that a list is a map."""
+    if not pa.types.is_timestamp(raw.type):
+        return [with_maps(cell, column.type) for cell in column.to_pylist()]
+    cells = [local and WallClock.combine(local.date(), local.time()) for local in column.to_pylist()]
+    moments = raw.cast(pa.timestamp("us", raw.type.tz), safe=False).cast(pa.timestamp("us")).to_pylist()
+    for cell, utc in zip(cells, moments, strict=True):
+        if cell:
+            cell.aware = datetime.combine(cell.date(), cell.time(), timezone(cell - utc))
+    return cells
+
+
+def with_maps(value: Any, kind: pa.DataType) -> Any:
+    if isinstance(value, dict):
+        return {field.name: with_maps(value[field.name], field.type) for field in kind}
+    if not isinstance(value, list):
+        return value
+    if pa.types.is_map(kind):
+        return Pairs((key, with_maps(item, kind.item_type)) for key, item in value)
+    return [with_maps(item, kind.value_type) for item in value]
 
 
 def impossible_dates(column: pa.ChunkedArray) -> pa.ChunkedArray | None:

@@ -14,6 +14,12 @@ class Trimmed(str):
     original: str
 
 
+class Unquoted(Trimmed):
+    """Remembers the quotes of a cell such as `"Stop," he said.`, which a CSV parser takes for its own."""
+
+    written: str
+
+
 def trimmed(text: str) -> str:
     if (short := text.strip()) == text:
         return text
@@ -24,3 +30,13 @@ def trimmed(text: str) -> str:
 
 def untrimmed(cell: Any) -> Any:
     return cell.original if isinstance(cell, Trimmed) else cell
+
+
+def unquoted(text: str, written: str) -> Unquoted:
+    cell = Unquoted(text.strip())
+    cell.original, cell.written = text, written
+    return cell
+
+
+def as_written(cell: Any) -> Any:
+    return cell.written if isinstance(cell, Unquoted) else untrimmed(cell)

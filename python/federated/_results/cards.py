@@ -68,6 +68,10 @@ def about_folder(folder: Path) -> tuple[str, str, str]:
 def prompt_section(task: Declaration) -> str:
     parts = ["## Prompt", f"The model writes `{task.target}`. Send one user message in this form:"]
     parts.append(textwrap.indent(task.form, "    "))
+    if task.json_inputs:
+        names = ", ".join(f"`{name}`" for name in task.json_inputs)
+        call = "json.dumps(value, sort_keys=True, ensure_ascii=False)"
+        parts.append(f"Write {names} as `{call}` does, without null fields, and 3.0 as 3.")
     if task.system:
         parts += ["It was trained with this system message, which is an export's default:"]
         parts.append(textwrap.indent(task.system, "    "))

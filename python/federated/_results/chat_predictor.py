@@ -26,6 +26,10 @@ def has_language_model(folder: Path) -> bool:
     return (folder / UNMERGED).exists() or kinds[0].endswith(("CausalLM", "LMHeadModel", "ConditionalGeneration"))
 
 
+def records_of(frame: Any) -> Any:
+    return frame.astype(object).where(frame.notna(), None).to_dict("records")
+
+
 def cut_note(answer: Completion) -> str:
     return f"the answer was cut off after {answer.cut_after} tokens"
 
@@ -103,8 +107,7 @@ class ChatPredictor:
         if not isinstance(limit, int) or limit < 1:
             raise FederatedError(f"max_new_tokens must be an integer of at least 1, but is {limit!r:.40}")
         is_frame = is_a(rows, "pandas", "DataFrame")
-        given = rows.astype(object).where(rows.notna(), None).to_dict("records") if is_frame else rows
-        questions, reasons = self._questions(given, answers or {})
+        questions, reasons = self._questions(records_of(rows) if is_frame else rows, answers or {})
         result = answer_all(self._answerer, questions, limit)
         for problem in result.summary("max_new_tokens"):
             warnings.warn(problem, stacklevel=2)

@@ -46,7 +46,9 @@ class PromptReader:
         """Return the prompt for one text. For a task with several inputs, it must be a JSON object with all."""
         if self.task is None:
             return text
-        row = {self.task.inputs[0]: text} if len(self.task.inputs) == 1 else parsed(text)
+        row = parsed(text)
+        if len(self.task.inputs) == 1 and not self.names_only_input(row):
+            row = {self.task.inputs[0]: text}
         sheet = Sheet(list(row), [Row(1, row)]) if isinstance(row, dict) else Sheet([], [])
         try:
             prompts, reasons = declared_prompts(sheet, self.task, needs_target=False)
@@ -59,6 +61,12 @@ class PromptReader:
         if reasons:
             raise FederatedError(reasons[1])
         return prompts[1].messages
+
+    def names_only_input(self, row: Any) -> bool:
+        """Tell a row such as {"text": "hello"} from an input that is itself JSON."""
+        if self.task is None or not isinstance(row, dict) or tuple(row) != self.task.inputs:
+            return False
+        return not self.task.json_inputs or isinstance(row[self.task.inputs[0]], (dict, list))
 
     def prompts(self, sheet: Sheet) -> tuple[dict[int, Prompt], dict[int, str]]:
         """Return each line's prompt with its expected answer, and the reason for each line that has no prompt."""

@@ -161,7 +161,8 @@ class SiteData:
     def recipe(self) -> Recipe:
         """The recipe, on the site's device."""
         choose_device(self.site.settings.device)
-        recipe = recipe_in(context_of(self.site.settings, self.site.folder.cache), self.site.settings.training)
+        settings = self.site.settings
+        recipe = recipe_in(context_of(settings, self.site.folder.cache), settings.applied(settings.training))
         freeze_imports()
         return recipe
 

@@ -218,7 +218,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     may_accept = request.accept_changes or (saved.yes_accepts_changes if request.yes else request.confirm is not None)
     of_workload = workload_change(saved, workload, limit=None if may_accept else 3) if workload else None
     changes = [*filter(None, [of_workload]), *source_changes(saved, site.settings)]
-    changes += sharing_changes(saved, site.settings)
+    changes += sharing_changes(saved, site.settings) + newer_values(site, workload, request)
     if site.settings.validate_only:
         site.settings = with_default_share(site.settings)
     # Reading may download a base model, so it waits until the owner has been told of a change.
@@ -244,6 +244,21 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
         say(*(f"{site.name} needs new consent: {change}." for change in of_data))
         changes += of_data
     return changes if ask_consent(data, request) else None
+
+
+def newer_values(site: Site, workload: Mapping[str, Any] | None, request: Request) -> list[str]:
+    """Propose the workload's kind of answer to a site that joined with version 0.9.0. More rows may fit with it."""
+    answer = ((workload or {}).get("training") or site.settings.training).get("answer")
+    if site.settings.reads_values or not answer:
+        return []
+    if not request.accept_changes and not request.dry_run:
+        say(
+            f"{site.name} reads its cells as fed 0.9.0 did, but newer sites write them in one way for all formats."
+            f" Preview that with fed join --resume {site.name} --dry-run, and agree with --accept-changes."
+        )
+        return []
+    site.settings = replace(site.settings, reads_values=True, training={**site.settings.training, "answer": answer})
+    return ["it would write its cells as the workload's kind of answer says, and no longer as its file spells them"]
 
 
 def newer_reading(data: SiteData, request: Request) -> list[str]:

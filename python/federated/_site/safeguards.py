@@ -123,6 +123,8 @@ NO_SAFEGUARD = (
     *("url", "workload", "file", "split_salt", "system"),
     # A release that ignores them only redacts more.
     "public_answers",
+    # A release that ignores it learns the same cells in another spelling.
+    "reads_values",
     # These concern only what happens at the site.
     *("compare", "use", "on_version", "on_version_directory", "device", "merges_4bit", "yes_accepts_changes"),
     # A release that ignores one of these cannot do what it limits.

@@ -129,6 +129,8 @@ class Settings(Baseline):
     # The releases by whose rules conversations are read and split. Only the first can change, with the site's consent.
     reading_rules: str = "0.7.0"
     split_rules: str = "0.7.0"
+    # Version 0.9.0 stored a workload's kind of answer, but never showed or applied it.
+    reads_values: bool = False
     # None if the site has not chosen. The workload can turn redaction or masking on too.
     redact: bool | None = option("--redact")
     redact_tuning: bool = option("--redact-tuning", True)
@@ -144,7 +146,11 @@ class Settings(Baseline):
 
     @cached_property
     def spec(self) -> TrainingSpec:
-        return TrainingSpec.parse(self.training)
+        return TrainingSpec.parse(self.applied(self.training))
+
+    def applied(self, training: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return a workload's `training` without the kind of answer, unless the site has agreed to read by it."""
+        return {key: value for key, value in training.items() if key != "answer" or self.reads_values}
 
     @property
     def has_record_privacy(self) -> bool:

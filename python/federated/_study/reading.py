@@ -11,12 +11,14 @@ from typing import Any
 from .._data import text_files
 from .._data.cache import Cache
 from .._data.classes import plain_class
-from .._data.declared import exact_text, find_columns, read_declared, unnest
+from .._data.declared import find_columns, read_declared, unnest
 from .._data.file_sheet import FileSheet
 from .._data.numbers import is_missing
 from .._data.reader import read
 from .._data.sheet import GROUP, Row, Sheet
 from .._data.text_files import CONTENT
+from .._data.values import Pairs, cell_text, decoded, normalised
+from .._data.white_space import as_written, trimmed
 from .._declaration import Declaration
 from .._text import say
 from .._training import Input
@@ -60,16 +62,26 @@ def read_rows(
 def read_task_rows(path: Path, options: Mapping[str, Any], answers: Mapping[str, str]) -> Sheet:
     """Read a file for the task that a chat workload's options declare."""
     sheet = read_declared(path, [str(options["target"])], answers)
-    unnest(sheet, [options.get("group", "")])
+    unnest(sheet, [options.get("group", "")], reads_values=True)
+    for _, row in sheet.rows:
+        # The sites' files are CSV or JSON Lines, which lack the other types.
+        row.update({name: portable(cell) for name, cell in row.items()})
     sheet.answers = {key: value for key, value in answers.items() if key not in FORMAT_ANSWERS}
     return sheet
+
+
+def portable(cell: Any) -> Any:
+    """Convert a cell to JSON's types. The draft needs the order of an object's keys."""
+    if isinstance(cell, str):
+        return trimmed(as_written(cell))
+    return normalised(cell, list(dict(cell)) if isinstance(cell, (dict, Pairs)) else (), is_nested=False)
 
 
 def identify_by_input(sheet: Sheet, task: Declaration, answers: Mapping[str, str]) -> None:
     sheet.answers = {**sheet.answers, **answers}
     inputs, _ = find_columns(view := replace(sheet, found={}), task, needs_target=True)
     for (_, row), (_, flat) in zip(sheet.rows, view.rows, strict=True):
-        row[IDENTITY] = json.dumps([exact_text(flat.get(column)).split() for column in inputs])
+        row[IDENTITY] = json.dumps([cell_text(decoded(flat.get(column))).split() for column in inputs])
 
 
 def read_texts(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
 
 from .._bases.layers import ALL_LINEAR
 from .._bases.memory import is_out_of_memory
+from .._declaration import KIND_RELEASE
 from .._progress import progress
 from .._text import one_line
-from .._training import descriptor_of
+from .._training import TrainingSpec, descriptor_of
 from .._version import is_older
 from ..errors import FederatedError
 from . import recipe_of
@@ -52,6 +53,30 @@ def settle_adjustment(training: dict[str, Any], existing: Mapping[str, Any], coo
     predates = existing.get("training") and "adjusted" not in existing["training"]
     if descriptor_of(training).is_exact and not predates and not is_older(coordinator, "0.6.0"):
         training["adjusted"] = True
+
+
+def stores_kind(training: Mapping[str, Any], existing: Mapping[str, Any], coordinator: str) -> bool:
+    """Return whether a new workload can record its kind of answer. An existing task keeps its reading."""
+    earlier = TrainingSpec.parse(existing.get("training"))
+    predates = "target" in earlier.options and not earlier.answer
+    return bool(TrainingSpec.parse(training).declaration) and not predates and not is_older(coordinator, KIND_RELEASE)
+
+
+def kind_notes(recipe: Recipe, existing: Mapping[str, Any], coordinator: str) -> Iterator[str]:
+    """Tell the creator which sites will learn their cells as their file's format spells them."""
+    if not (task := recipe._spec.declaration):
+        return
+    effect = "as their file's format spells them, so the same rows can teach different answers"
+    if task.kind:
+        yield f"Sites with fed 0.9.0 can join, but read cells the old way: {effect}. Ask them to update first."
+        return
+    if is_older(coordinator, KIND_RELEASE):
+        reason = f"A coordinator of version {coordinator} cannot store the kind of answer"
+    elif stores_kind(recipe.training, existing, coordinator):
+        reason = "Without --like, the kind of answer is not known"
+    else:
+        reason = "The workload already exists without a kind of answer"
+    yield f"{reason}. All sites read cells the old way: {effect}."
 
 
 def creation_notes(recipe: Recipe) -> Iterable[str]:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from .._data import Question
+from .._data.answer_kinds import drafted_kind
 from .._data.identifiers import KINDS, Detector, plain
 from .._data.sheet import WARNING
 from .._data.summary import by_cause
@@ -57,13 +58,19 @@ def check_unchanged(existing: Mapping[str, Any], has_examples: bool) -> None:
 class PublicExamples:
     """Holds all usable rows of a public file. None is held out or redacted."""
 
-    def __init__(self, training: Mapping[str, Any], file: Path, answers: Mapping[str, str]) -> None:
+    def __init__(
+        self, training: Mapping[str, Any], file: Path, answers: Mapping[str, str], drafts_kind: bool = False
+    ) -> None:
+        """Read the file. With `drafts_kind`, it is also the sample of a declared task that has had none."""
         options = {name: one for name, one in training["options"].items() if name not in SITE_OPTIONS}
         self.file = file
         # With any salt, conversations are tidied as at a site.
         self.recipe: Any = recipe_of({**training, "options": options, "privacy": None}, split_salt="")
         try:
             self.sheet = self.recipe.read_data(file, answers)
+            if drafts_kind and not (task := self.recipe._spec.declaration).kind:
+                answer = drafted_kind(self.sheet, task).answer
+                self.recipe = recipe_of({**self.recipe.training, "answer": answer}, split_salt="")
             with reading_test_set():
                 self.examples = self.recipe.examples(self.sheet)
         except Question:

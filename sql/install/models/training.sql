@@ -33,6 +33,24 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.base_problem(jsonb) IS 'What is wrong with the base model of a training; NULL: nothing';
 
+CREATE OR REPLACE FUNCTION federated.answer_problem(answer jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE
+		WHEN jsonb_typeof(answer) <> 'object' THEN '"answer" must be an object.'
+		WHEN answer - '{kind,keys,json_inputs}'::text[] <> '{}' THEN
+			'"answer" must have only the keys kind, keys and json_inputs.'
+		WHEN coalesce(answer ->> 'kind', '') NOT IN ('json', 'label', 'text') THEN
+			'"kind" of "answer" must be "json", "label" or "text".'
+		WHEN jsonb_path_exists(answer - 'kind', 'strict $.* ? (@.type() != "array")')
+			OR jsonb_path_exists(answer - 'kind', 'strict $.*[*] ? (@.type() != "string")', silent => true) THEN
+			'"keys" and "json_inputs" of "answer" must be lists of strings.'
+	END
+$$;
+COMMENT ON FUNCTION federated.answer_problem(jsonb) IS
+	'Describe what is wrong with "answer" in a training; NULL if nothing is';
+
 CREATE OR REPLACE FUNCTION federated.check_training(training jsonb) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -40,13 +58,13 @@ AS $$
 DECLARE
 	unknown CONSTANT text := (SELECT min(key) FROM jsonb_object_keys(CASE jsonb_typeof(training) WHEN 'object' THEN training ELSE '{}' END) key
 							  WHERE key <> ALL ('{recipe,recipe_revision,requires_fed,base,options,config,given_keys,
-												  metric_bounds,privacy,adapter,adjusted,public_examples}'));
+												  metric_bounds,privacy,adapter,adjusted,public_examples,answer}'));
 	problem CONSTANT text := CASE
 		WHEN training IS NULL THEN NULL
 		WHEN jsonb_typeof(training) <> 'object' THEN 'It must be a JSON object.'
 		WHEN unknown IS NOT NULL THEN format('"%s" is not known. The allowed keys are recipe, recipe_revision,'
-			' requires_fed, base, options, config, given_keys, metric_bounds, privacy, adapter, adjusted'
-			' and public_examples.', unknown)
+			' requires_fed, base, options, config, given_keys, metric_bounds, privacy, adapter, adjusted,'
+			' public_examples and answer.', unknown)
 		WHEN coalesce(jsonb_typeof(training -> 'recipe'), '') <> 'string'
 			OR training ->> 'recipe' !~ '^[A-Za-z_][A-Za-z0-9_]*(([.][A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*)?$' THEN
 			'"recipe" must be the name of a recipe, such as "chat", or "module:class".'
@@ -63,6 +81,8 @@ DECLARE
 		WHEN jsonb_typeof(training -> 'metric_bounds') <> 'object' THEN '"metric_bounds" must be an object.'
 		WHEN federated.public_examples_problem(training -> 'public_examples') IS NOT NULL THEN
 			federated.public_examples_problem(training -> 'public_examples')
+		WHEN training ? 'answer' AND federated.answer_problem(training -> 'answer') IS NOT NULL THEN
+			federated.answer_problem(training -> 'answer')
 		WHEN training ? 'privacy' AND training ->> 'recipe' = 'regression' THEN 'A regression must be exact, so it cannot have "privacy".'
 		WHEN training ? 'privacy' THEN federated.record_terms_problem(training -> 'privacy')
 	END;

@@ -31,6 +31,7 @@ def definition(training: Mapping[str, Any]) -> dict[str, Any]:
         "files of the base model": (spec.base.get("revision"), spec.base.get("files")),
         **({"adapter": spec.adapter} if spec.adapter else {}),
         **({"public examples": spec.public_examples} if spec.public_examples else {}),
+        **({"answer": spec.answer} if spec.answer else {}),
         **{f"option {name}": value for name, value in spec.options.items()},
     }
 
@@ -43,7 +44,7 @@ def workload_change(settings: Settings, workload: Mapping[str, Any], limit: int 
     """Describe how the workload differs from the one that the site agreed to, with at most `limit` details."""
     if is_replaced(settings, workload):
         return one_line(f'the workload "{settings.workload}" was deleted, and a new one has its name')
-    agreed, now = definition(settings.training), definition(workload["training"] or {})
+    agreed, now = (definition(settings.applied(one or {})) for one in (settings.training, workload["training"]))
     changed = list(differences(agreed, now))
     if limit is not None and len(changed) > limit:
         changed[limit:] = [f"and {len(changed) - limit:,} more"]

@@ -8,12 +8,13 @@ from dataclasses import replace
 from typing import Any
 
 from ..._data import Question, Sheet
+from ..._data.answer_kinds import kind_description, warn_of_spelling
 from ..._data.conversations.formats import Talk
 from ..._data.conversations.id_columns import candidates, columns_of
 from ..._data.conversations.layout import NONE
 from ..._data.conversations.messages import with_system
 from ..._data.conversations.units import PERSON
-from ..._data.declared import answer_key, declared_prompts, unnest
+from ..._data.declared import answer_key, columns_found, declared_prompts, earlier_cell, exact_text, unnest
 from ..._data.encodings import HALF_PAIR, has_half_pair
 from ..._declaration import Declaration
 from ...errors import FederatedError
@@ -29,15 +30,19 @@ from .sources.conversations import ConversationFinder
 def declared_talks(sheet: Sheet, task: Declaration) -> tuple[dict[int, Talk], dict[int, str]]:
     """Return each row's messages, and the reason for each row that has none."""
     prompts, left_out = declared_prompts(sheet, task, needs_target=True)
-    talks = {}
+    talks, rows, columns = {}, {line: row for line, row in sheet.rows}, columns_found(sheet, task)
     for line, (prompt, answer) in prompts.items():
         messages = [*prompt, {"role": "assistant", "content": answer}]
         if has_half_pair(messages):
             left_out[line] = HALF_PAIR
             continue
-        talks[line] = Talk(messages, messages)
+        # The split hashes the text of version 0.9.0, so that no row changes its side when a site reads by the kind.
+        *inputs, reply = (exact_text(earlier_cell(rows[line], column)) for column in columns)
+        earlier = [*task.prompt(inputs), {"role": "assistant", "content": reply}] if any(inputs) else messages
+        talks[line] = Talk(messages, earlier)
         # The several answers to one input stay on one side of the split.
-        talks[line].origin = ["input", *prompt[-1]["content"].split()]
+        talks[line].origin = ["input", *earlier[-2]["content"].split()]
+    warn_of_spelling(sheet, task, talks)
     return talks, left_out
 
 
@@ -58,7 +63,7 @@ class DeclaredExampleMaker(ExampleMaker):
 
     def read(self, sheet: Sheet) -> tuple[dict[int, Talk], dict[int, str]]:
         sheet.found.clear()
-        unnest(sheet, [*self.task.columns, *sheet.answers.values(), self.recipe.given["group"]])
+        unnest(sheet, [*self.task.columns, *sheet.answers.values(), self.recipe.given["group"]], bool(self.task.kind))
         return declared_talks(sheet, self.task)
 
     def sources(self, sheet: Sheet, talks: dict[int, Talk]) -> RowSources:
@@ -90,7 +95,7 @@ class DeclaredExampleMaker(ExampleMaker):
         return messages, []
 
     def notes(self, sheet: Sheet, talks: list[list[Any]], remarks: Counter[str]) -> list[str]:
-        return []
+        return list(kind_description(self.task))
 
     def warn(self, sheet: Sheet, talks: dict[int, Talk], held_lines: Sequence[int]) -> None:
         if self.excess_lengths:

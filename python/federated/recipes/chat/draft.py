@@ -1,28 +1,44 @@
-"""Drafts the declaration of a chat workload from a sample, of which it keeps only column names and a length."""
+"""Drafts the declaration of a chat workload from a sample, of which it keeps no value."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from ..._data import Sheet
+from ..._data.answer_kinds import drafted_kind, kind_description
+from ..._data.conversations.formats import Talk
 from ..._data.conversations.helpdesk import field_name
 from ..._data.conversations.id_columns import fields_of
 from ..._data.declared import exact_text, read_declared, unnest
+from ..._data.sheet import WARNING
 from ..._data.summary import by_cause
+from ..._data.values import cell_text
 from ..._declaration import input_names
-from ..._text import short_list
+from ..._text import shell_words, short_list
 from ...errors import FederatedError
 from .. import new_training, recipe_of
+from ..table.column_names import hints_of
+from ..table.people import identifier_kind
 from .declared import declared_talks
 from .mask import Unlearnable
 
 # The drafted max_length is the smallest power of two that fits this share of the sample.
 COVERAGE = 0.99
 MIN_LENGTH = 128
+MAX_ID_LENGTH, MAX_ID_WORDS = 80, 6
+PANDAS_INDEX = re.compile(r"__index_level_\d+__|__null_dask_index__|Unnamed: 0(\.\d+)*")
+# reset_index() gives these names, which a real column may have too.
+RESET_INDEX = ("index", "level_0")
+# A serial number has at least five digits, and is neither a date nor an amount.
+SERIAL = re.compile(
+    r"(?!\d{4}-\d\d-\d\d|\d\d?[-/]\d\d?[-/]\d{2,4}$)(?=(\D*\d){5})[A-Za-z]{0,8}[-_ ]?\d[\dA-Za-z-]*( \d+)*"
+)
 
 
 @dataclass
@@ -33,6 +49,8 @@ class TaskDraft:
     example: str
     # The memory that a site needs at this max_length.
     costs: list[str]
+    # The part "answer" of the workload's `training`. It is no option, because version 0.9.0 would refuse it.
+    answer: dict[str, Any]
 
 
 def draft(
@@ -42,15 +60,16 @@ def draft(
     base: Mapping[str, Any],
     answers: Mapping[str, str],
 ) -> TaskDraft:
-    """Complete the options of a workload with its inputs and max_length."""
+    """Complete the options of a workload with its inputs and max_length, and find the kind of its answers."""
 
-    def recipe_with(chosen: Mapping[str, Any]) -> Any:
-        return recipe_of({**new_training("chat", **chosen), "base": base})
+    def recipe_with(chosen: Mapping[str, Any], answer: Mapping[str, Any] | None = None) -> Any:
+        return recipe_of({**new_training("chat", **chosen), "base": base, "answer": answer})
 
     sheet = read_declared(sample, [str(options["target"]), *ignored], answers)
-    options = with_columns(sheet, options, ignored)
-    recipe = recipe_with(options)
-    talks, left_out = declared_talks(sheet, task := recipe._spec.declaration)
+    is_named, options = "inputs" in options, with_columns(sheet, options, ignored)
+    task = drafted_kind(sheet, recipe_with(options)._spec.declaration, options.get("group"))
+    recipe = recipe_with(options, task.answer)
+    talks, left_out = declared_talks(sheet, task)
     lengths = {}
     for line, talk in talks.items():
         try:
@@ -62,21 +81,55 @@ def draft(
         raise FederatedError(f'no row of "{sample}" can be used: {causes[0]}')
     lines = sorted(lengths, key=lengths.__getitem__)
     if not options.keys() & {"max_length", "longest"}:
-        needed = max(MIN_LENGTH, lengths[lines[math.ceil(COVERAGE * len(lines)) - 1]])
+        longer = sorted(max(lengths[line], earlier_length(recipe, talks[line])) for line in lines)
+        needed = max(MIN_LENGTH, longer[math.ceil(COVERAGE * len(lines)) - 1])
         options["max_length"] = int(min(2 ** math.ceil(math.log2(needed)), recipe.context_length))
-    recipe = recipe_with(options)
+    recipe = recipe_with(options, task.answer)
     limit = recipe.given["max_length"]
     fitting = sum(length <= min(limit, recipe.context_length) for length in lengths.values())
     notes = [
         f"Inputs: {', '.join(task.inputs)}. Answer: {task.target}.",
+        *kind_description(task),
         f"Columns not used: {short_list([name for name in sheet.columns if name not in task.columns]) or 'none'}.",
         f"max_length {limit} fits {fitting:,} of {len(lines):,} rows. The longest has {lengths[lines[-1]]:,} tokens.",
         *(f"Left out: {cause}" for cause in causes),
         *sheet.notes,
+        *identifier_warnings(sheet, task.inputs, is_named),
     ]
     # A rather short row shows the form best.
     example = "\n".join(recipe.shown_lines(talks[lines[len(lines) // 4]]))
-    return TaskDraft(options, notes, example, list(recipe._creation_notes()))
+    return TaskDraft(options, notes, example, list(recipe._creation_notes()), task.answer)
+
+
+def earlier_length(recipe: Any, talk: Talk) -> int:
+    """Return a row's length at a site of version 0.9.0, whose rows must fit too, or 0 if it is no other."""
+    with suppress(Unlearnable):
+        return 0 if talk.uncorrected == talk else int(recipe.example_length(talk.uncorrected))
+    return 0
+
+
+def identifier_warnings(sheet: Sheet, inputs: Iterable[str], is_named: bool) -> Iterator[str]:
+    """Warn of each input that may identify people. It stays, because a task may need it."""
+    remedy = "remove it from the inputs, and add" if is_named else "add"
+    for name in inputs:
+        if is_identifier(name, {cell_text(row.get(name)).strip() for _, row in sheet.rows} - {""}):
+            yield (
+                f'{WARNING}the input "{name}" looks like an identifier, which the model would read. Unless the task'
+                f" needs it, {remedy} {shell_words('--ignore', name)}"
+            )
+
+
+def is_identifier(name: str, values: Collection[str]) -> bool:
+    """Judge a column by the table recipe's hints, and by its values if no hint knows its name."""
+    hints = hints_of(name)
+    short = [value for value in values if len(value) <= MAX_ID_LENGTH and len(value.split()) <= MAX_ID_WORDS]
+    if 2 * len(short) <= len(values):
+        return False
+    if "identifier" in hints or identifier_kind(short, 0.5):
+        return True
+    # The hints take "NHS number" for a quantity.
+    is_explained = bool(hints & {"code", "date", "quantity", "count"}) and not field_name(name).endswith(" number")
+    return not is_explained and 2 * sum(bool(SERIAL.fullmatch(value)) for value in short) > len(values)
 
 
 def with_columns(sheet: Sheet, options: Mapping[str, Any], ignored: Sequence[str]) -> dict[str, Any]:
@@ -90,7 +143,7 @@ def with_columns(sheet: Sheet, options: Mapping[str, Any], ignored: Sequence[str
 
     given = input_names(options["inputs"]) if "inputs" in options else ()
     others = [str(options["target"]), *ignored, *filter(None, [options.get("group")])]
-    unnest(sheet, [*given, *others])
+    unnest(sheet, [*given, *others], reads_values=True)
     target, *unused = map(column, others)
     rest = [name for name in sheet.columns if name not in (target, *unused) and not is_bookkeeping(sheet, name)]
     if not (inputs := list(map(column, given)) or rest):
@@ -103,6 +156,8 @@ def with_columns(sheet: Sheet, options: Mapping[str, Any], ignored: Sequence[str
 
 
 def is_bookkeeping(sheet: Sheet, column: str) -> bool:
-    """Return whether a column is empty or is named as an ID. The draft lists it among the unused ones."""
-    is_empty = not any(exact_text(row.get(column)) for _, row in sheet.rows)
-    return is_empty or field_name(column).split()[-1:] == ["id"]
+    """Return whether a column is empty, is pandas' index or is named as an ID. The draft lists it as unused."""
+    texts = [exact_text(row.get(column)) for _, row in sheet.rows]
+    numbers_rows = column in RESET_INDEX and all(map(str.isdecimal, texts)) and len(set(texts)) == len(texts)
+    is_index = numbers_rows or bool(PANDAS_INDEX.fullmatch(column))
+    return not any(texts) or is_index or field_name(column).split()[-1:] == ["id"]

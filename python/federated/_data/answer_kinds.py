@@ -1,0 +1,189 @@
+"""Infers from a declared task's rows whether their answers are JSON, labels or text, and warns if a site's differ."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter, defaultdict
+from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+import numpy as np
+
+from .._declaration import JSON, KIND_NAMES, KIND_RELEASE, LABEL, TEXT, Declaration
+from .._text import short_list
+from .classes import plain_class
+from .declared import columns_found, declared_prompts, exact_text, written_cells
+from .encodings import has_half_pair
+from .sheet import Row, Sheet
+from .summary import lines_of
+from .values import cell_text, decoded, normalised
+
+# A column is JSON if this share of its cells are objects or lists.
+JSON_SHARE = 0.9
+# A rarer key may be a value, such as a name, so the workload does not store it.
+MIN_KEY_ROWS, MIN_KEY_SHARE = 5, 0.1
+MAX_LABEL_WORDS, MAX_LABEL_LENGTH = 8, 80
+# The share of labels that may occur only once.
+MAX_SINGLE_SHARE = 1 / 3
+# Fewer rows do not show whether answers repeat.
+MIN_COMPARED_ROWS = 50
+NUMBER = re.compile(r"-?(0|[1-9]\d*)(\.\d+)?")
+
+
+def drafted_kind(sample: Sheet, task: Declaration, group: str | None = None) -> Declaration:
+    """Return the task with the kind of answer that a sample has. `group` names the column that identifies persons."""
+    prompts, _ = declared_prompts(sample, replace(task, kind=TEXT), needs_target=True)
+    lines = {line for line, prompt in prompts.items() if not has_half_pair(prompt.expected)}
+    return with_kind(sample, task, lines, sample.matches(group)[0] if group else None)
+
+
+def with_kind(sheet: Sheet, task: Declaration, lines: Collection[int], group: str | None = None) -> Declaration:
+    *inputs, target = columns_found(sheet, task)
+    rows = [row for row in sheet.rows if row.line in lines]
+    names = tuple(name for name, column in zip(task.inputs, inputs, strict=True) if is_json(cells_of(rows, column)))
+    kind = kind_of(cells_of(rows, target))
+    answers = [(plain_class(row.get(group)) if group else line, row.get(target)) for line, row in rows]
+    return replace(task, kind=kind, keys=frequent_keys(answers) if kind == JSON else (), json_inputs=names)
+
+
+def cells_of(rows: Sequence[Row], column: str) -> list[Any]:
+    return [row[column] for _, row in rows if cell_text(row.get(column))]
+
+
+def is_structured(cell: Any) -> bool:
+    return isinstance(decoded(cell), (dict, list, tuple, np.ndarray))
+
+
+def is_json(cells: Sequence[Any]) -> bool:
+    values = [cell for cell in cells if decoded(cell) is not None]
+    return bool(values) and sum(map(is_structured, values)) >= JSON_SHARE * len(values)
+
+
+def kind_of(cells: Sequence[Any]) -> str:
+    if is_json(cells):
+        return JSON
+    texts = [cell_text(cell).strip() for cell in cells]
+    return LABEL if short_share(texts) >= 0.95 and single_share(texts) <= MAX_SINGLE_SHARE else TEXT
+
+
+def short_share(texts: Sequence[str]) -> float:
+    short = (len(text) <= MAX_LABEL_LENGTH and len(text.split()) <= MAX_LABEL_WORDS for text in texts)
+    return sum(short) / max(1, len(texts))
+
+
+def single_share(texts: Sequence[str]) -> float:
+    return sum(count == 1 for count in Counter(texts).values()) / max(1, len(texts))
+
+
+def frequent_keys(answers: Sequence[tuple[Hashable, Any]]) -> tuple[str, ...]:
+    """Return the top-level keys that enough rows and persons have, in the sample's order."""
+    orders, rows, persons = Counter[tuple[str, ...]](), Counter[str](), defaultdict[str, set[Hashable]](set)
+    for person, cell in answers:
+        if isinstance(value := decoded(cell), dict):
+            orders[keys := tuple(normalised(value, [str(normalised(key)) for key in value]))] += 1
+            rows.update(keys)
+            for key in keys:
+                persons[key].add(person)
+    frequent = {key for key in rows if len(persons[key]) >= MIN_KEY_ROWS and rows[key] >= MIN_KEY_SHARE * len(answers)}
+    merged: list[str] = []
+    # The fullest answers decide. A key that they lack goes after the one that precedes it elsewhere.
+    for keys in sorted(orders, key=lambda keys: (-len(frequent.intersection(keys)), -orders[keys])):
+        position = 0
+        for key in filter(frequent.__contains__, keys):
+            if key not in merged:
+                merged.insert(position, key)
+            position = merged.index(key) + 1
+    return tuple(merged)
+
+
+def kind_description(task: Declaration) -> Iterator[str]:
+    """Yield all that a workload stores about its values, for the draft and the consent screen."""
+    if task.keys:
+        yield f"The answers are JSON, with the keys {', '.join(task.keys)} in this order. Other keys are sorted."
+    elif task.kind:
+        yield f"The answers are {KIND_NAMES[task.kind]}{', with sorted keys' if task.kind == JSON else ''}."
+    if task.json_inputs:
+        yield f"These inputs are JSON, with sorted keys: {', '.join(task.json_inputs)}."
+
+
+def warn_of_spelling(sheet: Sheet, task: Declaration, lines: Collection[int]) -> None:
+    """Warn if these rows would teach something else than the same rows at another site. No warning quotes a cell."""
+    rows = [row for row in sheet.rows if row.line in lines]
+    if not rows:
+        return
+    if task.kind is None:
+        sheet.warn(old_reading(sheet, with_kind(sheet, task, lines), rows))
+        return
+    *inputs, target = columns = columns_found(sheet, task)
+    sheet.warn(other_kind(task, target, rows))
+    for name, column in zip(task.inputs, inputs, strict=True):
+        sheet.warn(not_json(column, rows) if name in task.json_inputs else None)
+    sheet.notes += [note for note in padded_numbers(columns, rows) if note not in sheet.notes]
+
+
+def old_reading(sheet: Sheet, task: Declaration, rows: Sequence[Row]) -> str | None:
+    """Name the columns that `task`, which has a kind, would write differently from a task that has none."""
+    columns, lines = columns_found(sheet, task), dict[str, list[int]]()
+    for line, row in rows:
+        for column, text in zip(columns, written_cells(row, columns, task), strict=True):
+            # Any one order of keys is as good as another, and leaves the characters the same.
+            if text != (old := exact_text(row.get(column))) and sorted(text) != sorted(old):
+                lines.setdefault(column, []).append(line)
+    if not lines:
+        return None
+    places = short_list([f'"{column}" in {lines_of(own)}' for column, own in lines.items()], "; ")
+    return (
+        f"some cells are learned as this file's format spells them ({places}), so the same rows may teach something"
+        f" else at another site. A workload that fed {KIND_RELEASE} drafts with --like writes all formats alike."
+    )
+
+
+def other_kind(task: Declaration, column: str, rows: Sequence[Row]) -> str | None:
+    cells = cells_of(rows, column)
+    if task.kind == JSON:
+        return not_json(column, rows) or other_keys(task, column, cells)
+    kind, texts = kind_of(cells), [cell_text(cell).strip() for cell in cells]
+    # The margins keep a site quiet whose rows differ from the sample only by chance, or by their number.
+    is_large = len(texts) >= MIN_COMPARED_ROWS
+    is_clear = {
+        JSON: True,
+        LABEL: is_large and single_share(texts) < 0.05,
+        TEXT: short_share(texts) < 0.5 or (is_large and single_share(texts) > 0.95),
+    }
+    if kind == task.kind or not is_clear[kind]:
+        return None
+    return (
+        f'the workload\'s answers are {KIND_NAMES[task.kind or TEXT]}, but those in "{column}" look like'
+        f" {KIND_NAMES[kind]}. They are learned as they are written; check that this is the right column."
+    )
+
+
+def not_json(column: str, rows: Sequence[Row]) -> str | None:
+    lines = [line for line, row in rows if cell_text(row.get(column), True).startswith('"')]
+    if not lines:
+        return None
+    return (
+        f'the workload expects JSON, but "{column}" has neither an object nor a list in {lines_of(lines)}. Each such'
+        " cell is learned as one quoted string; correct it, or remove its row."
+    )
+
+
+def other_keys(task: Declaration, column: str, cells: Sequence[Any]) -> str | None:
+    values = (json.loads(cell_text(cell, True) or "null") for cell in cells)
+    if not task.keys or any(isinstance(value, Mapping) and value.keys() & task.keys for value in values):
+        return None
+    return f'no answer in "{column}" has any of the workload\'s keys ({short_list(task.keys)}); check their names.'
+
+
+def padded_numbers(columns: Sequence[str], rows: Sequence[Row]) -> Iterator[str]:
+    """Yield a note for each column of a file without types in which a code cannot be told from a padded number."""
+    if all(isinstance(cell, str) for _, row in rows for cell in row.values()):
+        for column in columns:
+            texts = cells_of(rows, column)
+            if all(map(NUMBER.fullmatch, texts)) and any("." in text and text.endswith("0") for text in texts):
+                yield (
+                    f'The numbers in "{column}" keep their final zeros, as in 3.0, because this file stores them as'
+                    " text. A site that stores them as numbers learns 3."
+                )
