@@ -1,13 +1,16 @@
 """Runs the commands of docs/tasks.md and docs/chat.md as they are printed, on a tiny base and made-up rows."""
 
 import csv
+import json
 import re
 import subprocess
 from contextlib import ExitStack, closing
 from pathlib import Path
 
+import pandas as pd
 import pytest
 from chat_bases import TEMPLATES, write_base
+from psycopg.conninfo import conninfo_to_dict
 from support.coordinator import TREE, free_port, own_home, sql  # noqa: F401 - a fixture
 from support.guides import bash, workspace  # noqa: F401 - a fixture
 from support.waiting import until
@@ -36,9 +39,10 @@ class Consortium(ExitStack):
         assert "<!-- not run" not in text
         return re.findall(r"test_chat_guides.py -->\n```\w+\n(.*?)```", text, re.DOTALL)
 
-    def join(self, invite, join):
+    def join(self, invite, join, sites=SITES):
         """Run the guide's two commands for each site. Without a terminal, only --yes can give consent."""
-        for site in SITES:
+        for site in sites:
+            Path(site).mkdir(exist_ok=True)
             Path(site, "code").write_text(bash(invite.replace("north", site)))
             command = join.partition("#")[0].replace("ADDRESS", self.trial.address)
             with Path(site, "code").open() as code, Path(f"{site}.log").open("w") as log:
@@ -109,6 +113,26 @@ def test_a_declared_task_is_trained_tested_and_exported(consortium):
     bash(export)
     exec(predict, names := {})
     assert answer and names["result"]["section_text"] == answer
+
+
+def test_sites_with_three_formats_learn_the_same_json(consortium, monkeypatch):
+    rows = [{"text": f"Order {n}", "out": {"town": "Köln", "n": 3, "paid": True}} for n in range(30)]
+    rows[::2] = [{**row, "out": {"town": "Köln", "n": 3}} for row in rows[::2]]
+    pd.DataFrame(rows).to_csv("north.csv")
+    pd.DataFrame(rows).to_parquet("south.parquet")
+    Path("east.sql").write_text(f"SELECT * FROM jsonb_to_recordset('{json.dumps(rows)}') r (text text, out jsonb)")
+    for name, value in conninfo_to_dict(consortium.trial.user_dsn()).items():
+        monkeypatch.setenv(f"PG{name.replace('dbname', 'database').upper()}", value)
+
+    bash(f"fed workload create orders --recipe chat --base {consortium.base} --like north.csv --target out")
+    for file in map(Path, ("north.csv", "south.parquet", "east.sql")):
+        join = f"fed join ADDRESS ../{file} --compare no"
+        consortium.join("fed workload invite orders north", join, [file.stem])
+        screen = " ".join(Path(f"{file.stem}.log").read_text().split())
+        assert re.search(r'⟦{"town": "Köln", "n": 3(, "paid": true)?}', screen) and "Warning" not in screen
+        assert "The answers are JSON, with the keys town, n, paid" in screen
+    bash("fed session start --workload orders --rounds 1 --watch")
+    assert sql(consortium.trial, "SELECT array_agg(rounds_completed) FROM federated.participants") == [1, 1, 1]
 
 
 def test_a_chat_model_is_trained_and_asked(consortium):
