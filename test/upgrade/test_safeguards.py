@@ -6,16 +6,23 @@ import socket
 import subprocess
 import sys
 from dataclasses import fields, replace
+from types import SimpleNamespace
 
 import pytest
+from federated._site import lifecycle
+from federated._site.consent.dry_run import DryRun
+from federated._site.data import SiteData
 from federated._site.folder import Folder, read_json
+from federated._site.gate import Gate
 from federated._site.migrate import EARLIER_CONTENTS
 from federated._site.released import Home
 from federated._site.safeguards import NO_SAFEGUARD, SAFEGUARDS, is_in_force, required_release
 from federated._site.settings import SHARES, Bounds, Budget, Settings, Tenancy, write_settings
 from federated._site.site import Site
+from machine import COLUMNS, write_data
 from packaging.version import Version
 from releases import RELEASES, installed
+from sites import saved_site
 
 # Earlier releases have no fed join.
 VERSIONS = installed("python/federated/recipes")
@@ -102,6 +109,12 @@ for name in sys.argv[2:]:
         accepted.append(name)
 print(json.dumps(accepted))
 """
+SUMMARY = """
+import json, pathlib, sys
+from federated._site import gate, settings
+assert gate.__file__.startswith(sys.argv[1])
+print(json.dumps(gate.Gate(settings.read_settings(pathlib.Path(sys.argv[2]))).summary()))
+"""
 
 
 @pytest.fixture(scope="module")
@@ -166,6 +179,25 @@ def test_a_release_resumes_only_the_sites_whose_safeguards_it_applies(sites, ver
         unguarded_folder(tmp_path / "federated" / f"unguarded-{name}", sites[name])
     expected = {name for name, (oldest, *_) in SITES.items() if Version(oldest) <= Version(version)}
     assert resumed_by(version, tmp_path) == expected | {f"unguarded-{name}" for name in known}
+
+
+@pytest.mark.skipif("0.9.0" not in VERSIONS, reason="the released versions are not here")
+def test_0_9_0_sends_the_summary_of_a_site_with_a_long_first_round(tmp_path, monkeypatch):
+    monkeypatch.setattr(SiteData, "dry_run", lambda _: DryRun(100, 1, {}, [], 18000))
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    write_data(tmp_path)
+    training = {"recipe": "table", "recipe_revision": 3, "options": {"columns": COLUMNS, "target": "ill"}}
+    site = saved_site("north", training=training, file=str(tmp_path / "table.csv"), split_salt="a")
+    (data := SiteData(site)).read()
+    lifecycle.ask_consent(data, SimpleNamespace(options={}, dry_run=False, confirm=None, yes=True))
+    site.save()
+    summary, release = Gate(Site(site.folder).settings).summary(), RELEASES / "0.9.0"
+    assert summary.pop("startup_seconds") == 18000
+    env = {**os.environ, "PYTHONPATH": str(release / "python"), "FEDERATED_FED": str(release / "bin/fed")}
+    command = [sys.executable, "-c", SUMMARY, env["PYTHONPATH"], site.folder.settings]
+    done = subprocess.run(command, env=env, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    assert json.loads(done.stdout) == summary
 
 
 def test_an_unreadable_policy_counts_as_a_strict_one(sites):

@@ -223,12 +223,13 @@ class SiteData:
 
     def summary(self, seconds: float) -> dict[str, Any]:
         readings = [data.reading for data in self.members.values()]
-        return dataset.summary_of(readings, self.recipe, seconds) | dataset.startup_of(self.startup_seconds)
+        return dataset.summary_of(readings, self.recipe, seconds)
 
     def take_baseline(self, summary: Mapping[str, Any]) -> None:
         """Make the last reading the one that later ones are compared with, in the unsaved settings."""
         reading = self.largest.reading
         facts: Any = {"columns": reading.columns, "missing": reading.missing, "summary": summary}
+        facts["startup_seconds"] = dataset.startup_of(self.startup_seconds)
         self.site.settings = replace(self.site.settings, connection=dataset.query_connection(reading.file), **facts)
         self.store_layout()
 

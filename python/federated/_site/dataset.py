@@ -156,9 +156,9 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
     return summary | ({"missing": dict(missing.most_common(MAX_MISSING_COLUMNS))} if is_known else {})
 
 
-def startup_of(seconds: float) -> dict[str, int]:
-    """Return the part of a summary that has a first round's extra time. Less than a minute matters to no deadline."""
-    return {"startup_seconds": 60 * round(seconds / 60)} if seconds >= 60 else {}
+def startup_of(seconds: float) -> int:
+    """Round a first round's extra time to whole minutes. Less than a minute matters to no deadline."""
+    return 60 * round(seconds / 60) if seconds >= 60 else 0
 
 
 def account(sheet: Sheet, examples: Examples) -> Iterator[str]:

@@ -195,6 +195,8 @@ class Gate:
     def summary(self, folder: Folder | None = None, evaluations_used: int | None = None) -> dict[str, Any]:
         """Return what the coordinator is told of the site's data and terms."""
         figures = {key: value for key, value in self.settings.summary.items() if key not in ("terms", "sum_slots")}
+        if self.settings.startup_seconds:
+            figures["startup_seconds"] = self.settings.startup_seconds
         terms = self.terms(evaluations_used)
         return self.release(figures, folder) | ({"terms": terms} if terms else {})
 

@@ -157,7 +157,7 @@ def review_and_start(site: Site, request: Request) -> None:
     elif request.options.get("FILE") or site.settings != saved or site.status.state is State.LEFT:
         # The owner has named the file or the option, which needs no consent screen.
         growth = usable(data.summary(0)) / max(1, usable(saved.summary))
-        data.startup_seconds = saved.summary.get("startup_seconds", 0) * growth
+        data.startup_seconds = saved.startup_seconds * growth
         data.take_baseline(data.summary(saved.summary.get("seconds_a_round", 0) * growth))
         save_consent(site)
     start(data, request)

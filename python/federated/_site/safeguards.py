@@ -120,7 +120,7 @@ SAFEGUARDS = (
 )
 
 NO_SAFEGUARD = (
-    *("url", "workload", "file", "split_salt", "system"),
+    *("url", "workload", "file", "split_salt", "system", "startup_seconds"),
     # A release that ignores them only redacts more.
     "public_answers",
     # A release that ignores it learns the same cells in another spelling.

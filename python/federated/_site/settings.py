@@ -96,6 +96,8 @@ class Settings(Baseline):
     # The PG* variables with which a query was run.
     connection: Mapping[str, str] | None = None
     split_salt: str | None = None
+    # The extra time of a first round. It is not in `summary`, because version 0.9.0 refuses unknown keys there.
+    startup_seconds: int = 0
     policy: str | None = option("--policy")
     bounds: Bounds = Bounds()
     budget: Budget = Budget()
