@@ -85,3 +85,59 @@ SELECT count(test.run_as('regress_' || i,
 FROM string_to_table('abc', NULL) i;
 SELECT test.continued(:private, 4, 1, '{"epsilon_budget": 2}');
 SELECT test.continued(:private, 4, 1, '{}');
+
+-- The new session waits for an offline participant, and does not call it absent.
+SELECT test.workload('waits', 0) AS waits \gset
+SELECT test.accept(:waits, 'abc');
+CREATE FUNCTION test.absent(session uuid) RETURNS json LANGUAGE sql
+RETURN (SELECT n -> 'subjects' FROM json_array_elements(federated_session(session) -> 'notice_details') n
+		WHERE n ->> 'code' = 'absent_sites');
+SELECT test.stopped(:waits, 5, 2) AS outage \gset
+SELECT test.silence('c', NULL);
+SELECT test.continue(:'outage') AS waiting \gset
+SELECT test.until_null(:'waiting'), test.status(:'waiting'), test.absent(:'waiting');
+SELECT test.wake('c');
+SELECT test.stop_after(:'waiting', 1) IS NOT NULL, test.weights(:'waiting');
+
+-- It does not wait for one that has left the workload or the session, or is suspended.
+CREATE FUNCTION test.starts_with(session uuid) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+	next CONSTANT uuid := test.continue(session);
+BEGIN
+	PERFORM test.until_null(next);
+	RETURN concat_ws(' ', test.status(next), 'without', test.absent(next));
+END
+$$;
+BEGIN;
+SELECT FROM test.run_as('regress_c', format('SELECT federated_refuse_workload(%s)', :waits));
+SELECT test.starts_with(:'outage');
+ROLLBACK;
+BEGIN;
+UPDATE federated.participants p SET left_at = now() FROM federated.islands i
+WHERE i.id = p.island_id AND i.host_id = 'island-c' AND p.session_id = :'outage';
+SELECT test.silence('c', NULL);
+SELECT test.starts_with(:'outage');
+ROLLBACK;
+BEGIN;
+SELECT FROM federated_suspend_island('island-c', 'audit');
+SELECT test.starts_with(:'outage');
+ROLLBACK;
+
+-- Waiting for more Islands changes neither the size of a buffer nor the terms of distributed noise.
+CREATE FUNCTION test.changes(workload bigint, config jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+	id CONSTANT uuid := test.start('terms', workload, 5, config);
+	session federated.sessions;
+	next jsonb;
+BEGIN
+	PERFORM test.until_null(id);
+	PERFORM federated_cancel_session(id);
+	SELECT * INTO session FROM federated.sessions s WHERE s.name = 'terms' ORDER BY s.created_at DESC;
+	next := federated_plan_session(workload, 5, federated.continued_config(session, 1, 0)) -> 'config';
+	RETURN (SELECT jsonb_object_agg(key, value) FROM jsonb_each(next - '{islands,base_version}'::text[])
+			WHERE value IS DISTINCT FROM session.config -> key);
+END
+$$;
+SELECT test.accept(:waits, 'd');
+SELECT test.changes(:waits, '{"algorithm": "fed_buff"}');
+SELECT test.changes(:waits, '{"secure_aggregation": true, "dp_mode": "distributed", "dp_sigma": 2, "dp_clip_norm": 1}');

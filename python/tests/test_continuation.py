@@ -63,9 +63,7 @@ def test_the_printed_command_trains_the_remaining_rounds(
     config = {"min_participants": 3, "secure_aggregation": True, "heartbeat_timeout": 600}
     train(failed := server.start(WORKLOAD, 4, **config))
     ending = shell(f"fed session show {failed.id}").stderr
-    found = re.search(
-        r"To continue from version 3, the result of round 2, once all its sites are online:\n  (.*)", ending
-    )
+    found = re.search(r"To continue from version 3, the result of round 2:\n  (.*)", ending)
     assert failed.status == "failed" and found, ending
 
     started = shell(found[1])

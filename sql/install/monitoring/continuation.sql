@@ -1,26 +1,38 @@
 -- The command that continues a failed or cancelled session from its last good round.
 
 -- A session that admits newcomers has no fixed participants, and a command cannot name a whole fleet.
+-- min_participants makes the new session wait for all who can come back. The thresholds of secure aggregation and the
+-- shares of distributed noise follow min_updates instead, and so stay as they were.
 CREATE OR REPLACE FUNCTION federated.continued_participants(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET jit = off
 AS $$
+DECLARE
+	sites jsonb;
+	awaited bigint[];
 BEGIN
 	IF session.started_at IS NULL OR session.config @> '{"allow_join": true}'
 		OR federated.is_intermittent(session.config) THEN
 		RETURN '{}';
 	END IF;
-	RETURN coalesce((
-		SELECT jsonb_build_object('islands', jsonb_agg(site ORDER BY site COLLATE "C"))
-		FROM (SELECT DISTINCT coalesce(i.group_name, i.host_id)
-			  FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
-			  WHERE p.session_id = session.id) sites (site)
-		HAVING count(*) BETWEEN 1 AND 128), '{}');
+	SELECT jsonb_agg(site ORDER BY site COLLATE "C") INTO sites
+	FROM (SELECT DISTINCT coalesce(i.group_name, i.host_id)
+		  FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
+		  WHERE p.session_id = session.id) names (site)
+	HAVING count(*) BETWEEN 1 AND 128;
+	IF sites IS NULL THEN
+		RETURN '{}';
+	END IF;
+	awaited := federated.available_islands(session.workload_id, ARRAY(
+		SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL));
+	-- The default of buffer_size grows with min_participants.
+	RETURN jsonb_strip_nulls(jsonb_build_object('islands', sites, 'buffer_size', session.config -> 'buffer_size',
+		'min_participants', greatest(cardinality(awaited), (session.config -> 'min_participants')::integer)));
 END
 $$;
 COMMENT ON FUNCTION federated.continued_participants(federated.sessions) IS
-	'Return the config that invites only the participants of a session again';
+	'Return the config that invites only the participants of a session again, and waits for them';
 
 CREATE OR REPLACE FUNCTION federated.continued_schedule(session federated.sessions, done integer) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -155,8 +167,7 @@ BEGIN
 			'fed model export', argument, format('version-%1$s.safetensors --version %1$s', last.version));
 	END IF;
 	RETURN federated.command_step(
-			concat('To continue from version ', last.version, ', the result of round ' || nullif(done, 0),
-				   CASE WHEN config ? 'islands' THEN ', once all its sites are online' END),
+			concat('To continue from version ', last.version, ', the result of round ' || nullif(done, 0)),
 			'fed session start --workload', argument, '--rounds ' || rounds,
 			'--config', federated.shell_word(config::text))
 		|| jsonb_build_object('sql', format('SELECT federated_start_session(%L, %s, %s, %L);',

@@ -5,6 +5,21 @@ LANGUAGE sql IMMUTABLE RETURN 5000;
 COMMENT ON FUNCTION federated.polled_lineage_size() IS
 	'Return how much of a lineage a notice reads. The limit is low, because clients poll the session document';
 
+CREATE OR REPLACE FUNCTION federated.available_islands(workload_id bigint, among bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	consenting CONSTANT bigint[] := federated.consenting_islands(workload_id, among);
+BEGIN
+	RETURN ARRAY(SELECT i.id FROM federated.effective_islands i
+				 WHERE i.id = ANY (consenting) AND i.suspended_at IS NULL AND i.retired_at IS NULL);
+END
+$$;
+COMMENT ON FUNCTION federated.available_islands(bigint, bigint[]) IS
+	'List those of some Islands that accept a workload and are neither suspended nor retired, online or not';
+
 CREATE OR REPLACE FUNCTION federated.attending_islands(session federated.sessions, among bigint[]) RETURNS bigint[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -12,7 +27,16 @@ AS $$
 DECLARE
 	-- Completed rounds would reveal a secret sample.
 	needs_update CONSTANT boolean := session.status = 'completed' AND NOT federated.draws_islands(session.config);
+	listed bigint[];
 BEGIN
+	IF session.started_at IS NULL AND session.config ? 'islands' THEN
+		listed := federated.accepted_islands(session, federated.available_islands(session.workload_id,
+			ARRAY(SELECT c.island_id FROM federated.consents c WHERE c.workload_id = session.workload_id)));
+		-- The session cannot start without any of them, so one that is offline is awaited, not absent.
+		IF cardinality(listed) <= (session.config -> 'min_participants')::integer THEN
+			RETURN listed;
+		END IF;
+	END IF;
 	IF session.started_at IS NULL THEN
 		RETURN federated.accepted_islands(session, federated.qualified_islands(session.workload_id, among));
 	END IF;
@@ -21,7 +45,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.attending_islands(federated.sessions, bigint[]) IS
-	'List those of some Islands that can join a new session, or all that take part or have trained in a started one';
+	'List those of some Islands that can join a new session, all that it waits for, or all that take part or have'
+	' trained in a started one';
 
 CREATE OR REPLACE FUNCTION federated.base_notices(session federated.sessions) RETURNS SETOF jsonb
 LANGUAGE plpgsql STABLE
