@@ -51,7 +51,9 @@ may_be_paused(const FedIsland *island, const FedTask *task, FedError *err)
 	bool		paused = session == NULL ? !gone : strcmp(session->status, "paused") == 0;
 	const char *reason = why_dropped(session, island->host_id);
 
-	if (!paused)
+	if (session != NULL && strcmp(session->status, "cancelled") == 0)
+		fed_error_set(err, FED_ERR_NONE, "the session was cancelled");
+	else if (!paused)
 		fed_error_set(err, FED_ERR_NONE, "the round is over%s%s", reason == NULL ? "" : " for this Island: ", reason == NULL ? "" : reason);
 	fed_session_free(session);
 	return paused;

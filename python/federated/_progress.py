@@ -13,6 +13,15 @@ T = TypeVar("T")
 # A log gets its first line after this many seconds. The intervals then double, up to the maximum.
 LOG_SECONDS, MAX_LOG_SECONDS = 10.0, 300.0
 COUNTED, UNCOUNTED = "{desc}: {percentage:.0f}% after {elapsed}, {remaining} left", "{desc}: {elapsed} so far"
+# The ids of the bars whose steps are under way.
+OPEN_BARS: set[int] = set()
+
+
+def erase_bar() -> None:
+    """Clear a terminal's line for a message, which would otherwise leave a stale bar above the next one."""
+    # tqdm's own way takes a lock, which a cancelled task may have been interrupted in.
+    if OPEN_BARS and sys.stderr.isatty():
+        print("\r\x1b[K", end="", file=sys.stderr, flush=True)
 
 
 @contextmanager
@@ -51,11 +60,13 @@ def progress(label: str, total: int | None = None, done: int = 0, delay: float =
 
     (thread := threading.Thread(target=show, daemon=True)).start()
     try:
+        OPEN_BARS.add(id(bar))
         yield advance
     finally:
         ended.set()
         thread.join()
         bar.close()
+        OPEN_BARS.discard(id(bar))
 
 
 def tracked(items: Collection[T], label: str, delay: float = 2) -> Iterator[T]:

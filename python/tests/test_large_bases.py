@@ -19,6 +19,7 @@ from federated import _progress
 from federated._bases import describe, loading, widening
 from federated._bases.shared import sharing_bases
 from federated._commands import run as fed
+from federated._island.island import show_event
 from federated._results import answers, forms
 from federated._site.consent.dry_run import dry_run
 from federated._site.model.answers import AnswerSample
@@ -224,3 +225,19 @@ def test_a_long_step_shows_progress(is_terminal, total, expected, monkeypatch):
     with _progress.progress("hashing", total, delay=0.01) as advance:
         advance(1)
         assert shown.wait(120)
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_a_message_of_fed_replaces_the_progress_bar(is_terminal, monkeypatch):
+    own = []
+
+    def write(text):
+        if threading.current_thread() is threading.main_thread():
+            own.append(text)
+
+    monkeypatch.setattr(sys, "stderr", SimpleNamespace(write=write, flush=lambda: None, isatty=lambda: is_terminal))
+    with _progress.progress("round 1/2", 4, delay=0):
+        show_event({"message": "the session was cancelled"})
+    show_event({"message": "ready"})
+    text = "".join(own)
+    assert ("\r\x1b[Kfed: the session was cancelled" in text) == is_terminal and "\x1b[Kfed: ready" not in text

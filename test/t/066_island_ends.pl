@@ -50,6 +50,14 @@ kill 'CONT', $real->pid(1);
 is($real->wait_for_end(1), 1, 'and gives up when it wakes');
 like($real->log_of(1), qr/the round is over for this Island: sent no heartbeat for more than 600 s/, 'with the reason');
 
+# A creator cancels the session in the middle of a task.
+run('echo busy >&2; sleep 600', '--heartbeat', 1, '--exit-when-done');
+$session = start_session(heartbeat_timeout => 600);
+$real->wait_for_log(1, qr/busy/);
+$fed->sql("SELECT federated_cancel_session('$session')");
+$real->wait_for_end(1);
+like($real->log_of(1), qr/round 1: the session was cancelled/, 'an Island says that its session was cancelled');
+
 # One that fails says why.
 run('exit 7', '--exit-when-done');
 $session = start_session();

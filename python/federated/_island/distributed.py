@@ -112,7 +112,7 @@ class DistributedWorker:
                 if not is_cancelled():
                     self.perform(files, is_cancelled)
                 if is_cancelled():
-                    say("the task was cancelled because it timed out or the round is over")
+                    say("the task was cancelled because it timed out, or its round or session has ended")
                 conversation.answer()
         except RanksDiffer as error:
             conversation.answer(f"ModelError: {error}")

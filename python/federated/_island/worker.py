@@ -23,6 +23,7 @@ from safetensors.numpy import load_file, save_file
 
 from .._models.model import Arrays, Model, is_a, some
 from .._models.task import Task, numbers
+from .._progress import erase_bar
 from .._values import count, is_number, need_function, whole
 from ..errors import ModelError
 from .conversation import TAKEN_BACK, Cancelled, Conversation
@@ -33,6 +34,7 @@ Evaluate = Callable[..., Any]
 
 def say(text: str) -> None:
     """To whoever watches: a terminal, a log file, the cell of a notebook."""
+    erase_bar()
     print(text, file=sys.stderr, flush=True)
 
 
@@ -212,7 +214,7 @@ def serve_tasks(conversation: Conversation, worker_for: Callable[[Mapping[str, s
                 conversation.answer("the site has declined", str(reason))
                 continue
             except Cancelled:
-                say("the task was cancelled because it timed out or the round is over")
+                say("the task was cancelled because it timed out, or its round or session has ended")
             except Exception as error:
                 ends = worker.is_fatal(error)
                 if ends:
