@@ -218,7 +218,7 @@ describe_privacy(const json_t *privacy, char *out, size_t size)
 
 /* Its mode, and how far the newest attempt has come with how many Islands. */
 static void
-describe_secagg(const json_t *secagg, const json_t *config, char *out, size_t size)
+describe_secagg(const json_t *secagg, const json_t *config, bool is_over, char *out, size_t size)
 {
 	const char *mode = fed_json_text(secagg, "mode");
 	const char *state = fed_json_text(secagg, "state");
@@ -232,8 +232,10 @@ describe_secagg(const json_t *secagg, const json_t *config, char *out, size_t si
 	out[0] = '\0';
 	if (mode == NULL)
 		return;
-	used = (size_t) snprintf(out, size, "%s", mode);
-	if (state == NULL || !fed_json_int(secagg, "round", &round) || !fed_json_int(secagg, "attempt", &attempt) || used >= size)
+	/* Without the word "mode", "active" would read as a state. */
+	used = (size_t) snprintf(out, size, "mode %s", mode);
+	if (is_over || state == NULL || used >= size ||
+		!fed_json_int(secagg, "round", &round) || !fed_json_int(secagg, "attempt", &attempt))
 		return;
 	used += (size_t) snprintf(out + used, size - used, ", round %" PRId64 ", attempt %" PRId64, round, attempt);
 	if (used < size && fed_json_int(config, "secagg_max_attempts", &most))
@@ -345,7 +347,8 @@ parse_members(json_t *object, FedSession *out, FedError *err)
 	parse_evaluation(json_object_get(object, "rounds"), is_noisy, out->metrics,
 					 sizeof(out->metrics));
 	describe_privacy(json_object_get(object, "privacy"), out->privacy, sizeof(out->privacy));
-	describe_secagg(json_object_get(object, "secure_aggregation"), json_object_get(object, "config"), out->secagg, sizeof(out->secagg));
+	describe_secagg(json_object_get(object, "secure_aggregation"), json_object_get(object, "config"),
+					fed_session_is_over(out), out->secagg, sizeof(out->secagg));
 	if (out->privacy[0] != '\0')
 		out->privacy_said = privacy_statement(json_object_get(object, "privacy"));
 	return true;

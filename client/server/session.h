@@ -41,7 +41,7 @@ typedef struct FedSession
 	char		notices[2048];	/* what its creator should look at; "" if there is nothing */
 	char		metrics[280];	/* the newest evaluation: "[after round 2: loss 0.31]", or "" */
 	char		privacy[200];	/* "epsilon 3.1 of 8 …", or "" without differential privacy */
-	char		secagg[160];	/* "active, round 2, attempt 1 of 3: mask …", or "" without secure aggregation */
+	char		secagg[160];	/* "mode active, round 2, attempt 1 of 3: mask …", or "" without secure aggregation */
 	char	   *privacy_said;	/* what that means, in the server's words; NULL without */
 	json_t	   *document;		/* its texts have not been cleaned */
 	const json_t *judgement;	/* the verdict on the result, inside document; NULL if there is none */

@@ -32,6 +32,22 @@ says(const char *privacy, const char *words, const char *statement)
 	return ok;
 }
 
+static bool
+shows_only_mode(const char *status)
+{
+	char		document[256];
+	FedError	err = {0};
+	FedSession *session;
+	bool		ok;
+
+	snprintf(document, sizeof(document), "{\"status\": \"%s\", \"secure_aggregation\": {\"mode\": \"active\","
+			 " \"round\": 3, \"attempt\": 1, \"state\": \"mask\"}}", status);
+	session = fed_session_parse(document, &err);
+	ok = session != NULL && strcmp(session->secagg, "mode active") == 0;
+	fed_session_free(session);
+	return ok;
+}
+
 /* The same of secure aggregation; what is given are members of the document. */
 static bool
 tells(const char *members, const char *words)
@@ -142,13 +158,15 @@ main(void)
 		  "local noise before the first round, with a warning");
 
 	check(tells("", "") && tells(", \"secure_aggregation\": null", ""), "a session without secure aggregation");
-	check(tells(", \"secure_aggregation\": {\"mode\": \"semi_honest\", \"round\": null, \"attempt\": null, \"state\": null}", "semi_honest"),
+	check(tells(", \"secure_aggregation\": {\"mode\": \"semi_honest\", \"round\": null, \"attempt\": null, \"state\": null}", "mode semi_honest"),
 		  "before the first round there is the mode");
 	check(tells(", \"config\": {\"secagg_max_attempts\": 3}, \"secure_aggregation\": {\"mode\": \"active\", \"round\": 2, \"attempt\": 1,"
-				" \"state\": \"advertise\", \"islands\": null, \"threshold\": null}", "active, round 2, attempt 1 of 3: advertise"),
+				" \"state\": \"advertise\", \"islands\": null, \"threshold\": null}", "mode active, round 2, attempt 1 of 3: advertise"),
 		  "while keys come in nobody knows how many Islands there will be");
 	check(tells(", \"config\": {}, \"secure_aggregation\": {\"mode\": \"active\", \"round\": 2, \"attempt\": 2, \"state\": \"mask\","
-				" \"islands\": 5, \"threshold\": 4}", "active, round 2, attempt 2: mask, 5 Islands, 4 needed"),
+				" \"islands\": 5, \"threshold\": 4}", "mode active, round 2, attempt 2: mask, 5 Islands, 4 needed"),
 		  "then it is told, and how many are needed");
+	check(shows_only_mode("completed") && shows_only_mode("failed") && shows_only_mode("cancelled"),
+		  "a session that has ended has no attempt under way");
 	return checks_done();
 }
