@@ -167,3 +167,12 @@ SELECT federated_set_training(:workload, '{"recipe": "chat"}');
 SELECT n ->> 'text' AS text
 FROM jsonb_array_elements(test.choice(:'noisy', '{notice_details}', 'recipe')::jsonb) n
 WHERE n ->> 'code' = 'rows_needed';
+
+-- Nor has a numeric target
+SELECT test.run_as('regress_creator', 'SELECT federated_create_workload(''number'')') AS number \gset
+SELECT federated_import_model(:number, test.safetensors(
+	'{"linear.bias":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}', test.f32(0))) \gset
+SELECT federated_set_training(:number, '{"recipe": "table", "recipe_revision": 3}') \gset
+SELECT n ->> 'text' AS text
+FROM jsonb_array_elements(test.choice(:'noisy', '{notice_details}', 'number')::jsonb) n
+WHERE n ->> 'code' = 'rows_needed';

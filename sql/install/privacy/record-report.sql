@@ -71,6 +71,8 @@ AS $$
 					' about %s %ss. With fewer than %s, the result may be worse than the base version'
 				WHEN w.training ->> 'recipe' = 'chat' THEN 'the noise should cost little if each site has about %s %ss. This estimate comes from'
 					' classifiers; with far fewer, expect a chat model to learn little'
+				WHEN federated.predicts_number(w) THEN 'the noise should cost little if each site has about %s %ss.'
+					' This estimate comes from classifiers, so it is only a rough guide for a numeric target'
 				ELSE 'with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome,'
 					' a site needs half that many cases of it' END,
 			to_char(units, 'FM999,999,999,999,999'), federated.planned_unit(plan),

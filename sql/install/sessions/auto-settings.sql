@@ -18,6 +18,16 @@ $$;
 COMMENT ON FUNCTION federated.adapter_rate(bigint) IS
 	'Return the peak learning rate for a LoRA adapter: 0.002 up to a hidden size of 576 and a rank of 8';
 
+CREATE OR REPLACE FUNCTION federated.predicts_number(workload federated.workloads) RETURNS boolean
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT workload.training @> '{"recipe": "table"}' AND EXISTS (
+		SELECT FROM federated.tensors t WHERE t.workload_id = workload.id AND t.name = 'linear.bias' AND t.elements = 1)
+$$;
+COMMENT ON FUNCTION federated.predicts_number(federated.workloads) IS
+	'Return whether a workload of the recipe "table" has a numeric target, and so a single output';
+
 -- The defaults repeat those of the Python package, which a test compares with them. For a numeric target,
 -- the optimizer of the recipe table takes larger steps at the same rate, so its sites drift sooner.
 CREATE OR REPLACE FUNCTION federated.recipe_profile(workload federated.workloads)
@@ -34,8 +44,7 @@ BEGIN
 		 ) p (recipe, revisions, predicts_number, epochs, rate, peak_rate, min_steps)
 	WHERE p.recipe = workload.training ->> 'recipe'
 	  AND coalesce(workload.training ->> 'recipe_revision', '1') = ANY (p.revisions::text[])
-	  AND p.predicts_number = EXISTS (SELECT FROM federated.tensors t
-									  WHERE t.workload_id = workload.id AND t.name = 'linear.bias' AND t.elements = 1);
+	  AND p.predicts_number = federated.predicts_number(workload);
 END
 $$;
 COMMENT ON FUNCTION federated.recipe_profile(federated.workloads) IS
