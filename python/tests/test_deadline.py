@@ -1,12 +1,26 @@
-"""A creator sees the expected end of a session, and a site remembers that it was late."""
+"""A creator sees the expected end of a session, and a site knows when it is too slow."""
+
+# ruff: noqa: F811 - the tests take imported fixtures
+import re
 
 import pytest
-from sites import saved_site
+from sites import saved_site, settings_with
+from support.site import clinic, sites  # noqa: F401 - fixtures
 
 from federated._client.display import Screen, picture
+from federated._site.deadline import deadline_warning
 from federated._site.report import SiteReport
 from federated._site.runner import Lateness
 from federated._tables import Table
+
+# A site that measures five hours for its first round, and then never finishes a task.
+SLOW = """
+import time
+from federated._island.worker import Worker
+from federated._site.consent import dry_run
+dry_run.time_round = lambda *arguments, real=dry_run.time_round: (real(*arguments)[0], 18000, 1)
+Worker.do = lambda *_: print("working", flush=True) or time.sleep(3600)
+"""
 
 
 def test_each_expected_end_is_shown_once(capsys: pytest.CaptureFixture[str]) -> None:
@@ -36,3 +50,39 @@ def test_the_status_reports_lateness_without_an_alert(tmp_path, monkeypatch):
     (site := saved_site("north", file=__file__)).update_status(deadline_problem="it missed the deadline")
     report = SiteReport(site)
     assert "Warning: it missed the deadline." in report.lines() and not report.alerts
+
+
+@pytest.mark.parametrize(
+    ("config", "rounds", "advice"),
+    [
+        ({"local_epochs": 2}, 1, None),
+        ({"local_epochs": 4}, 1, 14400),
+        ({"local_epochs": 4}, 0, None),
+        ({"local_epochs": 4, "round_timeout": 5000}, 1, None),
+        ({"local_epochs": 4, "local_steps": 10, "batch_size": 10}, 1, None),
+        ({"local_steps": 400, "batch_size": 10}, 1, 14400),
+        ({"dp_record": {"steps": 100, "sampling_rate": 0.1}}, 1, 28800),
+    ],
+)
+def test_a_site_scales_its_times_to_the_session(config, rounds, advice):
+    times = {"summary": {"examples": 1000, "seconds_a_round": 2000}, "startup_seconds": 600}
+    settings = settings_with(training={"recipe": "table", "config": {"local_epochs": 2}}, **times)
+    session = {"name": "s", "total_rounds": rounds, "config": {"round_timeout": 3600, **config}}
+    warning = deadline_warning(settings, session)
+    assert (warning and int(warning.split()[-1])) == advice
+
+
+@pytest.mark.filterwarnings("ignore:a round of 3 Islands", "ignore:the slowest site needs")
+def test_a_site_that_hides_its_size_is_warned_of_a_short_deadline(sites):
+    sites.program = SLOW + sites.program
+    names = sites.join("shows-size"), sites.join("hides-size", secagg_weights="hidden"), sites.join("third-site")
+    for name in names:
+        sites.owner.fed("keys", name, "--words", sites.owner.fed("keys", name).splitlines()[1])
+    sites.start(3, secure_aggregation=True, secagg_weights="hidden")
+    sites.until(lambda: all(re.search("working|: declined", sites.log(name).read_text()) for name in names))
+    shown, hidden, _ = (" ".join(sites.log(name).read_text().split()) for name in names)
+    assert "startup_seconds" in sites.summary(names[0]) and "startup_seconds" not in sites.summary(names[1])
+    assert "for auto_settings or a higher" in shown and "owner for a higher round_timeout" in hidden
+    advice = "Ask for a session with round_timeout 57600."
+    assert advice in hidden and advice not in shown
+    assert advice in " ".join(sites.owner.fed("status", names[1]).split())

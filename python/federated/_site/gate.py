@@ -166,6 +166,11 @@ class Gate:
         return [word for word in SHARES if word in words]
 
     @property
+    def reports_times(self) -> bool:
+        """Return whether the coordinator learns how long a round and a first round take here."""
+        return {"round_time", "row_counts"} <= self.contents.keys()
+
+    @property
     def adjustment(self) -> tuple[bool, bool]:
         """Return whether the sums that adjust for site can leave, and whether only among four or more sites."""
         if (content := self.contents.get("adjusted_sums")) is None:

@@ -29,6 +29,7 @@ from . import checkpoints, keys, service
 from .budget import accounts, describe, repair
 from .consent.changes import workload_change
 from .data import MissingFile, SiteData, is_private
+from .deadline import deadline_warning
 from .gate import GateRefusal
 from .model.follow import Follower
 from .model.install import remove_leftovers
@@ -326,9 +327,21 @@ class CheckedTasks(Conversation):
                 if workload := self.check_workload(coordinator):
                     self.data.declare(coordinator, workload, hides_counts=is_private(task))
                     self.checked_sessions.add(task["FED_SESSION"])
+                    self.check_deadline(coordinator, task)
                     return True
             time.sleep(1)
         return False
+
+    def check_deadline(self, coordinator: Coordinator, task: dict[str, str]) -> None:
+        """Warn the owner of a deadline that only the site knows to be too short. A masked task does not state it."""
+        if self.data.gate.reports_times:
+            return
+        member = None if task["FED_HOST_ID"] == self.site.host_id else task["FED_HOST_ID"]
+        with tolerating_outage(), coordinator.acting_as(member):
+            if warning := deadline_warning(self.site.settings, coordinator.ask("session", id=task["FED_SESSION"])):
+                say(f"Warning: {warning}.")
+                self.lateness.problem = one_line(warning)
+                self.save_lateness()
 
     def read_data(self, session_id: str | None = None, in_session: bool = False) -> bool:
         """Return whether the data can be trained on. If not, the owner is told once, and the next task tries again."""

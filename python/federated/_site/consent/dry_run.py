@@ -22,6 +22,7 @@ from ...recipes.examples import ExampleArray
 from ...recipes.kinds import scaled_config
 from ...recipes.loop import micro_batches
 from ...recipes.memory import build, has_checkpointing, transformer_of
+from ..gate import Gate
 from ..settings import Settings
 from .forms import detail
 from .phases import memory_notes
@@ -110,7 +111,7 @@ def dry_run(
     tensors = model.tensors()
     sent = {name: tuple(tensors[name].shape) for name in sorted(model.travels())}
     notes = [device_note(model.target, recipe.device)]
-    notes += timing_notes(correction_seconds or seconds, first_seconds, config["round_timeout"])
+    notes += timing_notes(correction_seconds or seconds, first_seconds, config["round_timeout"], settings)
     memory = peak_ram() + int(cache_bytes) if recipe.device == "cpu" else max(peaks.values())
     result = DryRun(seconds, memory, sent, sorted({*task.logged, *evaluated}), first_seconds, notes, correction_seconds)
     if settings and "base" in recipe.training:
@@ -195,10 +196,12 @@ def device_note(net: Any, device: str) -> str:
     return f"Training runs on {device_name(device)}, with the base model in {precision}{checkpointing}."
 
 
-def timing_notes(seconds: float, first_seconds: float, timeout: float) -> Iterator[str]:
+def timing_notes(seconds: float, first_seconds: float, timeout: float, settings: Settings | None) -> Iterator[str]:
     if seconds + first_seconds > timeout:
+        # The coordinator can only choose a deadline from the times that it learns.
+        auto = "auto_settings or " if settings is None or Gate(settings, is_proposal=True).reports_times else ""
         yield (
             f"Warning: a round takes {duration(seconds + first_seconds)} here, but round_timeout is"
             f" {timeout:,g} seconds, so this site's update would be late. Use a faster machine, or ask the"
-            " workload's owner for auto_settings or a higher round_timeout, or fewer local_epochs or local_steps."
+            f" workload's owner for {auto}a higher round_timeout, or fewer local_epochs or local_steps."
         )
