@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -71,6 +72,14 @@ class Declaration:
         named = (f"{name}:\n{text}" for name, text in zip(self.inputs, texts, strict=True))
         question = {"role": "user", "content": texts[0] if len(self.inputs) == 1 else "\n\n".join(named)}
         return [{"role": "system", "content": self.system}, question] if self.system else [question]
+
+    def texts_in(self, message: str) -> tuple[str, ...]:
+        """Return texts from which prompt() builds this user's message."""
+        if len(self.inputs) == 1:
+            return (message,)
+        parts = re.fullmatch("\n\n".join(f"{re.escape(name)}:\n(.*?)" for name in self.inputs), message, re.DOTALL)
+        assert parts, "the message is a prompt of this task"
+        return parts.groups()
 
     @property
     def form(self) -> str:

@@ -83,6 +83,12 @@ def redacted_chat(folder, **options):
     return training, {**values, "answer": [*values["answer"], "a@b.org", "c@d.org"]}
 
 
+def redacted_fields(folder, **options):
+    training, values = chat(folder, redact=True, inputs=["question"], target="answer", **options)
+    answers = ['{"icd_code": "E11.9"}', '{"mail": "a@b.org", "n": 1}', '{"why": "How"}', '{"n": 2}']
+    return {**training, "answer": {"kind": "json", "keys": []}}, {**values, "answer": answers}
+
+
 def public_text(folder, **options):
     training, values = text(folder, **options)
     return with_public_examples(training, values, folder), values
@@ -140,7 +146,7 @@ WORKLOADS = [table, table_of_0_4_0, text, label_lists, image, chat]
 CASES = [
     *product(WORKLOADS, ["workload"], ["row", "grouped-row", "person"]),
     *product([table, table_of_0_3_0, label_lists, image], ["session"], ["row", "grouped-row", "person"]),
-    *product([text, redacted_chat], ["session"], ["row", "person"]),
+    *product([text, redacted_chat, redacted_fields], ["session"], ["row", "person"]),
     *((workload, "workload", "row") for workload in (public_text, public_chat)),
     *((workload, "session", "person") for workload in (public_text, public_chat)),
 ]

@@ -27,6 +27,7 @@ from sites import saved_site
 # Earlier releases have no fed join.
 VERSIONS = installed("python/federated/recipes")
 CHAT = {"recipe": "chat", "base": {"name": "acme/tiny"}}
+DECLARED = {**CHAT, "recipe_revision": 2, "options": {"inputs": ["note"], "target": "fields"}}
 REGRESSION = {"recipe": "regression"}
 PRIVATE = {"recipe": "table", "privacy": {"unit": "row", "epsilon": 3, "delta": 1e-5}}
 GROUPED = {"group-column": "patient"}
@@ -71,6 +72,7 @@ SITES = {
     "workload-masks": (NEW, "masking", {"training": {**CHAT, "options": {"mask": True}}}),
     "redacts": (NEW, "redaction", {"training": CHAT, "redact": True, "redact_tuning": False}),
     "workload-redacts": (NEW, "redaction", {"training": {**CHAT, "options": {"redact": True}}}),
+    "redacts-fields": ("0.10.0", "redaction by field", {"training": DECLARED, "redact": True, "reads_values": True}),
     "chat": (NEW, "internal notes", {"training": CHAT}),
     "log": (NEW, "layout of a message log", {"training": CHAT, "layout": {"conversation": "Ticket Number"}}),
     "chat-of-0.6.0": ("0.8.0", "rules for conversations", {"training": CHAT, "reading_rules": "0.6.0", "split_rules": "0.6.0"}),

@@ -23,6 +23,7 @@ def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContex
         split_salt=settings.split_salt,
         masks=settings.masks,
         redacts=settings.redacts,
+        redacts_fields=settings.reads_values,
         mask_patterns=settings.mask_patterns,
         keep=settings.keep,
         public_answers=settings.public_answers or (),

@@ -269,9 +269,11 @@ def newer_reading(data: SiteData, request: Request) -> list[str]:
     if not request.accept_changes and not request.dry_run:
         say(reading_offer(site, count))
         return []
-    site.settings = replace(site.settings, reading_rules=NEWEST)
+    site.settings = replace(site.settings, reading_rules=NEWEST, reads_values=True)
     data.apply_settings()
     read(data, request)
+    if site.settings.spec.declaration:
+        return [f"it would redact {count:,} of its answers by field, and learn values that it has left out so far"]
     return [f"it would learn text that it has left out so far, in {count:,} of its conversations"]
 
 
@@ -302,11 +304,17 @@ def newer_unit(data: SiteData, request: Request) -> list[str]:
 
 
 def reading_offer(site: Site, count: int) -> str:
-    return (
-        f"{site.name} leaves out the text that fed {site.settings.reading_rules} left out. This version can learn more"
-        f" from {count:,} of its conversations. Preview that with fed join --resume {site.name} --dry-run, and agree"
-        " with --accept-changes."
-    )
+    if site.settings.spec.declaration:
+        offer = (
+            f"{site.name} redacts its answers as prose, as fed 0.9.0 did, so it can lose their values or learn"
+            f" placeholders instead. This version can redact {count:,} of them by field."
+        )
+    else:
+        offer = (
+            f"{site.name} leaves out the text that fed {site.settings.reading_rules} left out. This version can learn"
+            f" more from {count:,} of its conversations."
+        )
+    return f"{offer} Preview that with fed join --resume {site.name} --dry-run, and agree with --accept-changes."
 
 
 def corrected_screen(site: Site, request: Request, is_asked: bool) -> list[str]:
@@ -375,10 +383,22 @@ def ask_about_data(data: SiteData, request: Request) -> bool:
     for question in {one.key: one for own in data.members.values() for one in own.reading.sheet.doubts}.values():
         request.settle(question, answers)
     if before.spec.descriptor.generates_text and before.mask is None and before.redact is None and not before.masks:
-        text = "A model can recite your customers' details at other sites. Redact them (recommended)?"
-        request.settle(Question("redact", text, ["yes", "no"]), choice)
+        request.settle(Question("redact", redaction_question(data), ["yes", "no"]), choice)
     site.settings = replace(before, answers=answers, redact=choice["redact"] == "yes" if choice else before.redact)
     return (answers, site.settings.masks) != (before.answers, before.masks)
+
+
+def redaction_question(data: SiteData) -> str:
+    """Recommend redaction, except for a declared task with free text, where the question states what it would cost."""
+    from ..recipes.chat.redaction.trial import lost_share_of_text
+
+    risk = "A model can recite your customers' details at other sites."
+    if (lost := lost_share_of_text(data.largest.recipe, data.largest.reading.sheet)) is None:
+        return f"{risk} Redact them (recommended)?"
+    return (
+        f"{risk} Redaction lowers that risk, but {lost:.0%} of your answers' tokens would not be learned, and it has"
+        " not been shown to serve tasks with free text. Redact them?"
+    )
 
 
 def ask_consent(data: SiteData, request: Request) -> bool:

@@ -69,6 +69,11 @@ def has_other_rules(settings: Settings) -> bool:
     return settings.reads_conversations and {settings.reading_rules, settings.split_rules} != {"0.7.0"}
 
 
+def redacts_by_field(settings: Settings) -> bool:
+    """Return whether version 0.9.0 would learn placeholders, or count fewer of the columns that identify persons."""
+    return settings.reads_values and settings.masks and settings.spec.declaration is not None
+
+
 SAFEGUARDS = (
     # A site that has seen no consent screen since version 0.3.0 was not promised this.
     Safeguard(
@@ -102,6 +107,7 @@ SAFEGUARDS = (
     Safeguard("agreed contents", "0.6.0", ("agreed",), lacks_consent),
     Safeguard("masking", "0.6.0", ("mask", "mask_patterns", "keep", "training"), lambda site: site.masks),
     Safeguard("redaction", "0.7.0", ("redact", "redact_tuning", "training"), lambda site: site.redacts),
+    Safeguard("redaction by field", "0.10.0", ("reads_values",), redacts_by_field),
     # Any export of conversations may have notes the next time that it is read.
     Safeguard("internal notes", "0.6.0", ("answers", "tidies"), lambda site: site.spec.descriptor.generates_text),
     Safeguard("layout of a message log", "0.7.0", ("layout", "decisions"), lambda site: site.layout),
@@ -123,8 +129,6 @@ NO_SAFEGUARD = (
     *("url", "workload", "file", "split_salt", "system", "startup_seconds"),
     # A release that ignores them only redacts more.
     "public_answers",
-    # A release that ignores it learns the same cells in another spelling.
-    "reads_values",
     # These concern only what happens at the site.
     *("compare", "use", "on_version", "on_version_directory", "device", "merges_4bit", "yes_accepts_changes"),
     # A release that ignores one of these cannot do what it limits.

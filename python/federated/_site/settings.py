@@ -131,7 +131,7 @@ class Settings(Baseline):
     # The releases by whose rules conversations are read and split. Only the first can change, with the site's consent.
     reading_rules: str = "0.7.0"
     split_rules: str = "0.7.0"
-    # Version 0.9.0 stored a workload's kind of answer, but never showed or applied it.
+    # Whether a declared answer is written by its kind and redacted by field. A site of version 0.9.0 must accept that.
     reads_values: bool = False
     # None if the site has not chosen. The workload can turn redaction or masking on too.
     redact: bool | None = option("--redact")

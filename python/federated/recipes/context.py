@@ -30,6 +30,8 @@ class SiteContext:
     # Protecting
     masks: bool = False
     redacts: bool = False
+    # Whether declared JSON answers and labels are redacted by field. A site from before version 0.10.0 must accept it.
+    redacts_fields: bool = True
     mask_patterns: Sequence[str] = ()
     keep: Sequence[str] = ()
     public_answers: Sequence[str] = ()

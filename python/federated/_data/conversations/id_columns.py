@@ -88,12 +88,6 @@ class IdColumn:
         return bool(CUSTOMER_NAME.fullmatch(field_name(self.name))) or all("@" in value for value in self.sample)
 
     @property
-    def has_ids_of_sources(self) -> bool:
-        """Return whether a column that the model reads also identifies tickets or customers, and has no texts."""
-        is_short = all(len(value.split()) <= 3 for value in self.sample)
-        return self.may_identify and is_short and (self.names_tickets or self.names_customers)
-
-    @property
     def repeats_like_ids(self) -> bool:
         has_codes = self.has_form(ADDRESS) or (self.has_form(IDENTIFIER) and not self.has_form(MEASUREMENT))
         is_no_category = len(self.counts) > MAX_CATEGORIES or self.has_groups_below(CATEGORY_ROWS)

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from ..._data.sheet import WARNING
 from ...recipes import Examples
+from ...recipes.public import MAX_CORRECTED_TOKENS
 from ..settings import Settings
 from .forms import detail, screen_line
+
+# Above this share of answers with a token that cannot be trained, a site is warned.
+MANY_UNTRAINABLE = 0.1
 
 
 def describe(settings: Settings, recipe: Any, examples: Examples) -> Iterator[str]:
@@ -35,6 +41,19 @@ def describe(settings: Settings, recipe: Any, examples: Examples) -> Iterator[st
         yield f"They do not cover {new:.1%} of your examples' {noun}{words}. This is not sent."
     else:
         yield f"They cover all of your examples' {noun}. This is not sent."
+    may_be_private = settings.is_always_noisy or settings.budget.session_epsilon
+    if tokens and may_be_private and (share := untrainable_share(recipe, own, public)) > MANY_UNTRAINABLE:
+        yield (
+            f"{WARNING}{share:.0%} of your answers have a token that no public answer has. Record-level sessions"
+            " cannot teach the model such a token. Ask the owner for a workload with more public examples."
+        )
+
+
+def untrainable_share(recipe: Any, own: Sequence[str], public: Sequence[str]) -> float:
+    """Return the share of answers with a token outside the correction, which has the public answers' commonest."""
+    counts = Counter(token for text in public for token in recipe.encoder.continuation(text))
+    trained = {token for token, _ in counts.most_common(MAX_CORRECTED_TOKENS)}
+    return sum(not trained.issuperset(recipe.encoder.continuation(text)) for text in own) / len(own)
 
 
 def uncovered_shares(own: Sequence[str], public: Sequence[str]) -> tuple[float, float]:

@@ -139,7 +139,8 @@ class TenantData(SiteData):
         if (before := self.members.get(member.host_id)) and in_session and not before.changes:
             return before
         digest = dataset.digest_of(sheet.rows)
-        rules = self.site.settings.reading_rules, (self.site.settings.layout or {}).get(UNIT)
+        settings = self.site.settings
+        rules = settings.reading_rules, settings.reads_values, (settings.layout or {}).get(UNIT)
         source = digest, len(sheet.rejected), dict(sheet.answers), rules
         if before and self.sources.get(member.host_id) == source:
             recipe, reading = before.recipe, before.reading

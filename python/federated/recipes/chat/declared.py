@@ -10,11 +10,11 @@ from typing import Any
 from ..._data import Question, Sheet
 from ..._data.answer_kinds import kind_description, warn_of_spelling
 from ..._data.conversations.formats import Talk
-from ..._data.conversations.id_columns import candidates, columns_of
+from ..._data.conversations.id_columns import IdColumn
 from ..._data.conversations.layout import NONE
 from ..._data.conversations.messages import with_system
 from ..._data.conversations.units import PERSON
-from ..._data.declared import answer_key, columns_found, declared_prompts, earlier_cell, exact_text, unnest
+from ..._data.declared import columns_found, declared_prompts, earlier_cell, exact_text, unnest
 from ..._data.encodings import HALF_PAIR, has_half_pair
 from ..._declaration import Declaration
 from ...errors import FederatedError
@@ -22,9 +22,11 @@ from ..examples import Examples, RowSources
 from .encoding import ChatEncoding, TooLong
 from .examples import ExampleMaker
 from .mask import Unlearnable
+from .redaction.fields.protection import FieldProtection
 from .redaction.redactor import Redactor
 from .sources import with_customers
 from .sources.conversations import ConversationFinder
+from .sources.declared import doubt_inputs, names_ids, source_columns
 
 
 def declared_talks(sheet: Sheet, task: Declaration) -> tuple[dict[int, Talk], dict[int, str]]:
@@ -51,6 +53,7 @@ class DeclaredExampleMaker(ExampleMaker):
         super().__init__(recipe, redactor)
         self.task = task
         self.excess_lengths: list[int] = []
+        self.id_columns: list[IdColumn] = []
         self.answer_tokens = self.lost_tokens = 0.0
 
     def from_conversations(self, sheet: Sheet) -> Examples:
@@ -72,15 +75,30 @@ class DeclaredExampleMaker(ExampleMaker):
         sheet.found.update({key: "" for key in ("conversation", PERSON) if key in sheet.answers})
         if not talks:
             return RowSources()
-        columns = columns_of(sheet, talks)
-        inputs = [columns[sheet.found[answer_key(name)]] for name in self.task.inputs]
-        ids = candidates(sheet, columns) + [one for one in inputs if one.has_ids_of_sources]
+        columns, ids = source_columns(sheet, talks, self.task, self.context.redacts_fields)
+        self.id_columns = [one for one in ids if names_ids(one)]
         sources = RowSources()
         if answer := sheet.answers.get("conversation"):
             # The finder splits by its unit, which for single rows would separate the answers to one input.
             own = {line: Talk(talk, talk) for line, talk in talks.items()} if answer == NONE else talks
             sources = replace(ConversationFinder(sheet, own, columns, ids, self.context).sources(), offered_key=None)
-        return with_customers(sources, self.recipe, sheet, talks, columns, ids)
+        sources = with_customers(sources, self.recipe, sheet, talks, columns, ids)
+        if self.context.redacts and not sources.counted and PERSON not in sheet.answers:
+            doubt_inputs(sheet, columns, self.task)
+        return sources
+
+    def protect(self, sheet: Sheet, examples: Examples, lines: list[int], found: dict[int, list[Any]]) -> list[str]:
+        prose_notes = super().protect(sheet, examples, lines, found)
+        if not self.context.masks:
+            return prose_notes
+        protection = FieldProtection(self.recipe, self.redactor, self.task, examples)
+        with_fields = {line for line, talk in found.items() if protection.has_fields(talk)}
+        if not with_fields or not self.context.redacts_fields:
+            protection.mark_hidden_values()
+            sheet.withheld |= with_fields
+            return prose_notes
+        notes = protection.apply(sheet, lines, self.id_columns)
+        return notes if len(with_fields) == len(found) else list(dict.fromkeys([*prose_notes, *notes]))
 
     def fitted(self, talk: Sequence[Any]) -> tuple[list[Any], list[str]]:
         messages = with_system(list(talk), self.context.system)

@@ -19,7 +19,7 @@ from ..._data.declared import exact_text, read_declared, unnest
 from ..._data.sheet import WARNING
 from ..._data.summary import by_cause
 from ..._data.values import cell_text
-from ..._declaration import input_names
+from ..._declaration import TEXT, input_names
 from ..._text import shell_words, short_list
 from ...errors import FederatedError
 from .. import new_training, recipe_of
@@ -27,6 +27,7 @@ from ..table.column_names import hints_of
 from ..table.people import identifier_kind
 from .declared import declared_talks
 from .mask import Unlearnable
+from .redaction.trial import draft_notes
 
 # The drafted max_length is the smallest power of two that fits this share of the sample.
 COVERAGE = 0.99
@@ -95,6 +96,7 @@ def draft(
         *(f"Left out: {cause}" for cause in causes),
         *sheet.notes,
         *identifier_warnings(sheet, task.inputs, is_named),
+        *(draft_notes(recipe, sheet) if task.kind != TEXT else ()),
     ]
     # A rather short row shows the form best.
     example = "\n".join(recipe.shown_lines(talks[lines[len(lines) // 4]]))

@@ -102,8 +102,7 @@ class ExampleMaker:
         examples.sources = sources
         notes = self.notes(sheet, list(found.values()), remarks)
         notes += system_notes(read.values()) if self.context.system else ()
-        notes += redactor.identifier_notes(found.values(), recipe.is_built_in)
-        examples.note = "\n".join([*notes, *redactor.count_phrases(recipe, sheet, examples, lines)])
+        examples.note = "\n".join([*notes, *self.protect(sheet, examples, lines, found)])
         # A program that uses the recipe without a site keeps its held-out rows.
         is_site = self.context.layout is not None or self.context.rules.splits_by_origin
         if units or (is_site and not recipe.protects_persons):
@@ -112,6 +111,11 @@ class ExampleMaker:
             drop_trained_conversations(sheet, examples, lines, held_lines, is_evaluated)
         self.warn(sheet, {line: read[line] for line in stored if line not in examples.left_out}, held_lines)
         return examples
+
+    def protect(self, sheet: Sheet, examples: Examples, lines: list[int], found: dict[int, list[Any]]) -> list[str]:
+        """Prepare the redaction of the examples, and return the consent screen's lines on it."""
+        notes = list(self.redactor.identifier_notes(found.values(), self.recipe.is_built_in))
+        return notes + self.redactor.count_phrases(self.recipe, sheet, examples, lines)
 
     def sources(self, sheet: Sheet, talks: dict[int, Talk]) -> RowSources:
         return find_sources(self.recipe, sheet, talks)

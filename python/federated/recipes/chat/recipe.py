@@ -156,24 +156,32 @@ class Chat(ChatEncoding, LoraRecipe):
 
     def _answer_metrics(self, net: Any, examples: Sequence[Any]) -> dict[str, float]:
         """Score in one pass. Greedy decoding gives exactly an answer if each of its tokens is the likeliest one."""
-        loss, answers, means = 0.0, [], {}
+        loss, answers, is_right, means = 0.0, [], [], {}
         for part in tracked(list(micro_batches(self, examples)), "evaluating"):
             logits, labels = self.logits_and_labels(net, part)
             losses = torch.nn.functional.cross_entropy(logits, labels, reduction="none").cpu()
             loss += losses.sum().item()
             for talk, scored in zip(part, losses.split([int(self.example_weight(one)) for one in part]), strict=True):
                 means[id(talk)] = scored.sum().item() / max(1, len(scored))
-            targets = [Tokens(ids[1:], own[1:]) for talk in part for ids, own in self.sequences(talk)]
-            lengths = [len(ids) for tokens in targets for is_learned, ids in stretches(tokens) if is_learned]
-            answers += (logits.argmax(1) == labels).cpu().split(lengths)
+            own = [(talk, length) for talk in part for length in self._answer_lengths(talk)]
+            found = (logits.argmax(1) == labels).cpu().split([length for _, length in own])
+            answers += found
+            for (talk, _), answer in zip(own, found, strict=True):
+                is_right.append(bool(answer.all()) and not getattr(talk, "hides_value", False))
         self._evaluated_losses = [means[id(talk)] for talk in examples]
         hits = torch.cat(answers)
         return {
             "loss": loss / len(hits),
             "num_examples": len(examples),
             "token_accuracy": int(hits.sum()) / len(hits),
-            "exact_match": sum(bool(answer.all()) for answer in answers) / len(answers),
+            "exact_match": sum(is_right) / len(answers),
         }
+
+    def _answer_lengths(self, talk: Any) -> list[int]:
+        """Count the scored tokens of each answer. A declared task has one, in which a placeholder leaves a gap."""
+        targets = [Tokens(ids[1:], labels[1:]) for ids, labels in self.sequences(talk)]
+        lengths = [len(ids) for tokens in targets for is_learned, ids in stretches(tokens) if is_learned]
+        return [sum(lengths)] if self._spec.declaration else lengths
 
     def show(self, example: Any) -> str:
         if self._redactor.drops_rare_phrases:

@@ -125,7 +125,7 @@ class ProbeFinder:
 
     def identifiers(self, talk: Any) -> Iterator[Probe]:
         original = getattr(talk, "original", talk)
-        found = identifiers(original, self.recipe._redactor.detector)
+        found = identifiers(original, self.recipe._redactor.detector_for(talk))
         for answer in self.answers(original) if found else ():
             for match in occurrences(found, answer.text):
                 if plain(match[0]) not in plain(answer.prompt + answer.text[: match.start()]):

@@ -47,6 +47,11 @@ class MaskedTalk(list[Message]):
     tokens: list[Tokens] | None = None
     # The Redaction that has the counts of this conversation's Island. Its module builds on this one.
     redaction: Any = None
+    # The FieldRule that replaces it for a declared JSON answer or label, and the codes that this row keeps under it.
+    field_rule: Any = None
+    freed_codes: Collection[str] = ()
+    # Whether the answer has a placeholder that the input lacks. No model's answer to this row counts as right.
+    hides_value = False
 
 
 def rewritten(value: Any, change: Callable[[str, str], str], key: str = "") -> Any:

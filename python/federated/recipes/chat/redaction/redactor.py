@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from random import Random
-from typing import Any
+from typing import Any, cast
 
 from ...._data import Sheet
 from ...._data.declared import answer_key
@@ -18,9 +18,19 @@ from ..encoding import ChatEncoding
 from ..mask import Tokens
 from .authors import author_names
 from .copies import origins
+from .fields.rule import Draw, without_placeholders
+from .fields.secrets import has_any
 from .masking import MaskedTalk, identifiers, masked, masking_notes
+from .phrases import Sources
 from .public import PublicAnswers
 from .rule import Redaction, rule_notes
+
+
+def sources_of(sheet: Sheet, examples: Examples, lines: Sequence[int]) -> tuple[Sources, str]:
+    """Return the origins by which the training rows are counted, and the column that joins rows, if there is one."""
+    sources, column = origins(sheet, [talk.original for talk in (*examples.trained, *examples.held_out)], lines)
+    sources += [list(examples.groups)] if examples.groups else []
+    return sources + examples.sources.of(lines), column
 
 
 class Redactor:
@@ -65,9 +75,7 @@ class Redactor:
         context, talks = self.context, examples.trained
         if not self.drops_rare_phrases:
             return ["Names and rare phrases are learned too. Only the noise protects them."] if context.redacts else []
-        sources, column = origins(sheet, [talk.original for talk in (*talks, *examples.held_out)], lines)
-        sources += [list(examples.groups)] if examples.groups else []
-        sources += examples.sources.of(lines)
+        sources, column = sources_of(sheet, examples, lines)
         are_documents = all(talk[0]["role"] == "text" for talk in talks)
         authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), context.tidies)
         if authors and (task := recipe._spec.declaration):
@@ -98,14 +106,28 @@ class Redactor:
             talk.original, self.detector
         )
 
+    def detector_for(self, talk: list[Any]) -> Detector:
+        """Return the detector that spares a stored row's frequent codes, unless a model has begun to memorise them."""
+        codes = [code for code in getattr(talk, "freed_codes", ()) if not has_any(self.hidden, code)]
+        return replace(self.detector, keep=(*self.detector.keep, *codes)) if codes else self.detector
+
+    def draw(self, recipe: ChatEncoding, talk: MaskedTalk, random: Random) -> MaskedTalk:
+        if self.drops_rare_phrases and talk.field_rule:
+            draws: list[Draw] = talk.field_rule.draws(talk.original, random, self.hidden)
+            return random.choice(draws).encoded(recipe.encoder)
+        drawn = masked(talk.original, self.detector_for(talk), random, self.hidden, self.public)
+        if self.drops_rare_phrases:
+            assert talk.redaction, "examples() counts the phrases"
+            return cast(Redaction, talk.redaction).apply(drawn, random)
+        task = recipe._spec.declaration if self.context.redacts_fields else None
+        draw = without_placeholders(drawn, task) if task else None
+        return draw.encoded(recipe.encoder) if draw else drawn
+
     def redrawn(self, recipe: ChatEncoding, talk: list[Any], random: Random) -> list[Any]:
         """Return a stored conversation as one step trains on it."""
         if not isinstance(talk, MaskedTalk):
             return talk
-        drawn = masked(talk.original, self.detector, random, self.hidden, self.public)
-        if self.drops_rare_phrases:
-            assert talk.redaction, "examples() counts the phrases"
-            drawn = talk.redaction.apply(drawn, random)
+        drawn = self.draw(recipe, talk, random)
         if drawn.tokens or drawn != talk:
             # A surrogate can have a few more tokens than the one whose length was checked.
             end = None if math.isinf(recipe.context_length) else int(recipe.context_length)

@@ -84,7 +84,7 @@ def report(sheet: Sheet, counted: Sequence[IdColumn], unused: Sequence[IdColumn]
             if not (column.names_customers or column.names_tickets or column.has_groups_below(CATEGORY_ROWS)):
                 problems[column.name] = "If it is a category instead, its usual answers are not learned."
         elif not has_customers and column.repeats and (column.names_customers or len(column.counts) >= MIN_IDS):
-            problems[column.name] = "It is not used, so a phrase of one customer's tickets can be learned."
+            problems[column.name] = "It is not counted, so a phrase of one customer's tickets can be learned."
     question = Question(PERSON, "Which column identifies a customer?", dict.fromkeys([*names, *problems, NONE]))
     for name, problem in problems.items():
         yes, no = (shell_words("--answer", f"{PERSON}={one}") for one in (name, NONE))

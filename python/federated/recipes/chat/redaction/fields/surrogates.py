@@ -1,0 +1,195 @@
+"""Draws a surrogate for a value that an answer copies from its input: a date for a date, a time for a time.
+
+A word of the value stays only if five persons have it after the same word. All other parts are drawn afresh.
+"""
+
+from __future__ import annotations
+
+import re
+from array import array
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from functools import partial
+from itertools import count, pairwise
+from random import Random
+
+from ....._data.birth_dates import FIRST_RECENT_YEAR, year_of
+from ....._data.dates import MONTHS
+from ....._data.identifiers import occurrences
+from ....._data.passwords import FUNCTION_WORDS
+from ..phrases import Sources, frequent
+from ..surrogates import MAX_DRAWS, Lexicon, cased_like
+from .matching import DATE_PART, amounts, matching_orders, places_of, without_overlaps
+from .scalars import Scalar
+
+PIECE = re.compile(r"(?i)\d+(?:(?:st|nd|rd|th)\b)?|(?:(?![\d_])[\w\u0300-\u1fff])+")
+# A word of these lists is replaced by another one of its list. Any other rare word is replaced by an invented one.
+WORD_CLASSES = (
+    MONTHS,
+    ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"],
+    ["morning", "afternoon", "evening", "night"],
+    ["yesterday", "today", "tomorrow"],
+    ["last", "this", "next"],
+    ["day", "week", "month", "year"],
+    ["days", "weeks", "months", "years"],
+    ["dollars", "euros", "pounds", "francs"],
+    ["am", "pm"],
+    ["half", "quarter"],
+    ["one", "two", "three", "four", "five", "six", "seven", "eight", "nine"],
+    ["ten", "eleven", "twelve", "thirteen", "fourteen", "fifteen", "sixteen", "seventeen", "eighteen", "nineteen"],
+    ["twenty", "thirty", "forty", "fifty", "sixty", "seventy", "eighty", "ninety"],
+    ["hundred", "thousand"],
+)
+CLASS_OF = {word: words for words in WORD_CLASSES for word in words}
+# An hour, a day of the month or a minute stays one.
+NUMBER_RANGES = (range(1, 10), range(10, 13), range(13, 24), range(24, 32), range(32, 60))
+OLD_YEARS, RECENT_YEARS = range(1935, FIRST_RECENT_YEAR), range(FIRST_RECENT_YEAR, 2035)
+Respell = Callable[[str], str]
+
+
+def has_known_kind(value: str) -> bool:
+    """Return whether a value has a word for which an invented one would be a surrogate of another kind."""
+    return any(piece in CLASS_OF for piece in PIECE.findall(value.casefold()))
+
+
+class FrequentPhrases:
+    """Knows the words that five persons have after the same word, in their inputs or answers."""
+
+    def __init__(self, words: Collection[str], rows: Iterable[Iterable[str]], sources: Sources) -> None:
+        self.words = words
+        hashes = [array("q", {one for text in texts for one in self.hashes(text)}) for texts in rows]
+        self.phrases = frequent(hashes, sources)
+
+    def as_context(self, piece: str) -> str:
+        """Return the same word for all numbers, for the words of a class, and for all rare words."""
+        if piece[0].isdigit():
+            return "0"
+        return CLASS_OF[piece][0] if piece in CLASS_OF else piece if piece in self.words else ""
+
+    def hashes(self, text: str) -> Iterator[int]:
+        return (hash((self.as_context(first), second)) for first, second in pairwise(PIECE.findall(text.casefold())))
+
+    def kept_words(self, value: str) -> set[str]:
+        """Return the words that a rare value's surrogate keeps. It keeps none if all of them are frequent."""
+        pieces, rare = PIECE.findall(value.casefold()), set()
+        for piece, phrase in zip(pieces, [None, *self.hashes(value)], strict=False):
+            is_in_context = phrase is None or phrase in self.phrases or FUNCTION_WORDS.fullmatch(piece)
+            if piece[0].isdigit() or piece in CLASS_OF or piece not in self.words or not is_in_context:
+                rare.add(piece)
+        return set(pieces) - rare if rare else set()
+
+
+class Surrogates:
+    """Replaces values in the input of one row. A word or number gets the same surrogate in all of its values."""
+
+    def __init__(self, text: str, lexicon: Lexicon, phrases: FrequentPhrases, random: Random) -> None:
+        self.text, self.lexicon, self.phrases, self.random = text, lexicon, phrases, random
+        self.taken = set(PIECE.findall(text.casefold()))
+        self.drawn: dict[str, str] = {}
+        self.edits: dict[re.Match[str], str] = {}
+        self.of_value: dict[str, str] = {}
+
+    def replace(self, scalar: Scalar, is_secret: bool) -> str:
+        """Return the surrogate of a value, and note its spellings in the input."""
+        if (value := scalar.text) in self.of_value:
+            return self.of_value[value]
+        places = places_of(value, self.text)
+        if matching_orders(value, places[0][0]):
+            respell = self.date_speller(value, [place[0] for place in places])
+        elif amounts(value) and not is_secret:
+            respell = self.amount
+        else:
+            respell = partial(self.pieces, kept=set() if is_secret else self.phrases.kept_words(value))
+            # The input may also have a rare word of the value by itself.
+            words = {word for word in PIECE.findall(value.casefold()) if word.isalpha() and word not in CLASS_OF}
+            places += occurrences((word for word in words if word not in self.phrases.words), self.text)
+        self.edits |= {place: respell(place[0]) for place in places}
+        return self.of_value.setdefault(value, respell(value))
+
+    def rewritten_input(self) -> str:
+        text = self.text
+        for place in reversed(without_overlaps(list(self.edits))):
+            text = text[: place.start()] + self.edits[place] + text[place.end() :]
+        return text
+
+    def other_than(self, old: int, choices: range) -> int:
+        return next(new for new in (self.random.choice(choices) for _ in count()) if new != old)
+
+    def pieces(self, text: str, kept: Collection[str]) -> str:
+        def respell(piece: re.Match[str]) -> str:
+            if (key := piece[0].casefold()) in kept:
+                return piece[0]
+            if key not in self.drawn:
+                self.drawn[key] = self.number(key) if key[0].isdecimal() else self.word(key)
+            return cased_like(piece[0], self.drawn[key])
+
+        return PIECE.sub(respell, text)
+
+    def word(self, old: str) -> str:
+        if old in CLASS_OF:
+            return self.random.choice([word for word in CLASS_OF[old] if word != old])
+        # A letter of a code stays a letter.
+        draws = (self.lexicon.invent(old * (1 + draw // MAX_DRAWS), self.random) for draw in count())
+        if len(old) < 3 and old.isascii():
+            draws = (word[: len(old) + draw // MAX_DRAWS] for draw, word in enumerate(draws))
+        self.taken.add(new := next(word for word in draws if word not in self.taken))
+        return new
+
+    def number(self, old: str) -> str:
+        digits = re.sub(r"\D", "", old)
+        if len(digits) > 18:
+            return "".join(self.random.choices("123456789", k=len(digits)))
+        usual = [*NUMBER_RANGES, OLD_YEARS, RECENT_YEARS] if len(digits) <= 4 else []
+        any_number = range(0 if int(digits[0]) == 0 else 10 ** (len(digits) - 1), 10 ** len(digits))
+        choices = next((one for one in usual if int(digits) in one and len(digits) != 3), any_number)
+        if old != digits and int(digits) <= 31:
+            return ordinal(self.other_than(int(digits), range(1, 29)))
+        new = self.other_than(int(digits), choices if digits != "00" else range(60))
+        return ordinal(new) if old != digits else str(new).zfill(len(digits))
+
+    def amount(self, text: str) -> str:
+        """Replace the digits from the first to the last that is not 0, which all spellings of an amount share."""
+        significant = re.search(r"[1-9](?:.*[1-9])?", text)
+        if not significant:
+            return self.pieces(text, ())
+        old = re.sub(r"\D", "", significant[0])
+        if (key := f"={old}") not in self.drawn:
+            choices = range(10 ** (len(old) - 1), 10 ** len(old))
+            self.drawn[key] = str(next(new for _ in count() if (new := self.other_than(int(old), choices)) % 10))
+        digits = iter(self.drawn[key])
+        respelled = re.sub(r"\d", lambda _: next(digits), significant[0])
+        return text[: significant.start()] + respelled + text[significant.end() :]
+
+    def date_speller(self, value: str, spellings: Sequence[str]) -> Respell:
+        """Draw a date, and return the function that writes it in the way of each spelling."""
+        pairs = {spelled: matching_orders(value, spelled) for spelled in spellings}
+        orders = {spelled: own[0][1] for spelled, own in pairs.items()} | {value: pairs[spellings[0]][0][0]}
+        years = OLD_YEARS if "y" in orders[value] and year_of(value) < FIRST_RECENT_YEAR else RECENT_YEARS
+        is_ambiguous = any(len(own) > 1 for own in pairs.values())
+        while True:
+            month = self.random.randint(1, 12)
+            # If the row does not show whether the day or the month comes first, the surrogate must fit both.
+            day = month if is_ambiguous else self.random.randint(1, 28)
+            date = {"y": self.random.choice(years), "m": month, "d": day}
+            if not matching_orders(value, spelled_date(value, orders[value], date)):
+                return lambda spelled: spelled_date(spelled, orders[spelled], date)
+
+
+def ordinal(number: int) -> str:
+    return f"{number}{'th' if number % 100 in (11, 12, 13) else {1: 'st', 2: 'nd', 3: 'rd'}.get(number % 10, 'th')}"
+
+
+def spelled_date(old: str, order: str, date: dict[str, int]) -> str:
+    """Write a date with the order, the separators and the padding of another."""
+    roles, is_padded = iter(order), all(part.isdecimal() and len(part) > 1 for part in DATE_PART.findall(old))
+
+    def respell(part: re.Match[str]) -> str:
+        text, number = part[0], date[role := next(roles)]
+        if text.isalpha():
+            return cased_like(text, MONTHS[number - 1][: None if text.lower() in MONTHS else 3])
+        if role == "y":
+            return str(number)[-len(text) :]
+        if not text.isdecimal():
+            return ordinal(number)
+        return str(number).zfill(2 if is_padded or text[0] == "0" else 1)
+
+    return DATE_PART.sub(respell, old)

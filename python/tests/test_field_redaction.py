@@ -1,0 +1,364 @@
+"""Redaction of a declared JSON answer or label works by field, and never teaches a secret or a falsehood."""
+
+import csv
+import json
+import re
+import string
+from dataclasses import replace
+from datetime import datetime
+from random import Random
+from types import SimpleNamespace
+
+import pandas as pd
+import pytest
+import torch
+from chat_bases import TEMPLATES, write_base
+from sites import settings_with
+
+from federated._data.conversations.rules import NEW_SITE_RULES
+from federated._site import dataset, lifecycle
+from federated._site.consent import gaps, public
+from federated._site.site import Site, folder_of
+from federated._site.tenants.data import data_of
+from federated.recipes import new_training, recipe_of, with_privacy
+from federated.recipes.chat.draft import draft
+from federated.recipes.chat.memorisation.probes import ProbeFinder
+from federated.recipes.chat.redaction.fields.matching import places_of
+from federated.recipes.context import rebind
+
+END = "<|end|>"
+CODES = ("E11.9", "J45.909", "J18.9", "D64.9")
+
+
+@pytest.fixture(scope="module")
+def base(tmp_path_factory):
+    return write_base(tmp_path_factory.mktemp("base"), TEMPLATES["turns"][0])
+
+
+def training_of(base, kind="json", inputs=("note",), **options):
+    training = new_training("chat", inputs=list(inputs), target="out", **options)
+    return {**training, "base": {"name": str(base)}, "answer": kind and {"kind": kind, "keys": []}}
+
+
+def write(path, rows):
+    path.write_text("".join(json.dumps(row) + "\n" for row in rows))
+    return path
+
+
+class Reader:
+    """Reads rows as a site that redacts, and shows what its steps learn."""
+
+    def __init__(self, base, file, epsilon=None, context=None, answers=None, **options):
+        training = training_of(base, redact=True, **options)
+        self.recipe = recipe_of(with_privacy(training, epsilon, {}) if epsilon else training, "salt")
+        rebind(self.recipe, rules=NEW_SITE_RULES, **(context or {}))
+        self.sheet, self.examples = dataset.load(self.recipe, file, answers or {})
+        self.note = "\n".join([*self.sheet.notes, self.examples.note])
+
+    def draws(self, count=1):
+        random, redactor = Random(0), self.recipe._redactor
+        return [redactor.redrawn(self.recipe, talk, random) for talk in self.examples.trained for _ in range(count)]
+
+    def learned(self, talk):
+        ((_, labels),) = self.recipe.sequences(talk)
+        return self.recipe.tokenizer.decode([one for one in labels if one >= 0]).removesuffix(END).strip()
+
+    def all_learned(self, count=1):
+        return "\n".join(map(self.learned, self.draws(count)))
+
+
+@pytest.fixture
+def read(base, tmp_path):
+    return lambda rows, **options: Reader(base, write(tmp_path / "rows.jsonl", rows), **options)
+
+
+def word(random):
+    return "".join(random.choices(string.ascii_lowercase, k=9))
+
+
+def visits(answer, count=16, note="Seen today."):
+    """Return rows that differ, because copies count once."""
+    random = Random(f"{answer}{note}")
+    return [{"note": f"{word(random)}: {note}", "out": answer} for _ in range(count)]
+
+
+def test_frequent_codes_are_learned_shown_and_expected(read):
+    site = read([row for code in CODES for row in visits({"icd_code": code})])
+    expected = {json.dumps({"icd_code": code}) for code in CODES}
+    assert set(site.all_learned().split("\n")) == expected
+    assert {talk[-1]["content"] for talk in site.examples.held_out} <= expected
+    assert f"frequent codes are learned as they are: {', '.join(sorted(CODES))}." in site.note
+    assert "icd_code 100%" in site.note and "at least 5 rows" in site.note and "most values" not in site.note
+    assert not re.search("agents|hotline|conversations", site.note)
+    finder = ProbeFinder(site.recipe, site.examples.trained)
+    assert not [probe for talk in site.examples.trained for probe in finder.identifiers(talk)]
+
+
+def test_a_memorised_code_loses_its_loss(read):
+    site = read([row for code in CODES for row in visits({"icd_code": code})])
+    site.recipe._redactor.hide([CODES[0]])
+    assert CODES[0] not in (learned := site.all_learned()) and CODES[1] in learned and "[" not in learned
+
+
+@pytest.mark.parametrize(("persons", "is_learned"), [(4, False), (5, True)])
+def test_a_value_needs_five_persons(read, persons, is_learned):
+    rows = [{**row, "patient_id": f"P{n}"} for n, row in enumerate(visits({"finding": "none"}, 40))]
+    trained = sorted({talk.original[0]["content"] for talk in read(rows, group="patient_id").examples.trained})
+    ids = [row["patient_id"] for row in rows if row["note"] in trained][:persons]
+    rows += [{**row, "patient_id": ids[n % persons]} for n, row in enumerate(visits({"finding": "syphilis"}, 20))]
+    site = read(rows, group="patient_id")
+    assert ("syphilis" in site.all_learned(2)) == is_learned and "at least 5 persons" in site.note
+
+
+@pytest.mark.parametrize(
+    ("note", "answer", "secret"),
+    [
+        ("Call us.", {"contact": "+44 161 496 0753"}, "496"),
+        ("Write to us.", {"to": "ward7@clinic.org"}, "clinic"),
+        ("Pay us.", {"to": "DE89 3704 0044 0532 0130 00"}, "0532"),
+        ("Pay us.", {"account_code": "48211937"}, "4821"),
+        ("Pay us.", {"ref": 4821193}, "4821"),
+        ("Log in.", {"password": "sunflower"}, "sunflower"),
+        ("Log in.", {"wifi_key": "sunflower"}, "sunflower"),
+        ("The password is sunflower.", {"value": "sunflower"}, "sunflower"),
+        ("Come in.", {"door_code": "B4821"}, "4821"),
+        ("Come in.", {"code": "4821"}, "4821"),
+        ("Come in.", {"address": "12 Elm Road"}, "Elm"),
+        ("Come to 12 Elm Road.", {"address": "12 Elm Road"}, "Elm"),
+        ("A twin.", {"dob": "2021-03-02"}, "2021-03-02"),
+        ("Born on 2 March 2021.", {"date": "2021-03-02"}, "2021-03-02"),
+        ("Ours.", {"icd_code": "K47.1"}, "K47"),
+        ("Ours.", {"K47.1": True}, "K47"),
+    ],
+)
+def test_frequency_frees_no_secret(read, note, answer, secret):
+    site = read(visits(answer, note=note), context={"mask_patterns": [r"^K\d\d\.\d$"]})
+    assert secret not in (learned := site.all_learned(2)) and "[" not in learned
+    assert secret not in site.note
+
+
+def test_a_password_stays_secret_where_nothing_names_it(read):
+    site = read(visits({"value": "sunflower"}, note="The password is sunflower.") + visits({"other": "sunflower"}))
+    assert "sunflower" not in site.all_learned()
+
+
+def test_the_value_of_an_id_column_is_not_freed(read):
+    rows = [{**row, "doctor_id": "welby"} for row in visits({"by": "welby"})]
+    rows += [{**row, "doctor_id": "grey"} for row in visits({"by": "nurse"})]
+    assert "welby" not in (learned := read(rows).all_learned()) and "nurse" in learned
+
+
+def test_a_lost_field_is_named_unless_it_is_kept(read):
+    rows = visits({"room": "4821193", "ok": True})
+    assert re.search(r"Warning: .* out of the training: room\. .*--keep", read(rows).note)
+    kept = read(rows, context={"keep": ["4821193"]})
+    assert "4821193" in kept.all_learned() and "room 100%" in kept.note
+
+
+def planted_rows(random):
+    """Return ordinary rows, and rows with a secret as a copied value, an uncopied value and a key."""
+    shapes = [
+        lambda: word(random),
+        lambda: f"{word(random).title()} {word(random).title()}",
+        lambda: f"the {word(random)} seen today",
+        lambda: str(random.randrange(10**6, 10**7)),
+        lambda: f"{random.randrange(1000, 9999)}.{random.randrange(11, 99)}",
+        lambda: f"{word(random)}@{word(random)}.org",
+        lambda: f'K\u00f6{word(random)} "{word(random)}"\n',
+    ]
+    rows, secrets = [], []
+    for number, shape in enumerate(shapes * 3):
+        secrets.append(secret := shape())
+        note = f"Seen today with {secret.upper() if number % 2 else secret} there." if number < 7 else "Seen today."
+        answer = {"ok": True, "items": [{secret: 1} if number >= 14 else {"what": secret}]}
+        rows += [{**row, "who": f"P{number:04}"} for row in visits(answer, random.choice([1, 6]), note)]
+    usual = visits({"ok": True, "items": [{"what": "the seen today"}]}, 20)
+    return rows + [{**row, "who": f"P{n + 100:04}"} for n, row in enumerate(usual)], secrets
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_no_planted_secret_gets_a_loss(read, seed):
+    rows, secrets = planted_rows(Random(seed))
+    site = read(rows, answers={"person": "who"})
+    learned = site.all_learned(2).casefold()
+    assert not [part for one in secrets for part in re.findall(r"\w{9,}|\d[\d.]{6,}", one) if part.lower() in learned]
+    for talk in site.draws():
+        assert json.loads(talk[-1]["content"])["ok"] is True and site.learned(talk).startswith('{"items": [{"')
+
+
+def copied(read, pairs):
+    """Return each draw's input and value, for rows whose answer copies one value."""
+    site = read([{"note": f"It is {spelled} then.", "out": {"v": value}} for spelled, value in pairs])
+    for talk in site.draws(2):
+        assert site.learned(talk) == talk[-1]["content"] != talk.original[-1]["content"]
+        yield talk[0]["content"].removeprefix("It is ").removesuffix(" then."), json.loads(talk[-1]["content"])["v"]
+
+
+@pytest.mark.parametrize("form", ["%d.%m.%Y", "%m/%d/%Y", "%B %d, %Y", "%d %b %Y", "%d/%m/%y"])
+@pytest.mark.parametrize("year", [1961, 2024])
+def test_a_date_keeps_both_spellings(read, form, year):
+    # "May" does not show whether months are abbreviated.
+    days = [datetime(year, 1 + n % 12, 1 + 5 * n % 28) for n in range(24) if n % 12 != 4]
+    for spelled, value in copied(read, [(day.strftime(form), day.date().isoformat()) for day in days]):
+        day = datetime.fromisoformat(value)
+        assert datetime.strptime(spelled, form).strftime("%y%m%d") == day.strftime("%y%m%d")
+
+
+@pytest.mark.parametrize("separators", [",.", ".,", " ,"])
+def test_an_amount_keeps_both_spellings(read, separators):
+    def spell(amount):
+        return f"{amount:,.2f} EUR".translate(str.maketrans(",.", separators))
+
+    amounts = [1000 + 371.3 * n for n in range(1, 21)]
+    for spelled, value in copied(read, [(spell(one), round(one, 2)) for one in amounts]):
+        assert spelled == spell(value)
+
+
+def test_a_surrogate_is_of_the_same_kind(read):
+    pairs = [(f"{day} at {n}:{n + 30} pm",) * 2 for n in range(1, 8) for day in ("Monday", "Friday")]
+    for spelled, value in copied(read, pairs):
+        assert spelled == value and re.fullmatch(r"[A-Z]\w+day at \d:[0-5]\d am", value)
+
+
+@pytest.mark.parametrize(
+    ("value", "text", "found"),
+    [
+        ("2024-03-13", "on March 13th, 2024 or 13 March 2023", ["March 13th, 2024"]),
+        ("2024-03-13", "on March 13th", []),
+        ("500", "500mg of 1,500, or 2 500", ["500", "500"]),
+        ("13", "on 13.03.2024 at 13:30", []),
+        ("ann", "Anne and ANN", ["ANN"]),
+        ("-", "a - b", []),
+    ],
+)
+def test_places_of_a_value(value, text, found):
+    assert [place[0] for place in places_of(value, text)] == found
+
+
+def test_a_judgement_is_never_learned_beside_another_quantity(read):
+    doses = range(110, 990, 20)
+    rows = [{"note": f"It is high or low: {n} mg.", "out": {"dose": n, "level": level(n)}} for n in doses]
+    site, kinds = read(rows), set()
+    for talk in site.draws(4):
+        learned, is_real = site.learned(talk), talk[0]["content"] == talk.original[0]["content"]
+        assert bool(re.search("high|low", learned)) == is_real and bool(re.search(r"\d", learned)) != is_real
+        kinds.add(is_real)
+    assert kinds == {True, False}
+
+
+def level(dose):
+    return "high" if dose > 500 else "low"
+
+
+def test_labels_get_no_surrogates_and_no_placeholders(read):
+    rows = visits("login", note="I forgot my password") + visits("card lost", 2, "My card lost its chip.")
+    site = read(rows + visits("4821193"), kind="label")
+    assert set(site.all_learned(2).split("\n")) == {"login", ""} and "A label is learned only if" in site.note
+
+
+def test_python_notation_of_an_earlier_workload_is_redacted_by_field(base, tmp_path):
+    names = [f"O'{word(Random(n))}" for n in range(20)]
+    rows = [{"note": f"{name} came.", "out": {"who": name, "ok": True}} for name in names]
+    pd.DataFrame(rows).to_csv(file := tmp_path / "rows.csv", index=False)
+    site = Reader(base, file, kind=None)
+    for talk in site.draws():
+        name = talk[0]["content"].removesuffix(" came.")
+        assert site.learned(talk) == str({"who": name, "ok": True}) != talk.original[-1]["content"]
+
+
+@pytest.mark.parametrize("options", [{"epsilon": 3}, {"context": {"redacts_fields": False}}])
+def test_a_placeholder_is_no_match(read, options):
+    site = read([row for code in CODES for row in visits({"icd_code": code})], **options)
+
+    def always_right(_, part):
+        labels = torch.tensor([one for talk in part for one in site.recipe.sequences(talk)[0].labels[1:] if one >= 0])
+        return torch.nn.functional.one_hot(labels).float(), labels
+
+    site.recipe.logits_and_labels = always_right
+    metrics = site.recipe._answer_metrics(None, site.examples.held_out)
+    assert (metrics["exact_match"], metrics["token_accuracy"]) == (0, 1)
+
+
+def test_with_epsilon_only_placeholders_lose_their_loss(read):
+    rows = visits({"icd_code": "E11.9", "finding": "rare"}) + visits({"dob": "1961-03-02"}, note="Born 1961-03-02.")
+    site = read(rows, epsilon=3)
+    assert set(site.all_learned().split("\n")) == {'{"finding": "rare", "icd_code": ""}', '{"dob": "[CODE]"}'}
+    assert "out of the training: icd_code." in site.note
+
+
+@pytest.mark.parametrize("column", ["mrn", "nhs_number", "Patientennummer"])
+@pytest.mark.parametrize("kind", ["json", "text"])
+def test_an_input_that_identifies_persons_is_counted(read, column, kind):
+    rows = [{**row, column: 4800000 + 7 * (n // 2)} for n, row in enumerate(visits({"v": "well"}, 80))]
+    rows += [{**row, column: 4800539} for row in visits({"v": "harbour pilot"}, 14)]
+    site = read(rows, inputs=[column, "note"], kind=kind)
+    assert "harbour" not in (learned := site.all_learned()) and "well" in learned
+    private = read(rows, inputs=[column, "note"], kind=kind, epsilon=3)
+    warnings = gaps.repeated_people(private.recipe, dataset.Reading(None, private.sheet, private.examples))
+    assert f'"{column}" repeats, up to 14 times' in "".join(warnings)
+
+
+def test_a_few_categories_are_asked_about_but_not_counted(read):
+    rows = [{**row, "form": f"Form_{n}"} for n in range(6) for row in visits({"v": f"sort {CODES[n % 4][0]}"}, 8, n)]
+    site = read(rows, inputs=["form", "note"])
+    assert "sort E" in site.all_learned() and [one.key for one in site.sheet.doubts] == ["person"]
+    assert not read(rows, inputs=["form", "note"], answers={"person": "none"}).sheet.doubts
+
+
+def test_a_name_in_its_own_column_is_replaced(read):
+    rows = [{**row, "who": name} for row, name in zip(visits({"ok": True}), ["Yes", *["x"] * 15], strict=True)]
+    site = read(rows, inputs=["who", "note"])
+    (talk,) = (one for one in site.draws() if one.original[0]["content"].startswith("who:\nYes"))
+    assert re.fullmatch(r"who:\n(?!Yes)[A-Z]\w+\n\nnote:\n\w+: Seen today\.", talk[0]["content"])
+
+
+def test_fields_of_the_answer_are_not_taken_for_persons(base, tmp_path):
+    rows = [row for n in range(6) for row in visits({"slot": f"A{n}0"}, 8)]
+    pd.DataFrame(rows).to_csv(tmp_path / "rows.csv", index=False)
+    sites = [Reader(base, file) for file in (write(tmp_path / "rows.jsonl", rows), tmp_path / "rows.csv")]
+    assert sites[0].all_learned() == sites[1].all_learned() and "slot 100%" in sites[0].note
+
+
+def test_the_draft_shows_each_field(base, tmp_path):
+    rows = [{**row, "out": {"ok": True, "case": word(Random(n))}} for n, row in enumerate(visits({}))]
+    notes = "\n".join(draft(write(tmp_path / "rows.jsonl", rows), {"target": "out"}, [], {"name": str(base)}, {}).notes)
+    assert "sample's 16 rows" in notes and "case 0%" in notes and "ok 100%" in notes and "training: case." in notes
+
+
+def site_data(base, file, kind, **values):
+    settings = settings_with(training=training_of(base, kind), file=str(file), split_salt="salt", tidies=True)
+    data = data_of(Site(folder_of("north"), replace(settings, reading_rules=NEW_SITE_RULES.reading, **values)))
+    data.read()
+    return data
+
+
+def test_the_question_states_what_free_text_loses(base, tmp_path):
+    with (file := tmp_path / "rows.csv").open("w", newline="") as stream:
+        csv.writer(stream).writerows([("note", "out"), *((n, f"No {word(Random(n))}") for n in range(40))])
+    question = lifecycle.redaction_question(site_data(base, file, "text", reads_values=True))
+    share = Reader(base, file, kind="text").examples.trained[0].redaction.learned_share
+    assert f"{1 - share:.0%} of your answers' tokens" in question and "recommended" not in question and share < 0.5
+    fields = site_data(base, write(tmp_path / "rows.jsonl", visits({"ok": True})), "json", reads_values=True)
+    assert "(recommended)" in lifecycle.redaction_question(fields)
+
+
+def test_an_existing_site_keeps_its_rule_until_it_accepts(base, tmp_path, capsys):
+    data = site_data(base, write(tmp_path / "rows.jsonl", visits({"icd_code": "E11.9"})), None, redact=True)
+
+    def example():
+        return data.recipe.show(data.largest.reading.examples.trained[0])
+
+    request = SimpleNamespace(accept_changes=False, dry_run=False, settle=None, options={}, answers={})
+    assert not lifecycle.newer_reading(data, request) and "redact 16 of them by field" in capsys.readouterr().out
+    assert '⟦{"icd_code": "[CODE]"}' in example()
+    request.accept_changes = True
+    assert lifecycle.newer_reading(data, request) and '⟦{"icd_code": "E11.9"}' in example() and not data.withheld
+
+
+@pytest.mark.parametrize(("answers", "is_warned"), [(["yes"], True), (["yes", "no"], False)])
+def test_a_private_site_is_warned_of_tokens_that_cannot_be_trained(read, answers, is_warned):
+    site = read(visits("yes", 30) + visits("no", 10), kind="label", epsilon=3)
+    facts = {"version": 1, "examples": 2, "file": "public.csv", "tokens": 2}
+    settings = settings_with(training={**site.recipe.training, "public_examples": facts}, public_answers=answers)
+    lines = "\n".join(public.describe(settings, site.recipe, site.examples))
+    assert ("Warning: 25% of your answers have a token" in lines) == is_warned
