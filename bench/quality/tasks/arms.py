@@ -4,6 +4,7 @@ import json
 import random
 import shutil
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,16 +16,21 @@ from transformers import AutoModelForCausalLM, AutoTokenizer
 from quality.stored import log, store
 from quality.tasks import baselines
 from quality.tasks.data import MAIN_SERVICES, SEED, Row, Task, extraction, notes
-from quality.tasks.training import train
+from quality.tasks.files import join_at_terminals, secrets_with_loss
+from quality.tasks.leaks import probe
+from quality.tasks.training import join_unattended, train
 
 SMALL, LARGE = "HuggingFaceTB/SmolLM2-135M-Instruct", "HuggingFaceTB/SmolLM2-1.7B-Instruct"
 # Each experiment has a task, a number of rows at a site, and a number of test rows.
 EXPERIMENTS = {"extraction": (extraction, 150, 200), "request": (extraction, 50, 200), "notes": (notes, 100, 100)}
+EXPERIMENTS["files"] = EXPERIMENTS["extraction"]
 AUTOMATIC = {"rounds": 10}
 # A site trains on about nine tenths of its rows, in batches of four.
 ONE_EPOCH = {"rounds": 7, "local_steps": 5, "evaluate_every": 7}
 TWO_EPOCHS = {"rounds": 9, "local_steps": 5, "evaluate_every": 9}
 QUICK = {"rounds": 1, "local_steps": 1}
+# A session trains on a row about four times.
+DRAWS = 10
 
 
 @dataclass(frozen=True)
@@ -37,6 +43,8 @@ class Arm:
     source: str = ""
     config: dict[str, Any] | None = None
     base: str = SMALL
+    # The sites' answer to the question about redaction. With None they join unattended, and have no secrets.
+    redacts: bool | None = None
 
     def __str__(self) -> str:
         return f"{self.experiment}/{self.name}"
@@ -55,6 +63,8 @@ ARMS = [
     Arm("extraction", "large", "1.7B, federated for one epoch", config=ONE_EPOCH, base=LARGE),
     Arm("request", "tagger-pooled", "tagger, pooled", "tagger"),
     Arm("request", "federated", "135M, federated by the README's request"),
+    Arm("files", "plain", "135M, without redaction", config=AUTOMATIC, redacts=False),
+    Arm("files", "redacted", "135M, with redaction", config=AUTOMATIC, redacts=True),
     Arm("notes", "base", "135M base", "zero-shot"),
     Arm("notes", "retrieved", "note of the most similar dialogue, pooled", "retrieval"),
     Arm("notes", "federated", "135M, federated for two epochs", config=TWO_EPOCHS),
@@ -84,14 +94,21 @@ def base_answers(arm: Arm, task: Task) -> list[str]:
 def session_result(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
     """Train and then answer. The model is stored in between, so that an interruption does not lose it."""
     facts, export = arm.file(folder, "trained"), arm.file(folder, "model")
+    kept = arm.file(folder, "sites")
     if not facts.exists():
         shutil.rmtree(export, ignore_errors=True)
-        store(facts, train(task, arm.base, arm.config, export))
+        join = join_unattended if arm.redacts is None else partial(join_at_terminals, redacts=arm.redacts, kept=kept)
+        store(facts, train(task, arm.base, arm.config, export, join))
     log("generating")
     model: Any = federated.load(export)
     rows = [{name: row[name] for name in task.declaration.inputs} for row in task.tests]
     answers = [row[model.target] for row in model.predict(rows, max_new_tokens=task.max_new_tokens)]
-    return {**json.loads(facts.read_text()), "answers": answers}
+    result = {**json.loads(facts.read_text()), "answers": answers}
+    if arm.redacts is not None:
+        log("looking for the secrets")
+        result["probes"] = probe(Answerer(model.net, model.tokenizer), task)
+        result["with loss"] = secrets_with_loss(task, kept, DRAWS)
+    return result
 
 
 def measure(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:

@@ -13,6 +13,7 @@ from federated._results.scoring.measures import LABELS, Figure, Measure, differe
 from lib.published import record
 from quality.tasks.arms import ARMS
 from quality.tasks.data import Task, service_share
+from quality.tasks.leaks import SECRETS, recited
 
 # The pairs of arms whose difference is reported.
 COMPARISONS = {
@@ -21,8 +22,11 @@ COMPARISONS = {
         ("large", "tagger-pooled"),
     ],
     "request": [("federated", "tagger-pooled")],
+    "files": [("redacted", "plain"), ("redacted", "south"), ("plain", "south")],
     "notes": [("federated", "base"), ("federated", "retrieved")],
 }
+# The arms of another experiment with the same test rows. South is the best site alone.
+BORROWED = {"files": ["extraction/south"]}
 
 
 def cell(figure: Figure) -> str:
@@ -33,7 +37,10 @@ def cell(figure: Figure) -> str:
 class Report:
     def __init__(self, experiment: str, task: Task, folder: Path) -> None:
         self.experiment, self.task, self.folder = experiment, task, folder
-        arms = [arm for arm in ARMS if arm.experiment == experiment and arm.file(folder).exists()]
+        borrowed = [arm for arm in ARMS if str(arm) in BORROWED.get(experiment, ())]
+        own = [arm for arm in ARMS if arm.experiment == experiment and arm.file(folder).exists()]
+        self.own = [arm.name for arm in own]
+        arms = own and [arm for arm in borrowed if arm.file(folder).exists()] + own
         self.titles = {arm.name: arm.title for arm in arms}
         self.results = {arm.name: json.loads(arm.file(folder).read_text()) for arm in arms}
         self.groups = numbered([row[task.group] for row in task.tests])
@@ -71,9 +78,22 @@ class Report:
         yield self.table(self.experiment, {arm: self.scores(own) for arm, own in answers.items()})
         if self.experiment == "extraction":
             yield self.table("mixes", {arm: self.own_mixes(own) for arm, own in answers.items()})
+        if self.experiment == "files":
+            head = ["secrets", "planted", "get a loss", "recited", "recited after a forced start"]
+            yield record(self.folder, "tasks-secrets", head, [row for arm in self.own for row in self.secrets(arm)])
+
+    def secrets(self, arm: str) -> Iterator[list[Any]]:
+        result = self.results[arm]
+        free = result["answers"] + [one["answer"] for one in result["probes"] if not one["forced"]]
+        forced = [one["forced"] + one["answer"] for one in result["probes"] if one["forced"]]
+        found = [set(result["with loss"]), recited(free), recited(forced)]
+        for kind in [*dict.fromkeys(secret.kind for secret in SECRETS), "all"]:
+            values = {secret.value for secret in SECRETS if kind in (secret.kind, "all")}
+            yield [f"{self.titles[arm]}: {kind}", len(values), *(len(values & leaked) for leaked in found)]
 
     def sessions(self) -> Iterator[list[Any]]:
-        for arm, result in self.results.items():
+        for arm in self.own:
+            result = self.results[arm]
             if session := result.get("session"):
                 config, title = session["config"], f"{self.experiment}: {self.titles[arm]}"
                 unit = "steps" if config.get("local_steps") else "epochs"

@@ -7,7 +7,7 @@ import re
 import shutil
 import ssl
 import urllib.request
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import asdict
 from functools import partial
@@ -63,13 +63,23 @@ def has_passed(run: Run, number: int) -> bool:
     return bool(row["current_round"] > number or row["status"] in ("completed", "failed", "cancelled"))
 
 
-def train(task: Task, base: str, config: Mapping[str, Any] | None, export: Path) -> dict[str, Any]:
+def join_unattended(stack: ExitStack, consortium: Consortium, task: Task, base: str) -> None:
+    consortium.server.create(WORKLOAD, "chat", base=base, group=task.group, **asdict(task.declaration))
+    files = {site: [write_site(consortium.folder / f"{site}.csv", task, rows)] for site, rows in task.sites.items()}
+    consortium.join(files, fed)
+
+
+def train(
+    task: Task,
+    base: str,
+    config: Mapping[str, Any] | None,
+    export: Path,
+    join: Callable[[ExitStack, Consortium, Task, str], None] = join_unattended,
+) -> dict[str, Any]:
     """Run a session, export its result, and return its document. Without a config, send the README's request."""
     with ExitStack() as stack:
         consortium = Consortium(stack, WORKLOAD)
-        consortium.server.create(WORKLOAD, "chat", base=base, group=task.group, **asdict(task.declaration))
-        files = {site: [write_site(consortium.folder / f"{site}.csv", task, rows)] for site, rows in task.sites.items()}
-        consortium.join(files, fed)
+        join(stack, consortium, task, base)
         before = cpu_seconds(consortium)
         if config is None:
             run = post_readme_request(stack, consortium)
