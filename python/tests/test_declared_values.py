@@ -269,6 +269,11 @@ def test_a_site_with_another_kind_is_warned(drafted, load, kind):
         assert len(sheet.warnings) == (other != kind) and not examples.left_out, other
 
 
+def test_a_draft_warns_of_a_sample_that_is_only_partly_json(drafted):
+    found = drafted(with_answers(lambda n: KINDS[JSON if n % 2 else TEXT](n)), "csv")
+    assert found.answer["kind"] == TEXT and any("30 of 60 answers" in note for note in found.notes)
+
+
 def test_a_site_is_told_of_other_keys_and_padded_numbers(load):
     assert "no answer" in load(with_answers(lambda n: {"Ort": n}), ANSWER)[0].warnings[0]
     for suffix, answer in [("csv", "0.0"), ("parquet", "0")]:
@@ -394,6 +399,18 @@ def test_a_task_that_has_no_kind_gets_none_later(create):
     assert "answer" not in training and "Without --like" in said
     training, said = create()
     assert "answer" not in training and "already exists without a kind" in said
+
+
+def test_a_simulation_drafts_the_kind_from_all_sites(base, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    rows = [{"text": row["text"], "out": {**row["out"], "at": NOON, "sum": Decimal("3.50")}} for row in ROWS]
+    files = [str(write(tmp_path / name, part)) for name, part in [("a.csv", rows[:30]), ("b.parquet", rows[30:])]]
+    options = ["--recipe=chat", f"--base={base}", "--target=out", "--rounds=1", "--compare=no", "--out=result"]
+    assert fed(["simulate", *files, *options]) == 0
+    said = capsys.readouterr().out
+    assert '"at": "2024-03-01T12:30:05", "sum": 3.5}' in said and "Warning" not in said
+    answer = json.loads((tmp_path / "result/recipe.json").read_text())["answer"]
+    assert answer["kind"] == JSON and set(answer["keys"]) == {"town", "paid", "n", "at", "sum"}
 
 
 @pytest.mark.filterwarnings("ignore:.*identifiers")

@@ -3,7 +3,7 @@
 Usage: chat_sites.py RESULT HOME:ACTION...
 
 An action is "join", or an option of fed join --resume. The release itself writes and reads the sites' folders. Only the
-coordinator, the consent screen and the training are left out.
+coordinator, the consent screen and the training are left out. The variable TRAINING may replace parts of the workload.
 """
 
 import json
@@ -21,6 +21,7 @@ from federated.recipes import new_training, recipe_of
 from federated.recipes.chat import Chat
 
 TRAINING = {**new_training("chat", max_length=300), "base": {"name": os.path.abspath("bases/chat")}}
+TRAINING |= json.loads(os.environ.get("TRAINING", "{}"))
 
 
 def join(file: Path, url: str) -> None:

@@ -82,7 +82,8 @@ def frequent_keys(answers: Sequence[tuple[Hashable, Any]]) -> tuple[str, ...]:
     orders, rows, persons = Counter[tuple[str, ...]](), Counter[str](), defaultdict[str, set[Hashable]](set)
     for person, cell in answers:
         if isinstance(value := decoded(cell), dict):
-            orders[keys := tuple(normalised(value, [str(normalised(key)) for key in value]))] += 1
+            fields = json.loads(cell_text(value, True, [str(normalised(key)) for key in value]))
+            orders[keys := tuple(fields) if isinstance(fields, dict) else ()] += 1
             rows.update(keys)
             for key in keys:
                 persons[key].add(person)
@@ -153,10 +154,20 @@ def other_kind(task: Declaration, column: str, rows: Sequence[Row]) -> str | Non
         TEXT: short_share(texts) < 0.5 or (is_large and single_share(texts) > 0.95),
     }
     if kind == task.kind or not is_clear[kind]:
-        return None
+        return partly_json(column, cells)
     return (
         f'the workload\'s answers are {KIND_NAMES[task.kind or TEXT]}, but those in "{column}" look like'
         f" {KIND_NAMES[kind]}. They are learned as they are written; check that this is the right column."
+    )
+
+
+def partly_json(column: str, cells: Sequence[Any]) -> str | None:
+    count = sum(is_structured(cell) and cell_text(cell) != cell_text(cell, True) for cell in cells)
+    if count <= (1 - JSON_SHARE) * len(cells):
+        return None
+    return (
+        f'{count:,} of {len(cells):,} answers in "{column}" are objects or lists. They are learned as this file spells'
+        " them, because the workload's answers are not JSON."
     )
 
 

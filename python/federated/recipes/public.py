@@ -68,7 +68,7 @@ class PublicExamples:
         self.recipe: Any = recipe_of({**training, "options": options, "privacy": None}, split_salt="")
         try:
             self.sheet = self.recipe.read_data(file, answers)
-            if drafts_kind and not (task := self.recipe._spec.declaration).kind:
+            if drafts_kind and (task := self.recipe._spec.declaration) and not task.kind:
                 answer = drafted_kind(self.sheet, task).answer
                 self.recipe = recipe_of({**self.recipe.training, "answer": answer}, split_salt="")
             with reading_test_set():

@@ -15,7 +15,7 @@ from ..._data.answer_kinds import drafted_kind, kind_description
 from ..._data.conversations.formats import Talk
 from ..._data.conversations.helpdesk import field_name
 from ..._data.conversations.id_columns import fields_of
-from ..._data.declared import exact_text, read_declared, unnest
+from ..._data.declared import EARLIER, exact_text, read_declared, unnest
 from ..._data.sheet import WARNING
 from ..._data.summary import by_cause
 from ..._data.values import cell_text
@@ -67,7 +67,7 @@ def draft(
         return recipe_of({**new_training("chat", **chosen), "base": base, "answer": answer})
 
     sheet = read_declared(sample, [str(options["target"]), *ignored], answers)
-    is_named, options = "inputs" in options, with_columns(sheet, options, ignored)
+    options = with_columns(sheet, options, ignored)
     task = drafted_kind(sheet, recipe_with(options)._spec.declaration, options.get("group"))
     recipe = recipe_with(options, task.answer)
     talks, left_out = declared_talks(sheet, task)
@@ -95,7 +95,7 @@ def draft(
         f"max_length {limit} fits {fitting:,} of {len(lines):,} rows. The longest has {lengths[lines[-1]]:,} tokens.",
         *(f"Left out: {cause}" for cause in causes),
         *sheet.notes,
-        *identifier_warnings(sheet, task.inputs, is_named),
+        *identifier_warnings(sheet, task.inputs),
         *(draft_notes(recipe, sheet) if task.kind != TEXT else ()),
     ]
     # A rather short row shows the form best.
@@ -104,20 +104,19 @@ def draft(
 
 
 def earlier_length(recipe: Any, talk: Talk) -> int:
-    """Return a row's length at a site of version 0.9.0, whose rows must fit too, or 0 if it is no other."""
+    """Return a row's length at a site of version 0.9.0, whose rows must fit too, or 0 if its text is the same."""
     with suppress(Unlearnable):
         return 0 if talk.uncorrected == talk else int(recipe.example_length(talk.uncorrected))
     return 0
 
 
-def identifier_warnings(sheet: Sheet, inputs: Iterable[str], is_named: bool) -> Iterator[str]:
+def identifier_warnings(sheet: Sheet, inputs: Iterable[str]) -> Iterator[str]:
     """Warn of each input that may identify people. It stays, because a task may need it."""
-    remedy = "remove it from the inputs, and add" if is_named else "add"
     for name in inputs:
         if is_identifier(name, {cell_text(row.get(name)).strip() for _, row in sheet.rows} - {""}):
             yield (
                 f'{WARNING}the input "{name}" looks like an identifier, which the model would read. Unless the task'
-                f" needs it, {remedy} {shell_words('--ignore', name)}"
+                f" needs it, leave it out with {shell_words('--ignore', name)}"
             )
 
 
@@ -139,7 +138,8 @@ def with_columns(sheet: Sheet, options: Mapping[str, Any], ignored: Sequence[str
 
     def column(name: str) -> str:
         if not sheet.matches(name):
-            names = [field for field, _ in fields_of([row for _, row in sheet.head(1)]) if field not in sheet.columns]
+            fields = fields_of([row for _, row in sheet.head(1)])
+            names = [field for field, _ in fields if field not in sheet.columns and not field.startswith(EARLIER)]
             raise FederatedError(f'there is no column "{name}"; the columns are {short_list(sheet.columns + names)}')
         return replace(sheet, answers={name: name}).answered(name)
 
