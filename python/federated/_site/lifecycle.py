@@ -258,7 +258,8 @@ def newer_values(site: Site, workload: Mapping[str, Any] | None, request: Reques
         )
         return []
     site.settings = replace(site.settings, reads_values=True, training={**site.settings.training, "answer": answer})
-    return ["it would write its cells as the workload's kind of answer says, and no longer as its file spells them"]
+    by_field = ", and redact JSON answers and labels by field" if site.settings.masks else ""
+    return [f"it would write its cells in one way for all formats{by_field}"]
 
 
 def newer_reading(data: SiteData, request: Request) -> list[str]:
