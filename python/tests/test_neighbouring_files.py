@@ -84,9 +84,10 @@ def redacted_chat(folder, **options):
 
 
 def redacted_fields(folder, **options):
-    training, values = chat(folder, redact=True, inputs=["question"], target="answer", **options)
+    training, _ = chat(folder, redact=True, inputs=["question"], target="answer", **options)
     answers = ['{"icd_code": "E11.9"}', '{"mail": "a@b.org", "n": 1}', '{"why": "How"}', '{"n": 2}']
-    return {**training, "answer": {"kind": "json", "keys": []}}, {**values, "answer": answers}
+    questions = [f"How {number}?" for number in range(200)]
+    return {**training, "answer": {"kind": "json", "keys": []}}, {"question": questions, "answer": answers}
 
 
 def public_text(folder, **options):

@@ -81,7 +81,7 @@ def without_placeholders(talk: MaskedTalk, task: Declaration) -> Draw | None:
     return Draw.of(talk, scalars, drawn, [all(one in text for one in new_placeholders(*pair)) for pair in pairs])
 
 
-class Row:
+class FieldRow:
     """Holds an unredacted row, with its identifiers and the values that its input contains."""
 
     def __init__(self, messages: list[Message], scalars: list[Scalar], task: Declaration, detector: Detector) -> None:
@@ -131,14 +131,14 @@ class FieldRule:
             if len(scalars := list(own)) >= COPYING_SHARE * values[name]:
                 self.copying_fields[name] = Strings(one.folded for one in scalars if identity(one) in self.frequent)
 
-    def row_of(self, messages: list[Message]) -> Row:
-        return Row(messages, scalars_of(messages[-1]["content"], self.task) or [], self.task, self.detector)
+    def row_of(self, messages: list[Message]) -> FieldRow:
+        return FieldRow(messages, scalars_of(messages[-1]["content"], self.task) or [], self.task, self.detector)
 
-    def is_secret(self, row: Row, scalar: Scalar) -> bool:
+    def is_secret(self, row: FieldRow, scalar: Scalar) -> bool:
         is_shared = hash(scalar.folded) in self.shared_secrets and not scalar.is_literal
         return (is_shared and plain(scalar.text) not in self.keep) or row.secrets.is_secret(scalar)
 
-    def is_frequent(self, row: Row, scalar: Scalar) -> bool:
+    def is_frequent(self, row: FieldRow, scalar: Scalar) -> bool:
         """Return whether a scalar may be learned as it is. A copied value counts in all fields together."""
         if self.is_secret(row, scalar):
             return False
@@ -146,7 +146,7 @@ class FieldRule:
             return True
         return identity(scalar) in self.frequent or (scalar in row.contained and hash(scalar.folded) in self.frequent)
 
-    def is_copied(self, row: Row, scalar: Scalar) -> bool:
+    def is_copied(self, row: FieldRow, scalar: Scalar) -> bool:
         """Return whether the input has a value, and neither by chance nor as one of several choices."""
         if scalar not in row.contained:
             return False
@@ -155,7 +155,7 @@ class FieldRule:
             return usual is not None or len(plain(scalar.text)) >= MIN_DISTINCT_LENGTH
         return usual is not None and len({place[0].casefold() for place in usual.find(row.input)}) < 2
 
-    def freed_codes(self, row: Row) -> set[str]:
+    def freed_codes(self, row: FieldRow) -> set[str]:
         """Return what the detector takes for identifiers in a row's frequent values."""
         found = {one: row.secrets.identifiers_in(one) for one in row.scalars}
         freed = {code for one, codes in found.items() if codes and self.is_frequent(row, one) for code in codes}
@@ -182,7 +182,7 @@ class FieldRule:
 
     def draw(
         self,
-        row: Row,
+        row: FieldRow,
         new: dict[Scalar, str],
         text: str,
         random: Random,
@@ -208,7 +208,7 @@ class FieldRule:
         flags = [self.has_loss(row, talk, *pair, new) for pair in zip(row.scalars, drawn, strict=False)]
         return Draw.of(talk, row.scalars, drawn, flags)
 
-    def has_loss(self, row: Row, talk: MaskedTalk, before: Scalar, after: Scalar, new: dict[Scalar, str]) -> bool:
+    def has_loss(self, row: FieldRow, talk: MaskedTalk, before: Scalar, after: Scalar, new: dict[Scalar, str]) -> bool:
         is_in_input = bool(places_of(after.text, talk[-2]["content"]))
         if after.text == before.text:
             is_independent = before.is_key or not new or (self.is_copied(row, before) and is_in_input)
