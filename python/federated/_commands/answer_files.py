@@ -18,11 +18,12 @@ from .._data import Sheet
 from .._data.lists import label_list
 from .._data.numbers import currency_of, is_number
 from .._data.reader import WORKBOOKS
-from .._data.sheet import text_of_cell
+from .._data.values import cell_text
 from .._data.white_space import untrimmed
 from .._results.predictions import Prediction
+from .._training import TrainingSpec
 from ..errors import FederatedError, with_exit_code
-from .typed_answers import as_numbers, write_typed
+from .typed_answers import as_numbers, shown_text, write_typed
 
 # The name of standard input or output.
 STREAM = Path("-")
@@ -77,7 +78,14 @@ def refuse_unwritable(out: Path, source: Path) -> None:
         raise FederatedError(f'--out "{out}" would overwrite the input file; choose another name')
 
 
-def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns, has_tabs: bool = False) -> None:
+def write_answers(
+    out: Path,
+    form: str | None,
+    sheet: Sheet,
+    answers: Columns,
+    has_tabs: bool = False,
+    spec: TrainingSpec | None = None,
+) -> None:
     """Write each row with its answers. Without a format, the file is for the spreadsheet that the input came from."""
     titles, is_typed = list(sheet.columns), out.suffix.lower() in (".xlsx", ".parquet")
     for index, title in enumerate(titles):
@@ -87,14 +95,20 @@ def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns, h
     if form == "csv" and answers:
         cells = answers["prediction"].items()
         answers = answers | {"prediction": {at: label_list(one) if isinstance(one, list) else one for at, one in cells}}
+    is_generated = spec is not None and not spec.descriptor.has_predictor
+    declared = set(sheet.found.values()) if spec and spec.declaration and spec.declaration.kind else set()
+
+    def input_cell(row: Mapping[str, Any], name: str) -> Any:
+        return as_read(row.get(name), is_typed) if name in declared else untrimmed(row.get(name))
+
     rows = (
-        [*(untrimmed(row.get(name)) for name in sheet.columns), *(cells.get(line) for cells in answers.values())]
+        [*(input_cell(row, name) for name in sheet.columns), *(cells.get(line) for cells in answers.values())]
         for line, row in sorted([*sheet.rows, *(row for row, _ in sheet.rejected)], key=lambda row: row.line)
     )
     if is_typed:
         columns: list[Sequence[Any]] = list(zip(*rows, strict=True))
         for index, title in enumerate(titles):
-            if title in answers and not form:
+            if title in answers and not form and not is_generated:
                 columns[index] = as_numbers(columns[index], "," if sheet.separator == ";" else ".")
         return write_typed(out, titles, columns)
     target, encoding = os.dup(1) if out == STREAM else out, "utf-8" if form else "utf-8-sig"
@@ -106,6 +120,13 @@ def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns, h
         lines = csv.writer(file, delimiter=separator, lineterminator="\n" if form else "\r\n")
         lines.writerow(map(as_text, titles))
         lines.writerows([as_text(cell_for(sheet, cell)) for cell in row] for row in rows)
+
+
+def as_read(cell: Any, keeps_types: bool) -> Any:
+    """Return a cell of a declared column so that the task reads it from the answers' file as it did from the input."""
+    if isinstance(cell, (dict, list)):
+        return json.loads(cell_text(cell))
+    return untrimmed(cell) if keeps_types or isinstance(cell, (str, int, float)) else cell_text(cell) or None
 
 
 def json_line(record: Mapping[str, Any]) -> str:
@@ -154,5 +175,5 @@ def as_text(cell: str) -> str:
 
 def cell_for(sheet: Sheet, value: Any) -> str:
     """Format a cell. Spreadsheets that separate by semicolons expect a decimal comma."""
-    text = text_of_cell(value)
+    text = shown_text(value)
     return text.replace(".", ",") if isinstance(value, float) and sheet.separator == ";" else text

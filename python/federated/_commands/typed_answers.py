@@ -4,20 +4,27 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import date, time, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
+from .._data.conversations.messages import text_of
 from .._data.sheet import text_of_cell
 from ..errors import FederatedError
 
 MAX_ROWS, MAX_COLUMNS, MAX_CELL = 2**20 - 1, 2**14, 2**15 - 1
 
 
+def shown_text(cell: Any) -> str:
+    """Return a cell's text. An object or a list becomes JSON, so that the file can be scored again."""
+    return text_of(cell) if isinstance(cell, (dict, list)) else text_of_cell(cell)
+
+
 def as_numbers(cells: Sequence[Any], decimal: str) -> Sequence[Any]:
-    """Return a column of texts as numbers, if none has a leading zero or is as long as an ID."""
-    numeral = re.compile(rf"(-?(0|[1-9][0-9]{{0,8}})(\{decimal}[0-9]+)?(e-[0-9]+)?)?")
+    """Return a column of texts as numbers, if none would lose a leading or trailing zero, or is as long as an ID."""
+    numeral = re.compile(rf"(-?(0|[1-9][0-9]{{0,8}})(\{decimal}[0-9]*[1-9])?(e-[0-9]+)?)?")
     if all(cell is None or (isinstance(cell, str) and numeral.fullmatch(cell)) for cell in cells):
         return [float(cell.replace(decimal, ".")) if cell else None for cell in cells]
     return cells
@@ -48,16 +55,17 @@ def write_parquet(out: Path, titles: Sequence[str], columns: Sequence[Sequence[A
     from pyarrow import parquet
 
     def array_of(cells: Sequence[Any]) -> Any:
-        try:
-            return pa.array(cells)
-        except (pa.ArrowException, OverflowError, TypeError, ValueError):
-            return pa.array([None if cell is None else valid_text(cell) for cell in cells])
+        with suppress(pa.ArrowException, OverflowError, TypeError, ValueError):
+            # Parquet cannot store an object that has no field in any row.
+            if "struct<>" not in str((array := pa.array(cells)).type):
+                return array
+        return pa.array([None if cell is None else valid_text(cell) for cell in cells])
 
     parquet.write_table(pa.table(list(map(array_of, columns)), list(titles)), out)
 
 
 def valid_text(cell: Any) -> str:
-    return text_of_cell(cell).encode(errors="backslashreplace").decode()
+    return shown_text(cell).encode(errors="backslashreplace").decode()
 
 
 def write_typed(out: Path, titles: Sequence[str], columns: Sequence[Sequence[Any]]) -> None:
