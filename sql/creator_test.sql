@@ -27,6 +27,12 @@ SELECT substring(federated_model_card(:result) FROM '## Evaluation[^#]*');
 SELECT federated_model_card(:result) ~ '_low|not evaluated|not been evaluated';
 SELECT test.tested(:first, '{"creator_test_rows": 1, "exact_match": 0, "rouge_l": 0.25}');
 
+-- Generated labels lead with accuracy, beside that of the most common label. Their metrics of text are not shown.
+SELECT test.tested(:result, '{"creator_test_rows": 200, "accuracy": 0.85, "accuracy_low": 0.79, "accuracy_high": 0.89,
+	"accuracy_difference": 0.5, "majority_accuracy": 0.9, "exact_match": 0.85, "rouge_l": 0.95, "chrf": 0.97}');
+SELECT federated.read_judgement(:result) #>> '{figure,short}';
+SELECT substring(federated_model_card(:result) FROM '## Evaluation[^#]*');
+
 -- A clearly larger error warns.
 SELECT test.tested(:result, '{"creator_test_rows": 50, "mae": 3, "mae_difference": 1, "mae_difference_low": 0.5,
 	"mae_difference_high": 1.5, "compared_version": 1}');

@@ -496,6 +496,9 @@ def test_an_overtrained_chat_model(
     scored = progress().state["answer_scores"]
     assert list(scored["models"]) == ["base", "alone", "joint"] and 0 < scored["examples"] <= report["examples"]
     assert "ROUGE-L" in " ".join(progress().describe()) and "rouge_l" not in str(report)
+    with_labels = progress()
+    with_labels.state["answer_scores"]["majority_accuracy"] = 0.8
+    assert "Always predicting the most common label has an accuracy of 0.800." in with_labels.describe()
     assert "with redaction" in list(progress().describe())[-2]
     assert tuned["use"] == "ollama run desk" and tuned["ollama"] != joint["ollama"]
     assert commands.run(["export", "desk", str(tmp_path / "adapter"), "--as", "peft"]) == 0

@@ -2,6 +2,7 @@
 
 import json
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
@@ -13,6 +14,7 @@ from test_declared_models import declared
 from test_image import LABELS, write_base, write_images
 
 from federated._commands import run as fed
+from federated._declaration import LABEL, Declaration
 from federated._results.answers import Answerer, Completion
 from federated._results.predictions import Prediction
 from federated._results.table_predictor import Predictor
@@ -190,6 +192,21 @@ def test_a_chat_model_is_compared_with_its_base_and_no_text_is_stored(ask, serve
     kept = stored(version)
     assert (kept["creator_test_rows"], kept["exact_match"], kept["valid_json_difference"]) == (4, 0.75, 1)
     assert "secret" not in json.dumps(kept) and "from the base model" in version.card
+
+
+def test_generated_labels_are_recorded_with_accuracy_and_baseline(ask, server, tmp_path, monkeypatch):
+    version, answers = declared(server, tmp_path, "turns"), iter(["urgent", "not urgent"])
+    monkeypatch.setattr(
+        Declaration, "parse", lambda *given, parse=Declaration.parse: replace(parse(*given), kind=LABEL)
+    )
+    monkeypatch.setattr(Answerer, "generate", lambda self, rows, _: [Completion(next(answers))] * len(rows))
+    rows = {"section_header": "A", "dialogue": list("aaaab"), "text": ["urgent", *["not urgent"] * 4]}
+    ask(version, rows, "--compare", "--record")
+    kept = stored(version)
+    assert (kept["creator_test_rows"], kept["accuracy"], kept["majority_accuracy"]) == (5, 0.2, 0.8)
+    assert kept["accuracy_difference"] == pytest.approx(-0.6) and kept.keys() >= {"exact_match", "rouge_l", "chrf"}
+    assert "5 examples, accuracy is 0.200" in version.card and "ROUGE" not in version.card
+    assert "the most common label has an accuracy of 0.800" in version.card
 
 
 @pytest.mark.parametrize(("expected", "reason"), [({}, "--answer text=COLUMN"), ({"text": ["x", ""]}, "in 1 of the")])

@@ -24,6 +24,7 @@ def metrics_of(scores: Mapping[str, Any], rival: Version | None) -> dict[str, fl
     """Flatten a model's figures. The names of fields are left out, because they come from the file."""
     figures = scores["figures"] | {f"{name}_difference": one for name, one in scores.get("differences", {}).items()}
     metrics = {TEST_ROWS: scores["examples"], "compared_version": rival.number if rival else None}
+    metrics["majority_accuracy"] = scores.get("majority_accuracy")
     for name, figure in figures.items():
         metrics |= {name: figure["value"], f"{name}_low": figure["low"], f"{name}_high": figure["high"]}
     return {name: value for name, value in metrics.items() if value is not None}

@@ -154,7 +154,8 @@ class Asked:
     def scorecard(self) -> Scorecard:
         spec = TrainingSpec.parse(self.training)
         target = spec.options.get("target") or ("label" if spec.descriptor.has_predictor else "completion")
-        return Scorecard(target, self.site_answers.get(GROUP) or spec.options.get("group"), self.site_answers)
+        group = self.site_answers.get(GROUP) or spec.options.get("group")
+        return Scorecard(target, group, self.site_answers, spec.declaration.kind if spec.declaration else None)
 
     @property
     def site_answers(self) -> Mapping[str, str]:
@@ -369,7 +370,7 @@ class Asked:
                 break
             except Question as question:
                 settle(question, self.answers)
-        write_answers(out, args.format, sheet, answers, wants_tabs(out, args.format))
+        write_answers(out, args.format, sheet, answers, wants_tabs(out, args.format), TrainingSpec.parse(self.training))
         self.report(sheet, out)
         if to_record:
             sys.stdout.flush()

@@ -12,48 +12,72 @@ import numpy as np
 
 from .._comparison.scores import Array
 from .._data.conversations.prompts import Prompt
-from .scoring.json_values import fields_in, is_structure, parse, right_fields
+from .._declaration import JSON, LABEL, TEXT
+from .scoring.json_values import fields_in, is_structure, parse, rewritten, right_fields
 from .scoring.measures import Measure, defined, mean_score, share
-from .scoring.texts import chrf, f1, is_same_text, rouge_l, word_f1
+from .scoring.texts import chrf, composed, f1, is_same_text, rouge_l, word_f1
 
 # An answer, and all references for its input.
 Case = tuple[str, Sequence[str]]
 
 
-def is_exact(answer: str, expected: str) -> bool:
-    wanted = parse(expected)
-    return is_same_text(answer, expected) if wanted is None else bool(parse(answer) == wanted)
+def expected_value(text: str, kind: str | None) -> Any:
+    """Return an expected answer as a JSON value, or None if it is compared as text."""
+    if kind == LABEL:
+        return None
+    value = parse(text) or parse(rewritten(text))
+    # As text, the code 250.10 is not 250.1.
+    return None if kind == TEXT and not is_structure(value) else value
 
 
-def references_of(prompts: Mapping[int, Prompt]) -> dict[int, list[str]]:
-    """Return the expected answers to each distinct prompt, by the first line that has one."""
+def given_value(text: str, kind: str | None) -> Any:
+    """Return an answer as a JSON value, or None. Unless JSON is declared, a file may have taught Python's notation."""
+    return parse(text) if kind == JSON else expected_value(text, kind)
+
+
+def is_exact(answer: str, expected: str, kind: str | None = None) -> bool:
+    wanted = expected_value(expected, kind)
+    return is_same_text(answer, expected) if wanted is None else bool(given_value(answer, kind) == wanted)
+
+
+def references_of(prompts: Mapping[int, Prompt], kind: str | None = None) -> dict[int, list[str]]:
+    """Return the expected answers to each distinct prompt, by the first line that has one. Labels count by row."""
     first_lines: dict[str, int] = {}
     references: dict[int, list[str]] = {}
     for line, (messages, expected) in prompts.items():
         if expected:
-            first = first_lines.setdefault(json.dumps(messages, default=str), line)
+            first = line if kind == LABEL else first_lines.setdefault(json.dumps(messages, default=str), line)
             references.setdefault(first, []).append(expected)
     return references
 
 
-def field_counts(answer: str, references: Sequence[str]) -> tuple[int, int, int]:
+def majority(labels: Sequence[str]) -> tuple[str, float]:
+    """Return the most common label, and the accuracy of always predicting it."""
+    ((label, count),) = Counter(" ".join(composed(one).split()) for one in labels).most_common(1)
+    return label, count / len(labels)
+
+
+def field_counts(answer: str, references: Sequence[str], kind: str | None = None) -> tuple[int, int, int]:
     """Count the right, the given and the expected fields, against the closest reference."""
-    given = parse(answer)
+    given = given_value(answer, kind)
     counts = [
         (right_fields(given, wanted).total(), fields_in(given).total(), fields_in(wanted).total())
-        for wanted in map(parse, references)
+        for wanted in (expected_value(one, kind) for one in references)
     ]
     return max(counts, key=lambda count: (f1(*count), -count[2]))
 
 
-def answer_measures(cases: Sequence[Case], groups: Array) -> dict[str, Measure]:
+def answer_measures(cases: Sequence[Case], groups: Array, kind: str | None = None) -> dict[str, Measure]:
     """Measure each answer against its best reference. Structures are scored by field, and other answers as text."""
-    exact = np.array([any(is_exact(answer, one) for one in references) for answer, references in cases])
-    is_json = np.array([any(is_structure(parse(one)) for one in references) for _, references in cases])
+    exact = np.array([any(is_exact(answer, one, kind) for one in references) for answer, references in cases])
+    is_json = np.array([any(is_structure(expected_value(one, kind)) for one in references) for _, references in cases])
     measures = defined(exact_match=share(exact, np.ones(len(cases)), groups))
+    if kind == LABEL:
+        # Programs rely on the keys of text, so labels keep them.
+        measures = defined(accuracy=measures.get("exact_match")) | measures
     if is_json.any():
         is_valid = np.array([is_structure(parse(answer)) for answer, _ in cases])
-        right, given, wanted = np.array([field_counts(*case) for case in cases]).T
+        right, given, wanted = np.array([field_counts(*case, kind) for case in cases]).T
         measures |= defined(
             valid_json=share(is_valid & is_json, is_json, groups),
             field_precision=share(right, given, groups),
@@ -66,19 +90,24 @@ def answer_measures(cases: Sequence[Case], groups: Array) -> dict[str, Measure]:
     return measures
 
 
-def answer_scores(pairs: Sequence[tuple[str, str]]) -> dict[str, Any]:
+def answer_scores(pairs: Sequence[tuple[str, str]], kind: str | None = None) -> dict[str, Any]:
     """Count the matches of each answer with the expected one of its own row. Programs rely on these keys."""
     right, wanted, overlaps = Counter[str](), Counter[str](), []
     for answer, expected in pairs:
         # A list within an object is one field here.
-        is_list = isinstance(value := parse(expected), list)
+        is_list = isinstance(value := expected_value(expected, kind), list)
         wanted += fields_in(value, is_list)
-        right += right_fields(parse(answer), value, is_list)
-        # Words alone cannot tell which item of a list has which value.
-        overlaps.append(f1(*field_counts(answer, [expected])) if is_list else word_f1(answer, expected))
+        right += right_fields(given_value(answer, kind), value, is_list)
+        if is_list:
+            # Words alone cannot tell which item of a list has which value.
+            overlaps.append(f1(*field_counts(answer, [expected], kind)))
+        elif is_structure(value):
+            overlaps.append(word_f1(rewritten(answer), rewritten(expected)))
+        else:
+            overlaps.append(word_f1(answer, expected))
     return {
         "expected": len(pairs),
-        "exact_matches": sum(is_exact(*pair) for pair in pairs),
+        "exact_matches": sum(is_exact(*pair, kind) for pair in pairs),
         "word_f1": fmean(overlaps),
         "fields": {name: {"right": right[name], "expected": count} for name, count in wanted.items()},
     }

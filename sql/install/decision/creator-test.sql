@@ -32,6 +32,8 @@ AS $$
 		(10, 'rouge_l', 'ROUGE-L'),
 		(11, 'chrf', 'chrF')
 	) m (place, metric, label) WHERE metrics ? m.metric AND metrics ? 'creator_test_rows'
+		-- Generated labels also have the metrics of text, which would reward "not urgent" for "urgent".
+		AND NOT (metrics ?& '{accuracy,majority_accuracy}' AND m.metric IN ('exact_match', 'rouge_l', 'chrf'))
 $$;
 COMMENT ON FUNCTION federated.test_figures(jsonb) IS 'List the figures of the creator''s test, ranked by importance';
 
@@ -44,19 +46,25 @@ DECLARE
 								 CASE metrics -> 'creator_test_rows' WHEN '1' THEN 'example' ELSE 'examples' END);
 	main record;
 	difference jsonb;
+	baseline text;
 BEGIN
 	SELECT * INTO main FROM federated.test_figures(metrics) ORDER BY place LIMIT 1;
 	IF NOT FOUND THEN
 		RETURN NULL;
 	END IF;
 	difference := federated.test_figure(metrics, main.metric || '_difference');
+	IF main.metric = 'accuracy' THEN
+		baseline := federated.score_text(metrics -> 'majority_accuracy');
+	END IF;
 	RETURN main.figure || jsonb_build_object(
 		'metric', main.metric, 'rows', metrics -> 'creator_test_rows',
 		'is_worse', CASE main.metric WHEN 'mae' THEN difference -> 'low' > '0' ELSE difference -> 'high' < '0' END,
-		'short', format('%s %s (creator''s test)', main.label, federated.score_text(main.figure -> 'value')),
-		'text', format('On %s, %s is %s%s', test, main.label, federated.figure_text(main.figure, '95% CI '),
+		'short', format('%s %s%s (creator''s test)', main.label, federated.score_text(main.figure -> 'value'),
+						', majority class ' || baseline),
+		'text', format('On %s, %s is %s%s%s', test, main.label, federated.figure_text(main.figure, '95% CI '),
 					   ', a change of ' || federated.figure_text(difference) || ' from '
-					   || coalesce('version ' || (metrics ->> 'compared_version'), 'the base model')),
+					   || coalesce('version ' || (metrics ->> 'compared_version'), 'the base model'),
+					   '; always predicting the most common label has an accuracy of ' || baseline),
 		'summary', format('All figures of %s, with 95%% intervals: %s.', test, (
 			SELECT string_agg(f.label || ' ' || federated.figure_text(f.figure), ', ' ORDER BY f.place)
 			FROM federated.test_figures(metrics) f)));

@@ -9,6 +9,7 @@ from decimal import Decimal
 from itertools import product
 from typing import Any
 
+from ..._data.values import cell_text, decoded
 from .texts import composed
 
 FENCE = re.compile(r"\A```(?:json)?|```\Z", re.IGNORECASE)
@@ -24,13 +25,19 @@ def parse(text: str) -> Any:
         return None
 
 
+def rewritten(text: str) -> str:
+    """Write an object or a list as training does, also from Python's notation. Other texts stay as they are."""
+    value = decoded(FENCE.sub("", text.strip()))
+    return cell_text(value) if is_structure(value) else text
+
+
 def comparable(value: Any, depth: int = 0) -> Any:
-    """Pair each scalar with its type, because true equals 1 in Python."""
+    """Pair each scalar with its type, because true equals 1 in Python. A null field counts as absent."""
     # Only NaN and Infinity are parsed as floats.
     if isinstance(value, float) or depth > MAX_DEPTH:
         raise ValueError("not valid JSON")
     if isinstance(value, dict):
-        return {composed(name): comparable(part, depth + 1) for name, part in value.items()}
+        return {composed(name): comparable(part, depth + 1) for name, part in value.items() if part is not None}
     if isinstance(value, list):
         return [comparable(part, depth + 1) for part in value]
     return type(value), composed(value) if isinstance(value, str) else value
@@ -42,7 +49,8 @@ def is_structure(value: Any) -> bool:
 
 def fields_in(value: Any, opens_lists: bool = True, path: tuple[str, ...] = ()) -> Counter[str]:
     """Count a structure's fields by their paths. The items of a list share its path."""
-    if isinstance(value, dict) and value:
+    # An object whose fields are all null is empty here, and must not count as a value.
+    if isinstance(value, dict):
         return sum((fields_in(part, opens_lists, (*path, name)) for name, part in value.items()), Counter())
     if isinstance(value, list) and value and opens_lists:
         return sum((fields_in(part, opens_lists, (*path, "*")) for part in value), Counter())

@@ -32,6 +32,8 @@ LABELS = {
     "rouge_l": "ROUGE-L",
     "chrf": "chrF",
 }
+# Generated labels have these metrics beside their accuracy. Showing them would reward "not urgent" for "urgent".
+TEXT_METRICS = ("exact_match", "rouge_l", "chrf")
 
 
 @dataclass(frozen=True)
@@ -134,8 +136,11 @@ def figure_text(found: Figure | None) -> str:
 def figure_table(columns: Mapping[str, Mapping[str, Figure]]) -> list[str]:
     """Lay out a row for each metric, and a column for each model or difference."""
     rows = [["", *columns]]
+    shown = {metric for figures in columns.values() for metric in figures}
+    if "accuracy" in shown:
+        shown -= set(TEXT_METRICS)
     for metric, label in LABELS.items():
-        if any(metric in figures for figures in columns.values()):
+        if metric in shown:
             rows.append([label, *(figure_text(figures.get(metric)) for figures in columns.values())])
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return ["  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]

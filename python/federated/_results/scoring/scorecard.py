@@ -15,8 +15,9 @@ from ..._data import Sheet
 from ..._data.conversations.prompts import Prompt
 from ..._data.sheet import MAP, text_of_cell
 from ..._data.summary import by_cause
+from ..._declaration import LABEL
 from ...errors import FederatedError
-from ..answer_scores import answer_measures, answer_scores, references_of, scores_line
+from ..answer_scores import answer_measures, answer_scores, majority, references_of, scores_line
 from ..predictions import BasePredictor, Prediction
 from .measures import Measure, differences, figure_table, figures_of
 from .targets import prediction_measures, read_targets
@@ -34,6 +35,8 @@ class Scorecard:
     group: str | None = None
     # The answers with which a site reads its own data, if this is its model.
     site_answers: Mapping[str, str] = field(default_factory=dict)
+    # The declared kind of a generated answer.
+    kind: str | None = None
     scores: dict[str, dict[str, Any]] = field(default_factory=dict)
     # The number of rows without a usable expected answer.
     unscored: int = 0
@@ -43,15 +46,21 @@ class Scorecard:
         if not (expected := {line: one.expected for line, one in answered.items() if one.expected}):
             return
         for name, answers in models.items():
-            self.scores[name] = answer_scores([(answers[line], text) for line, text in expected.items()])
-            sheet.notes.append(scores_line(name, self.scores[name]))
+            self.scores[name] = answer_scores([(answers[line], text) for line, text in expected.items()], self.kind)
+            if self.kind != LABEL:
+                sheet.notes.append(scores_line(name, self.scores[name]))
         self.leave_out(sheet, {line: "no expected answer" for line in answered if line not in expected})
-        references = references_of(answered)
+        references = references_of(answered, self.kind)
         if len(references) < len(expected):
             sheet.notes.append("Rows with the same input are one example below, and its best reference counts.")
         groups = self.groups_of(sheet, references)
         cases = {name: [(own[line], texts) for line, texts in references.items()] for name, own in models.items()}
-        self.add(sheet, {name: answer_measures(own, groups) for name, own in cases.items()}, groups)
+        self.add(sheet, {name: answer_measures(own, groups, self.kind) for name, own in cases.items()}, groups)
+        if self.kind == LABEL:
+            label, accuracy = majority(list(expected.values()))
+            sheet.notes += majority_notes(label, accuracy)
+            for scores in self.scores.values():
+                scores["majority_accuracy"] = accuracy
 
     def add_predictions(
         self, sheet: Sheet, predictor: BasePredictor, models: Mapping[str, Mapping[int, Prediction]]
@@ -109,6 +118,13 @@ class Scorecard:
             sheet.notes.append("A difference is clear if its interval excludes 0.")
 
 
+def majority_notes(label: str, accuracy: float) -> list[str]:
+    notes = [f'Always predicting "{label}" has an accuracy of {accuracy:.3f}.']
+    if accuracy == 1:
+        notes.append("All scored rows have this class, so they cannot show how the model does on others.")
+    return notes
+
+
 def baseline_notes(predictor: BasePredictor, actual: Array) -> list[str]:
     """Say what a constant prediction reaches, and which class is the positive one."""
     names = predictor.class_names
@@ -117,9 +133,7 @@ def baseline_notes(predictor: BasePredictor, actual: Array) -> list[str]:
     if predictor._is_multi_label:
         return ["The figures count each label of each example."]
     counts = np.bincount(actual)
-    notes = [f'Always predicting "{names[counts.argmax()]}" has an accuracy of {counts.max() / len(actual):.3f}.']
-    if counts.max() == len(actual):
-        notes.append("All scored rows have this class, so they cannot show how the model does on others.")
+    notes = majority_notes(names[counts.argmax()], counts.max() / len(actual))
     if (positive := predictor._schema.positive) is not None:
         notes.append(f'Precision and recall refer to "{names[positive]}".')
     return notes

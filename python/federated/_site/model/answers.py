@@ -7,7 +7,8 @@ from typing import Any
 
 from ..._comparison.training import numbered
 from ..._data.conversations.prompts import prompt_of
-from ..._results.answer_scores import answer_measures, references_of
+from ..._declaration import LABEL
+from ..._results.answer_scores import answer_measures, majority, references_of
 from ..._results.answers import Answerer
 from ..._results.scoring.measures import Figure, figures_of
 from ...recipes.examples import Examples
@@ -18,9 +19,13 @@ MAX_EXAMPLES, MAX_TOKENS = 50, 8192
 
 class AnswerSample:
     def __init__(self, recipe: Any, net: Any, examples: Examples) -> None:
-        self.answerer = Answerer(net, recipe.tokenizer, keeps_space=recipe._spec.declaration is not None)
-        prompts = {at: prompt for at, talk in enumerate(examples.held_out) if (prompt := prompt_of(talk))}
-        self.references, self.max_new_tokens = references_of(prompts), 0
+        task = recipe._spec.declaration
+        self.kind = task.kind if task else None
+        self.answerer = Answerer(net, recipe.tokenizer, keeps_space=task is not None)
+        # Against redacted answers, a model that writes only placeholders would be right.
+        talks = (getattr(talk, "original", talk) for talk in examples.held_out)
+        prompts = {at: prompt for at, talk in enumerate(talks) if (prompt := prompt_of(talk))}
+        self.references, self.max_new_tokens = references_of(prompts, self.kind), 0
         self.prompts: dict[int, list[int]] = {}
         for at in random.Random(0).sample(list(self.references), min(MAX_EXAMPLES, len(self.references))):
             # An answer may be half as long again as the longest reference.
@@ -33,7 +38,15 @@ class AnswerSample:
         groups = examples.held_out_groups or range(len(examples.held_out))
         self.groups = numbered([groups[at] for at in self.prompts])
 
+    def summary(self) -> dict[str, float]:
+        """Return the size of the sample, and for labels the accuracy of always predicting the most common one."""
+        summary: dict[str, float] = {"examples": len(self.prompts)}
+        if self.kind == LABEL:
+            _, summary["majority_accuracy"] = majority([self.references[at][0] for at in self.prompts])
+        return summary
+
     def figures(self) -> dict[str, Figure]:
         """Score the weights that the model has now."""
         answers = dict(self.answerer.answers(self.prompts, self.max_new_tokens))
-        return figures_of(answer_measures([(answers[at], self.references[at]) for at in self.prompts], self.groups))
+        cases = [(answers[at], self.references[at]) for at in self.prompts]
+        return figures_of(answer_measures(cases, self.groups, self.kind))

@@ -115,6 +115,8 @@ class Comparison:
             if scores := state.get("answer_scores"):
                 yield f"Generated answers to {scores['examples']} of your held-out examples, with 95% intervals:"
                 yield from figure_table({NAMES[key]: figures for key, figures in scores["models"].items()})
+                if baseline := scores.get("majority_accuracy"):
+                    yield f"Always predicting the most common label has an accuracy of {baseline:.3f}."
         if self.rejection:
             yield f"{self.rejection.capitalize()}."
         if self.is_pending:

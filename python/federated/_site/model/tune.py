@@ -241,7 +241,7 @@ class MemberTraining:
             if weights and sample.prompts and name not in scored:
                 self.model.load(weights)
                 scored[name] = self.model.measure(lambda _: sample.figures())
-                self.save(answer_scores={"examples": len(sample.prompts), "models": scored})
+                self.save(answer_scores={**sample.summary(), "models": scored})
 
     def tune(self) -> Arrays:
         """Return the tuned weights, and have them installed if the site uses them and they do no harm."""
