@@ -127,13 +127,22 @@ def test_a_value_needs_five_persons(read, persons, is_learned):
         ("Come to 12 Elm Road.", {"address": "12 Elm Road"}, "Elm"),
         ("A twin.", {"dob": "2021-03-02"}, "2021-03-02"),
         ("Born on 2 March 2021.", {"date": "2021-03-02"}, "2021-03-02"),
+        ("Log in.", {"credentials": {"pass": "sunflower"}}, "sunflower"),
+        ("Log in.", {"passwords": ["sunflower"]}, "sunflower"),
+        ("Come in.", {"address": {"line1": "12 Elm Road"}}, "Elm"),
+        ("A twin.", {"dob": {"year": 1980}}, "1980"),
+        ("Pay us.", {"account": "48211900"}, "4821"),
+        ("Pay us.", {"account_status": "48211937"}, "4821"),
+        ("Pay us.", {"error": "no funds in 48211937"}, "4821"),
+        ("Pay with 4111 1111 1111 4821.", {"end": "4821"}, "4821"),
+        ("Ours.", {"patient_id": "A12345"}, "12345"),
         ("Ours.", {"icd_code": "K47.1"}, "K47"),
         ("Ours.", {"K47.1": True}, "K47"),
     ],
 )
 def test_frequency_frees_no_secret(read, note, answer, secret):
     site = read(visits(answer, note=note), context={"mask_patterns": [r"^K\d\d\.\d$"]})
-    assert secret not in (learned := site.all_learned(2)) and "[" not in learned
+    assert secret not in (learned := site.all_learned(2)) and not re.search(r"\[[A-Z]", learned)
     assert secret not in site.note
 
 
@@ -146,6 +155,26 @@ def test_the_value_of_an_id_column_is_not_freed(read):
     rows = [{**row, "doctor_id": "welby"} for row in visits({"by": "welby"})]
     rows += [{**row, "doctor_id": "grey"} for row in visits({"by": "nurse"})]
     assert "welby" not in (learned := read(rows).all_learned()) and "nurse" in learned
+
+
+def test_a_surrogate_keeps_no_id_and_no_telling_first_word(read):
+    rows = [{"note": f"HIV stage {n} at north ward {n}", "out": {"at": f"north ward {n}"}} for n in range(10, 30)]
+    rows += [{"note": "It is HIV stage 4.", "out": {"it": "HIV stage 4"}}] * 2
+    learned = read([{**row, "clinic_id": "north"} for row in rows]).all_learned(2)
+    assert "ward" in learned and not re.search("north|HIV", learned)
+
+
+def test_harmless_values_near_secrets_are_learned_and_free_nothing(read):
+    answer = {"births": 2, "category": "ship", "has_phone": "no"}
+    site = read([{"note": f"Where is SHIP2175{n} now?", "out": answer} for n in range(10, 30)])
+    assert set(site.all_learned().split("\n")) == {json.dumps(answer)} and "SHIP2" not in site.note
+
+
+def test_a_value_may_be_the_name_of_an_input(read):
+    rows = [{**row, "description": ""} for row in visits({"missing": "none"})]
+    rows += [{"note": "No description.", "description": "x", "out": {"missing": "description"}}]
+    site = read(rows, inputs=["note", "description"])
+    assert all("\n\ndescription:\n" in talk[0]["content"] for talk in site.draws())
 
 
 def test_a_lost_field_is_named_unless_it_is_kept(read):
@@ -246,6 +275,31 @@ def test_a_judgement_is_never_learned_beside_another_quantity(read):
     assert kinds == {True, False}
 
 
+def test_an_empty_value_is_never_learned_beside_another_quantity(read):
+    site = read([{"note": f"Takes {n} mg.", "out": {"a": [], "b": "", "dose": n}} for n in range(110, 990, 40)])
+    changed = [site.learned(talk) for talk in site.draws(2) if talk[0] != talk.original[0]]
+    assert changed and not any(re.search(r'\[|""', text) for text in changed)
+
+
+def test_the_highest_value_remains_the_highest(read):
+    site = read([{"note": f"Pulse {n} bpm, 302 bpm, 204 bpm.", "out": {"highest": n}} for n in range(311, 351, 2)])
+    assert all(json.loads(site.learned(talk))["highest"] > 302 for talk in site.draws(2))
+
+
+@pytest.mark.parametrize(
+    ("form", "pattern"),
+    [("00:{}", r"0\d:[0-5]\d"), ("2024-01-02T03:04:{}Z", r"20\d\d-0\d-0\dT0\d:0\d:[0-5]\dZ"), ("{}", r"[12]\d")],
+)
+def test_a_time_or_day_remains_valid(read, form, pattern):
+    pairs = [(form.format(n), form.format(n)) for n in range(10, 24)]
+    assert all(re.fullmatch(pattern, value) for _, value in copied(read, pairs))
+
+
+def test_a_number_with_an_exponent_gets_no_loss(read):
+    site = read([{"note": f"It is {n}e-07.", "out": {"v": n / 1e7, "w": 0}} for n in range(1, 10) for _ in range(2)])
+    assert not re.search(r"[1-9A-Z]", site.all_learned())
+
+
 def level(dose):
     return "high" if dose > 500 else "low"
 
@@ -284,6 +338,12 @@ def test_with_epsilon_only_placeholders_lose_their_loss(read):
     site = read(rows, epsilon=3)
     assert set(site.all_learned().split("\n")) == {'{"finding": "rare", "icd_code": ""}', '{"dob": "[CODE]"}'}
     assert "out of the training: icd_code." in site.note
+
+
+def test_with_epsilon_a_pattern_matches_a_value_and_no_secret_key_is_shown(read):
+    rows = visits({"a": "Project X"}, 30) + visits({"jane@clinic.org": 1, "Jane Zwolinski": 2}, 6)
+    site = read(rows, epsilon=3, context={"mask_patterns": ["^Project X$"]})
+    assert "Project" not in site.all_learned() and "a 0%" in site.note and "jane" not in site.note.lower()
 
 
 @pytest.mark.parametrize("column", ["mrn", "nhs_number", "Patientennummer"])

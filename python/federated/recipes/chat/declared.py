@@ -26,7 +26,7 @@ from .redaction.fields.protection import FieldProtection
 from .redaction.redactor import Redactor
 from .sources import with_customers
 from .sources.conversations import ConversationFinder
-from .sources.declared import doubt_inputs, names_ids, source_columns
+from .sources.declared import doubt_inputs, id_columns, source_columns
 
 
 def declared_talks(sheet: Sheet, task: Declaration) -> tuple[dict[int, Talk], dict[int, str]]:
@@ -76,7 +76,7 @@ class DeclaredExampleMaker(ExampleMaker):
         if not talks:
             return RowSources()
         columns, ids = source_columns(sheet, talks, self.task, self.context.redacts_fields)
-        self.id_columns = [one for one in ids if names_ids(one)]
+        self.id_columns = id_columns(sheet, columns, self.task)
         sources = RowSources()
         if answer := sheet.answers.get("conversation"):
             # The finder splits by its unit, which for single rows would separate the answers to one input.

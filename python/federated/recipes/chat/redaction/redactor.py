@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import replace
 from random import Random
 from typing import Any, cast
@@ -12,6 +12,7 @@ from ...._data import Sheet
 from ...._data.declared import answer_key
 from ...._data.identifiers import Detector
 from ...._data.sheet import GROUP
+from ...._declaration import Declaration
 from ...context import SiteContext
 from ...examples import Examples
 from ..encoding import ChatEncoding
@@ -19,7 +20,7 @@ from ..mask import Tokens
 from .authors import author_names
 from .copies import origins
 from .fields.rule import Draw, without_placeholders
-from .fields.secrets import has_any
+from .fields.secrets import has_any, pattern_matches
 from .masking import MaskedTalk, identifiers, masked, masking_notes
 from .phrases import Sources
 from .public import PublicAnswers
@@ -115,13 +116,17 @@ class Redactor:
         if self.drops_rare_phrases and talk.field_rule:
             draws: list[Draw] = talk.field_rule.draws(talk.original, random, self.hidden)
             return random.choice(draws).encoded(recipe.encoder)
-        drawn = masked(talk.original, self.detector_for(talk), random, self.hidden, self.public)
+        task = recipe._spec.declaration if self.context.redacts_fields else None
+        drawn = self.masked_row(talk, task, random, self.hidden)
         if self.drops_rare_phrases:
             assert talk.redaction, "examples() counts the phrases"
             return cast(Redaction, talk.redaction).apply(drawn, random)
-        task = recipe._spec.declaration if self.context.redacts_fields else None
         draw = without_placeholders(drawn, task) if task else None
         return draw.encoded(recipe.encoder) if draw else drawn
+
+    def masked_row(self, talk: MaskedTalk, task: Declaration | None, random: Random, hidden: Set[str]) -> MaskedTalk:
+        own = pattern_matches(talk.original, task, self.detector.patterns) if task else set()
+        return masked(talk.original, self.detector_for(talk), random, hidden | own, self.public)
 
     def redrawn(self, recipe: ChatEncoding, talk: list[Any], random: Random) -> list[Any]:
         """Return a stored conversation as one step trains on it."""

@@ -48,6 +48,13 @@ def names_ids(column: IdColumn) -> bool:
     return column.names_customers or column.names_tickets or "identifier" in hints_of(column.name)
 
 
+def id_columns(sheet: Sheet, columns: Mapping[str, IdColumn], task: Declaration) -> list[IdColumn]:
+    """Return the columns besides the answer that have IDs by their name, even if all rows have the same one."""
+    target = sheet.found[answer_key(task.target)]
+    others = (one for name, one in columns.items() if name != target and not name.startswith(f"{target}."))
+    return [one for one in others if names_ids(one) and is_short(one)]
+
+
 def is_short(column: IdColumn) -> bool:
     return all(len(value.split()) <= MAX_ID_WORDS for value in column.sample)
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 
-from ....._data.birth_dates import MONTH_NAME
+from ....._data.birth_dates import MONTH_NAME, year_of
 from ....._data.dates import MONTHS
-from ....._data.identifiers import occurrences, plain
+from ....._data.identifiers import blanked, occurrences, plain
 from ....._data.numbers import bare, numeral, reading
 from ..values import WRITTEN_DATE
 
@@ -81,3 +82,28 @@ def without_overlaps(places: list[re.Match[str]]) -> list[re.Match[str]]:
         if not kept or place.start() >= kept[-1].end():
             kept.append(place)
     return kept
+
+
+def comparable_values(text: str) -> dict[str, list[tuple[float, ...]]]:
+    """Return the dates of a text, and its numbers by the word that follows them, in their order."""
+    found, dates = defaultdict[str, list[tuple[float, ...]]](list), list(WRITTEN_DATE.finditer(text))
+    for date in dates:
+        if parts := dict(next(iter(date_readings(date[0]).values()), ())):
+            found["date"].append((year_of(date[0]) if "y" in parts else 0, parts["m"] or 0, parts["d"] or 0))
+    rest = blanked(text, (date.span() for date in dates))
+    for number in NUMERALS[0].finditer(rest):
+        unit = re.match(r" ?([^\W\d]*)", rest[number.end() : number.end() + 20])
+        found[f"number {unit and unit[1]}"].append((max(amounts(number[0]), default=0),))
+    return found
+
+
+def keeps_extremes(old: str, new: str) -> bool:
+    """Return whether each changed value that was the highest or the lowest of its kind is so in the new text too."""
+    changed = comparable_values(new)
+    for kind, before in comparable_values(old).items():
+        after = changed[kind]
+        for extreme in (min, max) if len(after) == len(before) else ():
+            at = before.index(extreme(before))
+            if after[at] != before[at] and after[at] != extreme(after):
+                return False
+    return True

@@ -14,7 +14,7 @@ from ....._data.sheet import GROUP
 from ....._declaration import LABEL, Declaration
 from ....examples import Examples
 from ...encoding import ChatEncoding
-from ..masking import MaskedTalk, identifiers, masked
+from ..masking import MaskedTalk, identifiers
 from ..phrases import MIN_SOURCES
 from ..redactor import Redactor, sources_of
 from ..rule import SAMPLE, label_count, script_warnings
@@ -70,8 +70,8 @@ class FieldProtection:
             talk.freed_codes = rule.freed_codes(rule.row_of(talk.original))
         elif redactor.public.indexes(talk):
             talk.freed_codes = set(identifiers(talk.original[-1:], redactor.detector))
-        if talk.freed_codes:
-            stored = masked(talk.original, redactor.detector_for(talk), Random(0), public=redactor.public)
+        if talk.freed_codes or redactor.detector.patterns:
+            stored = redactor.masked_row(talk, self.task, Random(0), frozenset())
             talk[:] = rule.substitution.without_own_names(stored) if rule else stored
 
     def identifier_notes(self) -> Iterator[str]:
@@ -94,8 +94,12 @@ class FieldProtection:
 
     def placeholder_notes(self, draws: Sequence[Draw]) -> Iterator[str]:
         """Describe masking alone, and redaction under record-level privacy. Neither may count other rows."""
-        keys = Counter(key for draw in draws for key in {one.text for one in draw.is_learned if one.is_key})
-        shares = report.field_shares(([draw] for draw in draws), lambda key: keys[key.text] >= MIN_SOURCES)
+        keys = Counter[str]()
+        for draw in draws:
+            keys.update({one.text for one in draw.is_learned if one.is_key and one.text in draw.talk[-1]["content"]})
+        # Persons are not counted here, so a key is named only if it is too common to be one person's.
+        least = max(MIN_SOURCES, len(draws) / 4)
+        shares = report.field_shares(([draw] for draw in draws), lambda key: keys[key.text] >= least)
         yield from self.redactor.identifier_notes((talk.original for talk in self.talks), can_redact=True)
         if self.redactor.context.redacts:
             yield "Names and rare values are learned too. Only the noise protects them."

@@ -16,7 +16,7 @@ from .scalars import Scalar
 MAX_FIELDS = 40
 SHARES = "Share of each field's values that is learned:"
 LOST = f"{WARNING}redaction keeps most values of these fields out of the training:"
-RARE_KEYS = "fields with rare keys"
+RARE_KEYS = "other fields"
 
 
 def field_shares(rows: Iterable[Sequence[Draw]], is_known: Callable[[Scalar], bool]) -> dict[str, tuple[int, int]]:

@@ -26,9 +26,9 @@ from ..phrases import Sources, frequent
 from ..public import PublicAnswers
 from ..rule import readers_of
 from ..surrogates import Substitution, searchable
-from .matching import places_of
+from .matching import amounts, keeps_extremes, places_of
 from .scalars import Scalar, new_placeholders, place_without_loss, scalars_of, with_scalars
-from .secrets import RowSecrets, has_any, pattern_matches
+from .secrets import RowSecrets, has_any
 from .surrogates import PIECE, FrequentPhrases, Surrogates, has_known_kind
 
 # A field copies if the inputs contain this share of its values. In other fields, "no" or 2 is there by chance.
@@ -36,6 +36,7 @@ COPYING_SHARE = 0.8
 MIN_DISTINCT_LENGTH = 4
 # An input of at most so many words is a value, such as a name, and not a text.
 MAX_CELL_WORDS = 4
+MAX_TRIES = 50
 
 
 @dataclass
@@ -85,10 +86,16 @@ class FieldRow:
     """Holds an unredacted row, with its identifiers and the values that its input contains."""
 
     def __init__(self, messages: list[Message], scalars: list[Scalar], task: Declaration, detector: Detector) -> None:
-        self.messages, self.scalars, self.input = messages, scalars, str(messages[-2]["content"])
-        self.secrets = RowSecrets(messages, scalars, task, detector)
-        values = (one for one in scalars if task.kind != LABEL and not one.is_key and not one.is_literal)
+        self.messages, self.scalars, self.input = messages, scalars, without_names(task, messages[-2]["content"])
+        self.secrets = RowSecrets(messages, task, detector)
+        # A number with an exponent has no surrogate.
+        values = (one for one in scalars if task.kind != LABEL and not one.is_key and (one.quote or amounts(one.text)))
         self.contained = {one for one in values if places_of(one.text, self.input)}
+
+
+def is_distinct(scalar: Scalar) -> bool:
+    """Return whether a value is too long to equal another one by chance."""
+    return len(plain(scalar.text)) >= MIN_DISTINCT_LENGTH and not scalar.is_literal
 
 
 def identity(scalar: Scalar) -> int:
@@ -117,14 +124,15 @@ class FieldRule:
             secret = {one for one in row.scalars if row.secrets.is_secret(one) or has_any(own_ids, one.text)}
             others = [one for one in row.scalars if one not in secret]
             open_hashes.append(array("q", {*map(identity, others), *(hash(one.folded) for one in others)}))
-            secret_hashes.append(array("q", {hash(one.folded) for one in secret}))
-            texts.append([row.input, *(one.text for one in others)])
+            secret_hashes.append(array("q", {hash(one.folded) for one in secret if is_distinct(one)}))
+            texts.append((row.input, [one.text for one in others]))
             values.update(one.field for one in row.scalars if not one.is_key)
             contained += row.contained
         self.frequent = frequent(open_hashes, sources)
         # A value that five persons' rows show to be a secret is one in the other rows too.
         self.shared_secrets = frequent(secret_hashes, sources)
-        self.phrases = FrequentPhrases(substitution.frequent, texts, sources)
+        id_words = {word for own in ids for one in own for word in PIECE.findall(one.casefold())}
+        self.phrases = FrequentPhrases(set(substitution.frequent) - id_words, texts, sources)
         # The frequent values of each field that copies.
         self.copying_fields: dict[str, Strings] = {}
         for name, own in groupby(sorted(contained, key=lambda one: one.field), key=lambda one: one.field):
@@ -135,7 +143,7 @@ class FieldRule:
         return FieldRow(messages, scalars_of(messages[-1]["content"], self.task) or [], self.task, self.detector)
 
     def is_secret(self, row: FieldRow, scalar: Scalar) -> bool:
-        is_shared = hash(scalar.folded) in self.shared_secrets and not scalar.is_literal
+        is_shared = hash(scalar.folded) in self.shared_secrets
         return (is_shared and plain(scalar.text) not in self.keep) or row.secrets.is_secret(scalar)
 
     def is_frequent(self, row: FieldRow, scalar: Scalar) -> bool:
@@ -152,7 +160,7 @@ class FieldRule:
             return False
         usual = self.copying_fields.get(scalar.field)
         if not self.is_frequent(row, scalar):
-            return usual is not None or len(plain(scalar.text)) >= MIN_DISTINCT_LENGTH
+            return usual is not None or is_distinct(scalar)
         return usual is not None and len({place[0].casefold() for place in usual.find(row.input)}) < 2
 
     def freed_codes(self, row: FieldRow) -> set[str]:
@@ -168,17 +176,26 @@ class FieldRule:
         second draw gives them surrogates. Other values may depend on those, so they are learned only from the first.
         """
         row = self.row_of(messages)
-        first = self.draw(row, {}, row.input, random, hidden)
+        first = self.draw(row, {}, messages[-2]["content"], random, hidden)
         rare = [one for one in row.scalars if self.is_copied(row, one) and not self.is_frequent(row, one)]
         # The first draw has fictional phone numbers and reserved e-mail addresses, which no other surrogate improves.
         rare = [one for one in rare if not (first.is_learned[one] and row.secrets.identifiers_in(one))]
         if all(first.is_learned[one] and not has_known_kind(one.text) for one in rare):
             return [first]
-        surrogates = Surrogates(row.input, self.substitution.lexicon, self.phrases, random)
-        new = {one: surrogates.replace(one, self.is_secret(row, one)) for one in rare}
-        second = self.draw(row, new, surrogates.rewritten_input(), random, hidden, surrogates.edits.values())
+        new, surrogates = self.surrogates_for(row, rare, random)
+        text = surrogates.rewritten(messages[-2]["content"])
+        second = self.draw(row, new, text, random, hidden, surrogates.edits.values())
         needs_first = any(first.is_learned[one] and not second.is_learned[one] for one in row.scalars)
         return [first, second] if needs_first else [second]
+
+    def surrogates_for(self, row: FieldRow, rare: list[Scalar], random: Random) -> tuple[dict[Scalar, str], Surrogates]:
+        """Prefer surrogates with which the highest reading or the first date remains so. A field may ask for that."""
+        for _ in range(MAX_TRIES):
+            surrogates = Surrogates(row.input, self.substitution.lexicon, self.phrases, random)
+            new = {one: surrogates.replace(one, self.is_secret(row, one)) for one in rare}
+            if keeps_extremes(row.input, surrogates.rewritten(row.input)):
+                break
+        return new, surrogates
 
     def draw(
         self,
@@ -192,12 +209,11 @@ class FieldRule:
         """Redact a row whose input is `text`, and whose answer has the surrogates in `new`."""
         *system, question, answer = row.messages
         answer = {**answer, "content": with_scalars(answer["content"], new)}
-        secrets = (one.text for one in row.scalars if one not in row.contained and self.is_secret(row, one))
-        unwanted = {*hidden, *row.secrets.own, *(one for one in secrets if len(plain(one)) >= MIN_DISTINCT_LENGTH)}
+        uncopied = (one for one in row.scalars if one not in row.contained and is_distinct(one))
+        unwanted = {*hidden, *row.secrets.own, *(one.text for one in uncopied if self.is_secret(row, one))}
         spared = {one for one in (*new.values(), *new_in_input) if not has_any(hidden, one)}
         codes = {one for one in self.freed_codes(row) if not has_any(hidden, one)}
         cells = cell_messages(self.task, {**question, "content": text})
-        unwanted |= pattern_matches(self.detector.patterns, self.task.texts_in(text)) - spared
         detector = replace(self.detector, keep=(*self.detector.keep, *spared, *codes))
         talk = masked([*system, *cells, answer], detector, random, unwanted, self.public)
         talk.replacements |= spared
@@ -209,7 +225,7 @@ class FieldRule:
         return Draw.of(talk, row.scalars, drawn, flags)
 
     def has_loss(self, row: FieldRow, talk: MaskedTalk, before: Scalar, after: Scalar, new: dict[Scalar, str]) -> bool:
-        is_in_input = bool(places_of(after.text, talk[-2]["content"]))
+        is_in_input = bool(places_of(after.text, without_names(self.task, talk[-2]["content"])))
         if after.text == before.text:
             is_independent = before.is_key or not new or (self.is_copied(row, before) and is_in_input)
             return is_independent and self.is_frequent(row, before)
@@ -220,6 +236,12 @@ class FieldRule:
         # The rules for conversations replace single words, and may have left a telling rest.
         kept = set() if self.is_secret(row, before) else self.phrases.kept_words(before.text)
         return set(PIECE.findall(searchable(after.text, talk.replacements).casefold())) <= kept
+
+
+def without_names(task: Declaration, message: str) -> str:
+    """Return a user's message of the same length, in which no value can match the name of an input."""
+    blank = replace(task, inputs=tuple("\0" * len(name) for name in task.inputs))
+    return str(blank.prompt(task.texts_in(message))[-1]["content"])
 
 
 def cell_messages(task: Declaration, question: Message) -> list[Message]:

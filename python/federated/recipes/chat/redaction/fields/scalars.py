@@ -13,11 +13,12 @@ from ....._declaration import LABEL, TEXT, Declaration
 
 # A workload that records no kind of answer can have Python's notation.
 TOKEN = re.compile(
-    r"""(?P<scalar>"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[-+.\w]+)(?P<colon>\s*:)?"""
+    r"""(?P<scalar>"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[-+.\w]+|(?<!^)(?:\[\]|\{\}))(?P<colon>\s*:)?"""
     r"|(?P<opening>[{\[(])|(?P<closing>[}\])])|[\s,]+",
     re.DOTALL,
 )
-LITERALS = ("true", "false", "null", "True", "False", "None")
+# An empty list is a value too: it can say that there is no finding.
+LITERALS = ("true", "false", "null", "True", "False", "None", "NaN", "Infinity", "-Infinity", "[]", "{}")
 PLACEHOLDER = re.compile(r"\[[A-Z]+\]")
 
 
@@ -27,9 +28,14 @@ class Scalar(NamedTuple):
     text: str
     place: range
     quote: str
-    # The nearest key, or else the name of the answer's column.
-    field: str
+    # The name of the answer's column, and the keys that lead here. An item of a list repeats the last of them.
+    path: tuple[str, ...]
     is_key: bool = False
+    is_item: bool = False
+
+    @property
+    def field(self) -> str:
+        return self.path[-1]
 
     @property
     def is_literal(self) -> bool:
@@ -44,16 +50,18 @@ class Scalar(NamedTuple):
 def scalars_of(answer: str, task: Declaration) -> list[Scalar] | None:
     """Return the keys and values of an answer in their order, or None if it is free text."""
     if task.kind == LABEL:
-        return [Scalar(answer.strip(), range(len(answer)), "", task.target)]
+        return [Scalar(answer.strip(), range(len(answer)), "", (task.target,))]
     if task.kind == TEXT or not isinstance(parsed(answer), (dict, list)):
         return None
     tokens = list(TOKEN.finditer(answer))
     if sum(len(token[0]) for token in tokens) < len(answer):
         return None
-    found, fields = [], [task.target]
+    found: list[Scalar] = []
+    fields, is_after_opening = [task.target], False
     for token in tokens:
         if token["opening"]:
             fields.append(fields[-1])
+            is_after_opening = True
         elif token["closing"]:
             fields.pop()
         elif spelled := token["scalar"]:
@@ -61,7 +69,9 @@ def scalars_of(answer: str, task: Declaration) -> list[Scalar] | None:
             if token["colon"]:
                 fields[-1] = text
             place = range(token.start() + len(quote), token.end("scalar") - len(quote))
-            found.append(Scalar(text, place, quote, fields[-1], bool(token["colon"])))
+            is_item = not token["colon"] and not (found and found[-1].is_key and not is_after_opening)
+            found.append(Scalar(text, place, quote, tuple(fields), bool(token["colon"]), is_item))
+            is_after_opening = False
     return found
 
 
@@ -87,6 +97,8 @@ def new_placeholders(before: Scalar, after: Scalar) -> set[str]:
 
 
 def place_without_loss(before: Scalar, after: Scalar) -> range:
-    """Return the place of a redacted scalar, with the quotes that a placeholder has added to a number."""
-    margin = len(after.quote) - len(before.quote)
-    return range(after.place.start - margin, after.place.stop + margin)
+    """Return the place of a redacted scalar, with the quotes that would teach something about its value."""
+    if after.quote != before.quote or not after.text:
+        return range(after.place.start - len(after.quote), after.place.stop + len(after.quote))
+    # The opening quote of an item says that the list is not empty.
+    return range(after.place.start - (len(after.quote) if after.is_item else 0), after.place.stop)

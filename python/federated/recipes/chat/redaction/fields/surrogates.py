@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import re
 from array import array
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
-from itertools import count, pairwise
+from itertools import count
 from random import Random
 
 from ....._data.birth_dates import FIRST_RECENT_YEAR, year_of
@@ -21,7 +21,10 @@ from ..surrogates import MAX_DRAWS, Lexicon, cased_like
 from .matching import DATE_PART, amounts, matching_orders, places_of, without_overlaps
 from .scalars import Scalar
 
-PIECE = re.compile(r"(?i)\d+(?:(?:st|nd|rd|th)\b)?|(?:(?![\d_])[\w\u0300-\u1fff])+")
+# The T and the Z of a timestamp are punctuation.
+PIECE = re.compile(
+    r"(?i)\d+(?:(?:st|nd|rd|th)\b)?|(?!(?<=\d)(?:T(?=\d\d:)|(?<=:\d\d)Z\b))(?:(?![\d_])[\w\u0300-\u1fff])+"
+)
 # A word of these lists is replaced by another one of its list. Any other rare word is replaced by an invented one.
 WORD_CLASSES = (
     MONTHS,
@@ -43,6 +46,7 @@ CLASS_OF = {word: words for words in WORD_CLASSES for word in words}
 # An hour, a day of the month or a minute stays one.
 NUMBER_RANGES = (range(1, 10), range(10, 13), range(13, 24), range(24, 32), range(32, 60))
 OLD_YEARS, RECENT_YEARS = range(1935, FIRST_RECENT_YEAR), range(FIRST_RECENT_YEAR, 2035)
+START = "^"
 Respell = Callable[[str], str]
 
 
@@ -52,11 +56,13 @@ def has_known_kind(value: str) -> bool:
 
 
 class FrequentPhrases:
-    """Knows the words that five persons have after the same word, in their inputs or answers."""
+    """Knows the words that five persons have after the same word, in an input or a value, or as a value's first."""
 
-    def __init__(self, words: Collection[str], rows: Iterable[Iterable[str]], sources: Sources) -> None:
-        self.words = words
-        hashes = [array("q", {one for text in texts for one in self.hashes(text)}) for texts in rows]
+    def __init__(self, words: Collection[str], rows: Iterable[tuple[str, list[str]]], sources: Sources) -> None:
+        self.words, hashes = words, []
+        for text, values in rows:
+            own = {one for value in values for one in self.hashes(value, START)}
+            hashes.append(array("q", own.union(self.hashes(text, ""))))
         self.phrases = frequent(hashes, sources)
 
     def as_context(self, piece: str) -> str:
@@ -65,14 +71,16 @@ class FrequentPhrases:
             return "0"
         return CLASS_OF[piece][0] if piece in CLASS_OF else piece if piece in self.words else ""
 
-    def hashes(self, text: str) -> Iterator[int]:
-        return (hash((self.as_context(first), second)) for first, second in pairwise(PIECE.findall(text.casefold())))
+    def hashes(self, text: str, start: str) -> list[int]:
+        """Return a hash for each piece with the one before it. `start` precedes the first."""
+        pieces = PIECE.findall(text.casefold())
+        return list(map(hash, zip([start, *map(self.as_context, pieces)], pieces, strict=False)))
 
     def kept_words(self, value: str) -> set[str]:
         """Return the words that a rare value's surrogate keeps. It keeps none if all of them are frequent."""
         pieces, rare = PIECE.findall(value.casefold()), set()
-        for piece, phrase in zip(pieces, [None, *self.hashes(value)], strict=False):
-            is_in_context = phrase is None or phrase in self.phrases or FUNCTION_WORDS.fullmatch(piece)
+        for piece, phrase in zip(pieces, self.hashes(value, START), strict=True):
+            is_in_context = phrase in self.phrases or FUNCTION_WORDS.fullmatch(piece)
             if piece[0].isdigit() or piece in CLASS_OF or piece not in self.words or not is_in_context:
                 rare.add(piece)
         return set(pieces) - rare if rare else set()
@@ -95,7 +103,7 @@ class Surrogates:
         places = places_of(value, self.text)
         if matching_orders(value, places[0][0]):
             respell = self.date_speller(value, [place[0] for place in places])
-        elif amounts(value) and not is_secret:
+        elif amounts(value) and not is_secret and not all(map(is_small_integer, [value, *(one[0] for one in places)])):
             respell = self.amount
         else:
             respell = partial(self.pieces, kept=set() if is_secret else self.phrases.kept_words(value))
@@ -105,8 +113,8 @@ class Surrogates:
         self.edits |= {place: respell(place[0]) for place in places}
         return self.of_value.setdefault(value, respell(value))
 
-    def rewritten_input(self) -> str:
-        text = self.text
+    def rewritten(self, text: str) -> str:
+        """Put the surrogates into the input, or into a text whose values have the same places."""
         for place in reversed(without_overlaps(list(self.edits))):
             text = text[: place.start()] + self.edits[place] + text[place.end() :]
         return text
@@ -143,7 +151,7 @@ class Surrogates:
         choices = next((one for one in usual if int(digits) in one and len(digits) != 3), any_number)
         if old != digits and int(digits) <= 31:
             return ordinal(self.other_than(int(digits), range(1, 29)))
-        new = self.other_than(int(digits), choices if digits != "00" else range(60))
+        new = self.other_than(int(digits), choices if digits != "00" else range(10))
         return ordinal(new) if old != digits else str(new).zfill(len(digits))
 
     def amount(self, text: str) -> str:
@@ -172,6 +180,11 @@ class Surrogates:
             date = {"y": self.random.choice(years), "m": month, "d": day}
             if not matching_orders(value, spelled_date(value, orders[value], date)):
                 return lambda spelled: spelled_date(spelled, orders[spelled], date)
+
+
+def is_small_integer(text: str) -> bool:
+    """Return whether a number may be a day, an hour or a minute."""
+    return text.isdecimal() and len(text) <= 2
 
 
 def ordinal(number: int) -> str:
