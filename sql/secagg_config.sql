@@ -57,8 +57,8 @@ CREATE FUNCTION test.settled(workload bigint, config jsonb) RETURNS text
 LANGUAGE sql
 AS $$
 	SELECT format('%s, cohort %s, at most %s invited', s ->> 'secagg_mode', s -> 'secagg_max_cohort', s -> 'max_participants')
-	FROM federated.resolve_config('{"secure_aggregation": true}'::jsonb || $2) r,
-		 federated.settle_secagg(r, $2, federated.get_workload($1)) s
+	FROM federated.planned_session(federated.get_workload($1), 1, '{"secure_aggregation": true}'::jsonb || $2) p,
+		 LATERAL (SELECT p.config) planned (s)
 $$;
 SELECT test.settled(:workload, '{}');
 SELECT test.run_as('regress_admin', format('SELECT federated_enroll_identity(%L, sha256(%L))', 'island-' || x, x)) FROM unnest('{b,c}'::text[]) x;
@@ -69,7 +69,7 @@ SELECT test.settled(:workload, '{"min_participants": 4, "secagg_max_cohort": 128
 SELECT test.accept(:workload, 'd', 40);
 SELECT test.settled(:workload, '{"secagg_mode": "active", "min_participants": 4, "secagg_sample_cap": 50}');
 SELECT test.try(current_user, format('SELECT test.settled(%s, %L)', :workload,
-	'{"secagg_weights": "hidden", "price": {"per_thousand_samples": 1, "max_samples": 10}}'));
+	'{"secagg_weights": "hidden", "price": {"per_thousand_samples": 1, "max_samples": 10}, "budget": 100}'));
 
 -- Nobody has accepted yet: the mode is settled when training starts
 SELECT test.workload('early', 0, 0) AS early \gset

@@ -65,6 +65,7 @@ def test_the_printed_command_trains_the_remaining_rounds(
     ending = shell(f"fed session show {failed.id}").stderr
     found = re.search(r"To continue from version 3, the result of round 2:\n  (.*)", ending)
     assert failed.status == "failed" and found, ending
+    assert "does not protect" not in ending
 
     started = shell(found[1])
     assert started.returncode == 0, started.stderr

@@ -244,7 +244,6 @@ BEGIN
 	END IF;
 	PERFORM federated.check_distributed_start(config, (config -> 'min_participants')::bigint),
 			federated.check_distributed_start(config, cohort);
-	PERFORM federated.warn_of_secagg(config, invited.without, invited.samples);
 	RETURN config;
 END
 $$;

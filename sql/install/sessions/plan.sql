@@ -66,6 +66,11 @@ BEGIN
 	planned.owner_role := federated.caller_name();
 	planned.given := config;
 	planned.config := federated.complete_config(config, workload, total_rounds);
+	-- Not in complete_config(), which also runs when somebody reads the ending of a session.
+	IF federated.uses_secagg(planned.config) THEN
+		PERFORM federated.warn_of_secagg(planned.config, i.without, i.samples)
+		FROM federated.secagg_unnamed(workload.id) i;
+	END IF;
 	planned := federated.with_auto_settings(planned, workload);
 	planned.rules := federated.decision_rules(planned, workload);
 	planned.config := federated.with_goals(planned.config);
