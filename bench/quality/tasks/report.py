@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 from federated._comparison.training import numbered
+from federated._declaration import JSON, TEXT
 from federated._results.answer_scores import answer_measures, is_exact
 from federated._results.scoring.measures import LABELS, Figure, Measure, difference, share
 
@@ -43,16 +44,18 @@ class Report:
         arms = own and [arm for arm in borrowed if arm.file(folder).exists()] + own
         self.titles = {arm.name: arm.title for arm in arms}
         self.results = {arm.name: json.loads(arm.file(folder).read_text()) for arm in arms}
+        self.kind = TEXT if experiment == "notes" else JSON
         self.groups = numbered([row[task.group] for row in task.tests])
         self.expected = [row[task.declaration.target] for row in task.tests]
 
     def scores(self, answers: list[str]) -> dict[str, Measure]:
         cases = [(answer, [expected]) for answer, expected in zip(answers, self.expected, strict=True)]
-        return answer_measures(cases, self.groups)
+        return answer_measures(cases, self.groups, self.kind)
 
     def own_mixes(self, answers: list[str]) -> dict[str, Any]:
         """Weight the exact matches by each site's shares of the services."""
-        exact, services = np.array(list(map(is_exact, answers, self.expected))), [r["service"] for r in self.task.tests]
+        exact = np.array([is_exact(*pair, self.kind) for pair in zip(answers, self.expected, strict=True)])
+        services = [row["service"] for row in self.task.tests]
         mixes = {}
         for site in self.task.sites:
             weights = np.array([service_share(site, one) / services.count(one) for one in services])

@@ -9,7 +9,6 @@ import ssl
 import urllib.request
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
-from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -17,6 +16,7 @@ from typing import Any
 import psutil
 from federated._client.run import Run
 from federated._commands import run as fed
+from federated._declaration import OPTIONS
 from federated._serve import http, tokens
 from federated._serve.network import free_port
 from federated._study.consortium import Consortium
@@ -64,7 +64,8 @@ def has_passed(run: Run, number: int) -> bool:
 
 
 def join_unattended(stack: ExitStack, consortium: Consortium, task: Task, base: str) -> None:
-    consortium.server.create(WORKLOAD, "chat", base=base, group=task.group, **asdict(task.declaration))
+    options = {name: getattr(task.declaration, name) for name in (*OPTIONS, "max_length")}
+    consortium.server.create(WORKLOAD, "chat", base=base, group=task.group, **options)
     files = {site: [write_site(consortium.folder / f"{site}.csv", task, rows)] for site, rows in task.sites.items()}
     consortium.join(files, fed)
 

@@ -14,7 +14,7 @@ from .rule import Draw
 from .scalars import Scalar
 
 MAX_FIELDS = 40
-SHARES = "Share of each field's values that is learned:"
+SHARES = "Share of each field's values that is learned, as they are or as made-up ones:"
 LOST = f"{WARNING}redaction keeps most values of these fields out of the training:"
 RARE_KEYS = "other fields"
 
@@ -57,7 +57,10 @@ def rule_notes(is_label: bool, unit: str, codes: Collection[str]) -> Iterator[st
         yield "Rows are counted, because no column is known to identify persons. To name one, add --answer person=NAME."
     if codes:
         yield f"These frequent codes are learned as they are: {short_list(sorted(codes), limit=200)}."
-    yield "Contact details, account numbers, dates of birth, credentials and IDs that fed recognises are never learned."
+    yield (
+        "Contact details, account numbers, dates of birth, credentials and IDs are never learned as they are, if fed"
+        " recognises them."
+    )
     yield (
         f"{WARNING}redaction is no guarantee. Any other value that {MIN_SOURCES} {unit} have can reach other sites."
         " In a session with record-level privacy, noise replaces this rule."
