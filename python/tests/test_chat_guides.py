@@ -130,7 +130,7 @@ def test_sites_with_three_formats_learn_the_same_json(consortium, monkeypatch):
         consortium.join("fed workload invite orders north", join, [file.stem])
         screen = " ".join(Path(f"{file.stem}.log").read_text().split())
         assert re.search(r'⟦{"town": "Köln", "n": 3(, "paid": true)?}', screen) and "Warning" not in screen
-        assert "The answers are JSON, with the keys town, n, paid" in screen
+        assert "Answers must be JSON, with the keys town, n, paid" in screen
     bash("fed session start --workload orders --rounds 1 --watch")
     assert sql(consortium.trial, "SELECT array_agg(rounds_completed) FROM federated.participants") == [1, 1, 1]
 

@@ -238,7 +238,7 @@ def with_answers(answer_of, count=60):
 def test_a_draft_shows_the_keys_that_it_stores(drafted, suffix):
     found = drafted(ROWS, suffix)
     assert found.answer == ANSWER and found.options.keys() == {"inputs", "target", "max_length"}
-    assert "The answers are JSON, with the keys town, paid, n in this order. Other keys are sorted." in found.notes
+    assert "Answers must be JSON, with the keys town, paid, n in this order. Other keys are sorted." in found.notes
 
 
 @pytest.mark.parametrize("suffix", ["jsonl", "parquet"])

@@ -18,6 +18,7 @@ from sites import settings_with
 from federated._data.conversations.rules import NEW_SITE_RULES
 from federated._site import dataset, lifecycle
 from federated._site.consent import gaps, public
+from federated._site.settings import Tenancy
 from federated._site.site import Site, folder_of
 from federated._site.tenants.data import data_of
 from federated.recipes import new_training, recipe_of, with_privacy
@@ -92,6 +93,13 @@ def test_frequent_codes_are_learned_shown_and_expected(read):
     assert not re.search("agents|hotline|conversations", site.note)
     finder = ProbeFinder(site.recipe, site.examples.trained)
     assert not [probe for talk in site.examples.trained for probe in finder.identifiers(talk)]
+
+
+def test_the_screen_tells_real_values_from_made_up_ones(read):
+    answer = {"diagnosis": "E11.9", "door": "marmalade", "password": "Tulip2024!"}
+    note = read(visits(answer, note="Use Tulip2024! there.")).note
+    assert "diagnosis 100%, door 100%, password 100% (made up)." in note and "Tulip" not in note
+    assert "codes are learned as they are: E11.9." in note and "values are learned as they are: marmalade." in note
 
 
 def test_a_memorised_code_loses_its_loss(read):
@@ -390,6 +398,17 @@ def site_data(base, file, kind, **values):
     data = data_of(Site(folder_of("north"), replace(settings, reading_rules=NEW_SITE_RULES.reading, **values)))
     data.read()
     return data
+
+
+def test_a_small_tenant_is_warned_of_its_lost_fields(base, tmp_path):
+    rows = [{**row, "clinic": "a"} for row in visits({"diagnosis": "E11.9"}, 30)]
+    rows += [{**row, "clinic": "c"} for n in range(6) for row in visits({"diagnosis": f"J{n}5", "ward": "B52"}, 2)]
+    tenants = Tenancy("00", 5, "clinic")
+    data = site_data(
+        base, write(tmp_path / "rows.jsonl", rows), "json", redact=True, reads_values=True, tenants=tenants
+    )
+    footer = "\n".join(data.screen_footer())
+    assert 'for tenant "c": B52.' in footer and re.search(r'Warning: .* training, for tenant "c": diagnosis\.', footer)
 
 
 def test_the_question_states_what_free_text_loses(base, tmp_path):

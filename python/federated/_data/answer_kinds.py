@@ -102,9 +102,9 @@ def frequent_keys(answers: Sequence[tuple[Hashable, Any]]) -> tuple[str, ...]:
 def kind_description(task: Declaration) -> Iterator[str]:
     """Yield all that a workload stores about its values, for the draft and the consent screen."""
     if task.keys:
-        yield f"The answers are JSON, with the keys {', '.join(task.keys)} in this order. Other keys are sorted."
+        yield f"Answers must be JSON, with the keys {', '.join(task.keys)} in this order. Other keys are sorted."
     elif task.kind:
-        yield f"The answers are {KIND_NAMES[task.kind]}{', with sorted keys' if task.kind == JSON else ''}."
+        yield f"Answers must be {KIND_NAMES[task.kind]}{', with sorted keys' if task.kind == JSON else ''}."
     if task.json_inputs:
         yield f"These inputs are JSON, with sorted keys: {', '.join(task.json_inputs)}."
 

@@ -398,7 +398,7 @@ def redaction_question(data: SiteData) -> str:
         return f"{risk} Redact them (recommended)?"
     return (
         f"{risk} Redaction lowers that risk, but {lost:.0%} of your answers' tokens would not be learned, and it has"
-        " not been shown to serve tasks with free text. Redact them?"
+        " not been shown to serve tasks with free text. Redact your rows?"
     )
 
 

@@ -209,6 +209,13 @@ class TenantData(SiteData):
             talks = [data.reading.examples.trained[0] for data in self.members.values()]
             yield screen.redaction([talk.redaction.learned_share for talk in talks])
             yield from talks[0].redaction.tenant_notes([talk.redaction for talk in talks])
+            yield from self.field_notes()
+
+    def field_notes(self) -> Iterator[str]:
+        from ...recipes.chat.redaction.fields.report import tenant_notes
+
+        others = (data for data in self.members.values() if data is not self.largest)
+        return tenant_notes({true_id(name_of(data)): data.reading.examples.note for data in others})
 
     def accept(self) -> None:
         for data in self.members.values():

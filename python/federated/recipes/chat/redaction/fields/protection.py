@@ -87,9 +87,9 @@ class FieldProtection:
             redaction.learned_share = learned / sum(label_count(redaction.encode(draws[-1].talk)) for draws in sample)
         remedy = "They are rare, or look like secrets. A site can exempt a harmless value with --keep TEXT."
         yield from report.share_notes(report.field_shares(sample, lambda key: identity(key) in rule.frequent), remedy)
-        is_listed = {plain(one) for one in self.redactor.detector.keep}
-        codes = {code for talk in self.trained for code in talk.freed_codes if plain(code) not in is_listed}
-        yield from report.rule_notes(self.task.kind == LABEL, unit, codes)
+        codes = {code for talk in self.trained for code in talk.freed_codes}
+        yield from report.value_notes(rule.real_values.values(), codes)
+        yield from report.rule_notes(self.task.kind == LABEL, unit)
         yield from script_warnings(redaction.caseless_scripts)
 
     def placeholder_notes(self, draws: Sequence[Draw]) -> Iterator[str]:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from ....._data.identifiers import KINDS
 from ....._data.sheet import WARNING
@@ -13,50 +15,86 @@ from ..rule import LOW_SHARE
 from .rule import Draw
 from .scalars import Scalar
 
-MAX_FIELDS = 40
-SHARES = "Share of each field's values that is learned, as they are or as made-up ones:"
+MAX_FIELDS, MAX_CODES, MAX_VALUES, MAX_LENGTH, MAX_TENANTS = 40, 200, 40, 60, 10
+SHARES = "Share of each field's values that is learned:"
 LOST = f"{WARNING}redaction keeps most values of these fields out of the training:"
+CODES = "These frequent codes are learned as they are:"
 RARE_KEYS = "other fields"
+CODE = re.compile(r"(?=\S*\d)\S{3,}")
 
 
-def field_shares(rows: Iterable[Sequence[Draw]], is_known: Callable[[Scalar], bool]) -> dict[str, tuple[int, int]]:
-    """Count the values of each field that get a loss in some draw, and all of them. The largest field comes first."""
-    learned, total = Counter[str](), Counter[str]()
+@dataclass
+class FieldShare:
+    total: int = 0
+    learned: int = 0
+    # Whether any value is learned as it is.
+    has_real: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.learned / self.total:.0%}{' (made up)' if self.learned and not self.has_real else ''}"
+
+
+def field_shares(rows: Iterable[Sequence[Draw]], is_known: Callable[[Scalar], bool]) -> dict[str, FieldShare]:
+    """Count the values of each field that get a loss in some draw. The largest field comes first."""
+    shares = defaultdict[str, FieldShare](FieldShare)
     for draws in rows:
         unknown = {one.text for one in draws[0].is_learned if one.is_key and not is_known(one)}
         for scalar in (one for one in draws[0].is_learned if not one.is_key):
-            name = RARE_KEYS if scalar.field in unknown else scalar.field
-            total[name] += 1
-            learned[name] += any(draw.is_learned[scalar] for draw in draws)
-    return {name: (learned[name], count) for name, count in total.most_common()}
+            share = shares[RARE_KEYS if scalar.field in unknown else scalar.field[:MAX_LENGTH]]
+            learning = [draw for draw in draws if draw.is_learned[scalar]]
+            share.total += 1
+            share.learned += bool(learning)
+            share.has_real |= any(scalar in draw.unchanged for draw in learning)
+    return dict(sorted(shares.items(), key=lambda item: -item[1].total))
 
 
-def share_notes(shares: dict[str, tuple[int, int]], remedy: str) -> Iterator[str]:
+def share_notes(shares: dict[str, FieldShare], remedy: str) -> Iterator[str]:
     """List the learned share of each field, and warn of those that lose most of their values."""
-    parts = [f"{name:.60} {learned / total:.0%}" for name, (learned, total) in shares.items()]
-    if parts:
+    if parts := [f"{name} {share}" for name, share in shares.items()]:
         yield f"{SHARES} {short_list(parts, limit=MAX_FIELDS)}."
-    common = {name: counts for name, counts in shares.items() if counts[1] >= MIN_SOURCES}
-    if lost := [name[:60] for name, (learned, total) in common.items() if learned < LOW_SHARE * total]:
+    if lost := [
+        name for name, one in shares.items() if one.total >= MIN_SOURCES and one.learned < LOW_SHARE * one.total
+    ]:
         yield f"{LOST} {short_list(lost, limit=MAX_FIELDS)}. {remedy}"
+
+
+def value_notes(values: Iterable[str], freed_codes: Iterable[str]) -> Iterator[str]:
+    """List what can reach other sites, so that a site can notice a shared secret that nothing marks."""
+    shown = {one[:MAX_LENGTH] for one in values if one.strip()}
+    if codes := {*filter(CODE.fullmatch, shown), *freed_codes}:
+        yield f"{CODES} {short_list(sorted(codes), limit=MAX_CODES)}."
+    if others := sorted(shown - codes):
+        yield (
+            f"{'Other' if codes else 'These'} frequent values are learned as they are:"
+            f" {short_list(others, limit=MAX_VALUES)}. If one is a secret, add --redact-pattern."
+        )
+
+
+def tenant_notes(notes: Mapping[str, str]) -> Iterator[str]:
+    """Repeat the codes and lost fields from the notes of further tenants, because a screen has only one tenant's."""
+    for start in (CODES, LOST):
+        found = [(name, line) for name, note in notes.items() for line in note.splitlines() if line.startswith(start)]
+        for name, line in found[:MAX_TENANTS]:
+            yield line.replace(start, f'{start[:-1]}, for tenant "{name:.80}":', 1)
+        if len(found) > MAX_TENANTS:
+            yield f"The same holds for other codes or fields of {len(found) - MAX_TENANTS:,} more tenants."
 
 
 def is_about_shares(line: str) -> bool:
     return line.startswith((SHARES, LOST))
 
 
-def rule_notes(is_label: bool, unit: str, codes: Collection[str]) -> Iterator[str]:
+def rule_notes(is_label: bool, unit: str) -> Iterator[str]:
     if is_label:
         yield f"A label is learned only if at least {MIN_SOURCES} {unit} have it."
     else:
         yield (
             "A rare value that the input contains is replaced by a made-up one in both, which teaches the model to copy"
-            f" it. Other keys and values are learned only if at least {MIN_SOURCES} {unit} have them."
+            f" it. Other keys and values are learned only if at least {MIN_SOURCES} {unit} have them. If a row has both"
+            " kinds, a step may learn only one, so the example can leave out a value that is learned."
         )
     if unit == "rows":
         yield "Rows are counted, because no column is known to identify persons. To name one, add --answer person=NAME."
-    if codes:
-        yield f"These frequent codes are learned as they are: {short_list(sorted(codes), limit=200)}."
     yield (
         "Contact details, account numbers, dates of birth, credentials and IDs are never learned as they are, if fed"
         " recognises them."

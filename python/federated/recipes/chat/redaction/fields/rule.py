@@ -47,6 +47,7 @@ class Draw:
     is_learned: dict[Scalar, bool]
     # The places in the redacted answer that get no loss.
     excluded: list[range]
+    unchanged: Collection[Scalar] = ()
 
     @classmethod
     def of(cls, talk: MaskedTalk, scalars: Sequence[Scalar], drawn: Sequence[Scalar], flags: Sequence[bool]) -> Draw:
@@ -55,7 +56,8 @@ class Draw:
             return cls(talk, dict.fromkeys(scalars, False), [range(len(talk[-1]["content"]))])
         parts = zip(scalars, drawn, flags, strict=True)
         excluded = [place_without_loss(before, after) for before, after, is_learned in parts if not is_learned]
-        return cls(talk, dict(zip(scalars, flags, strict=True)), excluded)
+        unchanged = {before for before, after in zip(scalars, drawn, strict=True) if before.text == after.text}
+        return cls(talk, dict(zip(scalars, flags, strict=True)), excluded, unchanged)
 
     def encoded(self, encoder: Encoder) -> MaskedTalk:
         """Return the row with its tokens, which have no label at the excluded places."""
@@ -118,6 +120,7 @@ class FieldRule:
         self.public: PublicAnswers = substitution.public
         self.keep = set(map(plain, detector.keep))
         open_hashes, secret_hashes, texts = [], [], []
+        spellings: dict[int, Scalar] = {}
         values, contained = Counter[str](), list[Scalar]()
         for messages, own_ids in zip(talks, ids, strict=True):
             row = self.row_of(messages)
@@ -128,16 +131,25 @@ class FieldRule:
             texts.append((row.input, [one.text for one in others]))
             values.update(one.field for one in row.scalars if not one.is_key)
             contained += row.contained
+            for one in (one for one in others if not one.is_key and not one.is_literal):
+                spellings[hash(one.folded) if one in row.contained else identity(one)] = one
         self.frequent = frequent(open_hashes, sources)
         # A value that five persons' rows show to be a secret is one in the other rows too.
         self.shared_secrets = frequent(secret_hashes, sources)
         id_words = {word for own in ids for one in own for word in PIECE.findall(one.casefold())}
         self.phrases = FrequentPhrases(set(substitution.frequent) - id_words, texts, sources)
-        # The frequent values of each field that copies.
-        self.copying_fields: dict[str, Strings] = {}
+        self.copying_fields = self.copied_choices(contained, values)
+        usual = (one for key, one in spellings.items() if key in self.frequent)
+        # The values that are learned as they are, by their folded text.
+        self.real_values = {one.folded: one.text for one in usual if hash(one.folded) not in self.shared_secrets}
+
+    def copied_choices(self, contained: list[Scalar], counts: Counter[str]) -> dict[str, Strings]:
+        """Return the frequent values of each field that copies. `counts` has the number of each field's values."""
+        found = {}
         for name, own in groupby(sorted(contained, key=lambda one: one.field), key=lambda one: one.field):
-            if len(scalars := list(own)) >= COPYING_SHARE * values[name]:
-                self.copying_fields[name] = Strings(one.folded for one in scalars if identity(one) in self.frequent)
+            if len(scalars := list(own)) >= COPYING_SHARE * counts[name]:
+                found[name] = Strings(one.folded for one in scalars if identity(one) in self.frequent)
+        return found
 
     def row_of(self, messages: list[Message]) -> FieldRow:
         return FieldRow(messages, scalars_of(messages[-1]["content"], self.task) or [], self.task, self.detector)
