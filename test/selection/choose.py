@@ -21,7 +21,7 @@ from itertools import accumulate, zip_longest
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
-BUDGET = 5500  # recorded CPU seconds, which two cores must finish well within an hour
+BUDGET = 5700  # recorded CPU seconds, which two cores must finish well within an hour
 TURN = 250  # the seconds by which a commit advances the rotation, and which changes leave to it
 NEW_FILE, NEW_PART = 30, 300  # the seconds that are assumed until some are recorded
 TESTS_PER_SOURCE = 4
