@@ -28,7 +28,6 @@ TORCHRUN = [
 HELD = f"""
 import os, pathlib, runpy, time
 import torch, trl
-from support.waiting import has_ended, session_column, status_of
 from federated._island.conversation import Conversation
 
 class Held(trl.SFTTrainer):
