@@ -54,10 +54,11 @@ def save(path, expected, inputs=None):
 
 
 def answer_with(monkeypatch, answers):
-    def generate(self, rows, _):
-        return [Completion(answers[int(re.search(r"Q(\d+)", self.tokenizer.decode(ids))[1])]) for ids in rows]
+    def stub(self, prompts, *_, **__):
+        for key, ids in prompts.items():
+            yield key, Completion(answers[int(re.search(r"Q(\d+)", self.tokenizer.decode(ids))[1])])
 
-    monkeypatch.setattr(Answerer, "generate", generate)
+    monkeypatch.setattr(Answerer, "answers", stub)
 
 
 @pytest.fixture

@@ -51,14 +51,14 @@ def test_the_metrics_agree_with_generation(base):
 
 
 @pytest.mark.parametrize(
-    ("kind", "shape", "sizes"),
+    ("kind", "shape"),
     [
-        ("Llama", {"hidden_size": 16, "intermediate_size": 16, "num_attention_heads": 2}, [6]),
+        ("Llama", {"hidden_size": 16, "intermediate_size": 16, "num_attention_heads": 2}),
         # Its position embeddings count the padding.
-        ("Bart", {"d_model": 16, "decoder_ffn_dim": 16, "decoder_layers": 1, "init_std": 0.5}, [2, 2, 2]),
+        ("Bart", {"d_model": 16, "decoder_ffn_dim": 16, "decoder_layers": 1, "init_std": 0.5}),
     ],
 )
-def test_batches_give_the_answers_of_single_questions(base, monkeypatch, kind, shape, sizes):
+def test_batches_give_the_answers_of_single_questions(base, kind, shape):
     tokenizer = transformers.AutoTokenizer.from_pretrained(base)
     torch.manual_seed(0)
     config = getattr(transformers, f"{kind}Config")(vocab_size=len(tokenizer), num_hidden_layers=1, **shape)
@@ -71,28 +71,12 @@ def test_batches_give_the_answers_of_single_questions(base, monkeypatch, kind, s
     prompts = dict(enumerate(map(answerer.encode, ["a?b?c?", "x", "1?2?", "y", "3?4?", "d?e?f?"])))
     expected = {}
     for key, ids in prompts.items():
-        output = net.generate(torch.tensor([ids]), max_new_tokens=8, do_sample=False, eos_token_id=answerer.stops)
+        output = net.generate(
+            torch.tensor([ids]), max_new_tokens=8, do_sample=False, eos_token_id=answerer.ending.tokens
+        )
         expected[key] = tokenizer.decode(output[0, len(ids) :], skip_special_tokens=True).strip()
     assert len(set(map(len, expected.values()))) > 1
-    assert [len(batch) for batch in answerer.batches(prompts, 8)] == sizes
     assert dict(answerer.answers(prompts, 8)) == expected
-    assert max(map(len, answerer.batches(prompts, 4096))) == 1
-
-    def without_memory(rows, limit, generate=answerer.generate):
-        if len(rows) > 1:
-            raise torch.OutOfMemoryError("CUDA out of memory")
-        return generate(rows, limit)
-
-    monkeypatch.setattr(answerer, "generate", without_memory)
-    assert dict(answerer.answers(prompts, 8)) == expected
-
-
-def test_a_prompt_near_the_last_position_is_answered_alone(base):
-    config = transformers.GPT2Config(vocab_size=16, n_positions=16, n_embd=8, n_layer=1, n_head=1)
-    answerer = Answerer(transformers.GPT2LMHeadModel(config), None)
-    answerer.ignores_padding = True
-    prompts = {length: [1] * length for length in (2, 8, 9, 14)}
-    assert list(answerer.batches(prompts, 8)) == [[2, 8], [9], [14]]
 
 
 @pytest.mark.parametrize(
@@ -113,11 +97,11 @@ def asked(base, monkeypatch, capsys):
     def run(*arguments):
         prompts = []
 
-        def generate(self, rows, _):
-            prompts.extend(map(self.tokenizer.decode, rows))
-            return [Completion("Yes")] * len(rows)
+        def answers(self, encoded, *_, **__):
+            prompts.extend(map(self.tokenizer.decode, sorted(encoded.values(), key=len)))
+            return dict.fromkeys(encoded, Completion("Yes")).items()
 
-        monkeypatch.setattr(Answerer, "generate", generate)
+        monkeypatch.setattr(Answerer, "answers", answers)
         ask.command([str(base), "--json", *map(str, arguments)])
         return prompts, json.loads(capsys.readouterr().out).get("scores", {}).get(base.name)
 

@@ -182,9 +182,18 @@ def test_recording_repeats_and_extends_but_never_replaces(ask, publish, server):
     assert ask(version, PATIENTS[:50], "--record") and stored(version)["creator_test_rows"] == 50
 
 
+def answer_in_turn(monkeypatch, answers):
+    """Make each model give the next answer to all of its prompts."""
+
+    def stub(self, prompts, *_, **__):
+        return dict.fromkeys(prompts, Completion(next(answers))).items()
+
+    monkeypatch.setattr(Answerer, "answers", stub)
+
+
 def test_a_chat_model_is_compared_with_its_base_and_no_text_is_stored(ask, server, tmp_path, monkeypatch):
     version, answers = declared(server, tmp_path, "turns"), iter(['{"secret": 1}', "Sorry"])
-    monkeypatch.setattr(Answerer, "generate", lambda self, rows, _: [Completion(next(answers))] * len(rows))
+    answer_in_turn(monkeypatch, answers)
     # The first input has two references.
     expected = [json.dumps({"secret": value}) for value in (2, 1, 1, 1, 3)]
     result = ask(version, {"section_header": "A", "dialogue": list("aabcd"), "text": expected}, "--compare", "--record")
@@ -199,7 +208,7 @@ def test_generated_labels_are_recorded_with_accuracy_and_baseline(ask, server, t
     monkeypatch.setattr(
         Declaration, "parse", lambda *given, parse=Declaration.parse: replace(parse(*given), kind=LABEL)
     )
-    monkeypatch.setattr(Answerer, "generate", lambda self, rows, _: [Completion(next(answers))] * len(rows))
+    answer_in_turn(monkeypatch, answers)
     rows = {"section_header": "A", "dialogue": list("aaaab"), "text": ["urgent", *["not urgent"] * 4]}
     ask(version, rows, "--compare", "--record")
     kept = stored(version)

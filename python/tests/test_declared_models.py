@@ -55,8 +55,10 @@ def test_every_use_gives_a_row_the_same_tokens(server, cluster, tmp_path, monkey
         (talk,) = examples_with(recipe, tmp_path, "ALLERGY")
         prompts.append(list(next(iter(stretches(recipe.sequences(talk)[0])))[1]))
 
-    generate = Answerer.generate
-    monkeypatch.setattr(Answerer, "generate", lambda self, rows, _: prompts.extend(rows) or generate(self, rows, 1))
+    answers = Answerer.answers
+    monkeypatch.setattr(
+        Answerer, "answers", lambda self, rows, *_, **__: prompts.extend(rows.values()) or answers(self, rows, 1)
+    )
     merged, file = version.save(tmp_path / "merged", "merged"), write(tmp_path / "test.csv", ROWS[:1])
     # A site without a system message of its own does this to each model that it installs.
     write_system(merged, None)

@@ -9,6 +9,7 @@ import peft
 import pytest
 import torch
 import transformers
+from chat_bases import tokenizer_with
 from families import write_family
 from test_bases import CAUSAL, write_base
 from test_families import TALKS, TRIED
@@ -138,10 +139,9 @@ def test_a_model_that_stays_in_16_bits_reads_its_prompts_in_float32(monkeypatch)
         torch.testing.assert_close(net(ids).logits, expected, atol=0.005, rtol=0)
 
     monkeypatch.setattr(widening, "product", lambda rows, matrix: lengths.add(len(rows)) or product(rows, matrix))
-    for name in ("answers_in_float32", "has_native_bf16"):
-        monkeypatch.setattr(answers, name, lambda *_: False)
-    tokenizer = SimpleNamespace(chat_template=None, decode=lambda ids, **_: str(ids))
-    answers.Answerer(net, tokenizer).generate(ids.tolist(), 3)
+    monkeypatch.setattr(answers, "answers_in_float32", lambda _: False)
+    monkeypatch.setattr("federated._results.generation.running.has_native_bf16", lambda: False)
+    dict(answers.Answerer(net, tokenizer_with(None)).answers(dict(enumerate(ids.tolist())), 3))
     assert lengths == {20} and net.dtype == torch.bfloat16
 
 
@@ -196,7 +196,7 @@ def test_fed_ask_keeps_a_version_in_4_bits_and_explains_a_lack_of_memory(
     version = server.publish("in 4 bits", net := randomised(recipe.build()).eval())
     ids, logits = torch.tensor([[1, 2, 3]]), []
     monkeypatch.setattr(
-        answers.Answerer, "complete", lambda one, *_: logits.append(one.net(ids).logits) or [answers.Completion()]
+        answers.Answerer, "answers", lambda one, *_: logits.append(one.net(ids).logits) or [(0, answers.Completion())]
     )
     assert fed(["ask", "in 4 bits", "today?", "--compare", "--dsn", cluster.dsn("alice")]) == 0
     torch.testing.assert_close(logits[0], net(ids).logits)

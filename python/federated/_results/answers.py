@@ -3,29 +3,35 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import nullcontext
+from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
 
 from .._bases import device
 from .._bases.chat_template import ANSWER, EXCHANGE, render, stop_ids
-from .._bases.loading import answers_in_float32, has_native_bf16
-from .._bases.memory import is_out_of_memory
+from .._bases.loading import answers_in_float32
 from .._progress import progress
 from ..errors import FederatedError
+from .generation.drafts import AnswerDraft, Ending
 from .ollama import stop_text
 
-# The limits of a batch. Its tokens include the padding and the longest possible answers.
-BATCH_ROWS, BATCH_TOKENS = 16, 4096
-# Padding may change a logit by this share of the largest one, in float32 and in 16 bits. More is not rounding.
-ROUNDING = {4: 1e-4, 2: 0.05}
+# The text with which a model shows whether batching changes its logits.
+SAMPLE = "Is it here?"
 
 
 class Completion(str):
-    """Holds a generated text. If the model had not finished, `cut_after` is its number of tokens."""
+    """Holds a generated text.
+
+    Attributes:
+        cut_after: The number of its tokens if the model had not finished, at the limit or in a loop.
+        has_looped: Whether it was stopped because it repeats itself. It keeps the repetitions up to that point.
+        probability: The product of its tokens' probabilities, including the end token's, before any penalty. It is
+            0 for an unfinished text, which has no end token, and None for a classifier's label.
+    """
 
     cut_after: int | None = None
+    has_looped: bool = False
+    probability: float | None = None
 
 
 class Answerer:
@@ -46,18 +52,27 @@ class Answerer:
     def chats(self) -> bool:
         return bool(self.net.can_generate() and self.tokenizer.chat_template)
 
-    def answer(self, question: Any, max_new_tokens: int) -> Completion:
+    def answer(self, question: Any, max_new_tokens: int, stops_loops: bool = False) -> Completion:
         """Answer a text or, if the model chats, a list of messages."""
         with progress("answering"):
-            return dict(self.answers({0: self.encode(question)}, max_new_tokens))[0]
+            return dict(self.answers({0: self.encode(question)}, max_new_tokens, stops_loops))[0]
 
-    def answers(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[tuple[int, Completion]]:
-        """Yield each encoded prompt's key with its answer, the shortest prompts first."""
+    def answers(
+        self, prompts: Mapping[int, list[int]], max_new_tokens: int, stops_loops: bool = False
+    ) -> Iterator[tuple[int, Completion]]:
+        """Yield each encoded prompt's key with its answer as soon as that is finished, in any order.
+
+        Decoding is greedy, so that the output of two model versions can be compared.
+        """
         if not self.net.can_generate():
             yield from ((key, Completion(self.label(ids))) for key, ids in prompts.items())
             return
-        for batch in self.batches(prompts, max_new_tokens):
-            yield from zip(batch, self.complete([prompts[key] for key in batch], max_new_tokens), strict=True)
+        drafts = [
+            AnswerDraft(key, ids, int(min(max_new_tokens, self.context_length - len(ids))), self.ending, stops_loops)
+            for key, ids in prompts.items()
+        ]
+        for draft in self.batches.generate(drafts):
+            yield draft.key, self.completion(draft)
 
     @cached_property
     def context_length(self) -> float:
@@ -79,7 +94,9 @@ class Answerer:
 
     def label(self, ids: list[int]) -> str:
         with self.torch.no_grad():
-            return str(self.net.config.id2label[int(self.net(**self.padded([ids])).logits[0].argmax())])
+            inputs = self.torch.tensor([ids], device=self.device)
+            logits = self.net(input_ids=inputs, attention_mask=self.torch.ones_like(inputs)).logits
+        return str(self.net.config.id2label[int(logits[0].argmax())])
 
     def prompt(self, question: str | list[dict[str, Any]]) -> str:
         """Render a question as training does."""
@@ -93,96 +110,34 @@ class Answerer:
 
         return Encoder(self.tokenizer, keeps_reasoning=False)
 
-    def batches(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[list[int]]:
-        """Group the keys of prompts of similar length."""
-        batch: list[int] = []
-        for key in sorted(prompts, key=lambda key: len(prompts[key])):
-            length = len(prompts[key])
-            is_full = len(batch) == BATCH_ROWS or (len(batch) + 1) * (length + max_new_tokens) > BATCH_TOKENS
-            # A finished row advances until the whole batch ends, and learned position embeddings have a limit.
-            may_overrun = length + max_new_tokens > self.context_length
-            if batch and (is_full or may_overrun or (length != len(prompts[batch[0]]) and not self.ignores_padding)):
-                yield batch
-                batch = []
-            batch.append(key)
-        if batch:
-            yield batch
+    @cached_property
+    def batches(self) -> Any:
+        from .generation.padded import PaddedBatches
+
+        return PaddedBatches(self.net, self.tokenizer(SAMPLE)["input_ids"], self.context_length)
 
     @cached_property
-    def ignores_padding(self) -> bool:
-        """Try whether padding leaves the logits alone. Some recurrent layers and position embeddings see it."""
-        if self.net.config.is_encoder_decoder:
-            return False
-        ids = self.tokenizer("Is it here?")["input_ids"]
-        options = {"max_new_tokens": 1, "do_sample": False, "output_logits": True, "return_dict_in_generate": True}
-        alone, padded = (
-            self.net.generate(**self.padded(rows), **options).logits[0][0] for rows in ([ids], [ids, ids + ids])
-        )
-        return bool((alone - padded).abs().max() <= ROUNDING.get(self.net.dtype.itemsize, 0) * alone.abs().max())
-
-    def padded(self, rows: Sequence[list[int]]) -> dict[str, Any]:
-        """Pad each row on the left with its own first token, so that a repetition penalty sees no further token."""
-        width = max(map(len, rows))
-        ids = [row[:1] * (width - len(row)) + row for row in rows]
-        mask = [[0] * (width - len(row)) + [1] * len(row) for row in rows]
-        tensors = {"input_ids": ids, "attention_mask": mask}
-        return {name: self.torch.tensor(values, device=self.device) for name, values in tensors.items()}
-
-    def complete(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[Completion]:
-        """Answer a batch, or one prompt at a time if the batch does not fit in the device's memory."""
-        try:
-            return self.generate(rows, max_new_tokens)
-        except RuntimeError as error:
-            if len(rows) == 1 or not is_out_of_memory(error):
-                raise
-        return [self.generate([row], max_new_tokens)[0] for row in rows]
-
-    def precision(self) -> Any:
-        """Return the context in which to generate. Emulated 16-bit products read a prompt four times as slowly."""
-        from .._bases.widening import HALF_TYPES, WideProducts
-
-        is_emulated = self.device == "cpu" and self.net.dtype in HALF_TYPES and not has_native_bf16()
-        return WideProducts() if is_emulated else nullcontext()
-
-    def generate(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[Completion]:
-        """Generate text greedily, so that the output of two model versions can be compared."""
-        inputs = self.padded(rows)
-        options = {"eos_token_id": self.stops} if self.stops else {}
-        max_new_tokens = int(min(max_new_tokens, self.context_length - max(map(len, rows))))
-        with self.precision():
-            output = self.net.generate(**inputs, max_new_tokens=max_new_tokens, do_sample=False, **options)
-        # A decoder repeats the prompt. With an encoder, it begins with a start token.
-        start = 1 if self.net.config.is_encoder_decoder else inputs["input_ids"].shape[1]
-        return [self.decode(ids) for ids in output[:, start:].tolist()]
-
-    @cached_property
-    def stops(self) -> list[int]:
+    def ending(self) -> Ending:
         own = self.net.generation_config.eos_token_id
         if self.chats:
-            return stop_ids(self.tokenizer, own)
-        return [own] if isinstance(own, int) else list(own or ())
+            return Ending(self.tokenizer, stop_ids(self.tokenizer, own), stop_text(self.tokenizer))
+        return Ending(self.tokenizer, [own] if isinstance(own, int) else list(own or ()))
 
-    def decode(self, ids: list[int]) -> Completion:
-        text, has_ended = self.until_end(ids)
+    def completion(self, draft: AnswerDraft) -> Completion:
+        text = self.ending.text_before(draft.tokens)
         if self.keeps_space:
             before, after = self.template_space
             answer = Completion(text.removeprefix(before).removesuffix(after))
         else:
             answer = Completion(text.strip())
-        answer.cut_after = None if has_ended else len(ids)
+        answer.cut_after = None if draft.has_ended else len(draft.tokens)
+        answer.has_looped = draft.has_looped
+        answer.probability = math.exp(draft.log_probability) if draft.has_ended else 0.0
         return answer
-
-    def until_end(self, ids: list[int]) -> tuple[str, bool]:
-        """Return a text without its end and the batch's padding after it, and whether it has an end."""
-        length = next((at for at, token in enumerate(ids, 1) if token in self.stops), None)
-        text = str(self.tokenizer.decode(ids[:length], skip_special_tokens=True))
-        if self.chats and (end := stop_text(self.tokenizer)) and end in text:
-            return text.partition(end)[0], True
-        return text, length is not None
 
     @cached_property
     def template_space(self) -> tuple[str, str]:
         """The white space that the chat template puts before and after an answer."""
-        text, _ = self.until_end(self.encoder.continuation(self.encoder.completion(list(EXCHANGE))))
+        text = self.ending.text_before(self.encoder.continuation(self.encoder.completion(list(EXCHANGE))))
         before, _, after = text.partition(ANSWER)
         return before if before.isspace() else "", after if after.isspace() else ""

@@ -1,0 +1,1 @@
+"""Generates tokens greedily, and records how probable the model finds them."""

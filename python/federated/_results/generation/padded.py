@@ -1,0 +1,134 @@
+"""Generates in padded batches with transformers' generate(), which suits every model."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from ..._bases.memory import is_out_of_memory
+from .drafts import AnswerDraft
+from .running import BATCH_ROWS, BATCH_TOKENS, is_rounding, log_probabilities, running
+
+# A generation config can ask for these modes, in which a forward pass does not decide one token of each row.
+SEARCHES = ("beam_search", "beam_sample", "assisted_generation")
+
+
+def padded(rows: Sequence[list[int]], device: Any) -> dict[str, Tensor]:
+    """Pad each row on the left with its own first token, so that a repetition penalty sees no further token."""
+    width = max(map(len, rows))
+    ids = [row[:1] * (width - len(row)) + row for row in rows]
+    mask = [[0] * (width - len(row)) + [1] * len(row) for row in rows]
+    return {"input_ids": torch.tensor(ids, device=device), "attention_mask": torch.tensor(mask, device=device)}
+
+
+class Recorder:
+    """Appends each token to its draft. It is both a forward hook, which sees raw logits, and a stopping criterion."""
+
+    logits: Tensor
+
+    def __init__(self, drafts: Sequence[AnswerDraft]) -> None:
+        self.drafts = drafts
+
+    def keep_logits(self, module: Any, inputs: Any, output: Any) -> None:
+        self.logits = output.logits[:, -1].clone()
+
+    def __call__(self, ids: Tensor, scores: Any, **_: Any) -> Tensor:
+        tokens = ids[:, -1].tolist()
+        for draft, token, score in zip(self.drafts, tokens, log_probabilities(self.logits, tokens), strict=True):
+            draft.append(token, score)
+        return torch.tensor([draft.is_finished for draft in self.drafts], device=ids.device)
+
+
+class PaddedBatches:
+    """Answers prompts of similar length together. A batch lasts until its last row is finished."""
+
+    def __init__(self, net: Any, sample: list[int], context_length: float) -> None:
+        self.net, self.sample, self.context_length = net, sample, context_length
+
+    def generate(self, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
+        for batch in self.batches(drafts):
+            yield from self.complete(batch)
+
+    def batches(self, drafts: Sequence[AnswerDraft]) -> Iterator[list[AnswerDraft]]:
+        batch: list[AnswerDraft] = []
+        for draft in sorted(drafts, key=lambda draft: len(draft.prompt)):
+            if batch and not self.fits(draft, batch):
+                yield batch
+                batch = []
+            batch.append(draft)
+        if batch:
+            yield batch
+
+    def fits(self, draft: AnswerDraft, batch: Sequence[AnswerDraft]) -> bool:
+        """Tell whether a draft can join a batch of prompts that are no longer than its own."""
+        # A finished row advances until the whole batch ends, and learned position embeddings have a limit.
+        length = len(draft.prompt) + batch[0].max_new_tokens
+        if len(batch) == BATCH_ROWS or (len(batch) + 1) * length > BATCH_TOKENS or length > self.context_length:
+            return False
+        return len(draft.prompt) == len(batch[0].prompt) or self.ignores_padding
+
+    @cached_property
+    def ignores_padding(self) -> bool:
+        """Try whether padding leaves the logits alone. Some recurrent layers and position embeddings see it."""
+        if self.net.config.is_encoder_decoder:
+            return False
+        options = {"max_new_tokens": 1, "do_sample": False, "output_logits": True, "return_dict_in_generate": True}
+        with running(self.net):
+            alone, beside = (
+                self.net.generate(**padded(rows, self.net.device), **options).logits[0][0]
+                for rows in ([self.sample], [self.sample, self.sample * 2])
+            )
+        return is_rounding(alone, beside, self.net.dtype)
+
+    def complete(self, batch: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
+        """Answer a batch, or one prompt at a time if the batch does not fit in the device's memory."""
+        try:
+            finished = self.run([replace(draft) for draft in batch])
+        except RuntimeError as error:
+            if len(batch) == 1 or not is_out_of_memory(error):
+                raise
+        else:
+            yield from finished
+            return
+        for draft in batch:
+            yield from self.complete([draft])
+
+    def run(self, batch: list[AnswerDraft]) -> list[AnswerDraft]:
+        options: dict[str, Any] = padded([draft.prompt for draft in batch], self.net.device)
+        options |= {"max_new_tokens": batch[0].max_new_tokens, "do_sample": False}
+        if stops := batch[0].ending.tokens:
+            options["eos_token_id"] = stops
+        with running(self.net):
+            if self.net.generation_config.get_generation_mode() in SEARCHES:
+                "beam_search",
+                "beam_sample",
+                "assisted_generation",
+            ):
+                self.search(batch, options)
+            else:
+                recorder = Recorder(batch)
+                # An adapter's generate() bypasses its own forward().
+                model = self.net.get_base_model() if hasattr(self.net, "get_base_model") else self.net
+                with model.register_forward_hook(recorder.keep_logits):
+                    self.net.generate(**options, stopping_criteria=[recorder])
+        return batch
+
+    def search(self, batch: Sequence[AnswerDraft], options: dict[str, Any]) -> None:
+        """Score the answers afterwards, because a search that revises its tokens cannot be followed step by step."""
+        has_encoder = self.net.config.is_encoder_decoder
+        # A decoder repeats the prompt. With an encoder, it begins with a start token.
+        start = 1 if has_encoder else options["input_ids"].shape[1]
+        for draft, ids in zip(batch, self.net.generate(**options).tolist(), strict=True):
+            tokens = ids[start:]
+            if has_encoder:
+                inputs = {"input_ids": draft.prompt, "decoder_input_ids": ids[:-1]}
+            else:
+                inputs = {"input_ids": draft.prompt + tokens[:-1]}
+            output = self.net(**{name: torch.tensor([row], device=self.net.device) for name, row in inputs.items()})
+            for token, score in zip(tokens, log_probabilities(output.logits[0, -len(tokens) :], tokens), strict=True):
+                draft.append(token, score)
