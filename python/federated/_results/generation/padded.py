@@ -105,10 +105,6 @@ class PaddedBatches:
             options["eos_token_id"] = stops
         with running(self.net):
             if self.net.generation_config.get_generation_mode() in SEARCHES:
-                "beam_search",
-                "beam_sample",
-                "assisted_generation",
-            ):
                 self.search(batch, options)
             else:
                 recorder = Recorder(batch)
