@@ -360,7 +360,7 @@ def test_questions(
     table = tmp_path / "questions.csv"
     table.write_bytes('\ufeffquestion;topic\r\nFever;1\r\n\r\n"Cough; dry";2\r\nPain\r\n'.encode())
     monkeypatch.setattr("sys.stderr.isatty", lambda: True)
-    monkeypatch.setattr("federated._commands.ask.Answerer", OneAtATime)
+    monkeypatch.setattr("federated._results.chat_predictor.Answerer", OneAtATime)
     assert fed(["ask", workload, "--file", str(table), "--compare", "1", *where]) == 0
     assert "\rversion 2: 3 of 3 done\n" in capsys.readouterr().err
     lines = (tmp_path / "questions-answers.csv").read_text("utf-8-sig").splitlines()

@@ -20,7 +20,6 @@ from .._data.numbers import currency_of, is_number
 from .._data.reader import WORKBOOKS
 from .._data.values import cell_text
 from .._data.white_space import untrimmed
-from .._results.predictions import Prediction
 from .._training import TrainingSpec
 from ..errors import FederatedError, with_exit_code
 from .typed_answers import as_numbers, shown_text, write_typed
@@ -53,6 +52,13 @@ def standard_input() -> Iterator[Path]:
 def format_named_by(out: Path | None) -> str | None:
     """Return "jsonl" if the file's suffix asks for it."""
     return "jsonl" if out and out.suffix.lower() in (".jsonl", ".ndjson") else None
+
+
+def default_output(file: Path, form: str | None) -> Path:
+    """Return the path of the answers beside a file or folder."""
+    if file.is_dir():
+        return Path(os.path.relpath(f"{os.path.abspath(file)}-answers.{form or 'csv'}"))
+    return file.with_name(f"{file.stem}-answers.{form or 'csv'}")
 
 
 def wants_tabs(out: Path, form: str | None) -> bool:
@@ -133,38 +139,6 @@ def json_line(record: Mapping[str, Any]) -> str:
     # JSON has neither NaN nor infinity.
     strict = json.loads(json.dumps(record, default=str), parse_constant=lambda _: None)
     return json.dumps(strict, ensure_ascii=False) + "\n"
-
-
-def fixed_columns(class_names: Sequence[str], predictions: Mapping[int, Prediction]) -> Columns:
-    """Return columns that depend neither on the version nor on the rows."""
-    rows = predictions.items()
-    columns: Columns = {"prediction": {line: one.value for line, one in rows}}
-    if class_names:
-        columns["probability"] = {
-            line: one.probabilities.get(one.text) for line, one in rows if not isinstance(one.value, list)
-        }
-    columns |= {f"p({name})": {line: one.probabilities.get(name) for line, one in rows} for name in class_names}
-    return columns | {"note": {line: one.note or None for line, one in rows}}
-
-
-def prediction_columns(sheet: Sheet, recipe: Any, results: dict[str, dict[int, Prediction]]) -> Columns:
-    """Return the answers of all models, then their probabilities, then the notes if there are any."""
-    columns = {
-        f"{recipe.target} ({name})": {line: one.text for line, one in result.items()}
-        for name, result in results.items()
-    }
-    columns.update(probability_columns(sheet, results))
-    notes = {line: one.note for line, one in next(iter(results.values())).items() if one.value is not None and one.note}
-    return {**columns, "note": notes} if notes else columns
-
-
-def probability_columns(sheet: Sheet, results: dict[str, dict[int, Prediction]]) -> Columns:
-    columns: Columns = {}
-    for name, result in results.items():
-        for line, prediction in result.items():
-            for label, probability in prediction.probabilities.items():
-                columns.setdefault(f"p({label}) ({name})", {})[line] = cell_for(sheet, round(probability, 4))
-    return columns
 
 
 def as_text(cell: str) -> str:

@@ -7,11 +7,15 @@ from pathlib import Path
 
 from .._bases.loading import DEVICES
 from .._results.predictions import ALLOWANCES
+from .._results.predictor import RECIPE
 from .._results.prompts import MAX_NEW_TOKENS
 from .._results.scoring.scorecard import BASE
+from .._text import warn
+from ..errors import FederatedError
 from .answer_files import STREAM, format_named_by, refuse_other_format
+from .ask_models import Models
 from .connection import add_answers, add_maps, parser
-from .options import Parser, given_options
+from .options import Parser, given_options, warn_ignored
 
 
 def ask_parser() -> Parser:
@@ -120,3 +124,36 @@ def parse_arguments(arguments: list[str]) -> argparse.Namespace:
             " file"
         )
     return args
+
+
+def check_options(args: argparse.Namespace, models: Models, has_file: bool) -> None:
+    """Refuse the options that do not fit the model's recipe, and warn about those without an effect."""
+    spec, folder = models.spec, models.folder
+    recipe, is_table = spec.descriptor, spec.descriptor.is_tabular
+    if not has_file:
+        unused = () if args.coefficients else ("--out", "--format")
+        warn_ignored(args, "without --file", *unused, "--answer", "--allow")
+    elif not is_table:
+        warn_ignored(args, "on a model that does not read columns", "--allow")
+    if folder is not None and (folder / RECIPE).exists() and not (recipe.has_predictor or spec.declaration):
+        raise FederatedError(
+            f'"{folder / RECIPE}" does not describe a table, text or image model; copy the folder again'
+        )
+    if not is_table and (args.coefficients or (args.map and (recipe.has_predictor or not has_file))):
+        raise FederatedError('--coefficients and --map need a workload that uses the "table" recipe')
+    if not recipe.has_predictor:
+        if args.threshold is not None:
+            raise FederatedError('--threshold needs a workload that uses the "table", "text" or "image" recipe')
+        if args.system is not None and spec.declaration and spec.declaration.system:
+            warn("--system replaces the declared system message, so the model is not asked as it was trained")
+        return
+    if args.system is not None:
+        raise FederatedError("--system needs a chat model")
+    reason = f'on a model of the recipe "{spec.recipe}"'
+    warn_ignored(args, reason, "--max-new-tokens")
+    if is_table:
+        warn_ignored(args, reason, "--device")
+    if "base" not in models.training and not folder:
+        warn_ignored(args, reason, "--base")
+    if is_table and args.question is not None:
+        raise FederatedError(f'"{args.workload}" is a table model and cannot answer a question; pass rows with --file')

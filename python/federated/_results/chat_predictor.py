@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+import sys
 import warnings
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from os.path import exists
 from pathlib import Path
 from typing import Any
 
 from .._bases.contents import json_object
-from .._data.sheet import WARNING, Question
+from .._data.conversations.prompts import Prompt
+from .._data.file_sheet import FileSheet
+from .._data.sheet import WARNING, Question, Sheet, text_of_cell
+from .._data.summary import by_cause
 from .._models.model import is_a
 from .._tables import Table
 from .._training import TrainingSpec
 from ..errors import FederatedError
 from .answers import Answerer, Completion
-from .predictions import sheet_of_records
-from .prompts import PromptReader
+from .predict_options import PredictOptions
+from .predictions import Prediction, sheet_of_records
+from .prompts import PromptReader, with_system
 from .unmerged import UNMERGED
 
 
@@ -73,6 +79,11 @@ def answer_all(
     return result
 
 
+def show_progress(name: str, done: int, total: int) -> None:
+    if sys.stderr.isatty():
+        print(f"\r{name}: {done} of {total} done", end="\n" if done == total else "", file=sys.stderr)
+
+
 class ChatPredictor:
     """Generates answers as `fed ask` does. `load()` returns one for a chat model.
 
@@ -83,9 +94,12 @@ class ChatPredictor:
         class_names: An empty list, as for every model that is no classifier.
     """
 
-    def __init__(self, training: Mapping[str, Any], net: Any, tokenizer: Any) -> None:
+    def __init__(
+        self, training: Mapping[str, Any], net: Any, tokenizer: Any, reader: PromptReader | None = None
+    ) -> None:
         task = TrainingSpec.parse(training).declaration
-        self._answerer, self._reader = Answerer(net, tokenizer, keeps_space=task is not None), PromptReader(task)
+        self._answerer = Answerer(net, tokenizer, keeps_space=task is not None)
+        self._reader = reader or PromptReader(task)
         self.net, self.tokenizer = self._answerer.net, tokenizer
         # Each result has a "note" of its own.
         self.target = task.target if task and task.target != "note" else "answer"
@@ -137,3 +151,45 @@ class ChatPredictor:
         if not self._answerer.chats:
             raise FederatedError("the model has no chat template, so it takes only a list of texts")
         return {line: prompt.messages for line, prompt in prompts.items()}, reasons
+
+    def _limit(self, options: PredictOptions) -> int:
+        return self._reader.max_new_tokens if options.max_new_tokens is None else options.max_new_tokens
+
+    def _predict_question(self, text: str, options: PredictOptions) -> Prediction:
+        answer = self._answerer.answer(with_system(self._reader.question(text), options.system), self._limit(options))
+        return Prediction(str(answer), str(answer), note=cut_note(answer) if answer.cut_after else "")
+
+    def _read_file(self, path: Path, options: PredictOptions) -> Sheet:
+        return self._reader.read(path, options.answers)
+
+    def _prompts(self, sheet: Sheet, options: PredictOptions) -> tuple[dict[int, Prompt], dict[int, str]]:
+        """Return each line's prompt with its expected answer, and the reason for each line without one."""
+        if self._answerer.chats or isinstance(sheet, FileSheet):
+            prompts, reasons = self._reader.prompts(sheet)
+            # The prompts are built anew for each model.
+            sheet.notes[:] = dict.fromkeys(sheet.notes)
+            return prompts, reasons
+        view, column = options.find_texts(sheet, asks=False)
+        view.refuse_unused_answers()
+        texts: dict[int, Any] = {line: text_of_cell(row.get(column)) for line, row in sheet.rows}
+        return {line: Prompt(text, None) for line, text in texts.items()}, {
+            row.line: why for row, why in sheet.rejected
+        }
+
+    def _predict_file(self, sheet: Sheet, options: PredictOptions, name: str) -> dict[int, Prediction]:
+        """Answer a file that this or another version has read, and show the progress under `name`."""
+        prompts, reasons = self._prompts(sheet, options)
+        questions = {line: with_system(prompt.messages, options.system) for line, prompt in prompts.items()}
+        result = answer_all(self._answerer, questions, self._limit(options), partial(show_progress, name))
+        sheet.notes += [f"{name}: {problem}" for problem in result.summary("--max-new-tokens")]
+        if not self._reader.task:
+            # A file for spreadsheets has no column for these notes.
+            sheet.notes += [f"{name}: {cause}" for cause in by_cause(result.cut.items())]
+        predictions = {line: Prediction(None, why, note=why) for line, why in (reasons | result.refused).items()}
+        for line, text in result.texts.items():
+            predictions[line] = Prediction(text, text, note=result.cut.get(line, ""))
+        return dict(sorted(predictions.items()))
+
+    def _unload(self) -> None:
+        """Free the model's memory. The predictor cannot answer afterwards."""
+        del self.net, self._answerer

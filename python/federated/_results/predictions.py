@@ -20,6 +20,7 @@ from .._models.model import is_a
 from .._tables import Table
 from ..errors import FederatedError
 from ..recipes import recipe_of
+from .predict_options import PredictOptions
 
 # The faults of a whole table that a caller can allow.
 ALLOWANCES = ("absent-columns", "wrong-units")
@@ -126,6 +127,15 @@ class BasePredictor(ABC):
 
     def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         return read(path, self._schema.columns, answers)
+
+    def _read_file(self, path: Path, options: PredictOptions) -> Sheet:
+        sheet = self._read(path, options.answers)
+        sheet.allowed = options.allow
+        return sheet
+
+    def _predict_file(self, sheet: Sheet, options: PredictOptions, name: str) -> dict[int, Prediction]:
+        """Answer a file that this or another version has read. A slow model shows its progress under `name`."""
+        return self._predictions(sheet, options.threshold)
 
     def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
         """Return, by line, the cells with which each row of the result begins."""

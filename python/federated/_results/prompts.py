@@ -24,6 +24,17 @@ from ..errors import FederatedError
 MAX_NEW_TOKENS = 200
 
 
+def with_system(question: Any, system: str | None) -> Any:
+    """Replace the system messages of a text or a conversation. An empty text removes them, and None keeps them."""
+    if system is None:
+        return question
+    messages = [{"role": "user", "content": question}] if isinstance(question, str) else question
+    result: list[dict[str, Any]] = [{"role": "system", "content": system}] if system else []
+    result += [part for part in messages if part["role"] not in ("system", "developer")]
+    result[0] = {**result[0], "tools": messages[0].get("tools")}
+    return result
+
+
 @dataclass(frozen=True)
 class PromptReader:
     task: Declaration | None = None
@@ -77,6 +88,8 @@ class PromptReader:
         if self.task:
             prompts, reasons = declared_prompts(view, self.task, needs_target=False)
         else:
+            # Columns that have been found once are not guessed again, so each reading needs its own record of them.
+            view = replace(view, found=dict(sheet.found), layout=dict(sheet.layout))
             prompts, reasons = prompts_of(view, self.tidies)
         view.refuse_unused_answers(sheet.answers)
         return prompts, rejected | reasons

@@ -11,11 +11,12 @@ from safetensors import SafetensorError
 from .._data import Sheet
 from .._data.documents.extractor import Extractor
 from .._data.file_sheet import FileSheet
-from .._data.questions import question_column
+from .._data.questions import TITLES, question_column
 from .._data.text_files import document_text, texts_to_classify
 from .._models import adapt
 from ..errors import FederatedError
 from ..recipes import recipe_of
+from .predict_options import PredictOptions
 from .predictions import ClassifierPredictor, Prediction
 
 BATCH_SIZE = 32
@@ -26,6 +27,12 @@ class BaseTextPredictor(ClassifierPredictor):
 
     def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         return texts_to_classify(path, self._recipe.columns, answers)
+
+    def _read_file(self, path: Path, options: PredictOptions) -> Sheet:
+        sheet = texts_to_classify(path, TITLES, options.answers)
+        if isinstance(sheet, FileSheet):
+            return sheet
+        return options.find_texts(sheet, asks=self._recipe._spec.descriptor.has_head)[0]
 
     def _records(self, rows: Any) -> list[Any]:
         """Convert the rows to records, also accepting plain strings, and documents as `Path` objects."""

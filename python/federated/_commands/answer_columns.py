@@ -1,0 +1,71 @@
+"""Chooses the columns that fed ask adds to a file. Programs rely on their names and their order."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from .._data import Sheet
+from .._results.answered_file import AnsweredFile
+from .._results.chat_predictor import ChatPredictor
+from .._results.predictions import Prediction
+from .._results.scoring.scorecard import ByModel
+from .._results.table_predictor import Predictor
+from .._training import descriptor_of
+from .answer_files import Columns, cell_for
+
+
+def columns_of(file: AnsweredFile, has_fixed_names: bool) -> Columns:
+    """Return the added columns: for a program with fixed names, and otherwise with the name of each model."""
+    predictor, models = file.predictor, file.predictions
+    if has_fixed_names:
+        return fixed_columns(predictor.class_names, file.first)
+    if isinstance(predictor, Predictor):
+        return table_columns(file, predictor.target)
+    if isinstance(predictor, ChatPredictor):
+        return task_columns(models) if predictor._reader.task else text_columns(models)
+    # Revision 1 of the recipe "text" has the labels alone.
+    probabilities = class_columns(file.sheet, models) if descriptor_of(predictor._training).has_head else {}
+    return probabilities | text_columns(models)
+
+
+def fixed_columns(class_names: Sequence[str], predictions: Mapping[int, Prediction]) -> Columns:
+    """Return columns that depend neither on the version nor on the rows."""
+    rows = predictions.items()
+    columns: Columns = {"prediction": {line: one.value for line, one in rows}}
+    if class_names:
+        columns["probability"] = {
+            line: one.probabilities.get(one.text) for line, one in rows if not isinstance(one.value, list)
+        }
+    columns |= {f"p({name})": {line: one.probabilities.get(name) for line, one in rows} for name in class_names}
+    return columns | {"note": {line: one.note or None for line, one in rows}}
+
+
+def text_columns(models: ByModel) -> Columns:
+    """Return each model's answers, with the reason in place of a missing one."""
+    return {name: {line: one.text for line, one in own.items()} for name, own in models.items()}
+
+
+def task_columns(models: ByModel) -> Columns:
+    """Return each model's answers to a declared task, and then the notes of the models that have any."""
+    columns: Columns = {name: {line: one.value for line, one in own.items()} for name, own in models.items()}
+    for name, own in models.items():
+        if notes := {line: one.note for line, one in own.items() if one.note}:
+            columns[f"note on {name}"] = notes
+    return columns
+
+
+def table_columns(file: AnsweredFile, target: str) -> Columns:
+    """Return the answers of all models, then their probabilities, then the notes if there are any."""
+    columns = {f"{target} ({name})": cells for name, cells in text_columns(file.predictions).items()}
+    columns |= class_columns(file.sheet, file.predictions)
+    notes = {line: one.note for line, one in file.first.items() if one.value is not None and one.note}
+    return {**columns, "note": notes} if notes else columns
+
+
+def class_columns(sheet: Sheet, models: ByModel) -> Columns:
+    columns: Columns = {}
+    for name, own in models.items():
+        for line, prediction in own.items():
+            for label, probability in prediction.probabilities.items():
+                columns.setdefault(f"p({label}) ({name})", {})[line] = cell_for(sheet, round(probability, 4))
+    return columns

@@ -1,0 +1,69 @@
+"""Answers a file with one or more models of any recipe, and scores them."""
+
+from __future__ import annotations
+
+from collections import ChainMap
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from .._data import Sheet
+from .._data.summary import by_cause
+from .chat_predictor import ChatPredictor
+from .predict_options import PredictOptions
+from .predictions import BasePredictor, Prediction
+from .scoring.scorecard import Scorecard
+from .table_predictor import Predictor
+
+
+@dataclass
+class AnsweredFile:
+    """Holds a file with each model's predictions by line. The sheet's notes describe the problems and the scores."""
+
+    sheet: Sheet
+    # The first model's predictor, which has read the file.
+    predictor: BasePredictor | ChatPredictor
+    scorecard: Scorecard
+    predictions: dict[str, dict[int, Prediction]] = field(default_factory=dict)
+
+    @property
+    def first(self) -> dict[int, Prediction]:
+        return next(iter(self.predictions.values()))
+
+
+def answer_file(
+    path: Path,
+    predictors: Iterable[tuple[str, BasePredictor | ChatPredictor]],
+    options: PredictOptions,
+    scorecard: Scorecard,
+    check: Callable[[Sheet, Scorecard], None],
+) -> AnsweredFile:
+    """Read the file once, and let each predictor answer it. `check` can refuse it before the first answer."""
+    file = None
+    for name, predictor in predictors:
+        file = file or AnsweredFile(predictor._read_file(path, options), predictor, scorecard)
+        scorecard.prepare(file.sheet, predictor, options)
+        if not file.predictions:
+            check(file.sheet, scorecard)
+        file.predictions[name] = predictor._predict_file(file.sheet, options, name)
+    assert file, "at least one model is asked"
+    file.sheet.notes += failure_notes(file.predictions.values())
+    if isinstance(file.predictor, Predictor):
+        file.sheet.notes += caveat_notes(file.predictor, file.first)
+    scorecard.score(file.sheet, file.predictions)
+    # Only now has a classifier's file used the answers about its target. A chat model has checked them already.
+    if isinstance(file.predictor, BasePredictor):
+        replace(file.sheet, answers=options.answers).refuse_unused_answers()
+    return file
+
+
+def failure_notes(models: Iterable[Mapping[int, Prediction]]) -> list[str]:
+    reasons = ChainMap(*({line: one.note for line, one in own.items() if one.value is None} for own in models))
+    return [f"No answer for {cause}" for cause in by_cause(reasons.items())]
+
+
+def caveat_notes(predictor: Predictor, predictions: Mapping[int, Prediction]) -> list[str]:
+    if not (count := sum(one.value is not None and bool(one.note) for one in predictions.values())):
+        return []
+    cells = "missing or clamped cells" if predictor._schema.clamps else "cells outside their range"
+    return [f'{count:,} of {len(predictions):,} rows have {cells}; see the column "note".']
