@@ -73,6 +73,11 @@ FROM (VALUES (900, 0.9, 0.6), (900, 0.98, 0.72), (100, 0.8, 0.5)) c (a, x, y);
 SELECT test.box(test.run('[[1, 5, null], [null, 5, 9]]')), test.box(test.run('[[1, null], [null, 2]]'));
 -- So the last version is not the best merely because its weights differ
 SELECT test.brief(test.run('[[9, 9], [1, 3], [{"loss": 1.1, "samples": 900}, 3.1]]', '{"publish": "best"}'));
+-- Participants have their evaluation of the published version, whether it is the last one or not
+SELECT jsonb_path_query_array(d, '$.participants[*].result_evaluation.loss'),
+	   jsonb_path_query_array(d, '$.participants[*].metrics.evaluation.loss')
+FROM unnest('{best,last}'::text[]) publish,
+	 test.doc(test.run('[[9, 9], [1, 3], [4, 5]]', jsonb_build_object('publish', publish))) d;
 -- A late Island counts for the figure, but not for the comparison
 SELECT test.doc(test.run('[[2, 2, null], [1, 1, 4]]')) #>> '{outcome,judgement,details}';
 -- A differentially private session shows no mean over some of its Islands

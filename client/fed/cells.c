@@ -114,24 +114,17 @@ fed_cell_verdict(const json_t *row, const char *key, bool is_brief, char *out)
 	fed_cell_value(json_object_get(row, key), "label", is_brief, out);
 }
 
+/* A list shows one metric for all versions of a workload, whichever one has decided each verdict. */
 void
 fed_cell_figure(const json_t *row, const char *key, bool is_brief, char *out)
 {
 	const json_t *judgement = json_object_get(row, "judgement");
-
-	if (json_is_object(judgement))
-		fed_cell_value(json_object_get(judgement, "figure"), "short", is_brief, out);
-	else
-		fed_cell_metrics(row, key, is_brief, out);
-}
-
-void
-fed_cell_tracked_figure(const json_t *row, const char *key, bool is_brief, char *out)
-{
-	const json_t *tracked = json_object_get(json_object_get(row, "judgement"), "tracked");
+	const json_t *tracked = json_object_get(judgement, "tracked");
 
 	if (json_is_object(tracked))
 		fed_cell_value(tracked, "short", is_brief, out);
+	else if (json_is_object(judgement))
+		fed_cell_value(json_object_get(judgement, "figure"), "short", is_brief, out);
 	else
-		fed_cell_figure(row, key, is_brief, out);
+		fed_cell_metrics(row, key, is_brief, out);
 }

@@ -31,7 +31,6 @@ extern void fed_cell_verdict(const json_t *row, const char *key, bool is_brief, 
 extern void fed_cell_figure(const json_t *row, const char *key, bool is_brief, char *out);
 
 /* Prefers the metric that all versions of a workload share, so that they can be compared. */
-extern void fed_cell_tracked_figure(const json_t *row, const char *key, bool is_brief, char *out);
 
 /* Returns whether a version belongs to a cross-validation. */
 extern bool fed_is_validation_version(const json_t *row);

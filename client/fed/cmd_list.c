@@ -224,7 +224,7 @@ fed_cmd_model_list(int argc, char **argv)
 			{"CURRENT", "current", fed_cell_value},
 			{"STATUS", "status", fed_cell_version_use},
 			{"VERDICT", "judgement", fed_cell_verdict},
-			{"METRICS", "metrics", fed_cell_tracked_figure},
+			{"METRICS", "metrics", fed_cell_figure},
 			{"ROUND", "round", fed_cell_value, FED_COLUMN_DROP},
 			{"CREATED", "created_at", fed_cell_time, FED_COLUMN_DROP}
 		},

@@ -78,11 +78,14 @@ print_verdict(FILE *stream, const json_t *judgement, bool with_details)
 	const char *caveat = fed_json_text(json_object_get(judgement, "caveat"), "text");
 	const char *tracked = other_tracked_figure(judgement);
 	const json_t *details = json_object_get(judgement, "details");
+	bool		test_leads = fed_json_text(judgement, "test_verdict") != NULL;
 
 	if (headline == NULL)
 		return;
 	fputc('\n', stream);
 	print_paragraph(stream, 0, "%s.", headline);
+	if (test != NULL && test_leads)
+		print_paragraph(stream, 0, "%s.", test);
 	if (tracked != NULL)
 		print_paragraph(stream, 0, "%s.", tracked);
 	if (figure != NULL)
@@ -91,7 +94,7 @@ print_verdict(FILE *stream, const json_t *judgement, bool with_details)
 		print_paragraph(stream, 0, "%s.", interval);
 	if (caveat != NULL)
 		print_paragraph(stream, 0, "%s", caveat);
-	if (test != NULL)
+	if (test != NULL && !test_leads)
 		print_paragraph(stream, 0, "%s.", test);
 	if (!with_details || json_array_size(details) == 0)
 		return;

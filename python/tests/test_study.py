@@ -259,7 +259,7 @@ def test_texts_without_a_comparison_train_on_all_rows(capsys):
     assert fed("simulate notes.csv --sites 2 --recipe text --rounds 1 --compare no") == 0
     said = capsys.readouterr().out
     assert check_result() == {} and said.count(": 30 examples") == 2
-    assert "Version 2 is not clearly better than " in said and re.search(r"AUC is \S+ .* on \d held-out rows", said)
+    assert "too few rows for a verdict" in said and re.search(r"AUC is \S+ .* on \d held-out rows", said)
     assert fed("ask simulation/ cough") == 0
 
 

@@ -232,6 +232,27 @@ def test_a_retraining_also_shows_the_metric_of_the_history(coordinator, metric, 
     lines = [VERDICT[0], *added, *VERDICT[1:]]
     assert shown(coordinator, f"session watch {ID}")[-len(lines) :] == lines == summary(document).splitlines()[1:]
     assert cells(shown(coordinator, "model list digits")[1])[4] == "AUC 0.9"
+    assert str(Judgement(judgement)) == "No clear change, AUC 0.9"
+    for session in coordinator.answers["sessions"]:
+        session["judgement"] = judgement if session.get("judgement") else None
+    assert cells(shown(coordinator, "session list")[2])[4] == "AUC 0.9"
+
+
+@pytest.mark.parametrize(("verdict", "place"), [({"test_verdict": "worse"}, 1), ({}, 3)])
+def test_a_clear_test_follows_the_headline(coordinator, verdict, place):
+    document = coordinator.answers["session"]
+    document["outcome"]["judgement"].update(verdict, creator_test={"text": "On the test"})
+    lines = [*VERDICT[:place], "On the test.", *VERDICT[place:]]
+    assert shown(coordinator, f"session watch {ID}")[-4:] == lines == summary(document).splitlines()[1:]
+
+
+def test_a_card_shows_the_published_version_on_the_metric_of_the_verdict():
+    document = {"outcome": {"judgement": {"figure": {"metric": "loss"}}}}
+    north = {**DOCUMENT["participants"][0], "metrics": {"evaluation": METRICS}}
+    assert "loss 0.4123" in card(north, document)
+    north["result_evaluation"] = {**METRICS, "loss": 0.25}
+    assert "10 rounds, loss 0.25 on 144 examples<" in card(north, document)
+    assert "loss" not in card({**north, "result_evaluation": None}, document)
 
 
 def test_a_log_has_one_line_a_round_and_names_a_drop_out(coordinator):
@@ -266,7 +287,7 @@ def test_a_hidden_count_is_not_shown(coordinator, samples, mode):
     document["privacy"], (north,) = {"mode": mode}, document["participants"]
     north.update(total_samples=samples, rounds_completed=None)
     line = next(line for line in shown(coordinator, f"session show {ID}") if "north" in line)
-    for text in line, card(north, is_noisy), words({"samples": samples}, is_noisy):
+    for text in line, card(north, document), words({"samples": samples}, is_noisy):
         assert ("sample" in text) == (samples == 40) and "round" not in text
 
 

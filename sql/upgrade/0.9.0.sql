@@ -9,3 +9,6 @@ CREATE INDEX ON federated.tasks (island_id, round_id) WHERE state = 'dropped';
 -- The expected times now include the extra work of a first round.
 DROP FUNCTION IF EXISTS federated.slowest_round(federated.sessions, federated.workloads),
 	federated.expected_end(federated.sessions, numeric);
+
+-- The next commands now follow the judgement.
+DROP FUNCTION IF EXISTS federated.result_step(federated.sessions, federated.model_versions, federated.model_versions);

@@ -110,7 +110,8 @@ class Workload:
 
     def pass_time(self):
         """Move the times that the decision compares into the past, because now() is constant in a transaction."""
-        for table, column in ("sessions", "finished_at"), ("workload_heads", "moved_at"), ("head_moves", "moved_at"):
+        times = {"sessions": "finished_at", "workload_heads": "moved_at", "head_moves": "moved_at"}
+        for table, column in (times | {"model_versions": "published_at"}).items():
             self.coordinator.run(f"UPDATE federated.{table} SET {column} = {column} - interval '1 second'"
                                  f" WHERE workload_id = %s AND {column} IS NOT NULL", self.id)
 

@@ -8,8 +8,8 @@ from dataclasses import replace
 from psycopg import errors
 
 from coordinator import Workload, weights
-from judgement import check_judgement
-from model import BECOMES_CURRENT, Model, Plan, Session
+from judgement import check_ending, check_judgement
+from model import BECOMES_CURRENT, Model, Plan, Session, Test
 
 LIAR = "north"
 # The Islands differ in their loss, and in how their training rows relate to their held-out rows. A comparison that
@@ -17,6 +17,7 @@ LIAR = "north"
 OFFSETS = {"north": -300, "south": 200, "west": 100}
 TRAINING_ROWS = {"north": 8}
 HELD_OUT_ROWS, FEW_ROWS = 20000, 3
+DIFFERENCES = {"gain": (0.1, 0.3), "loss": (-0.3, -0.1), "unclear": (-0.1, 0.2)}
 NOISE = {"drowning": {"dp_sigma": 100, "min_participants": 2}, "record": {"dp_sigma": 10, "dp_mode": "record"}}
 
 
@@ -73,6 +74,7 @@ class Driver:
             assert actual == expected, f"The outcome is {actual}, but must be {expected}: {document['reason']}"
             if session.result and session.plan.kind == "training":
                 self.counts[check_judgement(outcome, session, self.model)] += 1
+                check_ending(document["ending"], outcome["judgement"], session.result, self.model)
         actual, expected = self.workload.current_number(), self.model.current.number
         assert actual == expected, f"The current version is {actual}, but must be {expected}."
 
@@ -163,13 +165,34 @@ class Driver:
         values = self.workload.read_weights(original.number) if copy else weights(self.workload.last_number() + 1)
         self.model.import_version(self.workload.import_weights(values), original)
 
-    def record_test(self):
-        """Store a creator's test with the current version, as fed ask --record does."""
-        version = self.model.current
+    def record_test(self, of="current", change="unclear", rival=None, rows=50):
+        """Store a creator's test, as fed ask --record does. Its rival is the predecessor, the base or another one."""
+        version = require(self.model.find(of))
         require(not version.lineage or version.kind == "import" or version.lineage[-1].plan.creator == "owner")
-        version_id = self.call("owner", "find_version", self.workload.id, version.number)
-        self.call("owner", "set_held_out", version_id, '{"creator_test_rows": 50, "accuracy": 0.5}')
-        version.is_evaluated = True
+        if rival == "predecessor":
+            rival = require(version.predecessor).number
+        elif rival == "other":
+            rival = require([v.number for v in self.model.published if v not in (version, version.predecessor)])[-1]
+        metrics = {"creator_test_rows": rows, "accuracy": 0.5}
+        if rival:
+            low, high = DIFFERENCES[change]
+            metrics |= {"accuracy_difference": (low + high) / 2}
+            metrics |= {"accuracy_difference_low": low, "accuracy_difference_high": high}
+        if isinstance(rival, int):
+            metrics["compared_version"] = rival
+        before = self.released_values(version)
+        self.call("owner", "set_held_out", self.workload.version_id(version.number), metrics)
+        version.is_evaluated, version.test = True, Test(change, rival, rows)
+        assert self.released_values(version) == before, "A test has changed the codes of the sites' evidence."
+        self.check([session for session in self.model.sessions if session.result is version])
+        self.counts[f"test_{version.test_verdict()}"] += 1
+
+    def released_values(self, version):
+        """Return the values that programs read from the outcome of a result that the sites have evaluated."""
+        sessions = [s for s in self.model.sessions if s.result is version and s.plan.kind == "training"]
+        outcomes = [self.call(s.plan.creator, "session", s.id)["outcome"] for s in sessions if s.reports]
+        keys = "code", "against", "evidence", "test", "figure"
+        return [[outcome["verdict"], *map(outcome["judgement"].get, keys)] for outcome in outcomes]
 
     def depart(self):
         require(not self.model.departed)

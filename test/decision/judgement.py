@@ -6,7 +6,7 @@ HEADLINES = {
     "better": r"(is|appears) better than",
     "worse": r"(is|appears) worse than",
     "about_the_same": r"about the same",
-    "inconclusive": r"not clearly",
+    "inconclusive": r"not clearly|too few rows",
     "not_judged": r"has a (lower|higher)",
     "no_better": r"no better",
     "selected": r"was the best",
@@ -22,7 +22,12 @@ def check_judgement(outcome, session, model):
     """Check the judgement of a session's result, and return its code."""
     judgement = outcome["judgement"]
     try:
-        check_words(outcome, judgement)
+        assert outcome["headline"] == judgement["headline"], "The outcome has another headline."
+        assert judgement.get("test_verdict") == session.result.test_verdict(), f"Wrong for {session.result.test}."
+        if "test_verdict" in judgement:
+            check_test_words(judgement)
+        else:
+            check_words(outcome, judgement)
         check_caveat(outcome, judgement, session, model)
         if judgement.get("against") == "base":
             check_change(judgement, session, model)
@@ -34,7 +39,7 @@ def check_judgement(outcome, session, model):
 def check_words(outcome, judgement):
     code, figure = judgement["code"], judgement.get("figure", {})
     matches = [name for name, pattern in HEADLINES.items() if re.search(pattern, judgement["headline"])]
-    assert matches == [code] and outcome["headline"] == judgement["headline"], "The headline denies the code."
+    assert matches == [code], "The headline denies the code."
     others = figure.get("text", "") + judgement.get("caveat", {}).get("text", "")
     assert not re.search("better|worse|the same as", others), "The box has a second verdict."
     assert not re.search("is (better|worse)", outcome["reason"]), "The reason has a second verdict."
@@ -44,6 +49,29 @@ def check_words(outcome, judgement):
         assert not re.search({"better": "rose|stayed", "worse": "fell|stayed"}[code], figure["text"]), "Wrong figure."
     assert judgement["tone"] != "good" or code == "better", "Only a gain is good."
     assert judgement["tone"] == "warn" or code not in ("worse", "no_better", "not_converged"), "A loss must warn."
+
+
+def check_test_words(judgement):
+    verdict, headline = judgement["test_verdict"], judgement["headline"]
+    assert re.match(rf"Version \d+ (is|appears) {verdict} than .* on the creator's test", headline), "Wrong headline."
+    assert "creator's test" in judgement.get("creator_test", judgement.get("figure"))["text"], "The figure is missing."
+    assert verdict == "better" or judgement["tone"] == "warn", "A loss must warn."
+    assert "routine" not in judgement, "A clear change is not routine."
+
+
+def check_ending(ending, judgement, result, model):
+    """Check that the first command follows the verdict."""
+    first, *others = (step["command"].split() for step in ending["next_steps"])
+    if "worse" in (judgement["code"], result.test_verdict()):
+        assert all("export" not in command for command in (first, *others)), f"A loss is exported: {ending}"
+        rollbacks = [int(command[-1]) for command in (first, *others) if "rollback" in command]
+        expected = [result.predecessor.number] if result is model.current else []
+        assert rollbacks == expected, f"Wrong way back: {ending}"
+    elif result.test_verdict() == "better" and result.predecessor is model.current:
+        assert first[2::2] == ["rollback", str(result.number)], f"A gain is not put into use: {ending}"
+    elif "--record" in first:
+        rival = int(first[first.index("--compare") + 1]) if "--compare" in first else 1
+        assert rival == result.predecessor.number, f"Wrong rival: {ending}"
 
 
 def check_caveat(outcome, judgement, session, model):
@@ -64,5 +92,6 @@ def check_change(judgement, session, model):
     else:
         # The honest Islands report equal changes, which measure no variance.
         allowed = ["not_judged"] if abs(change) >= NEGLIGIBLE else ["not_judged", "about_the_same"]
-    assert judgement["code"] != "not_judged" or direction in judgement["headline"], "The headline has the wrong sign."
+    if judgement["code"] == "not_judged" and "test_verdict" not in judgement:
+        assert direction in judgement["headline"], "The headline has the wrong sign."
     assert judgement["code"] in allowed, f"A change of {change} must be one of {allowed}."

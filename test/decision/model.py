@@ -31,6 +31,15 @@ class Plan:
         return self.result == "silent" or self.noise == "record"
 
 
+@dataclass(frozen=True)
+class Test:
+    """A creator's test has an interval of its difference from a rival, which is a version's number or "base"."""
+
+    change: str  # gain, loss or unclear
+    rival: int | str | None
+    rows: int
+
+
 @dataclass(eq=False)
 class Version:
     number: int
@@ -40,6 +49,19 @@ class Version:
     converged: bool = True
     is_evaluated: bool = False
     was_current: bool = False
+    predecessor: "Version | None" = None  # the version that was current when this one was published
+    test: "Test | None" = None
+
+    def test_verdict(self):
+        """Return the verdict of the creator's test, if it leads the headline."""
+        test, predecessor = self.test, self.predecessor
+        if not test or not predecessor:
+            return None
+        if test.rival != predecessor.number and (test.rival, predecessor.number) != ("base", 1):
+            return None
+        if test.change == "loss":
+            return "worse"
+        return "better" if test.change == "gain" and test.rows >= 30 else None
 
     def is_repeatable(self):
         """Return whether the owner still has all sessions that led to this version."""
@@ -102,6 +124,7 @@ class Model:
 
     def import_version(self, number, original):
         version = Version(number, loss=original.loss, lineage=original.lineage) if original else Version(number)
+        version.predecessor = self.current
         self.published.append(version)
         self.move(version)
 
@@ -140,6 +163,7 @@ class Model:
 
     def publish(self, session, version, stopped_early):
         code = self.decide(session, version, stopped_early)
+        version.predecessor = version.predecessor or self.current
         if code in BECOMES_CURRENT:
             session.replaced = self.current
             self.move(version)

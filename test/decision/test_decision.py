@@ -26,6 +26,7 @@ LIMIT = Action("run", base="first", sites="limit", result="much_better")
 DROWNED = Action("run", noise="drowning", result="silent")
 RECORD = Action("run", noise="record")
 TEST = Action("record_test")
+GAIN, LOSS = (Action("record_test", of="newest", change=change, rival="predecessor") for change in ("gain", "loss"))
 
 # Examples and short sequences follow this session, so that there is a trained version to protect.
 FIRST_SESSION = Action("run", rounds=2)
@@ -78,6 +79,9 @@ EXAMPLES = [
     ("plain", "worse_than_base", [Action("run", result="worse", has_few_rows=True), ROLL_FORWARD]),
     ("plain", "no_improvement", [RUN, STOP_AT_BASE, STOP_AT_BASE]),
     ("regression", "no_improvement", [Action("run", result="unconverged", make_current="always"), RUN, STOP_AT_BASE]),
+    ("plain", "accepted", [Action("record_test", change="gain", rival="base"), RUN, LOSS, ROLLBACK, ROLL_FORWARD]),
+    ("plain", "accepted", [Action("run", base="first"), Action("record_test", change="loss", rival="base"), GAIN]),
+    ("plain", "worse_than_base", [Action("run", result="worse"), GAIN, LOSS, IMPORT, Action("review")]),
     ("plain", "no_result", [BEGIN, CANCEL]),
 ]
 
@@ -127,6 +131,16 @@ def random_noisy_plan(rng):
     return {key: rng.choice(values) for key, values in choices.items()}
 
 
+def random_test(rng):
+    choices = {
+        "of": ["current", "training"],
+        "change": ["gain", "gain", "loss", "loss", "unclear"],
+        "rival": ["predecessor", "predecessor", "predecessor", "base", "other", None],
+        "rows": [29, 30, 200],
+    }
+    return Action("record_test", **{key: rng.choice(values) for key, values in choices.items()})
+
+
 def random_action(rng, workload):
     weights = {
         Action("run", **random_plan(rng, workload)): 8,
@@ -139,7 +153,7 @@ def random_action(rng, workload):
         Action("set_default", make_current=rng.choice(make_current_values(workload))): 0.5,
         CANCEL: 1,
         DEPART: 1,
-        TEST: 2,
+        random_test(rng): 4,
         DELETE: 2,
     }
     return rng.choices(list(weights), list(weights.values()))[0]

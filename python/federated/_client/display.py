@@ -100,7 +100,7 @@ def verdict_lines(judgement: Mapping[str, Any]) -> list[str]:
     if caveat := judgement.get("caveat"):
         lines.append(caveat["text"])
     if test := judgement.get("creator_test"):
-        lines.append(f"{test['text']}.")
+        lines.insert(1 if "test_verdict" in judgement else len(lines), f"{test['text']}.")
     return [one_line(line) for line in lines]
 
 
@@ -117,7 +117,7 @@ class Judgement(dict[str, Any]):
     """A verdict that fits a table's cell when it is printed."""
 
     def __str__(self) -> str:
-        figure = self.get("figure")
+        figure = self.get("tracked") or self.get("figure")
         return one_line(f"{self['label']}, {figure['short']}" if figure else self["label"])
 
 
@@ -197,7 +197,7 @@ def picture(document: dict[str, Any], rows: Table) -> str:
     names = [name for name in rows.columns if name not in NOT_METRICS]
     curves = [(name, [(row["round"], row[name]) for row in rows if name in row]) for name in names]
     is_noisy = has_noisy_metrics(document)
-    cards = "".join(card(participant, is_noisy) for participant in document["participants"])
+    cards = "".join(card(participant, document) for participant in document["participants"])
     title = html.escape(summary(document)).replace("\n", "<br>")
     if end := expected_end(document):
         title += f"<br>{html.escape(end)}"
@@ -208,12 +208,22 @@ def picture(document: dict[str, Any], rows: Table) -> str:
     return f"<div><b>{title}</b><br>{newest}{chart(curves, document['total_rounds'])}<br>{cards}</div>"
 
 
-def card(participant: dict[str, Any], is_noisy: bool = False) -> str:
-    metrics = participant.get("metrics") or {}
+def shown_evaluation(participant: Mapping[str, Any], document: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return an Island's evaluation of the published version on the verdict's metric, or else its last evaluation."""
+    figure = judgement_of(document).get("figure")
+    # Coordinators up to 0.9.0 state only the last evaluation.
+    if not figure or "result_evaluation" not in participant:
+        return (participant.get("metrics") or {}).get("evaluation") or {}
+    evaluation = participant["result_evaluation"] or {}
+    return {name: value for name, value in evaluation.items() if name in (figure["metric"], *NON_METRICS)}
+
+
+def card(participant: dict[str, Any], document: Mapping[str, Any]) -> str:
+    is_noisy = has_noisy_metrics(document)
     facts = [] if participant["rounds_completed"] is None else [f"{participant['rounds_completed']} rounds"]
     if participant.get("total_samples") and not is_noisy:
         facts.append(f"{participant['total_samples']} samples")
-    if evaluation := metric_words(metrics.get("evaluation") or {}, is_noisy=is_noisy):
+    if evaluation := metric_words(shown_evaluation(participant, document), is_noisy=is_noisy):
         facts.append(evaluation)
     name, text = html.escape(participant["host_id"]), html.escape(", ".join(facts))
     return f'<span style="{BORDER}"><b>{name}</b> {participant["status"]}<br><small>{text}</small></span>'

@@ -12,7 +12,7 @@ from .._models import Model
 from .._models.task import numbers
 from .._values import need_function
 from ..errors import FederatedError
-from .versions import Version
+from .versions import TEST_ROWS, Version
 
 
 def named(metrics: Mapping[str, float]) -> dict[str, float]:
@@ -56,7 +56,8 @@ class Judge:
 
     def remember(self, versions: Sequence[Version]) -> None:
         """Take over the stored evaluations of a session's versions."""
-        known = [one for one in versions if one.facts.get("held_out")]
+        # The figures of a recorded test are no results of the user's function.
+        known = [one for one in versions if one.facts.get("held_out") and TEST_ROWS not in one.facts["held_out"]]
         self.found |= {one.facts["version_id"]: named(one.facts["held_out"]) for one in known}
         # The coordinator does not keep the order of the metrics, so one evaluation has to show it.
         if ready := [one for one in known if len(one.facts["held_out"]) > 1 and one.facts["status"] == "ready"]:

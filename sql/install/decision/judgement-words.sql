@@ -1,5 +1,16 @@
 -- The sentences of a judgement (judgement.sql). Only the headline says "better" or "worse" of the verdict's subject.
 
+CREATE OR REPLACE FUNCTION federated.has_few_examples(verdict jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN verdict ? 'beyond_chance' AND (verdict ->> 'examples')::numeric < federated.fewest_examples();
+END
+$$;
+COMMENT ON FUNCTION federated.has_few_examples(jsonb) IS
+	'Return whether the sites are known to have evaluated too few examples for a verdict';
+
 CREATE OR REPLACE FUNCTION federated.verdict_words(version federated.model_versions, best jsonb, verdict jsonb)
 RETURNS jsonb
 LANGUAGE sql STABLE
@@ -13,6 +24,7 @@ AS $$
 		('worse', 'base', '%3$s worse than %2$s', 'Worse than version %s'),
 		('about_the_same', 'base', '%3$s about the same as %2$s', 'About the same'),
 		('inconclusive', 'base', 'is not clearly different from %s', 'No clear change'),
+		('few_examples', NULL, 'was evaluated on too few rows for a verdict', 'Too few rows'),
 		('not_judged', 'base', 'has a %4$s %5$s than %2$s', '%2$s %3$s, not judged'),
 		('not_judged', 'constant', 'has a lower loss than %s', 'Not judged'),
 		('better', 'constant', '%3$s better than %2$s', 'Better than a constant'),
@@ -33,7 +45,8 @@ AS $$
 						 ELSE 'lower' END,
 					concat(CASE WHEN verdict ? 'median_change' THEN 'typical ' END,
 						   federated.metric_label(verdict ->> 'metric'))) r (rival, verb, direction, metric)
-	WHERE w.code = verdict ->> 'code' AND (w.against IS NULL OR w.against = verdict ->> 'against')
+	WHERE w.code = CASE WHEN federated.has_few_examples(verdict) THEN 'few_examples' ELSE verdict ->> 'code' END
+	  AND (w.against IS NULL OR w.against = verdict ->> 'against')
 $$;
 COMMENT ON FUNCTION federated.verdict_words(federated.model_versions, jsonb, jsonb) IS
 	'Return the headline of a verdict, and its label for lists';
@@ -229,9 +242,8 @@ BEGIN
 			THEN format('The comparison rests on only %s of %s Islands.', verdict -> 'evaluators',
 						verdict -> 'participants')
 			ELSE format('The figure lacks the rows of %s of the Islands.', best -> 'absent') END),
-		('few_examples', false,
-		 verdict ? 'beyond_chance' AND (verdict ->> 'examples')::numeric < federated.fewest_examples(),
-		 format('A verdict needs at least %s evaluated examples.', federated.fewest_examples())),
+		('few_examples', false, federated.has_few_examples(verdict),
+		 format('The sites need at least %s evaluated examples for a verdict.', federated.fewest_examples())),
 		('one_outcome', false, verdict ? 'one_outcome',
 		 'All held-out rows have the same outcome, so they cannot show how the model does on the others.'),
 		('few_cases', false, best @> '{"overall": {"reliable": false}}',

@@ -1,7 +1,8 @@
 -- The judgement of a version: one verdict, one figure and at most one caveat, from its best evidence.
 --
 -- Documents, lists, the model card and the report all show it. The evidence is the version's estimates, the best first
--- (validation/estimates.sql), and the decision about it. Verdict and figure come from the same estimate.
+-- (validation/estimates.sql), and the decision about it. Verdict and figure come from the same estimate. A clear test
+-- of the creator's then leads the headline (test-verdict.sql).
 
 CREATE OR REPLACE FUNCTION federated.fewest_examples() RETURNS integer
 LANGUAGE sql IMMUTABLE

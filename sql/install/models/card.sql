@@ -59,10 +59,12 @@ LANGUAGE sql IMMUTABLE STRICT
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT '**' || federated.markdown_prose(judgement ->> 'headline') || '.**' || concat(
+		CASE WHEN judgement ? 'test_verdict' THEN test END,
 		' ' || federated.markdown_prose((judgement #>> '{figure,text}') || '.'),
 		' ' || federated.markdown_prose(judgement #>> '{interval,text}') || '.',
 		' ' || federated.markdown_prose(judgement #>> '{caveat,text}'),
-		' ' || federated.markdown_prose(judgement #>> '{creator_test,text}') || '.')
+		CASE WHEN NOT judgement ? 'test_verdict' THEN test END)
+	FROM (SELECT ' ' || federated.markdown_prose(judgement #>> '{creator_test,text}') || '.') t (test)
 $$;
 COMMENT ON FUNCTION federated.card_judgement(jsonb) IS 'State a judgement in Markdown; NULL if there is none';
 
@@ -197,6 +199,17 @@ $$;
 COMMENT ON FUNCTION federated.card_training(jsonb) IS
 	'The part of a model card on the session, as far as the caller may see it; NULL for an import';
 
+CREATE OR REPLACE FUNCTION federated.card_thresholds(thresholds jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT string_agg(format('| %s | %s | %s |', cells ->> 0, cells ->> 1, cells ->> 2), E'\n' ORDER BY place)
+		|| E'\n\n' || (thresholds ->> 'note')
+	FROM jsonb_array_elements(jsonb_build_array(thresholds -> 'header', '["---", "---", "---"]'::jsonb)
+							  || (thresholds -> 'rows')) WITH ORDINALITY lines (cells, place)
+$$;
+COMMENT ON FUNCTION federated.card_thresholds(jsonb) IS 'Write test_thresholds() in Markdown; NULL if there are none';
+
 CREATE OR REPLACE FUNCTION federated.card_evaluation(facts jsonb) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -219,6 +232,7 @@ AS $$
 		(SELECT 'Evaluated by ' || max(islands) || '.' FROM measured WHERE original),
 		coalesce((test ->> 'text') || '. ' || (test ->> 'summary'),
 				 'On the central test set: ' || federated.evaluation_text(facts -> 'held_out')),
+		federated.card_thresholds(facts -> 'test_thresholds'),
 		(SELECT E'### Later evaluations\n\nThe study report marks those that have too few events to be quoted.\n\n'
 			|| E'| Date | Session | Owner | Islands | Evaluation |\n|---|---|---|---|---|\n'
 			|| string_agg(format('| %s | %s | %s | %s | %s |', federated.card_time(e ->> 'at'), federated.markdown(e ->> 'session'),

@@ -194,7 +194,7 @@ AS $$
 		'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(version.metrics) END,
 		'evaluations', federated.stated_evaluations(version),
 		'held_out', version.held_out, 'creator_test', federated.creator_test(version.held_out) -> 'summary',
-		'guarantee', guarantee,
+		'test_thresholds', federated.test_thresholds(version.held_out), 'guarantee', guarantee,
 		-- Clients before 0.9.0 print this statement as the version's guarantee.
 		'privacy', federated.corrected_privacy(version) || federated.record_caveats(version)
 			|| jsonb_build_object('statement', guarantee -> 'statement'),

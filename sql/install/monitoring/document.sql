@@ -28,6 +28,8 @@ DECLARE
 	-- A participant's row has the results of closed rounds only.
 	newest CONSTANT jsonb := (SELECT jsonb_object_agg(u.island_id, u.id) FROM federated.updates u
 							  WHERE u.round_id = round.id AND u.state = 'accepted' AND NOT round.compares);
+	result_round CONSTANT bigint := CASE WHEN session.result_version_id IS NOT NULL AND NOT update_secret
+										 THEN (federated.result_evaluation(session)).id END;
 BEGIN
 	among := CASE WHEN me IS NOT NULL THEN ARRAY[me] ELSE coalesce(among,
 		ARRAY(SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id)) END;
@@ -43,6 +45,10 @@ BEGIN
 			'last_seen', CASE WHEN p.island_id = ANY (spare) THEN federated.last_heard(p.island_id) ELSE p.last_seen END,
 			'metrics', CASE WHEN NOT update_secret AND coalesce(p.newest_id, p.last_update_id) IS NOT NULL THEN
 				(SELECT u.metrics FROM federated.updates u WHERE u.id = coalesce(p.newest_id, p.last_update_id)) END,
+			'result_evaluation', CASE WHEN result_round IS NOT NULL THEN
+				(SELECT u.metrics -> 'evaluation' FROM federated.updates u
+				 WHERE u.round_id = result_round AND u.island_id = p.island_id AND u.state = 'accepted'
+				   AND federated.staleness(result_round, p.island_id) = 0) END,
 			'contribution', CASE WHEN NOT update_secret AND p.measured_update_id IS NOT NULL THEN
 				(SELECT json_build_object('round', r.round_no, 'cosine', u.cosine, 'norm_share', u.norm_share,
 										  'leave_one_out', u.leave_one_out)

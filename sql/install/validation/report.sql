@@ -26,6 +26,7 @@ LANGUAGE sql STABLE STRICT
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT '<section>' || federated.html(judgement ->> 'headline', 'h2') || concat(
+		CASE WHEN judgement ? 'test_verdict' THEN federated.html((judgement #>> '{creator_test,text}') || '.', 'p') END,
 		federated.html((judgement #>> '{figure,text}') || '.', 'p'),
 		federated.html((judgement #>> '{interval,text}') || '.', 'p'),
 		federated.html(judgement #>> '{caveat,text}', 'p'),
