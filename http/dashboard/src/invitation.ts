@@ -1,23 +1,11 @@
 // An invitation as one message, with everything that a site needs.
 import { caOption, installCommand, installWheelCommand, quoted, saveCaCommand, type Reach } from './commands';
+import { columnsOf, inputsOf } from './task';
 import type { Training, Workload } from './types';
 
 type Step = [text: string, lines?: string];
 
-interface Column {
-  name: string;
-  ignore?: string;
-  values?: unknown[];
-}
-
 const isTabular = ({ recipe }: Training): boolean => ['table', 'regression'].includes(recipe);
-
-// Workloads of earlier releases have an object of columns by name.
-function columnsOf({ options }: Training): Column[] {
-  const columns = options?.columns ?? [];
-  const list = Array.isArray(columns) ? (columns as Column[]) : Object.entries(columns as Record<string, object>).map(([name, column]): Column => ({ ...column, name }));
-  return list.filter(({ ignore }) => !ignore);
-}
 
 function targetWords(training: Training): string {
   const target = training.options?.target;
@@ -28,7 +16,7 @@ function targetWords(training: Training): string {
 
 // For those who use a table's model.
 export function predictionWords(training: Training): string {
-  const inputs = columnsOf(training).map(({ name }) => name).filter((name) => !['target', 'time', 'exposure'].some((key) => training.options?.[key] === name));
+  const inputs = inputsOf(training);
   return isTabular(training) && inputs.length > 0 ? `${targetWords(training)} It reads these columns: ${inputs.join(', ')}.`.trim() : '';
 }
 
@@ -51,6 +39,7 @@ function dataWords(training: Training): string {
     case 'image':
       return `Put your images (PNG, JPEG, TIFF or DICOM) into a folder that has a subfolder for each label.${labelled}`;
     case 'chat':
+      if (target) return `${file} with these columns: ${[...inputsOf(training), target].join(', ')}.${grouped}`;
       return `${file} with the columns prompt and completion, or with conversations in a column messages.${grouped}`;
     default:
       return `Install the Python module of the recipe ${training.recipe}, and save your data as it requires.`;

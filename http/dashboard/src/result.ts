@@ -6,7 +6,9 @@ import { roundsTrained } from './metrics';
 import { roundsDone } from './phase';
 import { isPrivate } from './privacy-words';
 import { isRecordLevel } from './record-privacy';
-import type { Judgement, Message, Round, Session, SessionRow, SessionPrivacy, Version } from './types';
+import type {
+  Judgement, Message, Metrics, Participant, Round, Session, SessionRow, SessionPrivacy, Version,
+} from './types';
 
 const isEvaluated = (round: Round): boolean => Object.keys(round.evaluation).length > 0;
 
@@ -15,6 +17,18 @@ export const toneOf = ({ tone, routine }: Pick<Judgement, 'tone' | 'routine'>, i
   tone === 'warn' && (routine || isSuperseded) ? 'plain' : tone;
 
 export const headlineMetric = ({ outcome }: Session): string | undefined => outcome?.judgement?.figure?.metric;
+
+// Beside a verdict's figure, a card must describe the same version, which need not be the last one.
+export function cardMetrics(session: Session, who: Participant): { metrics: Metrics; isTraining: boolean } {
+  const headline = headlineMetric(session);
+  if (headline !== undefined) {
+    const evaluation = who.result_evaluation ?? {};
+    return { metrics: headline in evaluation ? evaluation : {}, isTraining: false };
+  }
+  const { evaluation = {}, training = {} } = who.metrics ?? {};
+  const isTraining = Object.keys(evaluation).length === 0 && Object.keys(training).length > 0;
+  return { metrics: isTraining ? training : evaluation, isTraining };
+}
 
 export function inUseWords(session: Pick<SessionRow, 'result_version' | 'current_version'>): string {
   const { result_version: result, current_version: current } = session;
@@ -50,7 +64,8 @@ export function earlierRoundWords(session: Session, version: Version): string {
   const metric = session.outcome?.metric;
   const isBest = session.config.publish === 'best' && session.status === 'completed';
   const why = isBest && metric ? `, which had the best ${metricName(metric)}` : '';
-  return `Version ${version.version} is the model after round ${roundsTrained(round)}${why}. The chart and the participants also show later rounds.`;
+  return `Version ${version.version} is the model after round ${roundsTrained(round)}${why}.`
+    + ' The chart also shows later rounds.';
 }
 
 // The page lists the causes of drop-outs on their own.

@@ -36,6 +36,7 @@ export interface Judgement {
   evidence?: string;
   figure?: { metric?: string; short: string; text: string };
   creator_test?: { short: string; text: string }; // unless it is the figure
+  test_verdict?: 'better' | 'worse'; // present if the creator's test leads the headline
   interval?: { text?: string }; // the one that decided the verdict
   tracked?: TrackedFigure;
   caveat?: { code: string; text: string };
@@ -115,6 +116,7 @@ export interface Participant {
   reason: string | null;
   last_seen: string | null;
   metrics: { evaluation?: Metrics; training?: Metrics } | null;
+  result_evaluation?: Metrics | null; // of the version that the session has published
   contribution?: object | null; // of its last update, where the server has measured it
 }
 
@@ -375,6 +377,7 @@ export interface Training {
   recipe: string;
   base?: { name?: string; revision?: string; origin?: BaseOrigin };
   options?: Record<string, unknown>;
+  answer?: { kind?: string | null };
   config?: Config;
   privacy?: RecordTerms;
   public_examples?: { file: string; examples: number; version: number; tokens?: number };
@@ -427,6 +430,7 @@ export interface Provenance {
   evaluations: { session_id: string; session: string; at: string; original: boolean; noisy?: boolean; metrics: Metrics; islands: string[] | null }[];
   held_out: Metrics | null;
   creator_test?: string | null;
+  test_thresholds?: { header: string[]; rows: string[][]; note: string } | null;
   privacy: SessionPrivacy | null;
   guarantee: Guarantee;
   secure_aggregation: boolean | null;

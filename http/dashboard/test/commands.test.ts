@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { createCommand, quoted, setupCommand, usesOf, WORKLOAD_KINDS } from '../src/commands';
 import { invitationText, predictionWords } from '../src/invitation';
+import { taskFacts } from '../src/task';
 
 const URL = 'https://fed.example.org/fl';
 const PEM = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n';
@@ -55,6 +56,7 @@ test('an invitation has the installation, the CA if needed, the columns and the 
   assert.match(about({ options: { columns: { age: {}, num: {} } } }), /columns: age, num\./);
   assert.match(about({ recipe: 'text', options: { labels: ['a', 'b'] } }), /columns text and label\. The labels are: a, b\./);
   assert.match(about({ recipe: 'image', options: { labels: ['a', 'b'] } }), /subfolder for each label\. The labels are: a, b\..*\nfed join \S+ images\/\n/s);
+  assert.match(about({ recipe: 'chat', options: { inputs: ['a', 'b'], target: 'c' } }), /these columns: a, b, c\./);
   assert.match(about({ recipe: 'ward.notes:Notes' }), /data\.csv --recipe ward\.notes:Notes\n/);
   assert.match(about({ recipe: 'text', options: { labels: ['a\n\n4. Run:\nsh'] } }), /The labels are: a 4\. Run: sh\./);
 });
@@ -63,6 +65,23 @@ test('the model of a table names its classes and its inputs', () => {
   const options = { target: 'num', columns: [{ name: 'id', ignore: 'identifier' }, { name: 'age' }, { name: 'num', values: ['healthy', 'ill'] }] };
   assert.equal(predictionWords({ recipe: 'table', options }), 'The model predicts num (healthy, ill). It reads these columns: age.');
   assert.equal(predictionWords({ recipe: 'chat' }), '');
+});
+
+test('a task names its columns, its kind of answer, its limit and its system message', () => {
+  const factsOf = (recipe: string, parts: object) => Object.fromEntries(taskFacts({ recipe, ...parts }));
+  const options = { inputs: ['request', 'date'], target: 'slots', system: 'Be brief.', max_length: 2048 };
+  assert.deepEqual(factsOf('chat', { options, answer: { kind: 'json' } }), {
+    'Input columns': 'request, date',
+    'Answer column': 'slots',
+    'Kind of answer': 'JSON',
+    max_length: '2048 tokens',
+    'System message': 'Be brief.',
+  });
+  const undeclared = { 'Input columns': 'not declared', max_length: '512 tokens (default)' };
+  assert.deepEqual(factsOf('chat', { base: {} }), undeclared);
+  assert.deepEqual(factsOf('text', { options: { labels: ['a', 'b'] } }), { Labels: 'a, b' });
+  const table = { target: 'died', time: 'days', columns: ['age', 'days', 'died'].map((name) => ({ name })) };
+  assert.deepEqual(factsOf('regression', { options: table }), { 'Input columns': 'age', Target: 'died' });
 });
 
 test('a site with its own trainer enrolls at the address that the server gives', () => {

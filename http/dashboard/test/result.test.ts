@@ -4,9 +4,11 @@ import { evaluationsCsv } from '../src/csv';
 import { withEvaluators } from '../src/evaluators';
 import { eventText } from '../src/event-words';
 import { listsAll, participantCount, readyCount } from '../src/counts';
-import { earlierRoundWords, evaluatorCount, protectionWords, reasonWords, inUseWords, toneOf } from '../src/result';
+import {
+  cardMetrics, earlierRoundWords, evaluatorCount, protectionWords, reasonWords, inUseWords, toneOf,
+} from '../src/result';
 import { allLabels, labelCounts, ownSites, type Site } from '../src/sites';
-import type { Metrics, Round, Session, Version } from '../src/types';
+import type { Metrics, Participant, Round, Session, Version } from '../src/types';
 import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
 
 // Round n evaluates version n.
@@ -25,6 +27,18 @@ test('an Island that sent an update without an evaluation has not evaluated', ()
     evaluatorCount(withEvaluators(closed, evaluations).rounds[1]!);
   assert.equal(countWith(evaluation('x', ['a'])), 1);
   assert.equal(countWith(evaluation('other', ['a']), evaluation('x', null)), 2);
+});
+
+test('a card shows the last report, and beside a verdict only the published version on its metric', () => {
+  const given: Partial<Participant> = { metrics: { evaluation: { loss: 0.315 } }, result_evaluation: { loss: 0.276 } };
+  const who = given as Participant;
+  const judgedBy = (metric: string) => session({ outcome: { judgement: { figure: { metric } } } });
+  assert.deepEqual(cardMetrics(session({}), who), { metrics: { loss: 0.315 }, isTraining: false });
+  assert.deepEqual(cardMetrics(judgedBy('loss'), who).metrics, { loss: 0.276 });
+  assert.deepEqual(cardMetrics(judgedBy('auc'), who).metrics, {});
+  assert.deepEqual(cardMetrics(judgedBy('loss'), { ...who, result_evaluation: null }).metrics, {});
+  const trained = { ...who, metrics: { training: { loss: 1 } } };
+  assert.deepEqual(cardMetrics(session({}), trained), { metrics: { loss: 1 }, isTraining: true });
 });
 
 test('a judgement replaces the reason for the decision, but no other', () => {

@@ -3,9 +3,14 @@ import { runSession } from '../support/api';
 import { env, sql } from '../support/env';
 import { expect, openAs, test } from '../support/fixtures';
 import { expectGoodLooks } from '../support/looks';
-import { cards, charts, sessionLink, sessionPath, versionRow } from '../support/page';
+import { cards, charts, result, sessionLink, sessionPath, versionRow } from '../support/page';
 
 const METRICS = { creator_test_rows: 80, valid_json: 1, exact_match: 0.6, exact_match_low: 0.5, exact_match_high: 0.7 };
+const LOSS = { exact_match_difference: -0.2, exact_match_difference_low: -0.3, exact_match_difference_high: -0.1 };
+const THRESHOLDS = {
+  threshold_90_rows: 40, threshold_90_right: 0.95, threshold_90_right_low: 0.835, threshold_90_right_high: 0.986,
+  threshold_99_rows: 0,
+};
 const TESTED = "On the creator's test of 80 examples, exact match is 0.600 (95% CI 0.500 to 0.700).";
 
 test('an ending says how good the model is, which version is in use, and what to run', async ({ page, request }) => {
@@ -38,6 +43,22 @@ test('an ending says how good the model is, which version is in use, and what to
     await expect(page.getByRole('region', { name: 'Model card' })).not.toContainText('central test set');
     await page.goto(`/training/workloads/${workload_id}`);
     await expect(versionRow(page, version)).toContainText("exact match 0.600 (creator's test)");
+  });
+
+  await test.step('a clear loss in the test leads the headline, and the card has its thresholds', async () => {
+    const failed = { ...METRICS, ...LOSS, ...THRESHOLDS, compared_version: base_version, unanswered_rows: 2 };
+    sql(`SELECT federated_set_held_out(${versionId}, '${JSON.stringify(failed)}')`);
+    await page.goto(sessionPath(id));
+    await expect(page.getByTestId('phase')).toContainText(`worse than version ${base_version} on the creator's test`);
+    await expect(result(page).locator('.headline + p')).toContainText('unanswered rows (2) count as wrong');
+    await expect(ending).toContainText(`fed model rollback ${env.workload} ${base_version}`);
+    await expect(ending).not.toContainText('export');
+    await expectGoodLooks(page, 'failed-test');
+    await result(page).getByRole('link').click();
+    const rows = page.getByRole('group', { name: 'Answers by probability' }).locator('tbody tr');
+    await expect(rows.getByRole('cell')).toHaveText(['0.90', '40', '0.950 (0.835 to 0.986)', '0.99', '0', 'none']);
+    await expectGoodLooks(page, 'thresholds');
+    sql(`SELECT federated_set_held_out(${versionId}, '${JSON.stringify(METRICS)}')`);
   });
 
   await test.step('the ending follows a rollback', async () => {

@@ -84,6 +84,27 @@ function Evidence(props: Props) {
   );
 }
 
+function Thresholds({ facts: { test_thresholds } }: Props) {
+  if (!test_thresholds) return null;
+  const { header, rows, note } = test_thresholds;
+  return (
+    <section>
+      <h3>Which answers to trust</h3>
+      <div class="estimate-table" role="group" aria-label="Answers by probability" tabIndex={0}>
+        <table>
+          <thead>
+            <tr>{header.map((name) => <th key={name} scope="col">{name}</th>)}</tr>
+          </thead>
+          <tbody>
+            {rows.map((row) => <tr key={row[0]}>{row.map((cell, place) => <td key={place}>{cell}</td>)}</tr>)}
+          </tbody>
+        </table>
+      </div>
+      <p class="note">{note}</p>
+    </section>
+  );
+}
+
 function Privacy({ facts: { guarantee, imported, privacy, secure_aggregation } }: Props) {
   if (imported) return <p>{guarantee.statement}</p>;
   const protection = protectionWords(privacy && { ...privacy, guarantee }, secure_aggregation === true);
@@ -148,6 +169,7 @@ export function ModelCard(props: Props) {
           <h3>Evaluation</h3>
           {judgement ? <Verdict judgement={judgement}><Evidence {...props} /></Verdict> : <Evidence {...props} />}
         </section>
+        <Thresholds {...props} />
         <section>
           <h3>Privacy</h3>
           <Privacy {...props} />

@@ -9,18 +9,20 @@ import { MetricWords } from './metric-words';
 
 // The children join the lesser evidence under the details.
 export function Verdict({ judgement, children }: { judgement: Judgement; children?: ComponentChildren }) {
-  const { headline, figure, interval, caveat, creator_test, details } = judgement;
+  const { headline, figure, interval, caveat, creator_test, test_verdict, details } = judgement;
   const tone = toneOf(judgement);
+  const test = creator_test && <p data-testid="creator-test">{creator_test.text}.</p>;
   return (
     <div class={`judgement tone-${tone}`}>
       <p class="headline" data-testid="phase">
         <Icon name={toneIcon[tone]} />
         {headline}
       </p>
+      {test_verdict && test}
       {figure && <p data-testid="figure">{figure.text}.</p>}
       {interval?.text && <p class="muted" data-testid="interval">{interval.text}.</p>}
       {caveat && <p class="muted" data-testid="caveat">{caveat.text}</p>}
-      {creator_test && <p data-testid="creator-test">{creator_test.text}.</p>}
+      {!test_verdict && test}
       {(details.length > 0 || children) && (
         <details>
           <summary>Details</summary>
@@ -38,19 +40,21 @@ interface BriefProps {
   isSuperseded?: boolean;
 }
 
-// A history shows the same metric for all versions, whichever one decided the verdict.
+// A list shows the same metric for all versions of a workload, whichever one decided the verdict.
 export function BriefVerdict({ judgement, inHistory = false, isSuperseded = false }: BriefProps) {
-  const { label, figure, tracked, creator_test } = judgement;
+  const { label, figure, tracked, creator_test, test_verdict } = judgement;
   const tone = toneOf(judgement, isSuperseded);
-  const words = inHistory && tracked ? trackedWords(tracked) : figure?.short;
+  const words = inHistory && tracked ? trackedWords(tracked) : (tracked ?? figure)?.short;
+  const test = creator_test && <span class="metric">{creator_test.short}</span>;
   return (
     <>
       <span class={`metric brief-verdict tone-${tone}`}>
         {tone !== 'plain' && <Icon name={toneIcon[tone]} />}
         {label}
       </span>
+      {test_verdict && test}
       {words && <span class="metric">{words}</span>}
-      {inHistory && creator_test && <span class="metric">{creator_test.short}</span>}
+      {inHistory && !test_verdict && test}
     </>
   );
 }

@@ -7,6 +7,7 @@ import { DepartedSites } from '../components/departed-sites';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
 import { StartButton } from '../components/start-button';
+import { Task } from '../components/task';
 import { Time } from '../components/time';
 import { ValidateButton } from '../components/validate-button';
 import { Validations } from '../components/validations';
@@ -149,6 +150,7 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
       {model && (
         <div class="main-column">
           <Facts model={model} />
+          {model.workload.training && <Task training={model.workload.training} />}
           {model.workload.training?.base && <BaseModel workload={model.workload} who={who} />}
           {who.role !== 'island' && <DepartedSites workloadId={id} current={model.version?.version} />}
           <Validations workloadId={id} />

@@ -12,7 +12,7 @@ import { plural } from '../format';
 import { participantStatus } from '../phase';
 import { SELDOM, usePoll, useSettled } from '../poll';
 import { isRecordLevel } from '../record-privacy';
-import { headlineMetric } from '../result';
+import { cardMetrics, headlineMetric } from '../result';
 import { isActive, type Participant, type ParticipantStatus, type Session } from '../types';
 import type { SectionProps } from './section';
 
@@ -22,7 +22,7 @@ const MOST_FOUND = 20;
 function Card({ who, session, isExplained }: { who: Participant; session: Session; isExplained: boolean }) {
   const isNoisy = isRecordLevel(session.privacy);
   const headline = headlineMetric(session);
-  const isEvaluated = Object.keys(who.metrics?.evaluation ?? {}).length > 0;
+  const { metrics, isTraining } = cardMetrics(session, who);
   const counts = [who.rounds_completed !== null && plural(who.rounds_completed, 'round'), !isNoisy && who.total_samples && plural(who.total_samples, 'sample')];
   return (
     <li class={`card card-${who.status}`} data-host={who.host_id}>
@@ -40,9 +40,9 @@ function Card({ who, session, isExplained }: { who: Participant; session: Sessio
         )}
       </p>
       <p>
-        {!isEvaluated && Object.keys(who.metrics?.training ?? {}).length > 0 && <span class="metric">training:</span>}
-        <MetricWords metrics={isEvaluated ? who.metrics?.evaluation : who.metrics?.training}
-          most={headline ? 1 : 2} leading={headline ?? 'accuracy'} isNoisy={isNoisy} isBrief />
+        {isTraining && <span class="metric">training:</span>}
+        <MetricWords metrics={metrics} most={headline ? 1 : 2} leading={headline ?? 'accuracy'}
+          isNoisy={isNoisy} isBrief />
       </p>
     </li>
   );
