@@ -10,6 +10,7 @@ import pandas as pd
 import pytest
 import torch
 from sklearn import metrics
+from support.answering import completion, prescribe
 from test_declared_models import declared
 from test_image import LABELS, write_base, write_images
 
@@ -30,7 +31,7 @@ def ask(cluster, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
 
     def run(version, rows, *options, status=0):
-        pd.DataFrame(rows).to_csv("test.csv", index=False)
+        Path("test.csv").write_text(rows if isinstance(rows, str) else pd.DataFrame(rows).to_csv(index=False))
         capsys.readouterr()
         code = fed(["ask", version.workload, "--dsn", cluster.dsn("alice"), "--file", "test.csv", "--json", *options])
         out, err = capsys.readouterr()
@@ -83,12 +84,33 @@ def test_rows_without_a_target_are_predicted_and_reported(ask, publish):
     version = publish("table", columns=COLUMNS, target="ill", group="patient")
     result = ask(version, {"age": [1, 2, 3, 4, "old"], "ill": ["no", "No", "maybe", "", "yes"], "patient": [7] * 5})
     notes = "\n".join(result["notes"])
-    assert "Scores on 2 examples (1 by patient)" in notes and "maybe" in notes and "auc" not in values(result)
+    assert "Scores on 3 examples (1 by patient)" in notes and "maybe" in notes and "auc" not in values(result)
     for rows in ({"age": [1, 2]}, {"age": [1, 2], "ill": ""}):
         result = ask(version, rows)
         assert "scores" not in result and not result["notes"]
         assert "--answer ill=COLUMN" in ask(version, rows, "--record", status=1)
     assert 'no column "typo"' in ask(version, PATIENTS, "--answer=ill=typo", status=1)
+
+
+def test_unanswered_rows_are_wrong_or_counted(ask, publish):
+    version = publish("table", columns=COLUMNS, target="ill")
+    rows = PATIENTS.to_csv(index=False) + "old,yes\n900,no\n1,2,yes\n"
+    result = ask(version, rows, "--format=csv", "--record")
+    answers, kept, is_ill = result["answers"], stored(version), PATIENTS.ill == "yes"
+    is_right = answers.prediction[:100] == PATIENTS.ill
+    assert answers.correct.tolist() == [*is_right, False, False, False]
+    assert (kept["creator_test_rows"], kept["unanswered_rows"], kept["accuracy"]) == (103, 3, is_right.sum() / 103)
+    assert kept["recall"] == (is_right & is_ill).sum() / (is_ill.sum() + 1)
+    assert kept["auc"] == pytest.approx(metrics.roc_auc_score(is_ill, answers["p(yes)"][:100]))
+    assert values(result).items() <= kept.items() and "left out of the AUC" in "\n".join(result["notes"])
+
+
+def test_the_error_of_a_number_is_recorded_with_the_count_of_unanswered_rows(ask, publish):
+    version = publish("table", columns=COLUMNS, target="age")
+    whole = ask(version, PATIENTS)
+    result = ask(version, PATIENTS.to_csv(index=False) + "1,2,yes\n", "--record")
+    assert values(result) == values(whole) and not result["answers"].filter(like="correct").size
+    assert (stored(version)["creator_test_rows"], stored(version)["unanswered_rows"]) == (100, 1)
 
 
 def test_a_test_that_has_lost_a_class_is_not_recorded(ask, publish):
@@ -138,6 +160,11 @@ def test_texts_are_scored_in_a_table_and_in_folders(ask, publish):
         Path("inbox/texts", label, f"{number}.txt").write_text(text)
     assert values(ask(version, rows, "--file=inbox/texts", "--out=out.csv")) == values(result)
     assert not ask(version, rows, "--file=inbox")["notes"]
+    # The empty text is an example without an answer, but the hidden file is none.
+    for name in ("empty.txt", ".DS_Store"):
+        Path("inbox/texts/a", name).touch()
+    scores = ask(version, rows, "--file=inbox/texts", "--out=out.csv")["scores"]["version 2"]
+    assert (scores["examples"], scores["unanswered"]) == (31, 1)
 
 
 def test_images_are_scored_by_their_subfolders(ask, publish, tmp_path):
@@ -149,10 +176,15 @@ def test_images_are_scored_by_their_subfolders(ask, publish, tmp_path):
 
 def test_only_annotated_labels_are_scored(ask, publish):
     rows = pd.DataFrame({"text": [f"word{n} more{n * n}" for n in range(30)], "a": [0, 1, 1] * 10, "b": [1, 0] * 15})
-    result = ask(publish("text", labels=["a", "b", "c"], multi_label=True), rows, "--format=csv")
+    version = publish("text", labels=["a", "b", "c"], multi_label=True)
+    result = ask(version, rows, "--format=csv")
     pair = rows[["a", "b"]].to_numpy().ravel(), result["answers"][["p(a)", "p(b)"]].to_numpy().ravel() > 0.5
     expected = {name: getattr(metrics, f"{name}_score")(*pair) for name in ("accuracy", "precision", "recall")}
     assert values(result) == pytest.approx(expected)
+    assert result["answers"].correct.tolist() == (pair[0] == pair[1]).reshape(-1, 2).all(1).tolist()
+    # One row has no text, and one cannot be read.
+    more = ask(version, rows.to_csv(index=False) + ",0,0\nx,y,0,0\n")
+    assert values(more)["accuracy"] == pytest.approx(expected["accuracy"] * 30 / 32)
 
 
 def test_recording_repeats_and_extends_but_never_replaces(ask, publish, server):
@@ -223,3 +255,62 @@ def test_a_file_that_cannot_be_recorded_is_refused_before_it_is_answered(ask, se
     rows = {"section_header": "A", "dialogue": ["a", "b"], **expected}
     assert reason in ask(declared(server, tmp_path, "turns"), rows, "--record", status=1)
     assert not (tmp_path / "test-answers.csv").exists()
+
+
+def test_an_untested_version_is_recorded_beside_an_older_test(ask, publish):
+    version = publish("table", columns=COLUMNS, target="ill")
+    ask(version, PATIENTS[:50], "--version=1", "--record")
+    older = stored(version, 1)
+    for _ in range(2):
+        said = ask(version, PATIENTS, "--compare=1", "--record")["said"]
+        assert "has the figures of another test" in said and "recorded with version 2." in said
+    assert stored(version, 1) == older
+    assert (stored(version)["creator_test_rows"], stored(version)["compared_version"]) == (100, 1)
+
+
+def test_thresholds_and_unanswered_rows_are_recorded(ask, server, tmp_path, monkeypatch):
+    version = declared(server, tmp_path, "turns")
+    calls = prescribe(monkeypatch, lambda number: completion("[1]", (0.96, 0.6)[number % 2]))
+    lines = [f"A,Q{number},[{1 + number // 3}]" for number in range(4)]
+    lines += [f"A,{'z' * 700}{number},[1]" for number in range(10)] + ["A,Fever, rash,[1]"] * 6
+    rows = "\n".join(["section_header,dialogue,text", *lines])
+    result = ask(version, rows, "--record", "--compare")
+    assert list(result["answers"])[-4:] == [
+        f"{column} ({name})" for column in ("probability", "correct") for name in ("version 1", "base")
+    ]
+    kept = stored(version)
+    assert (kept["creator_test_rows"], kept["unanswered_rows"], kept["exact_match"]) == (20, 16, 3 / 20)
+    assert [kept[f"threshold_{percent}_rows"] for percent in (50, 80, 90, 95, 99)] == [4, 2, 2, 2, 0]
+    printed = result["scores"]["version 1"]["thresholds"][0]["right"]
+    assert [kept[f"threshold_50_right{end}"] for end in ("", "_low", "_high")] == [
+        0.75,
+        printed["low"],
+        printed["high"],
+    ]
+    assert "threshold_99_right" not in kept
+
+    # Release 0.9.0 recorded no thresholds.
+    released = {name: value for name, value in kept.items() if not name.startswith("threshold")}
+    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=released)
+    assert ask(version, rows, "--record") and stored(version) == kept
+
+    calls.clear()
+    assert "figures of another test" in ask(version, rows.rpartition("\n")[0], "--record", status=1) and not calls
+
+
+def test_a_comparison_continues_and_only_the_owner_may_start_it(ask, server, cluster, tmp_path, monkeypatch):
+    version, rows = declared(server, tmp_path, "turns"), {"section_header": "A", "dialogue": ["Q0", "Q1"], "text": "x"}
+
+    def answer_to(number):
+        if (len(calls), number) == (2, 1):
+            raise KeyboardInterrupt
+        return completion("x")
+
+    calls = prescribe(monkeypatch, answer_to)
+    with cluster.connect() as admin:
+        admin.execute("CREATE ROLE other_tester LOGIN IN ROLE federated_creator")
+    refusal = ask(version, rows, "--record", "--dsn", cluster.dsn("other_tester"), status=1)
+    assert 'needs the login of "alice"' in refusal and not calls
+    ask(version, rows, "--compare", "--record", status=130)
+    ask(version, rows, "--compare", "--record")
+    assert [numbers for _, numbers in calls] == [[0, 1], [0, 1], [], [1]] and stored(version)["exact_match"] == 1

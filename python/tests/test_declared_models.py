@@ -116,7 +116,7 @@ def test_limits_are_reported_by_row(export, tmp_path, capsys):
         return capsys.readouterr().out, [json.loads(line)["note"] for line in out.read_text().splitlines()]
 
     said, notes = ask()
-    assert "1 of 1 answers match exactly" in said and "line 3: the prompt is" in said and "cut off" not in said
+    assert "1 of 2 answers match exactly" in said and "line 3: the prompt is" in said and "cut off" not in said
     assert not notes[0] and "context length is 600" in notes[1]
     said, notes = ask("--max-new-tokens", "2")
     assert "1 of 1 answers were cut off" in said and notes[0] == "the answer was cut off after 2 tokens"

@@ -13,7 +13,7 @@ import time
 import urllib.request
 import weakref
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -359,10 +359,13 @@ def test_questions(
     assert trained.removeprefix("version 2: ") == base.removeprefix("base: "), "this adapter changes nothing"
     table = tmp_path / "questions.csv"
     table.write_bytes('\ufeffquestion;topic\r\nFever;1\r\n\r\n"Cough; dry";2\r\nPain\r\n'.encode())
-    monkeypatch.setattr("sys.stderr.isatty", lambda: True)
+    steps = []
+    monkeypatch.setattr(
+        "federated._results.partial_file.progress", lambda *start: steps.append(start) or nullcontext(steps.append)
+    )
     monkeypatch.setattr("federated._results.chat_predictor.Answerer", OneAtATime)
     assert fed(["ask", workload, "--file", str(table), "--compare", "1", *where]) == 0
-    assert "\rversion 2: 3 of 3 done\n" in capsys.readouterr().err
+    assert steps == [("version 2", 3, 0), 1, 1, 1, ("version 1", 3, 0), 1, 1, 1]
     lines = (tmp_path / "questions-answers.csv").read_text("utf-8-sig").splitlines()
     assert lines[0] == "question;topic;version 2;version 1" and len(lines) == 4
     assert lines[1].split(";")[2] != lines[1].split(";")[3] and lines[2].startswith('"Cough; dry";2;')

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping
+import sys
+from collections.abc import Mapping
 from typing import Any
 
 from .._connections.web import Web
 from .._results.scoring.scorecard import Scorecard
-from .._text import shell_words
-from ..errors import FederatedError
+from .._text import shell_words, warn
+from ..errors import FederatedError, with_exit_code
 from .versions import TEST_ROWS, Version, find_version
 
 NOTICE = (
@@ -18,6 +19,8 @@ NOTICE = (
     "They do not change the current version. A tested version counts as evaluated, so a later result with privacy"
     " noise may need a comparison before it replaces this one."
 )
+THRESHOLD, UNANSWERED = "threshold_", "unanswered_rows"
+OTHER_TEST = "the figures of another test or comparison"
 
 
 def metrics_of(scores: Mapping[str, Any], rival: Version | None) -> dict[str, float]:
@@ -25,6 +28,12 @@ def metrics_of(scores: Mapping[str, Any], rival: Version | None) -> dict[str, fl
     figures = scores["figures"] | {f"{name}_difference": one for name, one in scores.get("differences", {}).items()}
     metrics = {TEST_ROWS: scores["examples"], "compared_version": rival.number if rival else None}
     metrics["majority_accuracy"] = scores.get("majority_accuracy")
+    metrics[UNANSWERED] = scores["unanswered"] or None
+    for one in scores.get("thresholds", ()):
+        prefix = f"{THRESHOLD}{round(100 * one['threshold'])}"
+        metrics[f"{prefix}_rows"] = one["rows"]
+        if one["rows"]:
+            figures[f"{prefix}_right"] = one["right"]
     for name, figure in figures.items():
         metrics |= {name: figure["value"], f"{name}_low": figure["low"], f"{name}_high": figure["high"]}
     return {name: value for name, value in metrics.items() if value is not None}
@@ -36,26 +45,79 @@ def includes(whole: Mapping[str, float], part: Mapping[str, float]) -> bool:
 
 
 def estimates(metrics: Mapping[str, float]) -> dict[str, float]:
-    """Leave out the intervals, which release 0.9.0 computed with less accurate quantiles."""
-    return {name: value for name, value in metrics.items() if not name.endswith(("_low", "_high"))}
+    """Return the metrics that identify a test. Release 0.9.0 stored the others less accurately, or not at all."""
+    return {
+        name: value
+        for name, value in metrics.items()
+        if not name.endswith(("_low", "_high")) and not name.startswith((THRESHOLD, UNANSWERED))
+    }
 
 
-def refusal(version: Version, reason: str) -> FederatedError:
+def stored_metrics(version: Version) -> dict[str, float]:
+    return version.facts.get("held_out") or {}
+
+
+def other_metrics(stored: Mapping[str, float]) -> str | None:
+    """Describe stored metrics that cannot come from a test file."""
+    return f"other held-out metrics ({', '.join(stored):.100})" if stored and TEST_ROWS not in stored else None
+
+
+def conflict_text(version: Version, reason: str, remedy: str) -> str:
     version_id = version.facts["version_id"]
     removal = f"in psql: SELECT federated_set_held_out({version_id}, '{{}}')"
     if isinstance(version._way, Web):
         removal = f'over HTTP: POST /rpc/set_held_out with {{"version_id": {version_id}, "metrics": {{}}}}'
-    return FederatedError(
-        f"nothing was recorded, because version {version.number} (ID {version_id}) has {reason}, which --record does"
-        f" not replace. Leave out --record, or first remove them {removal}"
+    return (
+        f"version {version.number} (ID {version_id}) has {reason}, which --record does not replace. {remedy} {removal}"
     )
 
 
-def refuse_other_metrics(versions: Iterable[Version]) -> None:
-    """Refuse before any answer is generated, if the stored metrics cannot come from a test file."""
-    for version in versions:
-        if (stored := version.facts.get("held_out")) and TEST_ROWS not in stored:
-            raise refusal(version, f"other held-out metrics ({', '.join(stored):.100})")
+def refusal(version: Version, reason: str) -> FederatedError:
+    conflict = conflict_text(version, reason, "Leave out --record, or first remove them")
+    return FederatedError(f"nothing was recorded, because {conflict}")
+
+
+def warn_of_conflicts(versions: Mapping[str, Version], conflicts: Mapping[str, str]) -> None:
+    for name, reason in conflicts.items():
+        warn(conflict_text(versions[name], reason, "To record this test with it too, first remove them"))
+
+
+def check_versions(versions: Mapping[str, Version]) -> None:
+    """Refuse before a model is loaded, if no test can be stored. The first version is the one that is asked."""
+    asked, reasons = next(iter(versions.values())), [other_metrics(stored_metrics(one)) for one in versions.values()]
+    if reasons[0] and all(reasons):
+        raise refusal(asked, reasons[0])
+    # The coordinator does not say whom it takes the caller for, but it shows the sites' summaries only to the owner.
+    (workload,) = asked._way.rows("workloads", id=asked.facts["workload_id"])
+    if (owner := owner_of(asked.facts)) == owner_of(workload):
+        try:
+            asked._way.ask("site_data", workload_id=asked.facts["workload_id"])
+        except FederatedError as error:
+            message = f'--record needs the login of "{owner}", who owns version {asked.number}: {error}'
+            raise with_exit_code(message, error.exit_code) from None
+
+
+def owner_of(row: Mapping[str, Any]) -> Any:
+    """Return the owner, whose column has another name over HTTP."""
+    return row.get("owner_role", row.get("owner"))
+
+
+def check_test(versions: Mapping[str, Version], scorecard: Scorecard, compares_base: bool) -> None:
+    """Refuse before any answer is generated, if the file is incomplete or every version has another test."""
+    if scorecard.examples is None:
+        return
+    refuse_incomplete(scorecard.examples, scorecard.unscored, scorecard.target)
+    asked, *others = versions.values()
+    rival, conflicts = others[0].number if others else None, {}
+    for name, version in versions.items():
+        stored = stored_metrics(version)
+        are_compared = version is asked and (others or compares_base) and any("_difference" in key for key in stored)
+        has_other_rival = are_compared and stored.get("compared_version") != rival
+        if stored and (stored.get(TEST_ROWS) != scorecard.examples or has_other_rival):
+            conflicts[name] = other_metrics(stored) or OTHER_TEST
+    if len(conflicts) == len(versions):
+        raise refusal(asked, next(iter(conflicts.values())))
+    warn_of_conflicts(versions, conflicts)
 
 
 def refuse_incomplete(usable: int, unusable: int, target: str) -> None:
@@ -72,21 +134,39 @@ def refuse_incomplete(usable: int, unusable: int, target: str) -> None:
         )
 
 
+def extended(stored: Mapping[str, float], metrics: Mapping[str, float]) -> dict[str, float] | None:
+    """Return the stored metrics with those that a repeated test adds or corrects, or None if it is another test."""
+    if not includes(metrics, estimates(stored)) and not includes(stored, estimates(metrics)):
+        return None
+    if any(name.startswith(THRESHOLD) for name in stored):
+        # On another machine, rounding can move an answer across a threshold.
+        metrics = {name: value for name, value in metrics.items() if not name.startswith(THRESHOLD)}
+    return {**stored, **metrics}
+
+
 def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
-    """Store each version's scores. Repeating a test only corrects its intervals, or adds a first comparison."""
+    """Store the scores with each version that has no other test. The first version is the one that is asked."""
     scores = scorecard.scores
     scored = min((one["examples"] for one in scores.values()), default=0)
     refuse_incomplete(scored, scorecard.unscored, scorecard.target)
-    pending = {}
+    pending, conflicts = {}, {}
     for name, version in versions.items():
-        metrics = metrics_of(scores[name], versions.get(scores[name].get("compared_with", "")))
         # Generating the answers may have taken hours.
-        stored = find_version(version.server, version.facts["workload_id"], version.number).facts.get("held_out") or {}
-        if includes(stored, metrics):
-            continue
-        if not includes(metrics, estimates(stored)) and not includes(stored, estimates(metrics)):
-            raise refusal(version, "the figures of another test or comparison")
-        pending[name] = stored | metrics
+        stored = stored_metrics(find_version(version.server, version.facts["workload_id"], version.number))
+        metrics = extended(stored, metrics_of(scores[name], versions.get(scores[name].get("compared_with", ""))))
+        if metrics is None or other_metrics(stored):
+            conflicts[name] = other_metrics(stored) or OTHER_TEST
+        elif not includes(stored, metrics):
+            pending[name] = metrics
+    if (asked := next(iter(versions))) in conflicts and not pending:
+        raise refusal(versions[asked], conflicts[asked])
+    store(versions, pending)
+    warn_of_conflicts(versions, conflicts)
+    recorded = " and ".join(name for name in versions if name not in conflicts)
+    print(f"The scores are recorded with {recorded}.", file=sys.stderr)
+
+
+def store(versions: Mapping[str, Version], pending: Mapping[str, Mapping[str, float]]) -> None:
     for done, (name, metrics) in enumerate(pending.items()):
         try:
             versions[name]._way.call("set_held_out", version_id=versions[name].facts["version_id"], metrics=metrics)

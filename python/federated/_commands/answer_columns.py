@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 
 from .._data import Sheet
+from .._data.sheet import plain_name
 from .._results.answered_file import AnsweredFile
 from .._results.chat_predictor import ChatPredictor
 from .._results.predictions import Prediction
@@ -16,6 +18,40 @@ from .answer_files import Columns, cell_for
 
 def columns_of(file: AnsweredFile, has_fixed_names: bool) -> Columns:
     """Return the added columns: for a program with fixed names, and otherwise with the name of each model."""
+    columns = answer_columns(file, has_fixed_names)
+    for title, cells in trust_columns(file, has_fixed_names).items():
+        columns[free_title(title, file)] = cells
+    return columns
+
+
+def trust_columns(file: AnsweredFile, has_fixed_names: bool) -> Columns:
+    """Return the probabilities of generated answers, and then whether the answers of a test are right."""
+    predictor, columns = file.predictor, Columns()
+    for name, own in file.predictions.items():
+        if isinstance(predictor, ChatPredictor) and predictor._has_probabilities(own.values()):
+            if has_fixed_names:
+                columns["probability"] = {line: one.probability for line, one in own.items()}
+            else:
+                columns[f"probability ({name})"] = {line: rounded_down(one.probability) for line, one in own.items()}
+    for name, marks in file.scorecard.marks.items():
+        columns["correct" if has_fixed_names else f"correct ({name})"] = marks
+    return columns
+
+
+def rounded_down(probability: float | None) -> float | None:
+    """Keep four decimals. Rounding up could lift an answer over a threshold that it has not reached in the test."""
+    return None if probability is None else math.floor(probability * 10_000) / 10_000
+
+
+def free_title(title: str, file: AnsweredFile) -> str:
+    """Return a title that hides no column of the file, and that a later test cannot take for the target."""
+    taken = {plain_name(name) for name in (*file.sheet.columns, file.scorecard.target)}
+    while plain_name(title) in taken:
+        title = f"model_{title}"
+    return title
+
+
+def answer_columns(file: AnsweredFile, has_fixed_names: bool) -> Columns:
     predictor, models = file.predictor, file.predictions
     if has_fixed_names:
         return fixed_columns(predictor.class_names, file.first)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import csv
+import importlib
 import json
 import mimetypes
 import os
@@ -20,6 +21,8 @@ from .._data.numbers import currency_of, is_number
 from .._data.reader import WORKBOOKS
 from .._data.values import cell_text
 from .._data.white_space import untrimmed
+from .._results.partial_file import PartialFile
+from .._text import one_line
 from .._training import TrainingSpec
 from ..errors import FederatedError, with_exit_code
 from .typed_answers import as_numbers, shown_text, write_typed
@@ -31,6 +34,8 @@ FORMULA = re.compile(r"[\t\r]|\s*[=+@-].", re.DOTALL)
 TEXT_TYPES = ("text/csv", "text/plain", "text/tab-separated-values", "application/octet-stream")
 # The formats of tables that have no media type in Python.
 OTHER_TABLES = (".arrow", ".feather", ".dta", ".sav", ".sas7bdat", ".xpt", ".rds", ".sqlite", ".db")
+TYPED_LIBRARIES = {".xlsx": "openpyxl", ".parquet": "pyarrow"}
+PARTIAL_SUFFIX = ".fed-partial"
 
 # The added columns by their titles, each with its cells by line.
 Columns = dict[str, dict[int, Any]]
@@ -61,6 +66,33 @@ def default_output(file: Path, form: str | None) -> Path:
     return file.with_name(f"{file.stem}-answers.{form or 'csv'}")
 
 
+def partial_path(file: Path, out: Path) -> Path | None:
+    """Return where to save answers until all are there: beside the output, or for a stream beside the input."""
+    if out == STREAM or (out.exists() and not out.is_file()):
+        if file == STREAM or not (file.is_file() or file.is_dir()):
+            return None
+        out = default_output(file, None)
+    # The link may be /dev/stdout.
+    return (out.resolve() if out.is_symlink() else out).with_suffix(PARTIAL_SUFFIX)
+
+
+@contextlib.contextmanager
+def saving_answers(path: Path | None) -> Iterator[PartialFile]:
+    """Provide the partial file. Remove it after success, and otherwise say how to continue."""
+    partial_file = PartialFile(path)
+    try:
+        yield partial_file
+    except BaseException:
+        partial_file.close(is_finished=False)
+        if partial_file.path and partial_file.path.exists():
+            message = f'the answers so far are saved in "{path}". The same command continues with the missing rows'
+            print(one_line(f"fed: {message}"), file=sys.stderr)
+        elif path is None and partial_file.has_begun:
+            print("fed: no answers are saved. With --out FILE, a stopped command can continue", file=sys.stderr)
+        raise
+    partial_file.close(is_finished=True)
+
+
 def wants_tabs(out: Path, form: str | None) -> bool:
     """Return whether the file's suffix asks for tabs, and no --format overrides it."""
     return out.suffix.lower() == ".tsv" and not form
@@ -72,14 +104,18 @@ def refuse_other_format(out: Path, form: str | None) -> None:
     # A new table has only Python's own types, so the result is the same on all machines.
     kind, compression = mimetypes.MimeTypes().guess_type(f"answers{suffix}")
     is_other = compression or suffix in OTHER_TABLES or (kind is not None and kind not in TEXT_TYPES)
-    if suffix not in (".xlsx", ".parquet") and (suffix in WORKBOOKS or (is_other and not form)):
+    if suffix not in TYPED_LIBRARIES and (suffix in WORKBOOKS or (is_other and not form)):
         raise FederatedError(f'"{out}" cannot be written in that format; use .xlsx, .parquet, .jsonl or .csv')
 
 
 def refuse_unwritable(out: Path, source: Path) -> None:
     """Check the output file in advance, because the answers may take hours."""
-    if not os.access(out if out.exists() else out.parent, os.W_OK):
+    if out.is_dir():
+        raise FederatedError(f'"{out}" is a folder, but the answers need a file, such as "{out / "answers.csv"}"')
+    if not (out.parent.is_dir() and os.access(out if out.exists() else out.parent, os.W_OK)):
         raise FederatedError(f'"{out}" cannot be written')
+    if library := TYPED_LIBRARIES.get(out.suffix.lower()):
+        importlib.import_module(library)
     if out.exists() and source.exists() and out.samefile(source):
         raise FederatedError(f'--out "{out}" would overwrite the input file; choose another name')
 
@@ -93,7 +129,7 @@ def write_answers(
     spec: TrainingSpec | None = None,
 ) -> None:
     """Write each row with its answers. Without a format, the file is for the spreadsheet that the input came from."""
-    titles, is_typed = list(sheet.columns), out.suffix.lower() in (".xlsx", ".parquet")
+    titles, is_typed = list(sheet.columns), out.suffix.lower() in TYPED_LIBRARIES
     for index, title in enumerate(titles):
         while (form or is_typed) and title in answers and titles[index] in (*answers, *sheet.columns):
             titles[index] = f"input_{titles[index]}"

@@ -6,31 +6,34 @@ import argparse
 import sys
 import warnings
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from .._bases.loading import choose_device, device_name
 from .._bases.memory import is_out_of_memory
-from .._client.recording import NOTICE, record, refuse_incomplete, refuse_other_metrics
+from .._client.recording import NOTICE, check_test, check_versions, record
 from .._data import Question, Sheet
 from .._data.lists import label_list
 from .._data.sheet import WARNING
-from .._results.answered_file import AnsweredFile, answer_file
+from .._results.answered_file import AnsweredFile, answer_file, scorecard_for
 from .._results.chat_predictor import ChatPredictor
 from .._results.forms import MEMORY_ADVICE
 from .._results.predict_options import PredictOptions
 from .._results.predictions import sheet_of_records
 from .._results.predictor import Predictor
-from .._results.scoring.scorecard import Scorecard, scorecard_for
+from .._results.scoring.scorecard import BASE, Scorecard
 from .._text import one_line, warn
 from .._training import Input
 from ..errors import FederatedError
-from .answer_columns import columns_of
+from .answer_columns import columns_of, rounded_down
 from .answer_files import (
     STREAM,
     default_output,
+    partial_path,
     refuse_other_format,
     refuse_unwritable,
+    saving_answers,
     standard_input,
     wants_tabs,
     write_answers,
@@ -39,6 +42,7 @@ from .ask_inputs import question_or_file
 from .ask_models import Models, find_models
 from .ask_options import check_options, parse_arguments
 from .connection import answers_of, print_json, settle
+from .typed_answers import refuse_oversized
 
 
 def command(arguments: list[str]) -> int:
@@ -77,10 +81,17 @@ def ask(args: argparse.Namespace, models: Models, file: Path | None) -> None:
 def show_answer(
     args: argparse.Namespace, name: str, predictor: ChatPredictor, question: str, options: PredictOptions
 ) -> None:
-    answer = predictor._predict_question(question, options)
-    print_answer(args, name, answer.value, **({"note": answer.note} if answer.note else {}))
+    completion = predictor._answer_question(question, options)
+    answer, details = predictor._prediction(completion), dict[str, Any]()
     if answer.note:
-        warn(f"{answer.note}; --max-new-tokens sets the limit")
+        details["note"] = answer.note
+    if answer.probability is not None:
+        details["probability"] = answer.probability
+    print_answer(args, name, answer.value, **details)
+    if answer.note:
+        warn(answer.note if completion.has_looped else f"{answer.note}; --max-new-tokens sets the limit")
+    elif answer.probability is not None and not args.json and sys.stderr.isatty():
+        print(f"probability: {rounded_down(answer.probability)}", file=sys.stderr)
 
 
 def show_label(args: argparse.Namespace, name: str, classifier: Any, question: str, is_text: bool) -> None:
@@ -122,28 +133,38 @@ def ask_file(args: argparse.Namespace, models: Models, file: Path, options: Pred
     if out != STREAM:
         refuse_other_format(out, args.format)
         refuse_unwritable(out, file)
+    if not file.exists():  # Loading a model can take minutes.
+        raise FederatedError(f'there is no file "{file}"')
     if args.record:
-        refuse_other_metrics(models.versions.values())
+        check_versions(models.versions)
         print(NOTICE, file=sys.stderr)
+    with saving_answers(partial_path(STREAM if args.file == STREAM else file, out)) as partial_file:
+        answered = answer_after_checks(args, models, file, out, replace(options, partial_file=partial_file))
+        columns = columns_of(answered, has_fixed_names=bool(args.format))
+        write_answers(out, args.format, answered.sheet, columns, wants_tabs(out, args.format), models.spec)
+        report(args, answered, out)
+        if args.record:
+            sys.stdout.flush()
+            record(models.versions, answered.scorecard)
+
+
+def answer_after_checks(
+    args: argparse.Namespace, models: Models, file: Path, out: Path, options: PredictOptions
+) -> AnsweredFile:
+    """Answer the file if its rows can be written and recorded. Start again after each question to the user."""
 
     def check(sheet: Sheet, scorecard: Scorecard) -> None:
-        if args.record and scorecard.examples is not None:
-            refuse_incomplete(scorecard.examples, scorecard.unscored, scorecard.target)
+        refuse_oversized(out, sheet.row_count + len(sheet.rejected), len(sheet.columns) + 1)
+        if args.record:
+            check_test(models.versions, scorecard, compares_base=args.compare == BASE)
 
     while True:
         try:
-            scorecard = scorecard_for(models.spec, models.site_answers)
-            answered = answer_file(file, models.predictors(), options, scorecard, check)
-            break
+            return answer_file(
+                file, models.predictors(), options, scorecard_for(models.spec, models.site_answers), check
+            )
         except Question as question:
             settle(question, options.answers)
-    columns = columns_of(answered, has_fixed_names=bool(args.format))
-    write_answers(out, args.format, answered.sheet, columns, wants_tabs(out, args.format), models.spec)
-    report(args, answered, out)
-    if args.record:
-        sys.stdout.flush()
-        record(models.versions, scorecard)
-        print(f"The scores are recorded with {' and '.join(models.versions)}.", file=sys.stderr)
 
 
 def report(args: argparse.Namespace, answered: AnsweredFile, out: Path) -> None:

@@ -68,9 +68,13 @@ def valid_text(cell: Any) -> str:
     return shown_text(cell).encode(errors="backslashreplace").decode()
 
 
+def refuse_oversized(out: Path, rows: int, columns: int) -> None:
+    if out.suffix.lower() == ".xlsx" and (rows > MAX_ROWS or columns > MAX_COLUMNS):
+        raise FederatedError(f"a workbook holds {MAX_ROWS:,} rows of {MAX_COLUMNS:,} columns; write .parquet or .csv")
+
+
 def write_typed(out: Path, titles: Sequence[str], columns: Sequence[Sequence[Any]]) -> None:
     if out.suffix.lower() == ".parquet":
         return write_parquet(out, titles, columns)
-    if len(columns) > MAX_COLUMNS or len(columns[0]) > MAX_ROWS:
-        raise FederatedError(f"a workbook holds {MAX_ROWS:,} rows of {MAX_COLUMNS:,} columns; write .parquet or .csv")
+    refuse_oversized(out, len(columns[0]), len(columns))
     return write_workbook(out, titles, columns)

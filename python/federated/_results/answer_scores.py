@@ -17,8 +17,8 @@ from .scoring.json_values import fields_in, is_structure, parse, rewritten, righ
 from .scoring.measures import Measure, defined, mean_score, share
 from .scoring.texts import chrf, composed, f1, is_same_text, rouge_l, word_f1
 
-# An answer, and all references for its input.
-Case = tuple[str, Sequence[str]]
+# An answer or None, and all references for its input. A row that cannot be read has neither.
+Case = tuple[str | None, Sequence[str]]
 
 
 def expected_value(text: str, kind: str | None) -> Any:
@@ -35,9 +35,19 @@ def given_value(text: str, kind: str | None) -> Any:
     return parse(text) if kind == JSON else expected_value(text, kind)
 
 
-def is_exact(answer: str, expected: str, kind: str | None = None) -> bool:
+def holds_structure(text: str, kind: str | None = None) -> bool:
+    return is_structure(expected_value(text, kind))
+
+
+def is_exact(answer: str | None, expected: str, kind: str | None = None) -> bool:
+    if answer is None:
+        return False
     wanted = expected_value(expected, kind)
     return is_same_text(answer, expected) if wanted is None else bool(given_value(answer, kind) == wanted)
+
+
+def exact_matches(cases: Sequence[Case], kind: str | None = None) -> Array:
+    return np.array([any(is_exact(answer, one, kind) for one in references) for answer, references in cases])
 
 
 def references_of(prompts: Mapping[int, Prompt], kind: str | None = None) -> dict[int, list[str]]:
@@ -64,36 +74,41 @@ def field_counts(answer: str, references: Sequence[str], kind: str | None = None
         (right_fields(given, wanted).total(), fields_in(given).total(), fields_in(wanted).total())
         for wanted in (expected_value(one, kind) for one in references)
     ]
-    return max(counts, key=lambda count: (f1(*count), -count[2]))
+    return max(counts, key=lambda count: (f1(*count), -count[2]), default=(0, 0, 0))
 
 
 def answer_measures(cases: Sequence[Case], groups: Array, kind: str | None = None) -> dict[str, Measure]:
     """Measure each answer against its best reference. Structures are scored by field, and other answers as text."""
-    exact = np.array([any(is_exact(answer, one, kind) for one in references) for answer, references in cases])
-    is_json = np.array([any(is_structure(expected_value(one, kind)) for one in references) for _, references in cases])
-    measures = defined(exact_match=share(exact, np.ones(len(cases)), groups))
+    measures = defined(exact_match=share(exact_matches(cases, kind), np.ones(len(cases)), groups))
     if kind == LABEL:
         # Programs rely on the keys of text, so labels keep them.
         measures = defined(accuracy=measures.get("exact_match")) | measures
+    # A missing answer earns as little as an empty one. An unreadable row is taken to expect what most others do.
+    pairs = [(answer or "", references) for answer, references in cases]
+    is_read = np.array([bool(references) for _, references in cases])
+    is_json = np.array([any(holds_structure(one, kind) for one in references) for _, references in cases])
+    is_json[~is_read] = 2 * is_json.sum() > is_read.sum()
     if is_json.any():
-        is_valid = np.array([is_structure(parse(answer)) for answer, _ in cases])
-        right, given, wanted = np.array([field_counts(*case, kind) for case in cases]).T
+        is_valid = np.array([is_structure(parse(answer)) for answer, _ in pairs])
+        right, given, wanted = np.array([field_counts(*pair, kind) for pair in pairs], float).T
+        wanted[is_json & ~is_read] = wanted[is_json & is_read].mean()
         measures |= defined(
             valid_json=share(is_valid & is_json, is_json, groups),
             field_precision=share(right, given, groups),
             field_recall=share(right, wanted, groups),
         )
-    if texts := [cases[at] for at in np.flatnonzero(~is_json).tolist()]:
+    if texts := [pairs[at] for at in np.flatnonzero(~is_json).tolist()]:
         for name, score in (("rouge_l", rouge_l), ("chrf", chrf)):
-            best = [max(score(answer, one) for one in references) for answer, references in texts]
+            best = [max((score(answer, one) for one in references), default=0.0) for answer, references in texts]
             measures[name] = mean_score(np.array(best), groups[~is_json])
     return measures
 
 
-def answer_scores(pairs: Sequence[tuple[str, str]], kind: str | None = None) -> dict[str, Any]:
+def answer_scores(pairs: Sequence[tuple[str | None, str]], kind: str | None = None) -> dict[str, Any]:
     """Count the matches of each answer with the expected one of its own row. Programs rely on these keys."""
     right, wanted, overlaps = Counter[str](), Counter[str](), []
-    for answer, expected in pairs:
+    for given, expected in pairs:
+        answer = given or ""
         # A list within an object is one field here.
         is_list = isinstance(value := expected_value(expected, kind), list)
         wanted += fields_in(value, is_list)

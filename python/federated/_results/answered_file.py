@@ -8,10 +8,14 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from .._data import Sheet
+from .._data.sheet import GROUP
 from .._data.summary import by_cause
+from .._training import TrainingSpec
 from .chat_predictor import ChatPredictor
 from .predict_options import PredictOptions
 from .predictions import BasePredictor, Prediction
+from .scoring.answer_scorecard import AnswerScorecard
+from .scoring.prediction_scorecard import PredictionScorecard
 from .scoring.scorecard import Scorecard
 from .table_predictor import Predictor
 
@@ -29,6 +33,14 @@ class AnsweredFile:
     @property
     def first(self) -> dict[int, Prediction]:
         return next(iter(self.predictions.values()))
+
+
+def scorecard_for(spec: TrainingSpec, site_answers: Mapping[str, str]) -> Scorecard:
+    group = site_answers.get(GROUP) or spec.options.get("group")
+    if spec.descriptor.has_predictor:
+        return PredictionScorecard(spec.options.get("target") or "label", group, site_answers)
+    kind = spec.declaration.kind if spec.declaration else None
+    return AnswerScorecard(spec.options.get("target") or "completion", group, site_answers, kind)
 
 
 def answer_file(

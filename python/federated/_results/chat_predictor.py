@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import sys
 import warnings
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import partial
 from os.path import exists
 from pathlib import Path
 from typing import Any
@@ -16,11 +14,14 @@ from .._data.conversations.prompts import Prompt
 from .._data.file_sheet import FileSheet
 from .._data.sheet import WARNING, Question, Sheet, text_of_cell
 from .._data.summary import by_cause
+from .._declaration import JSON, LABEL
 from .._models.model import is_a
 from .._tables import Table
 from .._training import TrainingSpec
 from ..errors import FederatedError
+from .answer_scores import holds_structure
 from .answers import Answerer, Completion
+from .partial_file import PartialFile
 from .predict_options import PredictOptions
 from .predictions import Prediction, sheet_of_records
 from .prompts import PromptReader, with_system
@@ -37,32 +38,42 @@ def records_of(frame: Any) -> Any:
 
 
 def cut_note(answer: Completion) -> str:
-    return f"the answer was cut off after {answer.cut_after} tokens"
+    if answer.has_looped:
+        return f"the answer looped, and was stopped after {answer.cut_after} tokens"
+    return f"the answer was cut off after {answer.cut_after} tokens" if answer.cut_after else ""
 
 
 @dataclass
 class Answers:
     """Holds one model's answers by line, and the reason for each prompt that got none."""
 
-    texts: dict[int, str] = field(default_factory=dict)
+    completions: dict[int, Completion] = field(default_factory=dict)
     refused: dict[int, str] = field(default_factory=dict)
-    cut: dict[int, str] = field(default_factory=dict)
+
+    @property
+    def texts(self) -> dict[int, str]:
+        return {line: str(answer) for line, answer in self.completions.items()}
 
     def summary(self, option: str) -> Iterator[str]:
-        if self.cut:
+        answers = self.completions.values()
+        if cut := sum(bool(one.cut_after) and not one.has_looped for one in answers):
             yield (
-                f"{len(self.cut):,} of {len(self.texts):,} answers were cut off at the limit on their length."
+                f"{cut:,} of {len(answers):,} answers were cut off at the limit on their length."
                 f" Raise {option}, as far as the model's context allows."
             )
+        if looped := sum(one.has_looped for one in answers):
+            yield f"{looped:,} of {len(answers):,} answers looped, and were stopped where they repeat themselves."
 
 
 def answer_all(
     answerer: Answerer,
     questions: Mapping[int, Any],
     max_new_tokens: int,
-    on_progress: Callable[[int, int], None] = lambda done, total: None,
+    stops_loops: bool = False,
+    partial_file: PartialFile | None = None,
+    name: str = "",
 ) -> Answers:
-    """Answer each distinct question once. A file with several references repeats its questions."""
+    """Answer each distinct question once. A partial file keeps the answers and shows progress, under `name`."""
     result, lines_of = Answers(), dict[tuple[int, ...], list[int]]()
     for line, question in questions.items():
         try:
@@ -70,18 +81,12 @@ def answer_all(
         except FederatedError as error:
             result.refused[line] = str(error)
     encoded = {lines[0]: list(ids) for ids, lines in lines_of.items()}
-    for first, answer in answerer.answers(encoded, max_new_tokens):
-        for line in lines_of[tuple(encoded[first])]:
-            result.texts[line] = str(answer)
-            if answer.cut_after:
-                result.cut[line] = cut_note(answer)
-        on_progress(len(result.texts), len(questions) - len(result.refused))
+    if partial_file:
+        answers = partial_file.answer(answerer, name, encoded, max_new_tokens, stops_loops)
+    else:
+        answers = dict(answerer.answers(encoded, max_new_tokens, stops_loops))
+    result.completions = {line: answers[lines[0]] for lines in lines_of.values() for line in lines}
     return result
-
-
-def show_progress(name: str, done: int, total: int) -> None:
-    if sys.stderr.isatty():
-        print(f"\r{name}: {done} of {total} done", end="\n" if done == total else "", file=sys.stderr)
 
 
 class ChatPredictor:
@@ -101,6 +106,7 @@ class ChatPredictor:
         self._answerer = Answerer(net, tokenizer, keeps_space=task is not None)
         self._reader = reader or PromptReader(task)
         self.net, self.tokenizer = self._answerer.net, tokenizer
+        self._kind = task.kind if task else None
         # Each result has a "note" of its own.
         self.target = task.target if task and task.target != "note" else "answer"
         self.class_names: list[str] = []
@@ -112,22 +118,25 @@ class ChatPredictor:
             rows: A list of texts, a list of dicts, a pandas DataFrame, or the path of a data file.
             answers: Answers to questions about the columns or the file's format, as for `fed ask --answer`.
             max_new_tokens: The longest answer. Defaults to the `max_length` of a declared task, and otherwise to 200.
+                Without it, a declared task's text is also stopped if it loops.
 
         Returns:
-            A row for each input, with the answer and a `note` that says if it was cut off or why it is None. For a
+            A row for each input, with the answer and a `note` that says if it is unfinished or why it is None. JSON
+            and labels also have a `probability`, or a `model_probability` if the target has that name. For a
             DataFrame the result is a DataFrame with the same index, and otherwise a list of dicts.
         """
-        limit = self._reader.max_new_tokens if max_new_tokens is None else max_new_tokens
-        if not isinstance(limit, int) or limit < 1:
-            raise FederatedError(f"max_new_tokens must be an integer of at least 1, but is {limit!r:.40}")
+        if max_new_tokens is not None and (not isinstance(max_new_tokens, int) or max_new_tokens < 1):
+            raise FederatedError(f"max_new_tokens must be an integer of at least 1, but is {max_new_tokens!r:.40}")
         is_frame = is_a(rows, "pandas", "DataFrame")
         questions, reasons = self._questions(records_of(rows) if is_frame else rows, answers or {})
-        result = answer_all(self._answerer, questions, limit)
+        result = answer_all(self._answerer, questions, *self._limits(max_new_tokens))
         for problem in result.summary("max_new_tokens"):
             warnings.warn(problem, stacklevel=2)
-        notes = reasons | result.refused | result.cut
-        lines = sorted({*questions, *reasons})
-        table = Table({self.target: result.texts.get(line), "note": notes.get(line, "")} for line in lines)
+        predictions = self._predictions(result, reasons).values()
+        table = Table({self.target: one.value, "note": one.note} for one in predictions)
+        if self._has_probabilities(predictions):
+            for row, one in zip(table, predictions, strict=True):
+                row["model_probability" if self.target == "probability" else "probability"] = one.probability
         return table.frame().set_axis(rows.index) if is_frame else table
 
     def _questions(self, rows: Any, answers: Mapping[str, str]) -> tuple[dict[int, Any], dict[int, str]]:
@@ -152,12 +161,30 @@ class ChatPredictor:
             raise FederatedError("the model has no chat template, so it takes only a list of texts")
         return {line: prompt.messages for line, prompt in prompts.items()}, reasons
 
-    def _limit(self, options: PredictOptions) -> int:
-        return self._reader.max_new_tokens if options.max_new_tokens is None else options.max_new_tokens
+    def _limits(self, max_new_tokens: int | None) -> tuple[int, bool]:
+        """Return the most tokens of an answer, and whether a loop ends it earlier."""
+        if max_new_tokens is not None:
+            return max_new_tokens, False
+        return self._reader.max_new_tokens, self._reader.task is not None and self._kind not in (JSON, LABEL)
 
-    def _predict_question(self, text: str, options: PredictOptions) -> Prediction:
-        answer = self._answerer.answer(with_system(self._reader.question(text), options.system), self._limit(options))
-        return Prediction(str(answer), str(answer), note=cut_note(answer) if answer.cut_after else "")
+    def _prediction(self, answer: Completion) -> Prediction:
+        """Leave out the probability of free text, which falls with its length and has many right wordings."""
+        is_value = self._kind in (JSON, LABEL) if self._kind else holds_structure(answer)
+        probability = answer.probability if is_value else None
+        return Prediction(str(answer), str(answer), note=cut_note(answer), probability=probability)
+
+    def _predictions(self, answers: Answers, reasons: Mapping[int, str]) -> dict[int, Prediction]:
+        predictions = {line: Prediction(None, why, note=why) for line, why in {**reasons, **answers.refused}.items()}
+        predictions |= {line: self._prediction(answer) for line, answer in answers.completions.items()}
+        return dict(sorted(predictions.items()))
+
+    def _has_probabilities(self, predictions: Iterable[Prediction]) -> bool:
+        """Return whether the results get this column. Without a recorded kind, only the answers can tell."""
+        return self._kind in (JSON, LABEL) or any(one.probability is not None for one in predictions)
+
+    def _answer_question(self, text: str, options: PredictOptions) -> Completion:
+        question = with_system(self._reader.question(text), options.system)
+        return self._answerer.answer(question, *self._limits(options.max_new_tokens))
 
     def _read_file(self, path: Path, options: PredictOptions) -> Sheet:
         return self._reader.read(path, options.answers)
@@ -180,15 +207,14 @@ class ChatPredictor:
         """Answer a file that this or another version has read, and show the progress under `name`."""
         prompts, reasons = self._prompts(sheet, options)
         questions = {line: with_system(prompt.messages, options.system) for line, prompt in prompts.items()}
-        result = answer_all(self._answerer, questions, self._limit(options), partial(show_progress, name))
+        limits = self._limits(options.max_new_tokens)
+        result = answer_all(self._answerer, questions, *limits, options.partial_file, name)
         sheet.notes += [f"{name}: {problem}" for problem in result.summary("--max-new-tokens")]
         if not self._reader.task:
             # A file for spreadsheets has no column for these notes.
-            sheet.notes += [f"{name}: {cause}" for cause in by_cause(result.cut.items())]
-        predictions = {line: Prediction(None, why, note=why) for line, why in (reasons | result.refused).items()}
-        for line, text in result.texts.items():
-            predictions[line] = Prediction(text, text, note=result.cut.get(line, ""))
-        return dict(sorted(predictions.items()))
+            notes = ((line, cut_note(one)) for line, one in result.completions.items() if one.cut_after)
+            sheet.notes += [f"{name}: {cause}" for cause in by_cause(notes)]
+        return self._predictions(result, reasons)
 
     def _unload(self) -> None:
         """Free the model's memory. The predictor cannot answer afterwards."""

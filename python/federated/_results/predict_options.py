@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from .._data import Sheet
 from .._data.questions import TITLES, question_column, with_header
+from .partial_file import PartialFile
 
 
 @dataclass(frozen=True)
@@ -20,6 +21,7 @@ class PredictOptions:
     allow: Collection[str] = ()
     system: str | None = None
     max_new_tokens: int | None = None
+    partial_file: PartialFile | None = None
 
     def find_texts(self, sheet: Sheet, asks: bool) -> tuple[Sheet, str]:
         """Return the file and its column with the texts: at a site, the one that the model was trained on."""

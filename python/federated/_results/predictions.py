@@ -35,6 +35,8 @@ class Prediction:
     text: str
     probabilities: dict[str, float] = field(default_factory=dict)
     note: str = ""
+    # The probability of a generated answer that is JSON or a label.
+    probability: float | None = None
 
 
 def sheet_of_records(records: Sequence[Any], answers: Mapping[str, str]) -> Sheet:

@@ -9,14 +9,14 @@ from pathlib import Path
 from typing import Any
 
 from .._data import Row, Sheet
-from .._data.conversations.prompts import Prompt, prompts_of
-from .._data.declared import answer_key, declared_prompts, read_declared
+from .._data.conversations.prompts import NO_QUESTION, Prompt, prompts_of
+from .._data.declared import answer_key, declared_prompts, read_declared, written
 from .._data.documents.formats import DOCUMENT_SUFFIXES, PLAIN_SUFFIXES
 from .._data.file_sheet import FileSheet
 from .._data.folders import is_parquet_folder
 from .._data.lists import parsed
 from .._data.questions import TITLES, with_header
-from .._data.sheet import INTERNAL, MAP
+from .._data.sheet import INTERNAL, MAP, ONLY_NOTES
 from .._data.text_files import CONTENT, texts_to_classify
 from .._declaration import Declaration
 from ..errors import FederatedError
@@ -93,6 +93,17 @@ class PromptReader:
             prompts, reasons = prompts_of(view, self.tidies)
         view.refuse_unused_answers(sheet.answers)
         return prompts, rejected | reasons
+
+    def unasked_examples(self, sheet: Sheet, reasons: Mapping[int, str]) -> dict[int, str]:
+        """Return the expected answer of each example that has no prompt, or "" if that cannot be read either."""
+        examples = {line: "" for line, reason in reasons.items() if reason not in (NO_QUESTION, ONLY_NOTES)}
+        if self.task and (column := sheet.found.get(answer_key(self.task.target))):
+            for line, row in sheet.rows:
+                if examples.pop(line, None) is not None and (
+                    text := written(row.get(column), self.task.target, self.task)
+                ):
+                    examples[line] = text
+        return examples
 
     def answers_for(self, sheet: Sheet) -> dict[str, str]:
         """Return those of the saved answers that fit this file."""

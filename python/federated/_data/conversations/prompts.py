@@ -26,6 +26,7 @@ from .misreading import has_free_text
 
 # This column stands in where a file has no expected answers.
 NO_ANSWER = "\0answer"
+NO_QUESTION = "no question"
 # Such a column often has what a model should write.
 OUTPUT_NAME = re.compile(r"\b(note|report|summary|abstract|translation|target|ref|reference|section text)s?$")
 
@@ -77,7 +78,7 @@ def prompts_of(sheet: Sheet, tidies: bool) -> tuple[dict[int, Prompt], dict[int,
     talks, reasons = conversations(view, tidies=tidies, needs_replies=False)
     sheet.found.update(view.found)
     found = {line: prompt for line, talk in talks.items() if (prompt := prompt_of(talk))}
-    return found, reasons | {line: "no question" for line in talks if line not in found}
+    return found, reasons | {line: NO_QUESTION for line in talks if line not in found}
 
 
 def prompt_of(talk: list[Any]) -> Prompt | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -142,5 +142,9 @@ def figure_table(columns: Mapping[str, Mapping[str, Figure]]) -> list[str]:
     for metric, label in LABELS.items():
         if metric in shown:
             rows.append([label, *(figure_text(figures.get(metric)) for figures in columns.values())])
+    return aligned(rows)
+
+
+def aligned(rows: Sequence[Sequence[str]]) -> list[str]:
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return ["  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]

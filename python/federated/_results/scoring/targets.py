@@ -7,11 +7,13 @@ from collections.abc import Mapping, Sequence
 from copy import copy
 from dataclasses import replace
 from datetime import date
+from itertools import compress
 from typing import Any
 
 import numpy as np
 
 from ..._comparison.scores import Array
+from ..._comparison.training import numbered
 from ..._data import Sheet
 from ..._data.classes import LABEL_COLUMNS, Lookup
 from ..._data.sheet import text_of_cell
@@ -76,26 +78,58 @@ def read_targets(predictor: BasePredictor, sheet: Sheet) -> Targets:
     return table_targets(predictor, sheet) if isinstance(predictor, Predictor) else label_targets(predictor, sheet)
 
 
+def unreadable_lines(sheet: Sheet) -> list[int]:
+    """Return the lines of the examples that cannot be read. A folder's hidden and unlabelled files are none."""
+    rows = [row for row, _ in sheet.rejected]
+    if is_folder(sheet):
+        rows = [row for row in rows if "label" in row.values and "/." not in f"/{row.values['path']}"]
+    return [row.line for row in rows]
+
+
+def with_unknown(targets: Array, count: int) -> Array:
+    """Append the targets of the rows that cannot be read."""
+    return np.concatenate([targets, np.full((count, *targets.shape[1:]), UNKNOWN)])
+
+
+def right_labels(predictor: BasePredictor, predictions: Sequence[Prediction], targets: Array) -> tuple[Array, Array]:
+    """Count the right and the scored labels of each row. None is right in a row without a prediction."""
+    names, is_answered = predictor.class_names, np.array([one.value is not None for one in predictions])
+    if not predictor._is_multi_label:
+        is_right = np.array([one.text for one in predictions]) == np.array(names)[targets]
+        return is_right & is_answered, np.ones(len(predictions))
+    hits = ((chosen_labels(names, predictions) == targets) & is_answered[:, None]).sum(1)
+    totals = (targets != UNKNOWN).sum(1)
+    # An unreadable row is taken to have as many annotated labels as the others.
+    return hits, np.where(is_answered | (totals > 0), totals, totals.sum() / max(1, np.count_nonzero(totals)))
+
+
+def chosen_labels(names: Sequence[str], predictions: Sequence[Prediction]) -> Array:
+    return np.array([[name in map(str, one.value or ()) for name in names] for one in predictions])
+
+
 def prediction_measures(
-    predictor: BasePredictor, predictions: Sequence[Prediction], targets: Array, groups: Array
+    predictor: BasePredictor, predictions: Sequence[Prediction], targets: Array, groups: Array, is_used: Array
 ) -> dict[str, Measure]:
-    """Score predictions against the targets that `predictor` has read. They may come from another version."""
-    names = predictor.class_names
+    """Score predictions against the targets that `predictor` has read. They may come from another version.
+
+    The AUC and the mean error cannot count a missing prediction as wrong, so they take only the rows of `is_used`.
+    """
+    names, used = predictor.class_names, list(compress(predictions, is_used))
+    used_targets, used_groups = targets[is_used], numbered(groups[is_used].tolist())
     if not names:
-        values = [one.value for one in predictions]
-        numbers = [date.fromisoformat(one).toordinal() if isinstance(one, str) else one for one in values]
-        return defined(mae=mean_error(np.abs(numbers - targets), groups))
+        numbers = [
+            date.fromisoformat(one.value).toordinal() if isinstance(one.value, str) else one.value for one in used
+        ]
+        return defined(mae=mean_error(np.abs(numbers - used_targets), used_groups)) if used else {}
+    measures = defined(accuracy=share(*right_labels(predictor, predictions, targets), groups))
     if predictor._is_multi_label:
-        is_known = targets != UNKNOWN
-        chosen = np.array([[name in map(str, one.value) for name in names] for one in predictions]) & is_known
-        accuracy = share((chosen == targets).sum(1), is_known.sum(1), groups)
-        return defined(accuracy=accuracy) | retrieval_measures(chosen, targets == YES, groups)
-    labels = np.array([one.text for one in predictions])
-    measures = defined(accuracy=share(labels == np.array(names)[targets], np.ones(len(labels)), groups))
+        chosen = chosen_labels(names, predictions) & (targets != UNKNOWN)
+        return measures | retrieval_measures(chosen, targets == YES, groups)
     if (positive := predictor._schema.positive) is not None:
-        scores = np.array([one.probabilities.get(names[positive], 0) for one in predictions])
-        measures |= defined(auc=auc(scores, targets == positive, groups))
-        measures |= retrieval_measures(labels[:, None] == names[positive], targets[:, None] == positive, groups)
+        scores = np.array([one.probabilities.get(names[positive], 0) for one in used])
+        measures |= defined(auc=auc(scores, used_targets == positive, used_groups))
+        chosen = np.array([one.value is not None and one.text == names[positive] for one in predictions])
+        measures |= retrieval_measures(chosen[:, None], targets[:, None] == positive, groups)
     return measures
 
 

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
 
 from ..._comparison.scores import Array
-from .measures import share
+from .measures import aligned, figure_text, share
 
 THRESHOLDS = (0.5, 0.8, 0.9, 0.95, 0.99)
+CAVEAT = "A probability only ranks the answers. A threshold holds only for the version that was tested."
 
 
 def threshold_scores(
@@ -41,3 +42,11 @@ def threshold_scores(
 def share_of_rows(hits: Array, groups: Array) -> dict[str, Any] | None:
     measure = share(hits, np.ones(len(hits)), np.unique(groups, return_inverse=True)[1])
     return measure.figure if measure else None
+
+
+def threshold_table(model: str, scores: Sequence[Mapping[str, Any]]) -> list[str]:
+    rows = [["at least", "answers", "share of all", "right", "share that is right"]]
+    for one in scores:
+        right = [f"{one['right_rows']:,}", figure_text(one["right"])] if one["rows"] else ["", ""]
+        rows.append([f"{one['threshold']:.2f}", f"{one['rows']:,}", figure_text(one["reached"]), *right])
+    return [f"The answers of {model} by their probability, with 95% intervals:", *aligned(rows)]
