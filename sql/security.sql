@@ -120,6 +120,7 @@ INSERT INTO test.calls VALUES
 ('federated_approve_samples', 'SELECT federated_approve_samples(NULL, 1)'),
 ('federated_set_price', 'SELECT federated_set_price(0, NULL)'),
 ('federated_set_dp_mode', 'SELECT federated_set_dp_mode(0, NULL)'),
+('federated_set_options', 'SELECT federated_set_options(0, NULL)'),
 ('federated_set_training', 'SELECT federated_set_training(0, NULL)'),
 ('federated_plan_privacy', 'SELECT epsilon FROM federated_plan_privacy(NULL::jsonb, 1, 1)'),
 ('federated_charge_lost_rounds', 'SELECT federated_charge_lost_rounds(NULL, NULL, NULL)'),

@@ -18,6 +18,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "leave", NULL, "withdraw consent to train"},
 
 	{"Workloads and models", "workload create", NULL, "create a workload that sites train with a recipe"},
+	{NULL, "workload set", NULL, "change a workload's max_length or system message"},
 	{NULL, "workload upload-base", NULL, "store a workload's base model on the coordinator, for its sites"},
 	{NULL, "workload cancel-upload", fed_cmd_workload_cancel_upload, "cancel an unfinished base upload or import"},
 	{NULL, "simulate", NULL, "try federation on your own data, with simulated sites"},

@@ -241,6 +241,7 @@ fixed_reason(const char *name)
 {
 	static const char *const reasons[][2] = {
 		{"data", "the site's data has changed or cannot be read, and its owner must review it"},
+		{"needs_consent", "needs new consent, because the workload has changed"},
 		{"validate_only", FED_REASON_VALIDATE_ONLY},
 		{"no_validation", FED_REASON_NO_VALIDATION},
 		{"no_site_results", FED_REASON_NO_SITE_RESULTS},

@@ -372,6 +372,7 @@ MODES = [
         "SELECT ca FROM federated.invitations",
         "DELETE FROM federated.invitations",
     ),
+    Mode("workload set", "chat --option max_length=64", {"--json": JSON}),
     Mode("workload upload-base", "chat", {"--yes": BASES, "--json": JSON}),
     Mode("workload cancel-upload", "chat", {"--json": JSON}),
     Mode("base upload", "chat base", {"--json": JSON}),

@@ -98,7 +98,7 @@ def write_files(write, sample, at_site):
 
 
 def test_a_declared_task_is_trained_tested_and_exported(consortium):
-    create, train, test, ask, export, predict = consortium.blocks("tasks.md")
+    create, train, test, ask, change, export, predict = consortium.blocks("tasks.md")
     write_files(write_visits, "sample.csv", "visits.csv")
     invite, join, start = train.splitlines()
 
@@ -113,6 +113,7 @@ def test_a_declared_task_is_trained_tested_and_exported(consortium):
     bash(export)
     exec(predict, names := {})
     assert answer and names["result"]["section_text"] == answer
+    assert "  fed join --resume north\n  fed join --resume south\n" in bash(change)
 
 
 def test_sites_with_three_formats_learn_the_same_json(consortium, monkeypatch):

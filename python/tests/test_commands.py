@@ -40,6 +40,7 @@ def test_both_know_all_commands(programs: Path) -> None:
     assert fed("-h").stdout == fed("help").stdout == fed().stderr == listed.stdout and fed().returncode == 2
     assert re.findall(r"^  workload (\S+)", fed("workload", "-h").stdout, re.MULTILINE) == [
         "create",
+        "set",
         "upload-base",
         "cancel-upload",
         "invite",

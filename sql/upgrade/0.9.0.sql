@@ -12,3 +12,7 @@ DROP FUNCTION IF EXISTS federated.slowest_round(federated.sessions, federated.wo
 
 -- The next commands now follow the judgement.
 DROP FUNCTION IF EXISTS federated.result_step(federated.sessions, federated.model_versions, federated.model_versions);
+
+ALTER TABLE federated.consents ADD COLUMN outdated_digest bytea;
+CREATE INDEX consents_outdated_idx ON federated.consents (workload_id) WHERE outdated_digest IS NOT NULL;
+DROP FUNCTION IF EXISTS federated.keep_earlier_training(bigint, jsonb);

@@ -136,6 +136,7 @@ my @calls = (
 	q{federated_base('pretrained'), federated_base_slice(:file, 0), federated_put_base_slice(:file, 0, sha256('a'), 'a'),
 		federated_set_training(:workload, :training), federated_begin_base(:workload, '{"f": 1}'),
 		federated_commit_base(:workload), federated_delete_base(:workload), federated_cancel_upload(:workload)},
+	q{federated_set_options(:pretrained, '{"max_length": 64}')},
 	q{federated_pause_session(:session), federated_cancel_session(:session)},
 	q{federated_invite_site(:workload, 'north'), federated_create_invitation(:workload, 'south'), federated_revoke_invitation(:workload, 'north')},
 	q{federated_subscribe('https://127.0.0.1/', '{*}', :session), federated_rotate_webhook_secret(:webhook),

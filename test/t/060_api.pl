@@ -102,6 +102,7 @@ my %function = (
 	create_workload => [ 409, { name => $workload_name }, qw(admin creator) ],
 	ensure_workload => [ 200, { name => $workload_name }, qw(admin creator) ],
 	set_dp_mode => [ 404, { workload_id => 0, dp_mode => 'record' }, qw(admin creator) ],
+	set_options => [ 404, { workload_id => 0, options => {} }, qw(admin creator) ],
 	set_training => [ 404, { workload_id => 0, training => { recipe => 'chat' } }, qw(admin creator) ],
 	delete_workload => [ 404, { workload_id => 0 }, qw(admin creator) ],
 	find_version => [ 404, { workload_id => 0 }, qw(admin creator viewer island) ],

@@ -27,13 +27,15 @@ from .._models import Model, adapt
 from .._moved import Aliased
 from .._results.origins import origin_of
 from .._tables import Table
-from .._text import say
+from .._text import say, shell_words
+from .._training import TrainingSpec
 from .._values import plain, whole
 from .._version import is_older
 from ..errors import FederatedError
 from .display import Judgement
 from .invitations import create_invitation
 from .judge import Judge
+from .option_change import CHANGEABLE_OPTIONS, OptionChange, why_fixed
 from .run import Run
 from .versions import Version, find_version
 
@@ -242,7 +244,7 @@ class Server(Aliased):
         known = self._way.rows("workloads", name=workload)
         if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
             # An untrained version would take the place of the current one.
-            raise FederatedError(f'workload "{workload}" already has a trained model; choose another name')
+            raise trained_workload_error(known[0])
         existing = known[0] if known else {}
         public.check_unchanged(existing, public_examples is not None)
         training, reason = training_for(recipe, plain(options), base is not None, recipe_revision, existing, release)
@@ -286,6 +288,11 @@ class Server(Aliased):
         allowed = sorted(row["key"] for row in self._way.rows("config_keys"))
         if unknown := sorted(training["config"].keys() - set(allowed)):
             hint = "".join(f'. Did you mean "{key}"?' for key in difflib.get_close_matches(unknown[0], allowed, 1))
+            if unknown[0] in CHANGEABLE_OPTIONS and not why_fixed(ready._spec, unknown[0]):
+                raise FederatedError(
+                    f'unknown config key "{unknown[0]}"; it is an option of the recipe. Give it as --option'
+                    f" {unknown[0]}=VALUE, here or later with fed workload set"
+                )
             raise FederatedError(f'unknown config key "{unknown[0]}"; valid keys: {", ".join(allowed)}{hint}')
         if training["config"].get("dp_mode") == "record" and not ready.privacy:
             # An older coordinator would store this default, and then refuse every session.
@@ -310,6 +317,17 @@ class Server(Aliased):
         if upload_base:
             self.upload_base(workload)
         return version
+
+    def set_options(self, workload: str, **options: Any) -> list[str]:
+        """Change options of a workload that has no active session, and return the sites that must consent again.
+
+        Existing model versions keep the options that they were trained with.
+
+        Args:
+            workload: The name of the workload.
+            **options: `max_length`, and for a declared task `system`. An empty system message removes it.
+        """
+        return OptionChange(self._way, self._workload(workload), plain(options)).apply()
 
     def upload_base(self, workload: str, *, may_redistribute: bool = False) -> None:
         """Store a workload's base model on the coordinator, so that its sites need no other source.
@@ -494,6 +512,16 @@ class Server(Aliased):
                 line = rows.setdefault(row["round"], {"round": row["round"]})
                 line.update({f"{label} {key}": row[key] for key in run._measured if key in row})
         return Table([rows[number] for number in sorted(rows)])
+
+
+def trained_workload_error(workload: Mapping[str, Any]) -> FederatedError:
+    """Refuse to create a trained workload again, and name the options that can be changed instead."""
+    spec = TrainingSpec.parse(workload.get("training"))
+    message = f'workload "{workload["name"]}" already has a trained model; choose another name'
+    if names := [name for name in ("max_length", "system") if not why_fixed(spec, name)]:
+        command = f"fed workload set {shell_words(workload['name'])} --option KEY=VALUE"
+        message += f", or change its option {' or '.join(names)} with {command}"
+    return FederatedError(message)
 
 
 def exported_version(base: str) -> dict[str, Any] | None:

@@ -23,6 +23,7 @@ COMMANDS = {
     "keys": "keys",
     "leave": "leave",
     "workload create": "workload",
+    "workload set": "set_options",
     "workload upload-base": "upload_base",
     "workload invite": "invite",
     "model validate": "validate",

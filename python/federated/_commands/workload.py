@@ -112,9 +112,8 @@ def checked_options(cli: Parser, args: argparse.Namespace) -> dict[str, Any]:
 
 def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
     values = pairs("--option", args.option)
-    if not isinstance(values.get("system", ""), str) and not TrainingSpec.parse({"recipe": args.recipe}).is_custom:
-        # A system message is a text, even if it has commas or looks like JSON.
-        values["system"] = dict(option.split("=", 1) for option in args.option)["system"]
+    if not TrainingSpec.parse({"recipe": args.recipe}).is_custom:
+        values = system_as_text(values, args.option)
     for name in ("target", "group", "time", "exposure"):
         if (value := getattr(args, name)) is not None and values.setdefault(name, value) != value:
             raise FederatedError(f'--{name} "{value}" conflicts with --option {name}="{values[name]}"')
@@ -124,6 +123,13 @@ def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
                 f'"{name}" is not a recipe option and cannot be set with --option; see fed workload create --help'
             )
     return values
+
+
+def system_as_text(values: dict[str, Any], options: list[str]) -> dict[str, Any]:
+    """Keep a system message as it was typed, even if it has commas or looks like JSON."""
+    if isinstance(values.get("system", ""), str):
+        return values
+    return {**values, "system": dict(option.split("=", 1) for option in options)["system"]}
 
 
 def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, Any] | None:

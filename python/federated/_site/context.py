@@ -21,6 +21,7 @@ def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContex
         system=settings.system,
         cache_file=cache_file,
         split_salt=settings.split_salt,
+        split_max_length=settings.split_max_length,
         masks=settings.masks,
         redacts=settings.redacts,
         redacts_fields=settings.reads_values,

@@ -248,6 +248,11 @@ class CheckedTasks(Conversation):
                 raise Declined("data")
             except Declined as reason:
                 self.answer("the site has declined", str(reason))
+            except NeedsConsent:
+                # Otherwise fed would report a program that has disconnected.
+                self.answer("the site has declined", "needs_consent")
+                self.wait_for_decline()
+                raise
 
     def begin_task(self, task: dict[str, str]) -> bool:
         is_checked = task["FED_SESSION"] in self.checked_sessions or self.begin_session(task)

@@ -96,6 +96,8 @@ class Settings(Baseline):
     # The PG* variables with which a query was run.
     connection: Mapping[str, str] | None = None
     split_salt: str | None = None
+    # The workload's max_length when the site joined. It is stored when the workload first changes.
+    split_max_length: int | None = None
     # The extra time of a first round. It is not in `summary`, because version 0.9.0 refuses unknown keys there.
     startup_seconds: int = 0
     policy: str | None = option("--policy")

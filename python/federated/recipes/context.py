@@ -26,6 +26,8 @@ class SiteContext:
 
     # Splitting
     split_salt: str | None = None
+    # The max_length at which conversations were first split, if the workload has changed since.
+    split_max_length: int | None = None
 
     # Protecting
     masks: bool = False

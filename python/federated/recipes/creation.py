@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from typing import Any, cast
 
 import torch
 
@@ -11,7 +11,7 @@ from .._bases.layers import ALL_LINEAR
 from .._bases.memory import is_out_of_memory
 from .._declaration import KIND_RELEASE
 from .._progress import progress
-from .._text import one_line
+from .._text import one_line, warn
 from .._training import TrainingSpec, descriptor_of
 from .._version import is_older
 from ..errors import FederatedError
@@ -81,6 +81,20 @@ def kind_notes(recipe: Recipe, existing: Mapping[str, Any], coordinator: str) ->
 
 def creation_notes(recipe: Recipe) -> Iterable[str]:
     return recipe._creation_notes() if isinstance(recipe, LoraRecipe) else ()
+
+
+def check_limits(recipe: Recipe) -> None:
+    """Refuse a max_length or system message with which no example fits, and warn of a limit beyond the base's."""
+    encoding, limit = cast(Any, recipe), recipe.given.get("longest") or recipe.given["max_length"]
+    if not recipe._spec.descriptor.generates_text:
+        context = encoding.tokenizer.model_max_length
+    else:
+        task, context = recipe._spec.declaration, encoding.context_length
+        prompt = task.prompt(["a"] * len(task.inputs)) if task else [{"role": "user", "content": "a"}]
+        if problem := encoding.length_problem([*prompt, {"role": "assistant", "content": "a"}]):
+            raise FederatedError(f"with these options, even the shortest example would be left out: {problem}")
+    if context < limit:
+        warn(f"max_length is {limit}, but the base model takes at most {context} tokens")
 
 
 def tried_model(recipe: Recipe) -> Any:

@@ -42,8 +42,9 @@ BEGIN
 		PERFORM federated.log_event(NULL, 'workload_accepted', detail);
 		PERFORM federated.wake_worker();
 	END IF;
+	PERFORM federated.wake_worker() WHERE federated.outdated_consent(workload.id, me.id) IS NOT NULL;
 	-- A round that needs this Island can now offer it a declined task again.
-	UPDATE federated.consents c SET renewed_at = clock_timestamp()
+	UPDATE federated.consents c SET renewed_at = clock_timestamp(), outdated_digest = NULL
 	WHERE is_repeated AND c.island_id = me.id AND c.workload_id = workload.id;
 END
 $$;
@@ -208,7 +209,8 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
-	online CONSTANT bigint[] := federated.online_islands(among, federated.island_timeout(), NULL);
+	online CONSTANT bigint[] := federated.ids_except(federated.online_islands(among, federated.island_timeout(), NULL),
+													 federated.awaiting_consent(workload_id));
 	unjudged CONSTANT bigint[] := federated.ids_except(online, federated.judged_islands(workload_id, online, false));
 	wanted CONSTANT jsonb := (SELECT w.requirements FROM federated.workloads w WHERE w.id = workload_id);
 BEGIN
@@ -218,7 +220,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.qualified_islands(bigint, bigint[]) IS
-	'List those of a workload''s Islands that are online and meet its requirements';
+	'List those of a workload''s Islands that are online, need no new consent and meet its requirements';
 
 CREATE OR REPLACE FUNCTION federated.eligibility(workload_id bigint, among bigint[] DEFAULT NULL)
 RETURNS TABLE (island_id bigint, host_id text, reason text, code text)
@@ -236,8 +238,9 @@ BEGIN
 	FROM (SELECT e.id, e.host_id, e.revision, e.capabilities, e.suspended_at FROM federated.effective_islands e
 		  WHERE e.id = ANY (among) AND e.max_islands IS NULL AND e.retired_at IS NULL AND workload.id IS NOT NULL) i
 	LEFT JOIN LATERAL (
-		SELECT a.island_id, CASE WHEN workload.requirements = '{}' THEN NULL WHEN a.judged = i.revision THEN a.unmet
-								 ELSE federated.unmet_requirement(workload.requirements, i.capabilities) END AS unmet
+		SELECT a.island_id, a.outdated_digest,
+			   CASE WHEN workload.requirements = '{}' THEN NULL WHEN a.judged = i.revision THEN a.unmet
+					ELSE federated.unmet_requirement(workload.requirements, i.capabilities) END AS unmet
 		FROM federated.consents a WHERE a.island_id = i.id AND a.workload_id = workload.id OFFSET 0) c ON true
 	LEFT JOIN LATERAL (SELECT * FROM federated.heartbeats a WHERE a.island_id = c.island_id OFFSET 0) b ON true
 	CROSS JOIN LATERAL (
@@ -248,6 +251,7 @@ BEGIN
 	CROSS JOIN LATERAL (SELECT CASE
 		WHEN i.suspended_at IS NOT NULL THEN ARRAY['suspended', 'suspended']
 		WHEN c.island_id IS NULL THEN ARRAY['not_accepted', 'has not accepted the workload']
+		WHEN c.outdated_digest IS NOT NULL THEN ARRAY['needs_consent', federated.outdated_consent(workload.id, i.id)]
 		WHEN c.unmet IS NOT NULL THEN ARRAY['requirements', c.unmet]
 		WHEN h.at IS NULL THEN ARRAY['never_connected', 'has never connected']
 		WHEN h.outdated IS NOT NULL THEN ARRAY['outdated', h.outdated]

@@ -79,14 +79,18 @@ CREATE TABLE federated.consents (
 	unmet		text,
 	privacy_unit text,
 	renewed_at	timestamptz,
+	outdated_digest bytea,
 	PRIMARY KEY (island_id, workload_id)
 );
 CREATE INDEX ON federated.consents (workload_id);
+CREATE INDEX consents_outdated_idx ON federated.consents (workload_id) WHERE outdated_digest IS NOT NULL;
 COMMENT ON TABLE federated.consents IS 'Workloads that each Island has accepted';
 COMMENT ON COLUMN federated.consents.num_samples IS 'Size of its data for the workload, as declared';
 COMMENT ON COLUMN federated.consents.privacy_unit IS
 	'Unit that its trainer can protect by DP-SGD: row or person; NULL if it cannot';
 COMMENT ON COLUMN federated.consents.renewed_at IS 'When the Island last accepted it again, as fed does at each start';
+COMMENT ON COLUMN federated.consents.outdated_digest IS
+	'Digest of the definition that the Island accepted, if the workload has changed since; otherwise NULL';
 COMMENT ON COLUMN federated.consents.judged IS 'Revision of the Island''s capabilities that were last compared with the workload''s requirements';
 COMMENT ON COLUMN federated.consents.unmet IS 'The requirement that they did not meet; NULL if all were met';
 

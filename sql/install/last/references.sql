@@ -87,8 +87,8 @@ BEGIN
 			('federated.workload_ref'::regtype, 'bigint'::regtype,
 			 '{accept_workload, begin_import, cancel_upload, delete_base, delete_version, delete_workload,
 			   eligible_islands, export_model, find_tag, find_version, import_model, invite_site, island_readiness,
-			   plan_session, refuse_workload, revoke_invitation, rollback, set_dp_mode, set_price, set_training,
-			   site_data, start_session, tag_version, untag, validations}'::text[]),
+			   plan_session, refuse_workload, revoke_invitation, rollback, set_dp_mode, set_options, set_price,
+			   set_training, site_data, start_session, tag_version, untag, validations}'::text[]),
 			('federated.session_ref', 'uuid',
 			 '{cancel_session, charge_lost_rounds, delete_session, leave, pause_session, resume_session, session,
 			   stop_early, update_pages}')

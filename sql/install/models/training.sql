@@ -127,20 +127,22 @@ COMMENT ON FUNCTION federated.training_of(federated.workloads, integer) IS 'The 
 GRANT EXECUTE ON FUNCTION federated.training_of(federated.workloads, integer)
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor;
 
-CREATE OR REPLACE FUNCTION federated.keep_earlier_training(workload_id bigint, training jsonb) RETURNS void
+CREATE OR REPLACE FUNCTION federated.keep_earlier_training(workload_id bigint, training jsonb, with_imports boolean)
+RETURNS void
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	UPDATE federated.workloads w
 	SET earlier_trainings = w.earlier_trainings || jsonb_build_object('last_version', t.last_version, 'training', w.training)
 	FROM (SELECT max(v.version) FROM federated.model_versions v
-		  WHERE v.workload_id = keep_earlier_training.workload_id AND v.source_id IS NOT NULL) t (last_version)
+		  WHERE v.workload_id = keep_earlier_training.workload_id
+			AND (with_imports OR v.source_id IS NOT NULL)) t (last_version)
 	WHERE w.id = keep_earlier_training.workload_id AND w.training IS NOT NULL
 	  AND t.last_version > coalesce((w.earlier_trainings -> -1 -> 'last_version')::integer, 0)
 	  AND w.training - '{config,given_keys,metric_bounds,requires_fed}'::text[]
 		  IS DISTINCT FROM keep_earlier_training.training - '{config,given_keys,metric_bounds,requires_fed}'::text[]
 $$;
-COMMENT ON FUNCTION federated.keep_earlier_training(bigint, jsonb) IS
+COMMENT ON FUNCTION federated.keep_earlier_training(bigint, jsonb, boolean) IS
 	'Before a workload gets this training, keep its present one for the trained versions, if their meaning would change';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_set_training(workload_id bigint, training jsonb) RETURNS void
@@ -161,7 +163,8 @@ BEGIN
 	training := federated.store_public_answers(federated.get_workload(workload.id), training);
 	PERFORM federated.change_record_terms(federated.get_workload(workload.id), training);
 	PERFORM federated.require_fitting_tensors(federated.get_workload(workload.id), training);
-	PERFORM federated.keep_earlier_training(workload.id, training);
+	PERFORM federated.keep_earlier_training(workload.id, training, with_imports => false);
+	PERFORM federated.outdate_consents(federated.get_workload(workload.id), training);
 	UPDATE federated.workloads w SET training = federated_set_training.training
 	WHERE w.id = workload.id AND w.training IS DISTINCT FROM federated_set_training.training;
 	IF FOUND THEN

@@ -129,12 +129,47 @@ $$;
 COMMENT ON FUNCTION federated.unfinished_notice(federated.sessions) IS
 	'Say that an earlier training session of the workload has not ended, if the caller sees it or owns the workload';
 
+-- Sites have one definition, so they also evaluate the base by the session's options.
+CREATE OR REPLACE FUNCTION federated.other_options_notice(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	workload CONSTANT federated.workloads := (SELECT w FROM federated.workloads w WHERE w.id = session.workload_id);
+	base federated.model_versions;
+	own jsonb;
+	used jsonb;
+BEGIN
+	IF workload.earlier_trainings = '[]' OR session.finished_at IS NOT NULL AND session.result_version_id IS NULL THEN
+		RETURN;
+	END IF;
+	SELECT * INTO base FROM federated.model_versions v WHERE v.id = session.base_version_id;
+	own := federated.training_of(workload, base.version) -> 'options';
+	used := coalesce((SELECT federated.training_of(workload, v.version) FROM federated.model_versions v
+					  WHERE v.id = session.result_version_id), workload.training) -> 'options';
+	RETURN QUERY
+	SELECT federated.message('other_options', format(
+		'version %s was trained with other options (%s), but this session evaluates it with the new ones',
+		base.version, string_agg(key, ', ' ORDER BY key)), array_agg(key ORDER BY key))
+	FROM jsonb_each(own) earlier FULL JOIN jsonb_each(used) later USING (key)
+	WHERE earlier.value IS DISTINCT FROM later.value
+	  AND (base.source_id IS NOT NULL OR workload.training ? 'public_examples')
+	HAVING count(*) > 0;
+END
+$$;
+COMMENT ON FUNCTION federated.other_options_notice(federated.sessions) IS
+	'Say that a session''s base was trained with other options than the session uses; no row if it was not';
+
 CREATE OR REPLACE FUNCTION federated.retraining_notices(session federated.sessions) RETURNS SETOF jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF session.kind <> 'training' OR federated.caller_island() IS NOT NULL THEN
+	IF federated.caller_island() IS NOT NULL THEN
+		RETURN;
+	END IF;
+	RETURN QUERY SELECT federated.other_options_notice(session);
+	IF session.kind <> 'training' THEN
 		RETURN;
 	END IF;
 	RETURN QUERY

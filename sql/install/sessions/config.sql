@@ -204,8 +204,11 @@ BEGIN
 			RAISE EXCEPTION USING
 				ERRCODE = 'invalid_parameter_value',
 				MESSAGE = format('config key "%s" is not known', item.key),
-				HINT = coalesce('Did you mean "' || federated.similar_config_key(item.key) || '"?',
-								'The view federated.config_keys lists all keys.');
+				HINT = CASE WHEN item.key IN ('max_length', 'longest', 'system')
+					THEN format('It is an option of the workload. Its owner can change it with'
+								' "fed workload set WORKLOAD --option %s=VALUE".', item.key)
+					ELSE coalesce('Did you mean "' || federated.similar_config_key(item.key) || '"?',
+								  'The view federated.config_keys lists all keys.') END;
 		END IF;
 		IF NOT federated.config_value_ok(rule, item.value) THEN
 			PERFORM federated.refuse_config(item.key, item.value, federated.allowed_config(rule));

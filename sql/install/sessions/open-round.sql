@@ -64,8 +64,8 @@ CREATE OR REPLACE FUNCTION federated.absence_reason(session federated.sessions, 
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT coalesce(federated.why_out(island_id), format('sent no heartbeat for more than %s s',
-														 session.config ->> 'heartbeat_timeout'))
+	SELECT coalesce(federated.outdated_consent(session.workload_id, island_id), federated.why_out(island_id),
+					format('sent no heartbeat for more than %s s', session.config ->> 'heartbeat_timeout'))
 $$;
 COMMENT ON FUNCTION federated.absence_reason(federated.sessions, bigint) IS 'Why an Island that is not alive is not';
 

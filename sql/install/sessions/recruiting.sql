@@ -51,6 +51,7 @@ BEGIN
 	RETURN federated.is_wanted(session.config, (SELECT i.host_id FROM federated.islands i WHERE i.id = accepts_island.island_id))
 		AND federated.outdated_fed(session, island_id) IS NULL AND federated.missing_consent(session, island_id) IS NULL
 		AND federated.unfit_device(session, island_id) IS NULL
+		AND federated.outdated_consent(session.workload_id, island_id) IS NULL
 		AND (session.config ->> 'secagg_mode' IS DISTINCT FROM 'active'
 			 OR EXISTS (SELECT FROM federated.island_identities i WHERE i.island_id = accepts_island.island_id));
 END

@@ -254,7 +254,10 @@ BEGIN
 	PERFORM federated.require_argument('round_id', round_id);
 	PERFORM federated.require_argument('reason', reason);
 	round := federated.share_current_round(round_id, me.id);
-	reason := coalesce(federated.why_untrained(round, me.id), reason);
+	-- A site of an earlier release stops for consent without saying so.
+	reason := coalesce(federated.why_untrained(round, me.id), (
+		SELECT federated.outdated_consent(s.workload_id, me.id) FROM federated.sessions s WHERE s.id = round.session_id
+	), reason);
 	-- Between two buffered rounds a task is still assigned, and would go on to the next one.
 	IF round.state IN ('open', 'aggregating')
 		AND federated.drop_participant(round.session_id, round.id, me.id, 'declined', federated.one_line(reason)) THEN

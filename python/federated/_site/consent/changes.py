@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
+from itertools import takewhile
 from typing import Any
 
 from ..._data.sheet import BAD_ANSWER, FILTER, ONLY_NOTES, plain_name
@@ -65,7 +66,16 @@ def differences(before: Mapping[str, Any], now: Mapping[str, Any], within: str =
         elif key == "files of the base model":
             yield name
         else:
+            old, new = from_first_difference(old, new)
             yield f"{name}: from {brief(old)} to {brief(new)}"
+
+
+def from_first_difference(old: Any, new: Any) -> tuple[Any, Any]:
+    """Drop a long common start of two texts, such as system messages, whose difference brief() would cut off."""
+    if not isinstance(old, str) or not isinstance(new, str):
+        return old, new
+    shared = len(list(takewhile(lambda pair: pair[0] == pair[1], zip(old, new, strict=False))))
+    return (f"…{old[shared - 20 :]}", f"…{new[shared - 20 :]}") if shared > 60 else (old, new)
 
 
 def by_name(value: Any) -> dict[str, Any]:

@@ -128,6 +128,6 @@ class DeclaredExampleMaker(ExampleMaker):
     def length_advice(self) -> str:
         longest, context = max(self.excess_lengths), self.recipe.context_length
         advice = f"All would fit a workload with --option max_length={longest}"
-        return (
-            f"{advice}, on a base with a context of more than {context} tokens." if longest > context else f"{advice}."
-        )
+        if longest > context:
+            return f"{advice}, on a base with a context of more than {context} tokens."
+        return f"{advice}, which its owner can set with fed workload set."

@@ -5,7 +5,8 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any
+from functools import cached_property
+from typing import Any, cast
 
 from ..._data import Sheet
 from ..._data.conversations import missing_ids
@@ -17,7 +18,7 @@ from ..._data.text_files import CONTENT
 from ...errors import FederatedError
 from ..examples import RowSources
 from ..privacy import as_part_of
-from ..recipe import Examples
+from ..recipe import Examples, copy_of
 from .encoding import ChatEncoding, TooLong
 from .mask import Unlearnable
 from .passages import passages_of
@@ -93,7 +94,7 @@ class ExampleMaker:
                 continue
             found[line] = messages
             remarks.update(changes)
-            keys[line] = self.split_key(talk, GREETING in changes)
+            keys[line] = self.split_key(talk, self.first_skipped_greeting(talk, changes))
         examples, line_of = recipe.hold_out(sheet, keys, left_out), {id(keys[line]): line for line in found}
         lines, held_lines = ([line_of[id(key)] for key in side] for side in (examples.trained, examples.held_out))
         stored = {line: redactor.stored(found[line]) for line in (*lines, *held_lines)}
@@ -146,6 +147,21 @@ class ExampleMaker:
             return talk
         key = talk.split_key if self.tidies and self.recipe.is_built_in else talk.uncorrected
         return (skips_greeting and without_greeting(key)) or key
+
+    def first_skipped_greeting(self, talk: Talk, remarks: Sequence[str]) -> bool:
+        """Return whether a conversation lost its greeting at the site's first max_length, which decides its side."""
+        if self.context.split_max_length is None or not without_greeting(list(talk)):
+            return GREETING in remarks
+        try:
+            return GREETING in self.first_maker.fitted(talk)[1]
+        except Unlearnable:
+            return False
+
+    @cached_property
+    def first_maker(self) -> ExampleMaker:
+        recipe = cast(ChatEncoding, copy_of(self.recipe))
+        recipe.given["longest" if "longest" in recipe.given else "max_length"] = self.context.split_max_length
+        return ExampleMaker(recipe, self.redactor)
 
     def fitted(self, talk: Sequence[Any]) -> tuple[list[Any], list[str]]:
         """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""

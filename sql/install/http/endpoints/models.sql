@@ -18,6 +18,10 @@ SELECT federated.define_endpoint('set_training', 'workload_id bigint, training j
 	PERFORM @extschema@.federated_set_training(workload_id, training);
 	RETURN (SELECT row_to_json(w) FROM federated_api.workloads w WHERE w.id = workload_id);$$);
 
+SELECT federated.define_endpoint('set_options', 'workload_id bigint, options jsonb', 'json', 'VOLATILE', '{creator}',
+	'Change some options of a workload that has no active session. Returns the Islands that must accept it again', $$
+	RETURN to_json(@extschema@.federated_set_options(workload_id, options));$$);
+
 SELECT federated.define_endpoint('set_dp_mode', 'workload_id bigint, dp_mode text', 'json', 'VOLATILE', '{creator}',
 	'Make record the default dp_mode of a workload, or remove the default with null. Returns the workload', $$
 	PERFORM @extschema@.federated_set_dp_mode(workload_id, dp_mode);

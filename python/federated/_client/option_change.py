@@ -1,0 +1,73 @@
+"""Changes those options of a workload that keep its tensors and what they mean: max_length and the system message."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import nullcontext
+from typing import Any
+
+from .._base_transfer.download import download_base, is_missing
+from .._connections.coordinator import Coordinator
+from .._training import Input, TrainingSpec
+from ..errors import FederatedError
+
+RELEASE = "0.10.0"
+LENGTH_OPTIONS = ("max_length", "longest")
+CHANGEABLE_OPTIONS = (*LENGTH_OPTIONS, "system")
+
+
+class OptionChange:
+    """Checks new options for a workload, which changes only with `apply()`."""
+
+    def __init__(self, coordinator: Coordinator, workload_id: int, options: Mapping[str, Any]) -> None:
+        from ..recipes import recipe_of
+        from ..recipes.creation import check_limits
+        from ..recipes.recipe import renamed
+
+        coordinator.require(RELEASE, "changing a workload's options")
+        self.coordinator, self.workload_id = coordinator, workload_id
+        (workload,) = coordinator.rows("workloads", id=workload_id)
+        training = workload["training"]
+        for name in options:
+            if reason := why_fixed(TrainingSpec.parse(training), name):
+                raise FederatedError(f'option "{name}" of workload "{workload["name"]}" cannot be changed: {reason}')
+        # This refuses another user or an active session before the base is downloaded.
+        self.outdated_sites = self.store({})
+        present = recipe_of(training)
+        # Revision 1 keeps the name "longest", because its sites know no other.
+        options = renamed(options, present.options)
+        self.recipe = recipe_of({**training, "options": {**renamed(present._spec.options, present.options), **options}})
+        self.old_values = {name: present.given[name] for name in options if options[name] != present.given[name]}
+        self.new_values = {name: options[name] for name in self.old_values}
+        if self.new_values:
+            if is_missing(training["base"]):
+                download_base(lambda: nullcontext(coordinator), workload["name"], training["base"])
+            check_limits(self.recipe)
+
+    def apply(self) -> list[str]:
+        """Store the options, and return the sites that must consent again."""
+        # A workload may have the limit under its other name. An empty system message is stored as none.
+        aliases = dict.fromkeys(LENGTH_OPTIONS if self.new_values.keys() & LENGTH_OPTIONS else ())
+        return self.store(aliases | {name: value or None for name, value in self.new_values.items()})
+
+    def store(self, options: dict[str, Any]) -> list[str]:
+        return list(self.coordinator.call("set_options", workload_id=self.workload_id, options=options))
+
+
+def why_fixed(spec: TrainingSpec, name: str) -> str | None:
+    """Explain why a workload's option cannot be changed, or return None if it can."""
+    if not spec.recipe:
+        return "the workload has no recipe"
+    if spec.is_custom:
+        return "fed cannot tell whether the models of a custom recipe depend on it. Use federated_set_training()"
+    if name not in CHANGEABLE_OPTIONS:
+        return (
+            "only max_length and system can, because other options decide the model's tensors, what they mean, or how"
+            " the sites' rows are protected. Create a new workload"
+        )
+    if name == "system" and spec.descriptor.generates_text and not spec.declaration:
+        return "the workload declares no task, so each site has its own system message (fed join --system)"
+    has_limit = spec.descriptor.input in (Input.CONVERSATIONS, Input.TEXTS) and spec.base
+    if not has_limit or (name == "system" and not spec.declaration):
+        return f'its recipe "{spec.recipe}" does not use that option'
+    return None

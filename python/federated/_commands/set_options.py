@@ -1,0 +1,76 @@
+"""fed workload set: changes a workload's max_length or system message."""
+
+from __future__ import annotations
+
+import json
+import sys
+from contextlib import redirect_stdout
+from typing import Any
+
+from .._client.option_change import OptionChange
+from .._text import one_line, say, shell_words
+from .config import pairs
+from .connection import add_server, print_json, server_of
+from .options import Parser
+from .workload import system_as_text
+
+MAX_LISTED_SITES = 20
+
+
+def command(arguments: list[str]) -> int:
+    cli = Parser(
+        "workload set",
+        "Changes a workload's max_length or system message while it has no active session. Its sites must then consent"
+        " again. Existing model versions keep their options.",
+    )
+    cli.add_argument("name", metavar="NAME")
+    cli.add_argument(
+        "--option", action="append", required=True, metavar="KEY=VALUE", help="max_length=N or system=TEXT. Repeatable"
+    )
+    add_server(cli)
+    args = cli.parse_args(arguments)
+    options = system_as_text(pairs("--option", args.option), args.option)
+    with redirect_stdout(sys.stderr if args.json else sys.stdout):
+        server = server_of(args)
+        change = OptionChange(server._way, server._workload(args.name), options)
+        sites = change.apply()
+        report_change(args.name, change)
+        report_sites(args.name, change, sites)
+    if args.json:
+        print_json(workload_id=change.workload_id, workload=args.name, changed=change.new_values, needs_consent=sites)
+    return 0
+
+
+def report_change(workload: str, change: OptionChange) -> None:
+    from ..recipes.creation import creation_notes
+
+    if not change.new_values:
+        return say(f'Workload "{workload}" already has these options. Nothing was changed.')
+    say(f'Workload "{workload}" has changed:')
+    say(
+        *(f"  {name}: from {shown(change.old_values[name])} to {shown(new)}" for name, new in change.new_values.items())
+    )
+    say(*creation_notes(change.recipe))
+    say("Existing model versions keep their options. The next session uses the new ones.")
+
+
+def shown(value: Any) -> str:
+    return one_line(json.dumps(value, ensure_ascii=False)) if value else "none"
+
+
+def report_sites(workload: str, change: OptionChange, sites: list[str]) -> None:
+    if restored := [site for site in change.outdated_sites if site not in sites]:
+        say("These sites have already agreed to these options. Each starts again, if it has stopped, with:")
+        list_commands(restored)
+    if sites:
+        say("These sites must consent again before they train. Ask each to run:")
+        list_commands(sites)
+        say(f"To see which are ready: fed island list --workload {shell_words(workload)}")
+    elif change.new_values and not restored:
+        say("No site has joined, so none must consent again.")
+
+
+def list_commands(sites: list[str]) -> None:
+    say(*(f"  fed join --resume {site}" for site in sites[:MAX_LISTED_SITES]))
+    if len(sites) > MAX_LISTED_SITES:
+        say(f"  and {len(sites) - MAX_LISTED_SITES:,} more")
