@@ -208,6 +208,7 @@ BEGIN
 	PERFORM federated.announce_unverified(session);
 	PERFORM federated.announce_excluded_devices(session);
 	PERFORM federated.announce_missing_islands(session);
+	PERFORM federated.warn(n ->> 'text', hint => (n ->> 'hint') || '.') FROM federated.consent_notice(session) n;
 	PERFORM federated.warn(n ->> 'text', hint => (n ->> 'hint') || '.') FROM federated.deadline_notice(session) n;
 	FOR change IN SELECT federated.retraining_notices(session) LOOP
 		RAISE NOTICE USING MESSAGE = change ->> 'text';
