@@ -6,7 +6,8 @@ import type { IslandRow, ParticipantStatus, Round, Session, SessionStatus } from
 import { isActive } from './types';
 
 // A participant of a session that ended early stays in the state it was in.
-export type ShownStatus = SessionStatus | ParticipantStatus | IslandRow['state'] | 'unseen' | 'ready' | 'unready' | 'ended';
+export type ShownStatus =
+  SessionStatus | ParticipantStatus | IslandRow['state'] | 'unseen' | 'ready' | 'unready' | 'needs_consent' | 'ended';
 
 export const STATUS_WORDS: Record<ShownStatus, string> = {
   recruiting: 'Recruiting',
@@ -24,6 +25,7 @@ export const STATUS_WORDS: Record<ShownStatus, string> = {
   unseen: 'Invited',
   ready: 'Ready',
   unready: 'Not ready',
+  needs_consent: 'Needs consent',
   suspended: 'Suspended',
 };
 
@@ -31,8 +33,12 @@ export function participantStatus(session: Session, status: ParticipantStatus): 
   return isActive(session) || status === 'dropped' || status === 'completed' ? status : 'ended';
 }
 
-// An Island that was only just invited is not unresponsive.
-export const islandStatus = ({ state, last_seen }: Pick<IslandRow, 'state' | 'last_seen'>): ShownStatus => (state === 'silent' && last_seen === null ? 'unseen' : state);
+// An Island that was only just invited is not unresponsive, nor is one that has stopped for new consent.
+export function islandStatus(island: Pick<IslandRow, 'state' | 'last_seen'> & Partial<IslandRow>): ShownStatus {
+  if (island.state !== 'silent') return island.state;
+  if (island.last_seen === null) return 'unseen';
+  return island.workloads?.some(({ code }) => code === 'needs_consent') ? 'needs_consent' : 'silent';
+}
 
 export interface Phase {
   text: string;

@@ -4,11 +4,17 @@ import { listEligible, listInvited, listSiteData } from './calls';
 import type { EligibleIsland } from './types';
 
 export interface Site extends EligibleIsland {
-  status: 'ready' | 'unseen' | 'unready';
+  status: 'ready' | 'needs_consent' | 'unseen' | 'unready';
   data: Record<string, unknown> | null; // what it reports; only the workload's owner gets this
 }
 
-const ORDER = ['ready', 'unseen', 'unready'];
+const ORDER = ['ready', 'needs_consent', 'unseen', 'unready'];
+
+export function siteStatus({ eligible, code }: EligibleIsland, isInvited: boolean): Site['status'] {
+  if (eligible) return 'ready';
+  if (code === 'needs_consent') return code;
+  return isInvited ? 'unseen' : 'unready';
+}
 
 export async function loadSites(workloadId: number, isOwner: boolean, signal: AbortSignal): Promise<Site[]> {
   const [islands, reports, invited] = await Promise.all([
@@ -21,7 +27,9 @@ export async function loadSites(workloadId: number, isOwner: boolean, signal: Ab
   // A suspension hides whether the Island has accepted the workload.
   const accepted = islands.filter((island) => island.accepted).map(({ host_id }) => host_id);
   const sites = islands
-    .map((island): Site => ({ ...island, status: island.eligible ? 'ready' : waiting.has(island.host_id) ? 'unseen' : 'unready', data: data.get(island.host_id) ?? null }))
+    .map((island): Site => ({
+      ...island, status: siteStatus(island, waiting.has(island.host_id)), data: data.get(island.host_id) ?? null,
+    }))
     .sort((a, b) => ORDER.indexOf(a.status) - ORDER.indexOf(b.status));
   return ownSites(sites, accepted);
 }

@@ -487,6 +487,7 @@ export interface Accepted {
   name: string;
   samples: number | null;
   reason: string | null; // why it cannot train it now
+  code?: string | null; // of that reason
   data: Record<string, unknown> | null; // what it says of them
   keys_verified?: boolean | null; // null: not reported
 }

@@ -81,8 +81,11 @@ export function waitingFor(session: Session, now: number): Waiting | null {
 
 const START_ISLAND = 'Ask the site to start its Island. There, “fed status” shows why it stopped.';
 
+export const RENEW_CONSENT = 'Ask the site to review the change with “fed join --resume ISLAND”.';
+
 const REMEDIES = new Map<string | null, string>([
   ['not_accepted', 'The site joins with the command in its invitation.'],
+  ['needs_consent', RENEW_CONSENT],
   ['never_connected', START_ISLAND],
   ['offline', START_ISLAND],
   ['suspended', 'An administrator can reinstate it on the Islands page.'],

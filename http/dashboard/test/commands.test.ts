@@ -69,12 +69,12 @@ test('the model of a table names its classes and its inputs', () => {
 
 test('a task names its columns, its kind of answer, its limit and its system message', () => {
   const factsOf = (recipe: string, parts: object) => Object.fromEntries(taskFacts({ recipe, ...parts }));
-  const options = { inputs: ['request', 'date'], target: 'slots', system: 'Be brief.', max_length: 2048 };
+  const options = { inputs: ['request', 'date'], target: 'slots', system: 'Be brief.', max_length: 768 };
   assert.deepEqual(factsOf('chat', { options, answer: { kind: 'json' } }), {
     'Input columns': 'request, date',
     'Answer column': 'slots',
     'Kind of answer': 'JSON',
-    max_length: '2048 tokens',
+    max_length: '768 tokens',
     'System message': 'Be brief.',
   });
   const undeclared = { 'Input columns': 'not declared', max_length: '512 tokens (default)' };

@@ -3,12 +3,13 @@ import { test } from 'node:test';
 import { evaluationsCsv } from '../src/csv';
 import { withEvaluators } from '../src/evaluators';
 import { eventText } from '../src/event-words';
+import { islandStatus } from '../src/phase';
 import { listsAll, participantCount, readyCount } from '../src/counts';
 import {
   cardMetrics, earlierRoundWords, evaluatorCount, protectionWords, reasonWords, inUseWords, toneOf,
 } from '../src/result';
-import { allLabels, labelCounts, ownSites, type Site } from '../src/sites';
-import type { Metrics, Participant, Round, Session, Version } from '../src/types';
+import { allLabels, labelCounts, ownSites, siteStatus, type Site } from '../src/sites';
+import type { Accepted, Metrics, Participant, Round, Session, Version } from '../src/types';
 import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
 
 // Round n evaluates version n.
@@ -123,6 +124,16 @@ test('a session names the Islands that it waits for, with the remedy if they are
     { host_id: 'c', code: 'requirements', reason: 'lacks tags: gpu' },
   ]);
   assert.deepEqual(absent.map(({ names, remedy }) => [names, remedy !== '']), [[['a', 'b'], true], [['c'], false]]);
+});
+
+test('a site that waits for consent is not shown as unresponsive', () => {
+  const site = { host_id: 'a', eligible: false, code: 'needs_consent', reason: 'needs new consent' };
+  assert.equal(siteStatus(site, false), 'needs_consent');
+  assert.equal(siteStatus({ ...site, code: 'offline' }, false), 'unready');
+  assert.match(absencesOf([site])[0]!.remedy, /fed join --resume/);
+  const statusWith = (code: string) =>
+    islandStatus({ state: 'silent', last_seen: at(0), workloads: [{ code } as Accepted] });
+  assert.deepEqual(['needs_consent', 'offline'].map(statusWith), ['needs_consent', 'silent']);
 });
 
 test('a stopped Island is named, and not those that wait for it', () => {

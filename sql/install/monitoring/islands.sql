@@ -45,7 +45,7 @@ BEGIN
 		SELECT w.id AS workload_id, r.island_id, r.keys_verified FROM federated.workloads w CROSS JOIN LATERAL federated.key_readiness(w.id) r),
 	accepted AS (
 		SELECT c.island_id, json_agg(json_build_object('workload_id', w.id, 'name', w.name, 'samples', c.num_samples, 'reason', e.reason,
-																 'keys_verified', k.keys_verified,
+																 'code', e.code, 'keys_verified', k.keys_verified,
 																 'data', coalesce(d.capabilities, i.capabilities) #> ARRAY['data', w.name]) ORDER BY w.name) AS workloads
 		FROM federated.workloads w CROSS JOIN LATERAL federated.eligibility(w.id, ARRAY(
 			SELECT a.island_id FROM federated.consents a

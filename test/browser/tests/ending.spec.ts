@@ -69,3 +69,19 @@ test('an ending says how good the model is, which version is in use, and what to
     await expect(ending).toContainText(`--version ${version}`);
   });
 });
+
+test("a workload's page shows its task, and the sites that must consent again", async ({ page }) => {
+  const options = { inputs: ['request', 'date'], target: 'slots', system: 'Extract the slots.\nAnswer in JSON.' };
+  const training = { recipe: 'chat', options: { ...options, max_length: 178 }, answer: { kind: 'json' } };
+  const change = (url: RegExp, fields: object) => page.route(url, async (route) => {
+    const rows = (await (await route.fetch()).json()) as object[];
+    await route.fulfill({ json: rows.map((row) => ({ ...row, ...fields })) });
+  });
+  await change(/\/workloads\?/, { training });
+  await change(/\/workload_overview\?/, { eligible: false, code: 'needs_consent' });
+  await openAs(page, 'creator', `/training/workloads/${sql(`SELECT federated_find_workload('${env.workload}')`)}`);
+  const task = page.getByRole('region', { name: 'Task' }).getByRole('definition');
+  await expect(task).toHaveText(['request, date', 'slots', 'JSON', '178 tokens', options.system]);
+  await expect(page.getByRole('row', { name: env.island })).toContainText(/Needs consent.*fed join --resume/);
+  await expectGoodLooks(page, 'task');
+});

@@ -17,6 +17,7 @@ const PATHS = {
   unseen: 'M8 13.5a5.5 5.5 0 1 0 0-11 5.5 5.5 0 0 0 0 11Z',
   ready: 'M3 8.5 6.5 12 13 4.5',
   unready: 'M4 8h8',
+  needs_consent: 'M3 13l.7-3L11 2.7 13.3 5 6 12.3 3 13Z',
   suspended: 'M5.5 3.5v9M10.5 3.5v9',
   download: 'M8 3v7M4.8 7.2 8 10.4l3.2-3.2M3 13h10',
   plain: 'M8 9a1 1 0 1 0 0-2 1 1 0 0 0 0 2Z',

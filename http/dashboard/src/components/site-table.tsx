@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { declaredWords } from '../data-words';
 import { formatCount, plural, someNames } from '../format';
 import { allLabels, labelCounts, type Site } from '../sites';
+import { RENEW_CONSENT } from '../waiting';
 import { Status } from './status';
 import { StatusCounts } from './status-counts';
 
@@ -54,6 +55,7 @@ function Table({ sites, labels }: { sites: Site[]; labels: string[] }) {
             <th scope="row">{site.host_id}</th>
             <td>
               <Status status={site.status} /> {site.status === 'unready' && <span class="muted small-lines">{site.reason}</span>}
+              {site.status === 'needs_consent' && <span class="muted small-lines">{RENEW_CONSENT}</span>}
               {site.members && ` ${formatCount(site.ready ?? 0)} of ${plural(site.members, 'member')}`}
             </td>
             {hasData && <td class="small-lines">{declaredWords({ samples: null, data: site.data })}</td>}
