@@ -9,7 +9,7 @@ export function Task({ training }: { training: Training }) {
   if (facts.length === 0) return null;
   return (
     <Panel id="task" title="Task">
-      <dl class="task">
+      <dl class="task-facts">
         {facts.map(([name, value]) => <Fact key={name} name={name} value={value} />)}
       </dl>
     </Panel>
