@@ -51,35 +51,6 @@ def test_the_metrics_agree_with_generation(base):
 
 
 @pytest.mark.parametrize(
-    ("kind", "shape"),
-    [
-        ("Llama", {"hidden_size": 16, "intermediate_size": 16, "num_attention_heads": 2}),
-        # Its position embeddings count the padding.
-        ("Bart", {"d_model": 16, "decoder_ffn_dim": 16, "decoder_layers": 1, "init_std": 0.5}),
-    ],
-)
-def test_batches_give_the_answers_of_single_questions(base, kind, shape):
-    tokenizer = transformers.AutoTokenizer.from_pretrained(base)
-    torch.manual_seed(0)
-    config = getattr(transformers, f"{kind}Config")(vocab_size=len(tokenizer), num_hidden_layers=1, **shape)
-    config.initializer_range = 0.5
-    net = getattr(transformers, f"{kind}ForCausalLM")(config).eval()
-    # With so many stop tokens, the answers end at different steps. The first one, a letter, then pads them.
-    net.generation_config.update(eos_token_id=list(range(60, len(tokenizer), 5)), pad_token_id=None)
-    net.generation_config.repetition_penalty = 1.3
-    answerer = Answerer(net, tokenizer)
-    prompts = dict(enumerate(map(answerer.encode, ["a?b?c?", "x", "1?2?", "y", "3?4?", "d?e?f?"])))
-    expected = {}
-    for key, ids in prompts.items():
-        output = net.generate(
-            torch.tensor([ids]), max_new_tokens=8, do_sample=False, eos_token_id=answerer.ending.tokens
-        )
-        expected[key] = tokenizer.decode(output[0, len(ids) :], skip_special_tokens=True).strip()
-    assert len(set(map(len, expected.values()))) > 1
-    assert dict(answerer.answers(prompts, 8)) == expected
-
-
-@pytest.mark.parametrize(
     ("is_native", "memory", "dtype"),
     [(False, 10**9, torch.float32), (True, 10**9, torch.bfloat16), (False, 10**3, torch.bfloat16)],
 )

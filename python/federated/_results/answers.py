@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .._bases import device
 from .._bases.chat_template import ANSWER, EXCHANGE, render, stop_ids
@@ -14,6 +14,9 @@ from .._progress import progress
 from ..errors import FederatedError
 from .generation.drafts import AnswerDraft, Ending
 from .ollama import stop_text
+
+if TYPE_CHECKING:
+    from .generation.padded import PaddedBatches
 
 # The text with which a model shows whether batching changes its logits.
 SAMPLE = "Is it here?"
@@ -71,7 +74,7 @@ class Answerer:
             AnswerDraft(key, ids, int(min(max_new_tokens, self.context_length - len(ids))), self.ending, stops_loops)
             for key, ids in prompts.items()
         ]
-        for draft in self.batches.generate(drafts):
+        for draft in self.generate(drafts):
             yield draft.key, self.completion(draft)
 
     @cached_property
@@ -110,8 +113,21 @@ class Answerer:
 
         return Encoder(self.tokenizer, keeps_reasoning=False)
 
+    def generate(self, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
+        from .generation.continuous import ContinuousBatch
+
+        if len(drafts) > 1 and self.batches_continuously:
+            return ContinuousBatch(self.net, drafts).generate()
+        return self.padded_batches.generate(drafts)
+
     @cached_property
-    def batches(self) -> Any:
+    def batches_continuously(self) -> bool:
+        from .generation.continuous import allows_continuous_batching
+
+        return allows_continuous_batching(self.net, self.tokenizer(SAMPLE)["input_ids"])
+
+    @cached_property
+    def padded_batches(self) -> PaddedBatches:
         from .generation.padded import PaddedBatches
 
         return PaddedBatches(self.net, self.tokenizer(SAMPLE)["input_ids"], self.context_length)

@@ -45,6 +45,10 @@ class AnswerDraft:
     has_looped: bool = field(default=False, init=False)
 
     @property
+    def ids(self) -> list[int]:
+        return self.prompt + self.tokens
+
+    @property
     def is_finished(self) -> bool:
         return self.has_ended or self.has_looped or len(self.tokens) >= self.max_new_tokens
 

@@ -12,8 +12,10 @@ from torch import Tensor
 
 from ..._bases.memory import is_out_of_memory
 from .drafts import AnswerDraft
-from .running import BATCH_ROWS, BATCH_TOKENS, is_rounding, log_probabilities, running
+from .running import BATCH_ROWS, BATCH_TOKENS, is_rounding, log_probabilities, may_regroup, running
 
+# Most answers end within so many tokens, so a first pass reserves no more for each row.
+FIRST_PASS_TOKENS = 256
 # A generation config can ask for these modes, in which a forward pass does not decide one token of each row.
 SEARCHES = ("beam_search", "beam_sample", "assisted_generation")
 
@@ -49,10 +51,25 @@ class PaddedBatches:
 
     def __init__(self, net: Any, sample: list[int], context_length: float) -> None:
         self.net, self.sample, self.context_length = net, sample, context_length
+        self.is_search = net.generation_config.get_generation_mode() in SEARCHES
 
     def generate(self, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
-        for batch in self.batches(drafts):
+        remaining = {draft.key: draft for draft in drafts}
+        for draft in self.short_answers(drafts):
+            del remaining[draft.key]
+            yield draft
+        for batch in self.batches(list(remaining.values())):
             yield from self.complete(batch)
+
+    def short_answers(self, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
+        """Yield the answers that finish within a low limit, which allows larger batches."""
+        if self.is_search or not may_regroup(self.net):
+            return
+        generous = [draft for draft in drafts if draft.max_new_tokens > 2 * FIRST_PASS_TOKENS]
+        for batch in self.batches([replace(draft, max_new_tokens=FIRST_PASS_TOKENS) for draft in generous]):
+            if len(batch) > 1:
+                # A model may force an end token at the limit.
+                yield from (draft for draft in self.complete(batch) if len(draft.tokens) < FIRST_PASS_TOKENS)
 
     def batches(self, drafts: Sequence[AnswerDraft]) -> Iterator[list[AnswerDraft]]:
         batch: list[AnswerDraft] = []
@@ -104,7 +121,7 @@ class PaddedBatches:
         if stops := batch[0].ending.tokens:
             options["eos_token_id"] = stops
         with running(self.net):
-            if self.net.generation_config.get_generation_mode() in SEARCHES:
+            if self.is_search:
                 self.search(batch, options)
             else:
                 recorder = Recorder(batch)

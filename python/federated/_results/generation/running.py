@@ -25,6 +25,11 @@ def is_emulated(net: Any) -> bool:
     return net.device.type == "cpu" and net.dtype in HALF_TYPES and not has_native_bf16()
 
 
+def may_regroup(net: Any) -> bool:
+    """Tell whether other batches give the same answers. Quantized and emulated products depend on the row count."""
+    return not getattr(net, "is_quantized", False) and not is_emulated(net)
+
+
 @contextmanager
 def running(net: Any) -> Iterator[None]:
     """Enter the context in which to generate. Emulated 16-bit products read a prompt four times as slowly."""

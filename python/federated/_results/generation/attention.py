@@ -1,0 +1,84 @@
+"""Runs a model on several rows without padding. They form one sequence, which only attention takes apart."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import accumulate
+from typing import Any
+
+import torch
+from torch import Tensor
+from transformers import AttentionInterface
+from transformers.integrations.sdpa_attention import sdpa_attention_forward
+
+from .running import running
+
+IMPLEMENTATION = "federated_rows"
+# A cache grows by so many tokens at a time, because growing copies it.
+CACHE_GROWTH = 32
+
+
+class RowCache:
+    """Holds the keys and values of one row's first `length` tokens, for each attention layer."""
+
+    def __init__(self, prefix: RowCache | None = None) -> None:
+        self.length: int = prefix.length if prefix else 0
+        self.layers: dict[Any, list[Tensor]] = {}
+        if prefix:
+            # These views have no room to spare, so the first write copies them.
+            self.layers = {layer: [one[:, :, : self.length] for one in pair] for layer, pair in prefix.layers.items()}
+
+    def extend(self, layer: Any, key: Tensor, value: Tensor) -> list[Tensor]:
+        """Store the keys and values of the next tokens, and return those of all tokens."""
+        end = self.length + key.shape[2]
+        pair = self.layers.get(layer) or [key[:, :, :0], value[:, :, :0]]
+        if (missing := end - pair[0].shape[2]) > 0:
+            pair = self.layers[layer] = [
+                torch.nn.functional.pad(one, (0, 0, 0, missing + CACHE_GROWTH)) for one in pair
+            ]
+        pair[0][:, :, self.length : end] = key
+        pair[1][:, :, self.length : end] = value
+        return [one[:, :, :end] for one in pair]
+
+
+def attend(
+    layer: Any, query: Tensor, key: Tensor, value: Tensor, mask: Tensor | None, *, row_caches: Any, **options: Any
+) -> tuple[Tensor, None]:
+    """Let each row attend to its own cache. `row_caches` has each cache with the number of the row's new tokens."""
+    if mask is not None or options.get("sliding_window"):
+        raise NotImplementedError("the layer does not attend to all earlier tokens")
+    outputs, start = [], 0
+    for cache, count in row_caches:
+        queries, keys, values = (one[:, :, start : start + count] for one in (query, key, value))
+        causal = None
+        if count > 1 and cache.length:
+            causal = query.new_ones(1, 1, count, cache.length + count, dtype=torch.bool).tril(cache.length)
+        keys, values = cache.extend(layer, keys, values)
+        outputs.append(sdpa_attention_forward(layer, queries, keys, values, causal, **options)[0])
+        start += count
+    return torch.cat(outputs, 1), None
+
+
+AttentionInterface.register(IMPLEMENTATION, attend)
+
+
+def next_logits(net: Any, rows: Sequence[tuple[RowCache, list[int]]]) -> Tensor:
+    """Read the tokens that each row's cache lacks, and return the logits of each row's next token."""
+    counts = [len(ids) - cache.length for cache, ids in rows]
+    inputs = {
+        "input_ids": [[token for cache, ids in rows for token in ids[cache.length :]]],
+        "position_ids": [[position for cache, ids in rows for position in range(cache.length, len(ids))]],
+        "logits_to_keep": [end - 1 for end in accumulate(counts)],
+    }
+    tensors = {name: torch.tensor(values, device=net.device) for name, values in inputs.items()}
+    caches = [(cache, count) for (cache, _), count in zip(rows, counts, strict=True)]
+    config = net.config.get_text_config()
+    with running(net):
+        usual, config._attn_implementation = config._attn_implementation, IMPLEMENTATION
+        try:
+            logits: Tensor = net(**tensors, use_cache=False, row_caches=caches).logits
+        finally:
+            config._attn_implementation = usual
+    for cache, ids in rows:
+        cache.length = len(ids)
+    return logits[0].float()
