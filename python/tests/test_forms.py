@@ -27,7 +27,7 @@ from federated._bases import Base, describe
 from federated._commands import run as fed
 from federated._models import adapt
 from federated._results.answers import Answerer
-from federated._results.forms import with_older_names
+from federated._results.layout import with_older_names
 from federated._results.ollama import models
 from federated._results.origins import write_origin
 from federated._simulation.cluster import Cluster

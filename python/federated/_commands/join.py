@@ -98,7 +98,7 @@ def make_parser() -> Parser:
     add_mask_lists(add)
     add("--redact-tuning", **choice, help="with no, your tuned model also learns rare phrases (default: yes)")
     add("--mask", **choice, help="only replace identifiers, and learn rare phrases; prefer --redact")
-    add("--system", metavar="TEXT", type=system_message, help="your system message for training, fed ask and exports")
+    add("--system", metavar="TEXT", type=str.strip, help="your system message for training, fed ask and exports")
     # Releases took this prefix for --share.
     add("--s", dest="share", type=shares, help=argparse.SUPPRESS)
     add = parser.add_argument_group("For many tenants").add_argument
@@ -130,13 +130,6 @@ def pattern(text: str) -> str:
         return re.compile(text).pattern
     except re.error as error:
         raise argparse.ArgumentTypeError(f'"{text}" is not a regular expression: {error}') from None
-
-
-def system_message(text: str) -> str:
-    for syntax in ('"""', "{{"):
-        if syntax in text:
-            raise argparse.ArgumentTypeError(f"must not contain {syntax}, which Ollama would not read as text")
-    return text.strip()
 
 
 def epochs(text: str) -> int:

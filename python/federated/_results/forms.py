@@ -27,7 +27,7 @@ from .adapter_files import recipe_adapter_config
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
 from .correction import CORRECTION_FILE, NO_ADAPTER, merge_correction, separate_correction
 from .layout import add_multimodal_names, add_unloaded_tensors, merged_config
-from .ollama import write_modelfile
+from .ollama import warn_about_family, write_modelfile
 from .training_file import write_training
 from .unmerged import UNMERGED, open_unmerged
 
@@ -106,8 +106,8 @@ def write_merged(source: Path, folder: Path, base: Base) -> None:
             shutil.copy(source / name, folder)
     copy_companions(base, folder)
     put_template_inside(folder)
-    config = merged_config(*(json.loads((one / CONFIG).read_text()) for one in (base_folder, folder)))
-    (folder / CONFIG).write_text(json.dumps(with_older_names(config), indent=2))
+    config = merged_config(base_folder, json.loads((folder / CONFIG).read_text()))
+    (folder / CONFIG).write_text(json.dumps(config, indent=2))
 
 
 def write_ollama(source: Path, folder: Path, base: Base) -> None:
@@ -117,6 +117,7 @@ def write_ollama(source: Path, folder: Path, base: Base) -> None:
     write_merged(source, folder, base)
     write_training(folder, base.training)
     write_modelfile(folder)
+    warn_about_family(folder)
 
 
 FORMS: dict[str, Callable[[Path, Path, Base], None]] = {
@@ -293,17 +294,5 @@ def put_template_inside(folder: Path) -> None:
     """Copy the chat template into tokenizer_config.json. Ollama reads it only there, or else answers are empty."""
     template, settings = folder / "chat_template.jinja", folder / "tokenizer_config.json"
     if template.exists() and settings.exists():
-        config = {**json.loads(settings.read_text()), "chat_template": template.read_text()}
-        settings.write_text(json.dumps(config, indent=2, ensure_ascii=False))
-
-
-def with_older_names(config: dict[str, Any]) -> dict[str, Any]:
-    """Add the older RoPE keys that other programs read, which transformers 5 replaces with `rope_parameters`."""
-    rope = config.get("rope_parameters") or {}
-    # Some models have separate parameters for sliding-window and full attention layers.
-    sliding = rope.get("sliding_attention") or {}
-    rope = rope.get("full_attention") or rope
-    legacy = {"rope_theta": rope.get("rope_theta"), "rope_local_base_freq": sliding.get("rope_theta")}
-    if rope.get("rope_type", "default") != "default":
-        legacy["rope_scaling"] = {name: value for name, value in rope.items() if name != "rope_theta"}
-    return {**config, **{name: value for name, value in legacy.items() if value is not None}}
+        config = {**json.loads(settings.read_text("utf-8")), "chat_template": template.read_text("utf-8")}
+        settings.write_text(json.dumps(config, indent=2, ensure_ascii=False), "utf-8")

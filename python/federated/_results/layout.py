@@ -51,13 +51,41 @@ def add_unloaded_tensors(base: Path, folder: Path, loaded: Collection[str]) -> N
         (folder / INDEX).write_text(json.dumps(index, indent=2))
 
 
-def merged_config(base: dict[str, Any], saved: dict[str, Any]) -> dict[str, Any]:
+def merged_config(base_folder: Path, saved: dict[str, Any]) -> dict[str, Any]:
     """Combine the base's config with the one that transformers has saved, which may cover only the language model."""
+    from .._bases.layers import load_config
+
+    base = json.loads((base_folder / "config.json").read_text())
     kept = {key: value for key, value in base.items() if key != "quantization_config"}
     if "text_config" in base and "text_config" not in saved:
         untied = {UNTIED: True, "tie_word_embeddings": False} if saved.get(UNTIED) else {}
-        return kept | untied | {"text_config": base["text_config"] | untied | {"vocab_size": saved["vocab_size"]}}
-    return kept | saved
+        text = base["text_config"] | untied | {"vocab_size": saved["vocab_size"]}
+        return with_older_names(kept | untied | {"text_config": text})
+    loaded = json.loads(load_config(base_folder).to_json_string())
+    return with_own_values(kept, with_older_names(loaded), with_older_names(saved))
+
+
+def with_own_values(base: dict[str, Any], loaded: dict[str, Any], saved: dict[str, Any]) -> dict[str, Any]:
+    """Undo what loading alone has changed. transformers renames values, such as layer types, that converters read."""
+    config = base | saved
+    for key in base.keys() & loaded.keys() & saved.keys():
+        if saved[key] == loaded[key]:
+            config[key] = base[key]
+        elif key.endswith("_config") and all(isinstance(one[key], dict) for one in (base, loaded, saved)):
+            config[key] = with_own_values(base[key], loaded[key], saved[key])
+    return config
+
+
+def with_older_names(config: dict[str, Any]) -> dict[str, Any]:
+    """Add the older RoPE keys that other programs read, which transformers 5 replaces with `rope_parameters`."""
+    rope = config.get("rope_parameters") or {}
+    # Some models have separate parameters for sliding-window and full attention layers.
+    sliding = rope.get("sliding_attention") or {}
+    rope = rope.get("full_attention") or rope
+    legacy = {"rope_theta": rope.get("rope_theta"), "rope_local_base_freq": sliding.get("rope_theta")}
+    if rope.get("rope_type", "default") != "default":
+        legacy["rope_scaling"] = {name: value for name, value in rope.items() if name != "rope_theta"}
+    return {**config, **{name: value for name, value in legacy.items() if value is not None}}
 
 
 def decoder_prefixes(base: Path) -> list[str]:

@@ -16,8 +16,10 @@ from typing import Any
 from .._bases import load_tokenizer
 from .._bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION, end_token, render, takes_system
 from .._bases.workload_template import split_system
+from .._text import warn
 from ..errors import FederatedError
 from .correction import require_own_head
+from .ollama_families import CONVERT, conversion_advice, ignores_template
 from .training_file import declaration_of
 
 DEFAULT_CONTEXT = 4096
@@ -51,7 +53,12 @@ def into_ollama(folder: Path, workload: str, made: Sequence[str] | None) -> list
         name = made[0]
     else:
         name = next(name for name in model_names(workload) if name not in installed)
-    said("ollama", "create", name, "-f", folder / "Modelfile")
+    try:
+        said("ollama", "create", name, "-f", folder / "Modelfile")
+    except FederatedError as error:
+        if "unsupported architecture" in str(error):
+            raise FederatedError(f"{error}; {CONVERT}") from None
+        raise
     return [name, models()[name]]
 
 
@@ -78,15 +85,31 @@ def write_modelfile(folder: Path) -> None:
     if tokenizer.chat_template:
         site_system, tokenizer.chat_template = split_system(tokenizer.get_chat_template())
         declare_bos(folder, tokenizer)
-        lines.append(f'TEMPLATE """{template(tokenizer)}"""')
-        lines += [f'PARAMETER stop "{end}"' for end in [stop_text(tokenizer)] if end]
-        # SYSTEM is plain text. Without it, the template writes the default message itself.
-        if (system := site_system or own_instructions(tokenizer)) and TODAY not in system:
-            lines.append(f'SYSTEM """{system}"""')
+        lines += chat_lines(folder, tokenizer, site_system)
     if task := declaration_of(folder):
         lines.append(f"PARAMETER num_ctx {context_size(folder, task.max_length)}")
         lines.append(f"PARAMETER num_predict {task.max_length}")
-    (folder / "Modelfile").write_text("\n".join([f"FROM {weights(folder)}", *lines, *sampling(folder)]) + "\n")
+    (folder / "Modelfile").write_text("\n".join([f"FROM {weights(folder)}", *lines, *sampling(folder)]) + "\n", "utf-8")
+
+
+def chat_lines(folder: Path, tokenizer: Any, site_system: str) -> list[str]:
+    """Return the lines for chatting. A system message that SYSTEM would change goes into the template."""
+    system = site_system or own_instructions(tokenizer)
+    fits = all(map(str.isprintable, system.split("\n"))) and '"""' not in system
+    if not fits and ignores_template(folder):
+        warn("Ollama may change the system message of this family; send the message with each request")
+        fits = True
+    lines = [f'TEMPLATE """{template(tokenizer, "" if fits else site_system)}"""']
+    lines += [f'PARAMETER stop "{end}"' for end in [stop_text(tokenizer)] if end]
+    # SYSTEM is plain text, so only the template can write the date of a base's own message.
+    if fits and (site_system or (system and TODAY not in system)):
+        lines.append(f'SYSTEM """{system}"""')
+    return lines
+
+
+def warn_about_family(folder: Path) -> None:
+    if not os.environ.get("FEDERATED_LLAMA_CPP") and (advice := conversion_advice(folder)):
+        warn(advice)
 
 
 def context_size(folder: Path, max_length: int) -> int:
@@ -110,8 +133,8 @@ def declare_bos(folder: Path, tokenizer: Any) -> None:
     """Make Ollama add a BOS token only if the template begins with one, regardless of the tokenizer's default."""
     path = folder / "tokenizer_config.json"
     has_bos = bool(tokenizer.bos_token) and render(tokenizer, EXCHANGE[:1], True).startswith(tokenizer.bos_token)
-    settings = {**json.loads(path.read_text()), "add_bos_token": has_bos}
-    path.write_text(json.dumps(settings, indent=2, ensure_ascii=False))
+    settings = {**json.loads(path.read_text("utf-8")), "add_bos_token": has_bos}
+    path.write_text(json.dumps(settings, indent=2, ensure_ascii=False), "utf-8")
 
 
 def weights(folder: Path) -> str:
@@ -156,26 +179,46 @@ def own_instructions(tokenizer: Any) -> str:
     return plain[len(before) : len(plain) - len(after)] if plain.startswith(before) and plain.endswith(after) else ""
 
 
-def template(tokenizer: Any) -> str:
+def escaped(text: str) -> str:
+    """Return a Go template that prints a text. A Modelfile loses unprintable characters, and ends a value at quotes."""
+    codes = (char if char.isprintable() and char not in '"{}\\' else f"\\U{ord(char):08x}" for char in text)
+    return '{{ "' + "".join(codes) + '" }}'
+
+
+def surrounding(tokenizer: Any, *messages: dict[str, str]) -> list[str]:
+    """Return the texts of between() as parts of a Go template."""
+    texts = between(tokenizer, *messages)
+    return ["".join(char if char.isprintable() or char == "\n" else escaped(char) for char in text) for text in texts]
+
+
+def template(tokenizer: Any, default_system: str) -> str:
     """Translate the chat template to a Go template. Earlier answers may begin differently from the requested one."""
-    begin, *_, prompt = between(tokenizer, EXCHANGE[0])
-    parts = between(tokenizer, *TWO_QUESTIONS)
+    begin, *_, prompt = surrounding(tokenizer, EXCHANGE[0])
+    parts = surrounding(tokenizer, *TWO_QUESTIONS)
     # A template may drop earlier turns.
     before_answer, after_answer = parts[1:3] if len(parts) == 4 else (prompt, begin)
-    system = "{{ .Content }}\n\n"
     question = "{{ .Content }}"
-    if takes_system(tokenizer):
-        before, after, *_ = between(tokenizer, SYSTEM, EXCHANGE[0])
-        text = render(tokenizer, [SYSTEM, *TWO_QUESTIONS], True)
-        if text.find(OTHER) > text.find(ANSWER) > 0:
-            # Mistral's templates put the system message before the last question.
-            is_last = "(eq (len (slice $.Messages $i)) 1)"
-            system, question = (
-                "",
-                f"{{{{ if and $.System {is_last} }}}}{{{{ $.System }}}}{after}{{{{ end }}}}{question}",
-            )
-        else:
-            begin, system = f"{{{{ if not .System }}}}{begin}{{{{ end }}}}", f"{before}{{{{ .Content }}}}{after}"
+    has_role = takes_system(tokenizer)
+    before, after = surrounding(tokenizer, SYSTEM, EXCHANGE[0])[:2] if has_role else ("", "\n\n")
+    system = f"{before}{question}{after}"
+    default = f"{before}{escaped(default_system)}{after}" if default_system else ""
+    if not has_role:
+        begin += when("not .System", default)
+    elif puts_system_last(tokenizer):
+        message = when("$.System", "{{ $.System }}" + after) + when("not $.System", default.removeprefix(before))
+        system, question = "", when("eq (len (slice $.Messages $i)) 1", message) + question
+    else:
+        begin = when("not .System", default or begin)
     turns = {"system": system, "user": question, "assistant": f"{before_answer}{{{{ .Content }}}}{after_answer}"}
-    body = "".join(f'{{{{ if eq .Role "{role}" }}}}{text}{{{{ end }}}}' for role, text in turns.items())
+    body = "".join(when(f'eq .Role "{role}"', text) for role, text in turns.items())
     return f"{begin}{{{{ range $i, $_ := .Messages }}}}{body}{{{{ end }}}}{prompt}"
+
+
+def when(condition: str, text: str) -> str:
+    return f"{{{{ if {condition} }}}}{text}{{{{ end }}}}" if text else ""
+
+
+def puts_system_last(tokenizer: Any) -> bool:
+    """Tell whether the system message stands before the last question, as in Mistral's templates."""
+    text = render(tokenizer, [SYSTEM, *TWO_QUESTIONS], True)
+    return text.find(OTHER) > text.find(ANSWER) > 0
