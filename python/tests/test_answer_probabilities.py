@@ -114,8 +114,24 @@ def test_only_json_and_labels_have_a_probability(ask, model, monkeypatch, kind, 
         "text": "Q0",
         "prediction": text,
         "note": None,
-        **added,
+        **(added if kind else {}),
     }
+
+
+def test_workloads_of_earlier_releases_keep_their_last_columns(ask, model):
+    def titles(*options):
+        ask(None, "--file=test.csv", *options)
+        return list(pd.read_csv("test-answers.csv"))[2:]
+
+    assert titles() == ["m", "probability (m)", "correct (m)"] and titles("--format=csv") == ["prediction", "note"]
+    (model / "recipe.json").unlink()
+    assert fed(["ask", str(model), "--file=test.csv", "--answer=prompt=text", "--answer=completion=out"]) == 0
+    assert list(pd.read_csv("test-answers.csv")) == ["text", "out", "m"]
+
+
+def test_a_test_of_free_text_has_no_thresholds(ask):
+    Path("test.csv").write_text("text,out\nQ0,Some words\n")
+    assert "thresholds" not in ask(None, "--file=test.csv")["scores"]["m"]
 
 
 def test_a_column_or_a_target_keeps_its_name(ask, model):

@@ -98,7 +98,8 @@ def test_unanswered_rows_are_wrong_or_counted(ask, publish):
     result = ask(version, rows, "--format=csv", "--record")
     answers, kept, is_ill = result["answers"], stored(version), PATIENTS.ill == "yes"
     is_right = answers.prediction[:100] == PATIENTS.ill
-    assert answers.correct.tolist() == [*is_right, False, False, False]
+    assert list(answers)[2:] == ["prediction", "probability", "p(no)", "p(yes)", "note"]
+    assert ask(version, rows)["answers"]["correct (version 2)"].tolist() == [*is_right, False, False, False]
     assert (kept["creator_test_rows"], kept["unanswered_rows"], kept["accuracy"]) == (103, 3, is_right.sum() / 103)
     assert kept["recall"] == (is_right & is_ill).sum() / (is_ill.sum() + 1)
     assert kept["auc"] == pytest.approx(metrics.roc_auc_score(is_ill, answers["p(yes)"][:100]))
@@ -181,10 +182,10 @@ def test_only_annotated_labels_are_scored(ask, publish):
     pair = rows[["a", "b"]].to_numpy().ravel(), result["answers"][["p(a)", "p(b)"]].to_numpy().ravel() > 0.5
     expected = {name: getattr(metrics, f"{name}_score")(*pair) for name in ("accuracy", "precision", "recall")}
     assert values(result) == pytest.approx(expected)
-    assert result["answers"].correct.tolist() == (pair[0] == pair[1]).reshape(-1, 2).all(1).tolist()
     # One row has no text, and one cannot be read.
     more = ask(version, rows.to_csv(index=False) + ",0,0\nx,y,0,0\n")
     assert values(more)["accuracy"] == pytest.approx(expected["accuracy"] * 30 / 32)
+    assert list(more["answers"])[-1] == "version 2"
 
 
 def test_recording_repeats_and_extends_but_never_replaces(ask, publish, server):
@@ -296,6 +297,29 @@ def test_thresholds_and_unanswered_rows_are_recorded(ask, server, tmp_path, monk
 
     calls.clear()
     assert "figures of another test" in ask(version, rows.rpartition("\n")[0], "--record", status=1) and not calls
+
+
+def test_repeating_a_table_test_that_had_left_out_rows_keeps_its_figures(ask, publish):
+    version, unanswered = publish("table", columns=COLUMNS, target="ill"), "old,yes\n900,no\n"
+    # Release 0.9.0 stored the figures of the answered rows.
+    ask(version, PATIENTS, "--record")
+    released = stored(version)
+    said = ask(version, PATIENTS.to_csv(index=False) + unanswered, "--record")["said"]
+    assert "scoring rules of 0.9.0" in said and "are recorded" not in said and stored(version) == released
+    other = PATIENTS.assign(ill="yes").to_csv(index=False) + unanswered
+    assert "figures of another test" in ask(version, other, "--record", status=1)
+
+
+def test_repeating_a_chat_test_with_long_prompts_or_loops_keeps_its_figures(ask, server, tmp_path, monkeypatch):
+    version, rows = declared(server, tmp_path, "turns"), "section_header,dialogue,text\nA,Q0,No\nA,Q1,No pain\n"
+    prescribe(monkeypatch, lambda number: completion(["No", "No No No No"][number]))
+    ask(version, rows, "--record")
+    released = stored(version)
+    assert "scoring rules of 0.9.0" in ask(version, f"{rows}A,{'z' * 700},No\n", "--record")["said"]
+    answers = [completion("No"), completion("No No No", cut_after=3, has_looped=True)]
+    prescribe(monkeypatch, answers.__getitem__)
+    assert "scoring rules of 0.9.0" in ask(version, rows, "--record")["said"] and stored(version) == released
+    assert "figures of another test" in ask(version, rows.replace("Q0,No", "Q0,Yes"), "--record", status=1)
 
 
 def test_a_comparison_continues_and_only_the_owner_may_start_it(ask, server, cluster, tmp_path, monkeypatch):

@@ -336,8 +336,7 @@ def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F8
     assert "No answer for notes.txt" in said and "the answers are in new-answers.csv" in said
     header, *rows = csv.reader((tmp_path / "new-answers.csv").read_text("utf-8-sig").splitlines())
     assert [title.partition(" ")[0] for title in header[:4]] == ["path", *(f"p({label})" for label in LABELS)]
-    assert [row[0].partition("/")[0] == row[-2] for row in rows] == [True] * 4 + [False] + [True] * 2
-    assert [row[-1] for row in rows] == ["True"] * 4 + [""] + ["True"] * 2
+    assert [row[0].partition("/")[0] == row[-1] for row in rows] == [True] * 4 + [False] + [True] * 2
     assert clinic.fed("ask", name, "new/red/smith-1.jpg").splitlines()[0] == "red"
     assert 'no file or folder "nothing"' in clinic.fed("ask", name, "nothing", status=1)
     folder = result.save(tmp_path / "export", "merged")

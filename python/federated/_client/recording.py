@@ -10,7 +10,7 @@ from typing import Any
 from .._connections.web import Web
 from .._results.scoring.scorecard import Scorecard
 from .._text import shell_words, warn
-from ..errors import FederatedError, with_exit_code
+from ..errors import NO_CONNECTION, FederatedError
 from .versions import TEST_ROWS, Version, find_version
 
 NOTICE = (
@@ -21,6 +21,7 @@ NOTICE = (
 )
 THRESHOLD, UNANSWERED = "threshold_", "unanswered_rows"
 OTHER_TEST = "the figures of another test or comparison"
+OLD_RULES = "figures that this test may have had under the scoring rules of 0.9.0"
 
 
 def metrics_of(scores: Mapping[str, Any], rival: Version | None) -> dict[str, float]:
@@ -79,7 +80,7 @@ def refusal(version: Version, reason: str) -> FederatedError:
 
 def warn_of_conflicts(versions: Mapping[str, Version], conflicts: Mapping[str, str]) -> None:
     for name, reason in conflicts.items():
-        warn(conflict_text(versions[name], reason, "To record this test with it too, first remove them"))
+        warn(conflict_text(versions[name], reason, "To record this test instead, first remove them"))
 
 
 def check_versions(versions: Mapping[str, Version]) -> None:
@@ -93,8 +94,10 @@ def check_versions(versions: Mapping[str, Version]) -> None:
         try:
             asked._way.ask("site_data", workload_id=asked.facts["workload_id"])
         except FederatedError as error:
+            if error.exit_code == NO_CONNECTION:
+                raise
             message = f'--record needs the login of "{owner}", who owns version {asked.number}: {error}'
-            raise with_exit_code(message, error.exit_code) from None
+            raise FederatedError(message) from None
 
 
 def owner_of(row: Mapping[str, Any]) -> Any:
@@ -113,7 +116,8 @@ def check_test(versions: Mapping[str, Version], scorecard: Scorecard, compares_b
         stored = stored_metrics(version)
         are_compared = version is asked and (others or compares_base) and any("_difference" in key for key in stored)
         has_other_rival = are_compared and stored.get("compared_version") != rival
-        if stored and (stored.get(TEST_ROWS) != scorecard.examples or has_other_rival):
+        has_same_rows = stored.get(TEST_ROWS) == scorecard.examples or counts_answered_rows(stored, scorecard)
+        if stored and (has_other_rival or not has_same_rows):
             conflicts[name] = other_metrics(stored) or OTHER_TEST
     if len(conflicts) == len(versions):
         raise refusal(asked, next(iter(conflicts.values())))
@@ -144,6 +148,22 @@ def extended(stored: Mapping[str, float], metrics: Mapping[str, float]) -> dict[
     return {**stored, **metrics}
 
 
+def counts_answered_rows(stored: Mapping[str, float], scorecard: Scorecard) -> bool:
+    return UNANSWERED not in stored and stored.get(TEST_ROWS) == scorecard.answered
+
+
+def follows_old_rules(stored: Mapping[str, float], metrics: Mapping[str, float], scorecard: Scorecard) -> bool:
+    """Tell whether 0.9.0 may have stored this test, without its unanswered rows and with loops up to the limit."""
+    if not (counts_answered_rows(stored, scorecard) and (UNANSWERED in metrics or scorecard.has_loops)):
+        return False
+    # Neither rule changes the precision, or the number of right answers.
+    if "precision" in metrics:
+        return includes(stored, {"precision": metrics["precision"]})
+    scale = metrics[TEST_ROWS] / stored[TEST_ROWS]
+    shares = {name: scale * metrics[name] for name in ("accuracy", "exact_match") if name in metrics}
+    return bool(shares) and includes(stored, shares)
+
+
 def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
     """Store the scores with each version that has no other test. The first version is the one that is asked."""
     scores = scorecard.scores
@@ -153,17 +173,20 @@ def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
     for name, version in versions.items():
         # Generating the answers may have taken hours.
         stored = stored_metrics(find_version(version.server, version.facts["workload_id"], version.number))
-        metrics = extended(stored, metrics_of(scores[name], versions.get(scores[name].get("compared_with", ""))))
-        if metrics is None or other_metrics(stored):
-            conflicts[name] = other_metrics(stored) or OTHER_TEST
-        elif not includes(stored, metrics):
-            pending[name] = metrics
-    if (asked := next(iter(versions))) in conflicts and not pending:
+        metrics = metrics_of(scores[name], versions.get(scores[name].get("compared_with", "")))
+        if reason := other_metrics(stored):
+            conflicts[name] = reason
+        elif (merged := extended(stored, metrics)) is None:
+            conflicts[name] = OLD_RULES if follows_old_rules(stored, metrics, scorecard) else OTHER_TEST
+        elif not includes(stored, merged):
+            pending[name] = merged
+    asked = next(iter(versions))
+    if asked in conflicts and conflicts[asked] != OLD_RULES and not pending:
         raise refusal(versions[asked], conflicts[asked])
     store(versions, pending)
     warn_of_conflicts(versions, conflicts)
-    recorded = " and ".join(name for name in versions if name not in conflicts)
-    print(f"The scores are recorded with {recorded}.", file=sys.stderr)
+    if recorded := " and ".join(name for name in versions if name not in conflicts):
+        print(f"The scores are recorded with {recorded}.", file=sys.stderr)
 
 
 def store(versions: Mapping[str, Version], pending: Mapping[str, Mapping[str, float]]) -> None:

@@ -9,7 +9,7 @@ from .._data import Sheet
 from .._data.sheet import plain_name
 from .._results.answered_file import AnsweredFile
 from .._results.chat_predictor import ChatPredictor
-from .._results.predictions import Prediction
+from .._results.predictions import BasePredictor, Prediction
 from .._results.scoring.scorecard import ByModel
 from .._results.table_predictor import Predictor
 from .._training import descriptor_of
@@ -19,12 +19,22 @@ from .answer_files import Columns, cell_for
 def columns_of(file: AnsweredFile, has_fixed_names: bool) -> Columns:
     """Return the added columns: for a program with fixed names, and otherwise with the name of each model."""
     columns = answer_columns(file, has_fixed_names)
-    for title, cells in trust_columns(file, has_fixed_names).items():
-        columns[free_title(title, file)] = cells
+    if allows_more_columns(file.predictor, has_fixed_names):
+        for title, cells in review_columns(file, has_fixed_names).items():
+            columns[free_title(title, file)] = cells
     return columns
 
 
-def trust_columns(file: AnsweredFile, has_fixed_names: bool) -> Columns:
+def allows_more_columns(predictor: BasePredictor | ChatPredictor, has_fixed_names: bool) -> bool:
+    """Return whether columns may follow the released ones, which programs count or read from the end."""
+    if isinstance(predictor, ChatPredictor):
+        # No workload of 0.9.0 has a kind. Without a declared task, the answer is the last column.
+        return bool(predictor._kind if has_fixed_names else predictor._reader.task)
+    # The label of a text or an image is the last column.
+    return isinstance(predictor, Predictor) and not has_fixed_names
+
+
+def review_columns(file: AnsweredFile, has_fixed_names: bool) -> Columns:
     """Return the probabilities of generated answers, and then whether the answers of a test are right."""
     predictor, columns = file.predictor, Columns()
     for name, own in file.predictions.items():

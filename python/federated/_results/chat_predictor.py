@@ -171,7 +171,9 @@ class ChatPredictor:
         """Leave out the probability of free text, which falls with its length and has many right wordings."""
         is_value = self._kind in (JSON, LABEL) if self._kind else holds_structure(answer)
         probability = answer.probability if is_value else None
-        return Prediction(str(answer), str(answer), note=cut_note(answer), probability=probability)
+        return Prediction(
+            str(answer), str(answer), note=cut_note(answer), probability=probability, has_looped=answer.has_looped
+        )
 
     def _predictions(self, answers: Answers, reasons: Mapping[int, str]) -> dict[int, Prediction]:
         predictions = {line: Prediction(None, why, note=why) for line, why in {**reasons, **answers.refused}.items()}
@@ -199,9 +201,15 @@ class ChatPredictor:
         view, column = options.find_texts(sheet, asks=False)
         view.refuse_unused_answers()
         texts: dict[int, Any] = {line: text_of_cell(row.get(column)) for line, row in sheet.rows}
-        return {line: Prompt(text, None) for line, text in texts.items()}, {
-            row.line: why for row, why in sheet.rejected
-        }
+        reasons = {row.line: reason for row, reason in sheet.rejected}
+        return {line: Prompt(text, None) for line, text in texts.items()}, reasons
+
+    def _can_answer(self, prompt: Prompt, options: PredictOptions) -> bool:
+        try:
+            self._answerer.encode(with_system(prompt.messages, options.system))
+        except FederatedError:
+            return False
+        return True
 
     def _predict_file(self, sheet: Sheet, options: PredictOptions, name: str) -> dict[int, Prediction]:
         """Answer a file that this or another version has read, and show the progress under `name`."""

@@ -37,6 +37,7 @@ class Prediction:
     note: str = ""
     # The probability of a generated answer that is JSON or a label.
     probability: float | None = None
+    has_looped: bool = False
 
 
 def sheet_of_records(records: Sequence[Any], answers: Mapping[str, str]) -> Sheet:

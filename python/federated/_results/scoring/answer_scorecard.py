@@ -38,6 +38,7 @@ class AnswerScorecard(Scorecard):
         prompts, reasons = predictor._prompts(sheet, options)
         self.expected = {line: one.expected for line, one in prompts.items() if one.expected}
         self.references = references_of(prompts, self.kind)
+        self.answered = sum(predictor._can_answer(prompts[line], options) for line in self.references)
         self.without_answer = [line for line in prompts if line not in self.expected]
         if self.expected:
             unasked = predictor._reader.unasked_examples(sheet, reasons)
@@ -55,6 +56,7 @@ class AnswerScorecard(Scorecard):
             sheet.notes.append("Rows with the same input are one example below, and its best reference counts.")
         groups = self.groups_of(sheet, self.references)
         answers = {name: [own.get(line, MISSING) for line in self.references] for name, own in models.items()}
+        self.has_loops = any(one.has_looped for own in answers.values() for one in own)
         measures = {name: answer_measures(self.cases(own), groups, self.kind) for name, own in answers.items()}
         self.add(sheet, measures, dict.fromkeys(models, groups), measures)
         for name, predictions in answers.items():
@@ -88,7 +90,8 @@ class AnswerScorecard(Scorecard):
         tables = []
         for name, predictions in models.items():
             probabilities = [one.probability for one in predictions]
-            if any(probability is not None for probability in probabilities):
+            # A test of free text has no marks, even if an answer happens to be JSON.
+            if name in self.marks and any(probability is not None for probability in probabilities):
                 scores = threshold_scores(probabilities, exact_matches(self.cases(predictions), self.kind), groups)
                 self.scores[name]["thresholds"] = scores
                 if name != BASE:

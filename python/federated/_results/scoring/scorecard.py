@@ -47,6 +47,9 @@ class Scorecard(ABC):
     unscored: int = 0
     # The number of examples, if it is known before the models answer.
     examples: int | None = None
+    # The number of examples that get an answer, and whether any answer was stopped in a loop.
+    answered: int = 0
+    has_loops: bool = False
 
     @abstractmethod
     def prepare(self, sheet: Sheet, predictor: Any, options: PredictOptions) -> None:
