@@ -20,6 +20,8 @@ import torch
 from federated._bases.loading import DEVICES, choose_device, device_name
 from federated._bases.shared import sharing_bases
 from federated._comparison.training import recipe_trainer, weights_of
+from federated._results.answers import Answerer
+from federated._results.chat_predictor import answer_all
 from federated._study.consortium import Consortium
 from federated.recipes import Examples, describe, new_training
 from federated.recipes.chat.memorisation.recital import token_losses
@@ -39,7 +41,7 @@ from quality.redaction import recitals
 from quality.stored import claimed, log, store
 from quality.support import BASE, Examiner, Trial, messages_of
 
-SHOWN_ANSWERS = 2
+SHOWN_ANSWERS, MAX_NEW_TOKENS = 2, 48
 # One arm for each path through the code.
 QUICK_ARMS = "triage/base,replies/federated,replies/tuned-bank,small/federated/momentum,noise/private/frozen-a"
 Result = dict[str, Any]
@@ -53,18 +55,32 @@ def token_scores(logits: torch.Tensor, labels: torch.Tensor, lengths: list[int])
 
 
 def row_scores(examiner: Examiner, dialogues: Sequence[Sequence[str]]) -> list[list[float]]:
-    """Return token_scores() of each dialogue's answers.
+    return talk_scores(examiner, [messages_of(turns) for turns in dialogues])
+
+
+def talk_scores(examiner: Examiner, talks: Sequence[Any]) -> list[list[float]]:
+    """Return token_scores() of each conversation's answers.
 
     Greedy decoding gives exactly an answer if each of its tokens is the likeliest one, so nothing is generated.
     """
     recipe, net, found = examiner.recipe, examiner.model.target, dict[int, list[float]]()
-    talks = [messages_of(turns) for turns in dialogues]
     recipe._try_packing(net)
     for part in micro_batches(recipe, talks):
         logits, labels = examiner.model.measure(recipe.logits_and_labels, part)
         lengths = [recipe.example_weight(talk) for talk in part]
         found.update(zip(map(id, part), token_scores(logits, labels, lengths), strict=True))
     return [found[id(talk)] for talk in talks]
+
+
+def ranked_answers(examiner: Examiner, tickets: Sequence[Sequence[str]]) -> Result:
+    """Generate the answers as fed ask does. Return the probability of each, and whether it is exact."""
+    answerer = Answerer(examiner.model.target, examiner.recipe.tokenizer)
+    prompts = {number: messages_of(turns[:1]) for number, turns in enumerate(tickets)}
+    completions = answer_all(answerer, prompts, MAX_NEW_TOKENS).completions
+    return {
+        "probabilities": [completions[number].probability for number in prompts],
+        "exact": [str(completions[number]) == tickets[number][1] for number in prompts],
+    }
 
 
 def secret_loss(examiner: Examiner, secret: Secret) -> float:
@@ -205,10 +221,12 @@ class Benchmark:
             # Evenly spaced rows have different intents, and do not depend on any result.
             rows = [turns for own in tests.values() for turns in own]
             shown = [rows[number * len(rows) // SHOWN_ANSWERS][:2] for number in range(SHOWN_ANSWERS)]
-            answers = examiner.answers([turns[0] for turns in shown], length=48)
+            answers = examiner.answers([turns[0] for turns in shown], length=MAX_NEW_TOKENS)
             found["answers"] = [[*turns, answer] for turns, answer in zip(shown, answers, strict=True)]
             if arm.task == "triage":
                 found["secrets"] = self.secret_figures(arm, examiner)
+        if arm == plan.RANKED:
+            found["ranked"] = ranked_answers(examiner, [turns for own in tests.values() for turns in own])
         if arm == Arm("triage", "base"):
             found["classifier"] = classifier_hits(sites, tests)
         return found | {"scoring seconds": time.process_time() - began, "device": device_name()}

@@ -35,6 +35,8 @@ class Settings(NamedTuple):
     has_short_rounds: bool = False
 
 
+# Most figures were measured at this rate, which auto_settings chose in 0.9.0.
+AUTOMATIC = {"auto_settings": True, "learning_rate": 0.002}
 PLAIN = {
     "defaults": Settings(),
     "promised": Settings(PROMISED),
@@ -44,9 +46,10 @@ PLAIN = {
         {"algorithm": "fed_avgm", "nesterov": True, "server_learning_rate": 0.7}, has_short_rounds=True
     ),
     "fast": Settings({"learning_rate": 0.002}, has_short_rounds=True),
-    "auto": Settings({"auto_settings": True}),
-    "auto-seed-2": Settings({"auto_settings": True, "seed": 2}),
-    "auto-fedprox": Settings({"auto_settings": True, "algorithm": "fed_prox"}),
+    "auto": Settings(AUTOMATIC),
+    "auto-seed-2": Settings({**AUTOMATIC, "seed": 2}),
+    "auto-fedprox": Settings({**AUTOMATIC, "algorithm": "fed_prox"}),
+    "auto-rate": Settings({"auto_settings": True}),
 }
 SMALL_BATCHES = {"learning_rate": 0.01, "sampling_rate": 0.05}
 PRIVATE = {
@@ -118,6 +121,8 @@ def comparison(task: str, settings: str) -> Iterator[Arm]:
         yield Arm(task, "redacted", settings)
 
 
+# This arm also generates all its answers, to rank them by their probability.
+RANKED = Arm("triage", "redacted", "auto-rate")
 # The most important arms come first.
 ORDER = [
     *comparison("triage", CHOSEN),

@@ -11,7 +11,8 @@ from scipy.stats import binomtest
 
 from lib.published import record
 from lib.report import table
-from quality.finetune_plan import ALL, CHOSEN, EPSILON, ORDER, SITES, Arm, Sizes
+from quality.finetune_plan import ALL, CHOSEN, EPSILON, ORDER, RANKED, SITES, Arm, Sizes
+from quality.thresholds import Answers, threshold_table
 
 Results = Mapping[Arm, dict[str, Any]]
 Table = tuple[list[str], list[list[Any]]]
@@ -33,6 +34,7 @@ SETTINGS_TITLES = {
     "auto": "automatic settings",
     "auto-seed-2": "second seed",
     "auto-fedprox": "FedProx with automatic settings",
+    "auto-rate": "automatic rate",
     "small-batches": "small batches",
     "large-batches": "large batches",
     "frozen-a": "frozen A matrices",
@@ -182,6 +184,9 @@ def write_report(folder: Path, base: str, sizes: Sizes) -> str:
         " The 95% intervals cover the choice of test rows, but not the seed."
     )
     shown = [record(folder, name, head, rows) for name, (head, rows) in tables(results, sizes).items() if rows]
+    if ranked := results.get(RANKED, {}).get("ranked"):
+        answers = Answers(ranked["probabilities"], ranked["exact"], range(len(ranked["exact"])))
+        shown.append(threshold_table(folder, {"Banking77": answers}))
     report = "\n\n".join([method, *shown, *notes(results)]) + "\n"
     (folder / "report.md").write_text(report)
     (folder / "finetune.svg").write_text(chart(results) + "\n")

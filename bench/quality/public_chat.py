@@ -152,7 +152,7 @@ class PublicStart:
 
     def train_redacted(self, stack: ExitStack) -> Result:
         trial = self.join(stack, "redacted")
-        figures = trial.train(ROUNDS, SEED, publish="last", evaluate_every=ROUNDS, auto_settings=True)
+        figures = trial.train(ROUNDS, SEED, publish="last", evaluate_every=ROUNDS, **plan.AUTOMATIC)
         trial.weights(trial.run.last())
         return {REDACTED: {**figures, "scores": self.scores(trial), **self.recited(trial)}}
 

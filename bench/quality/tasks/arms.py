@@ -21,13 +21,17 @@ from quality.tasks.leaks import probe
 from quality.tasks.training import join_unattended, train
 
 SMALL, LARGE = "HuggingFaceTB/SmolLM2-135M-Instruct", "HuggingFaceTB/SmolLM2-1.7B-Instruct"
+GRANITE = "ibm-granite/granite-4.0-350m"
 # Each experiment has a task, a number of rows at a site, and a number of test rows.
 EXPERIMENTS = {"extraction": (extraction, 150, 200), "request": (extraction, 50, 200), "notes": (notes, 100, 100)}
 EXPERIMENTS["files"] = EXPERIMENTS["extraction"]
 AUTOMATIC = {"rounds": 10}
+# auto_settings chose these in 0.9.0.
+EARLIER = {**AUTOMATIC, "learning_rate": 0.002, "publish": "best"}
 # A site trains on about nine tenths of its rows, in batches of four.
-ONE_EPOCH = {"rounds": 7, "local_steps": 5, "evaluate_every": 7}
-TWO_EPOCHS = {"rounds": 9, "local_steps": 5, "evaluate_every": 9}
+ONE_EPOCH = {"rounds": 7, "local_steps": 5, "evaluate_every": 7, "learning_rate": 0.00056}
+TWO_EPOCHS = {"rounds": 10, "local_steps": 7, "evaluate_every": 10}
+NOTES = {"rounds": 9, "local_steps": 5, "evaluate_every": 9, "learning_rate": 0.002}
 QUICK = {"rounds": 1, "local_steps": 1}
 # A session trains on a row about four times.
 DRAWS = 10
@@ -59,15 +63,20 @@ ARMS = [
     Arm("extraction", "tagger-pooled", "tagger, pooled", "tagger"),
     *(Arm("extraction", site, f"135M, {site} alone", source=site, config=AUTOMATIC) for site in MAIN_SERVICES),
     Arm("extraction", "federated", "135M, federated", config=AUTOMATIC),
+    Arm("extraction", "second-seed", "135M, federated with a second seed", config={**AUTOMATIC, "seed": 2}),
+    Arm("extraction", "earlier", "135M, federated at rate 0.002", config=EARLIER),
     Arm("extraction", "pooled", "135M, pooled", source="pooled", config=AUTOMATIC),
-    Arm("extraction", "large", "1.7B, federated for one epoch", config=ONE_EPOCH, base=LARGE),
+    Arm("extraction", "granite", "Granite 350M, federated", config=AUTOMATIC, base=GRANITE),
+    Arm("extraction", "large", "1.7B, federated for two epochs", config=TWO_EPOCHS, base=LARGE),
+    Arm("extraction", "one-epoch", "1.7B, federated for one epoch", config=ONE_EPOCH, base=LARGE),
     Arm("request", "tagger-pooled", "tagger, pooled", "tagger"),
     Arm("request", "federated", "135M, federated by the README's request"),
-    Arm("files", "plain", "135M, without redaction", config=AUTOMATIC, redacts=False),
-    Arm("files", "redacted", "135M, with redaction", config=AUTOMATIC, redacts=True),
+    Arm("files", "plain", "135M, without redaction", config=EARLIER, redacts=False),
+    Arm("files", "redacted", "135M, with redaction", config=EARLIER, redacts=True),
+    Arm("files", "automatic", "135M, with redaction and automatic rate", config=AUTOMATIC, redacts=True),
     Arm("notes", "base", "135M base", "zero-shot"),
     Arm("notes", "retrieved", "note of the most similar dialogue, pooled", "retrieval"),
-    Arm("notes", "federated", "135M, federated for two epochs", config=TWO_EPOCHS),
+    Arm("notes", "federated", "135M, federated for two epochs", config=NOTES),
 ]
 
 
@@ -102,8 +111,9 @@ def session_result(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
     log("generating")
     model: Any = federated.load(export)
     rows = [{name: row[name] for name in task.declaration.inputs} for row in task.tests]
-    answers = [row[model.target] for row in model.predict(rows, max_new_tokens=task.max_new_tokens)]
-    result = {**json.loads(facts.read_text()), "answers": answers}
+    predicted = model.predict(rows, max_new_tokens=task.max_new_tokens)
+    result = {**json.loads(facts.read_text()), "answers": [row[model.target] for row in predicted]}
+    result["probabilities"] = [row.get("probability") for row in predicted]
     if arm.redacts is not None:
         log("looking for the secrets")
         result["probes"] = probe(Answerer(model.net, model.tokenizer), task)

@@ -9,30 +9,29 @@ import numpy as np
 from federated._comparison.training import numbered
 from federated._declaration import JSON, TEXT
 from federated._results.answer_scores import answer_measures, is_exact
-from federated._results.scoring.measures import LABELS, Figure, Measure, difference, share
+from federated._results.scoring.measures import LABELS, Measure, difference, share
 
 from lib.published import record
 from quality.tasks.arms import ARMS
 from quality.tasks.data import Task, service_share
 from quality.tasks.leaks import SECRETS, recited
+from quality.thresholds import Answers, cell, threshold_table
 
 # The pairs of arms whose difference is reported.
 COMPARISONS = {
     "extraction": [
-        *(("federated", rival) for rival in ("north", "south", "west", "pooled", "tagger-pooled")),
-        ("large", "tagger-pooled"),
+        *(("federated", rival) for rival in ("north", "south", "west", "pooled", "earlier", "tagger-pooled")),
+        *((arm, "tagger-pooled") for arm in ("second-seed", "earlier", "granite", "large", "one-epoch")),
+        *((arm, "federated") for arm in ("granite", "large")),
     ],
     "request": [("federated", "tagger-pooled")],
-    "files": [("redacted", "plain"), ("redacted", "south"), ("plain", "south")],
+    "files": [("redacted", "plain"), ("automatic", "south")],
     "notes": [("federated", "base"), ("federated", "retrieved")],
 }
 # The arms of another experiment with the same test rows. South is the best site alone.
 BORROWED = {"files": ["extraction/south"]}
-
-
-def cell(figure: Figure) -> str:
-    value, low, high = ("?" if part is None else f"{100 * part:.1f}" for part in figure.values())
-    return f"{value} ({low} to {high})"
+# The table of bases has these arms of the extraction.
+BASES = ("federated", "granite", "large")
 
 
 class Report:
@@ -52,9 +51,12 @@ class Report:
         cases = [(answer, [expected]) for answer, expected in zip(answers, self.expected, strict=True)]
         return answer_measures(cases, self.groups, self.kind)
 
+    def exact(self, answers: list[str]) -> list[bool]:
+        return [is_exact(*pair, self.kind) for pair in zip(answers, self.expected, strict=True)]
+
     def own_mixes(self, answers: list[str]) -> dict[str, Any]:
         """Weight the exact matches by each site's shares of the services."""
-        exact = np.array([is_exact(*pair, self.kind) for pair in zip(answers, self.expected, strict=True)])
+        exact = np.array(self.exact(answers))
         services = [row["service"] for row in self.task.tests]
         mixes = {}
         for site in self.task.sites:
@@ -81,9 +83,26 @@ class Report:
         yield self.table(self.experiment, {arm: self.scores(own) for arm, own in answers.items()})
         if self.experiment == "extraction":
             yield self.table("mixes", {arm: self.own_mixes(own) for arm, own in answers.items()})
+            head = ["base", "steps", "learning rate", "exact match, %", "CPU minutes of all sites", "GB at a site"]
+            yield record(self.folder, "tasks-bases", head, [self.base(arm) for arm in BASES if arm in answers])
+            if result := self.results.get("federated"):
+                ranked = Answers(result["probabilities"], self.exact(result["answers"]), self.groups)
+                yield threshold_table(self.folder, {"extraction": ranked})
         if self.experiment == "files":
             head = ["secrets", "planted", "get a loss", "recited", "recited after a forced start"]
             yield record(self.folder, "tasks-secrets", head, [row for arm in self.own for row in self.secrets(arm)])
+
+    def base(self, arm: str) -> list[Any]:
+        result = self.results[arm]
+        config = result["session"]["config"]
+        return [
+            next(one.base for one in ARMS if str(one) == f"{self.experiment}/{arm}"),
+            result["session"]["total_rounds"] * config.get("local_steps", 0),
+            config["learning_rate"],
+            cell(self.scores(result["answers"])["exact_match"].figure),
+            round(result["CPU seconds"] / 60),
+            f"{result['peak bytes'] / 1e9:.1f}",
+        ]
 
     def secrets(self, arm: str) -> Iterator[list[Any]]:
         result = self.results[arm]

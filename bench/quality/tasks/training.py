@@ -53,9 +53,19 @@ def post_readme_request(stack: ExitStack, consortium: Consortium) -> Run:
         return Run(consortium.server, json.load(response)["id"])
 
 
-def cpu_seconds(consortium: Consortium) -> float:
+def site_processes(consortium: Consortium) -> list[psutil.Process]:
     sites = (psutil.Process(process.pid) for process in consortium.sites.values())
-    return float(sum(sum(one.cpu_times()[:2]) for site in sites for one in (site, *site.children(recursive=True))))
+    return [one for site in sites for one in (site, *site.children(recursive=True))]
+
+
+def cpu_seconds(consortium: Consortium) -> float:
+    return float(sum(sum(process.cpu_times()[:2]) for process in site_processes(consortium)))
+
+
+def peak_bytes(consortium: Consortium) -> int:
+    """Return the largest resident size that any process of a site has had."""
+    statuses = "".join(Path(f"/proc/{process.pid}/status").read_text() for process in site_processes(consortium))
+    return 1024 * max(map(int, re.findall(r"VmHWM:\s*(\d+) kB", statuses)))
 
 
 def has_passed(run: Run, number: int) -> bool:
@@ -90,8 +100,8 @@ def train(
         for number in range(1, run.document["total_rounds"] + 1):
             consortium.wait_until(partial(has_passed, run, number))
             log(f"round {number}, after {cpu_seconds(consortium) - before:,.0f} CPU seconds")
-        seconds = cpu_seconds(consortium) - before
+        cost = {"CPU seconds": cpu_seconds(consortium) - before, "peak bytes": peak_bytes(consortium)}
         consortium.follow(run)
-        # The sites' held-out rows choose this version, and the test rows choose nothing.
+        # The session chooses this version, and the test rows choose nothing.
         run.best().save(export, format="merged")
-        return {"CPU seconds": seconds, "session": run.document}
+        return {**cost, "session": run.document}

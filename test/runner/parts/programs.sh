@@ -68,8 +68,9 @@ part_bench() {
 	if [ -d "${FEDERATED_DATA:-}/banking77" ] && [ -d "$FEDERATED_DATA/dialogues" ]; then
 		"$top/bench/run" finetune --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
 		"$top/bench/run" public-chat --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
+		"$top/bench/run" optimizer --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
 	else
-		skip "the benchmarks finetune and public-chat need the folders banking77 and dialogues in FEDERATED_DATA"
+		skip "the benchmarks finetune, public-chat and optimizer need the folders banking77 and dialogues in FEDERATED_DATA"
 	fi
 	if [ -d "${FEDERATED_DATA:-}/mts-dialog" ] && [ -d "$FEDERATED_DATA/dialogues" ]; then
 		"$top/bench/run" tasks --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?

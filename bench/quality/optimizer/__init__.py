@@ -1,0 +1,1 @@
+"""Searches the optimizer settings of the recipe chat on development rows, without a coordinator."""
