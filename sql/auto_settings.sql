@@ -31,8 +31,9 @@ SELECT rounds, test.auto(:chat, rounds) #> '{settings_note,chosen}' FROM unnest(
 SELECT config, test.choice(:chat, 10, config::jsonb) FROM unnest(ARRAY[
 	'{"local_epochs": 1}', '{"local_steps": 7, "learning_rate": 0.0005}', '{"batch_size": 20}',
 	'{"learning_rate_schedule": "constant"}', '{"learning_rate_schedule": "cosine", "min_learning_rate": 0.003}',
-	'{"local_steps": 7, "learning_rate": 0.1, "learning_rate_schedule": "cosine"}', '{"algorithm": "fed_prox"}',
-	'{"algorithm": "fed_prox", "proximal_mu": 0.1}', '{"algorithm": "fed_avgm"}', '{"intermittent": true}',
+	'{"local_steps": 7, "learning_rate": 0.1, "learning_rate_schedule": "cosine", "publish": "best"}',
+	'{"algorithm": "fed_prox"}', '{"algorithm": "fed_prox", "proximal_mu": 0.1}',
+	'{"algorithm": "fed_avgm"}', '{"intermittent": true}',
 	'{"min_participants": 4}', '{"dp_sigma": 1, "dp_mode": "central"}', '{"dp_sigma": 1, "dp_mode": "record"}',
 	'{"secure_aggregation": true, "secagg_weights": "hidden"}']) config;
 
@@ -48,6 +49,7 @@ SELECT federated_set_training(:chat, :'training');
 BEGIN;
 INSERT INTO federated.tensors VALUES (:chat, 'q_proj.lora_A.weight', 'F32', '{8,960}', 1, true);
 SELECT test.auto(:chat, 10) #> '{config,learning_rate}';
+SELECT test.auto(:chat, 10, '{"learning_rate_schedule": "constant"}') #> '{config,learning_rate}';
 UPDATE federated.tensors SET shape = '{32,4096}' WHERE workload_id = :chat AND name LIKE 'q%';
 SELECT test.auto(:chat, 10) #> '{config,learning_rate}';
 UPDATE federated.heartbeats SET client = 'fed/0.5.0';
@@ -60,7 +62,7 @@ DECLARE
 	rounds CONSTANT integer := ceil(40 ^ random());
 	smallest CONSTANT bigint := ceil(5000 ^ random());
 	chosen CONSTANT text[] :=
-		'{auto_settings,local_epochs,local_steps,learning_rate,learning_rate_schedule,proximal_mu}';
+		'{auto_settings,local_epochs,local_steps,learning_rate,learning_rate_schedule,proximal_mu,publish}';
 	plain jsonb;
 	auto jsonb;
 BEGIN

@@ -211,3 +211,23 @@ def test_a_retired_version_is_named_with_those_that_remain(server: federated.Ser
 def test_a_percent_sign_in_a_query(server: federated.Server) -> None:
     assert server.query("SELECT 'talk' LIKE 't%' AS found") == [{"found": True}]
     assert server.query("SELECT 5 %% 2 AS rest") == [{"rest": 1}]
+
+
+@pytest.mark.parametrize(("losses", "best"), [((9, 1, 2), 2), ((9, 1, 20), 1)])
+def test_the_best_version_follows_auto_settings_unless_the_result_is_worse(cluster, server, losses, best):
+    name = f"prefers-last-{best}"
+    server.publish(name, {"w": np.zeros(1)})
+    run = server.start(name, 2, min_participants=1, publish="last")
+
+    def evaluate(weights, task):
+        return {"loss": losses[int(weights["w"][0])]}
+
+    thread = in_background(add_island(cluster, name), name, {}, step, evaluate=evaluate, samples=1)
+    until(lambda: status_of(run) in OVER)
+    thread.join(PATIENCE)
+    assert run.best().load({})["w"] == 1
+    # Only the recipe chat makes this choice, which sql/auto_settings_rules.sql tests.
+    with cluster.connect() as admin:
+        choice = '{"chosen": {"publish": "last"}, "text": ""}'
+        admin.execute("UPDATE federated.sessions SET auto_settings = %s WHERE id = %s", [choice, run.id])
+    assert run.best().load({})["w"] == best

@@ -16,3 +16,4 @@ DROP FUNCTION IF EXISTS federated.result_step(federated.sessions, federated.mode
 ALTER TABLE federated.consents ADD COLUMN outdated_digest bytea;
 CREATE INDEX consents_outdated_idx ON federated.consents (workload_id) WHERE outdated_digest IS NOT NULL;
 DROP FUNCTION IF EXISTS federated.keep_earlier_training(bigint, jsonb);
+DROP FUNCTION IF EXISTS federated.adapter_rate(bigint);

@@ -212,11 +212,15 @@ class Run(Aliased):
         """Return the best model version.
 
         The metric of `held_out` decides, or else the Islands' evaluation. Without either, this is the last version.
+        If `auto_settings` has chosen `publish`, it is the session's result, unless that is worse than the base.
         """
-        self._measure_new(self._judge, self.document)
+        self._measure_new(self._judge, document := self.document)
         if self._judge is not None and self._judge.found:
             return self._version(self._judge.best())
         found = self._way.rows("sessions", id=self.id)[0]
+        prefers_last = "publish" in (document.get("settings_note") or {}).get("chosen", {})
+        if prefers_last and found.get("result_version_id") and document["outcome"]["verdict"] != "worse":
+            return self._version(found["result_version_id"])
         chosen = found.get("best_version_id") or found.get("result_version_id")
         return self._version(chosen) if chosen else self.last()
 

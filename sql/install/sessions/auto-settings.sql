@@ -4,19 +4,22 @@
 -- so they depend only on rounded row counts and times. docs/reference/auto-settings.md states the rules.
 
 -- Adam moves every weight by about the learning rate, so a wider layer or a higher rank changes its output more.
-CREATE OR REPLACE FUNCTION federated.adapter_rate(workload_id bigint) RETURNS numeric
+CREATE OR REPLACE FUNCTION federated.adapter_rates(workload_id bigint, OUT fast numeric, OUT cautious numeric)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	width numeric;
+	rank numeric;
 BEGIN
-	RETURN (
-		SELECT 0.002 * 576 / greatest(576, mode() WITHIN GROUP (ORDER BY t.shape[2]))
-			* sqrt(8.0 / greatest(8, max(t.shape[1])))
-		FROM federated.tensors t WHERE t.workload_id = adapter_rate.workload_id AND t.name LIKE '%.lora_A.%');
+	SELECT greatest(576, mode() WITHIN GROUP (ORDER BY t.shape[2])), greatest(8, max(t.shape[1])) INTO width, rank
+	FROM federated.tensors t WHERE t.workload_id = adapter_rates.workload_id AND t.name LIKE '%.lora_A.%';
+	fast := 0.005 * sqrt(576 / width) * sqrt(8 / rank);
+	cautious := 0.002 * 576 / width * sqrt(8 / rank);
 END
 $$;
-COMMENT ON FUNCTION federated.adapter_rate(bigint) IS
-	'Return the peak learning rate for a LoRA adapter: 0.002 up to a hidden size of 576 and a rank of 8';
+COMMENT ON FUNCTION federated.adapter_rates(bigint) IS
+	'Return the peak learning rates of a LoRA adapter: for short rounds with a decaying rate, and for other sessions';
 
 CREATE OR REPLACE FUNCTION federated.predicts_number(workload federated.workloads) RETURNS boolean
 LANGUAGE sql STABLE
@@ -38,7 +41,7 @@ AS $$
 BEGIN
 	RETURN QUERY
 	SELECT jsonb_build_object('local_epochs', p.epochs, 'learning_rate', p.rate),
-		   coalesce(p.peak_rate, federated.adapter_rate(workload.id)), p.min_steps
+		   coalesce(p.peak_rate, (federated.adapter_rates(workload.id)).cautious), p.min_steps
 	FROM (VALUES ('chat', '{1}', false, 3, 0.0005, NULL, 150), ('chat', '{2}', false, 1, 0.0005, NULL, 150),
 				 ('table', '{2,3}', false, 5, 0.002, 0.005, 300), ('table', '{2,3}', true, 5, 0.002, 0.003, 150)
 		 ) p (recipe, revisions, predicts_number, epochs, rate, peak_rate, min_steps)
@@ -178,12 +181,29 @@ BEGIN
 	ELSIF is_chat AND coalesce(federated.round_steps(config, typical_rows) > 100, true) THEN
 		rate := rate / 2;
 		reason := reason || ', halved against client drift in long rounds';
+	ELSIF is_chat THEN
+		rate := (federated.adapter_rates(workload.id)).fast;
 	END IF;
 	rate := greatest(trim_scale(round(rate, 1 - floor(log(rate))::integer)), (config -> 'min_learning_rate')::numeric);
 END
 $$;
 COMMENT ON FUNCTION federated.auto_rate(jsonb, federated.workloads, numeric) IS
 	'Choose learning_rate, to two digits, for a config that has its round length and its schedule';
+
+-- The held-out loss of a chat model rises as it grows confident, while its answers still improve. The last round
+-- therefore beats the one with the lowest loss, unless the rate stays high or many epochs overfit the rows.
+CREATE OR REPLACE FUNCTION federated.last_round_is_best(config jsonb, rounds integer, typical_rows numeric)
+RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN config ->> 'learning_rate_schedule' <> 'constant' AND NOT federated.amplifies_updates(config)
+		AND rounds * federated.round_epochs(config, typical_rows) <= 6;
+END
+$$;
+COMMENT ON FUNCTION federated.last_round_is_best(jsonb, integer, numeric) IS
+	'Return whether a session of the recipe "chat" should publish its last version';
 
 CREATE OR REPLACE FUNCTION federated.derive_settings(session federated.sessions, workload federated.workloads)
 RETURNS TABLE (key text, value jsonb, reason text)
@@ -192,6 +212,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	given CONSTANT text[] := federated.given_settings(session, workload);
+	is_chat CONSTANT boolean := workload.training ->> 'recipe' = 'chat';
 	config jsonb := session.config;
 	sizes record;
 	length record;
@@ -211,11 +232,16 @@ BEGIN
 	END IF;
 	-- Noise does not shrink with the rate, so it would drown the last rounds.
 	IF NOT given && '{learning_rate_schedule}' AND NOT federated.is_private(config) THEN
+		config := config || '{"learning_rate_schedule": "linear"}';
 		RETURN QUERY VALUES ('learning_rate_schedule', '"linear"'::jsonb, 'lets the last rounds converge');
 	END IF;
 	IF config ->> 'algorithm' = 'fed_prox' AND config ->> 'server_optimizer' <> 'fed_dyn'
-		AND NOT given && '{proximal_mu}' AND workload.training ->> 'recipe' = 'chat' THEN
+		AND NOT given && '{proximal_mu}' AND is_chat THEN
 		RETURN QUERY VALUES ('proximal_mu', '0.001'::jsonb, 'a stronger term keeps an adapter from learning');
+	END IF;
+	IF is_chat AND config ->> 'publish' = 'best' AND NOT given && '{publish,best_metric,best_goal,target,patience}'
+		AND federated.last_round_is_best(config, session.total_rounds, sizes.typical_rows) THEN
+		RETURN QUERY VALUES ('publish', '"last"'::jsonb, 'answers better than the round with the lowest loss');
 	END IF;
 END
 $$;
