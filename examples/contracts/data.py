@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Deal CUAD's contracts out to three simulated law firms, for docs/documents.md."""
+"""Deal CUAD's contracts out to three simulated law firms, for docs/examples/documents.md."""
 
 import argparse
 import ctypes

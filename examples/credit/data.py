@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Split UCI's Default of Credit Card Clients into three simulated lenders and a table to score, for docs/finance.md."""
+"""Split UCI's Default of Credit Card Clients into three simulated lenders and a table to score.
+
+See docs/examples/finance.md.
+"""
 
 import argparse
 import csv

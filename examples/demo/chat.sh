@@ -138,5 +138,6 @@ run_chat() {
 	say "Answers after training:"
 	chat_ask
 	! grep -qF "$chat_planted" "$work/answers.jsonl" || die "the model recites the planted address"
-	say "The address stayed at north: the model saw only [EMAIL]. Frequent details can still reach others: docs/support.md"
+	say "The address stayed at north: the model saw only [EMAIL]."
+	say "Frequent details can still reach others: docs/examples/support.md"
 }

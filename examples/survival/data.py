@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Write a file for each of the six regions of FLamby's Fed-TCGA-BRCA, as docs/regression.md uses them."""
+"""Write a file for each of the six regions of FLamby's Fed-TCGA-BRCA, as docs/examples/regression.md uses them."""
 
 import argparse
 from pathlib import Path

@@ -1,4 +1,5 @@
 # The manual that a coordinator serves as /get/manual/. `scripts/get DIR manual` builds it.
+INHERIT: ../../docs/redirects.yml
 site_name: federated
 docs_dir: ../../docs
 use_directory_urls: false
@@ -12,8 +13,8 @@ theme:
   include_search_page: true
 
 plugins:
-  - search:
-      separator: '[\s\-.,()`=]+'
+  search:
+    separator: '[\s\-.,()`=]+'
 
 markdown_extensions:
   - pymdownx.superfences # code blocks inside lists

@@ -56,7 +56,7 @@ def noise_overrides_share(case):
 
 
 def promised(case):
-    """Return the fields that may leave by docs/validation.md and docs/reference/{policy,record-privacy}.md."""
+    """Return the fields that may leave by docs/reference/{validation,policy,record-privacy}.md."""
     share, fields = () if noise_overrides_share(case) else case.share, set(case.fields)
     declines = [
         case.policy == "record noise" and not case.is_noisy,
@@ -179,7 +179,7 @@ def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
             unexplained.append((case, rest))
     assert not unexplained[:5]
     assert seen == set(corrections(case))
-    pages = ("reference/policy.md", "validation.md", "reference/upgrades.md")
+    pages = ("reference/policy.md", "reference/validation.md", "reference/upgrades.md")
     manual = "".join((TREE / "docs" / page).read_text() for page in pages)
     assert [words for words in seen if words not in manual] == []
 

@@ -133,7 +133,7 @@ def test_the_chatwoot_query_of_the_manual(chat, tmp_path):
 
 
 def test_the_guides_query_gives_its_three_columns(chat, tmp_path):
-    blocks = dict(re.findall(r"```(csv|sql)\n(.*?)```", (TREE / "docs/support.md").read_text(), re.DOTALL)[:2])
+    blocks = dict(re.findall(r"```(csv|sql)\n(.*?)```", (TREE / "docs/examples/support.md").read_text(), re.DOTALL)[:2])
     with closing(sqlite3.connect(":memory:")) as database:
         database.executescript("""
             CREATE TABLE comments (ticket_id, from_customer, is_public, body, created_at);

@@ -17,7 +17,8 @@ import federated
 from federated import _commands as commands
 from federated import _program
 
-MANUAL = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs/tables.md")
+DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
+MANUAL = DOCS / "examples/tables.md"
 HEART = Path(os.environ.get("FEDERATED_DATA", "/nowhere"), "heart").absolute()
 ROWS = {"cleveland": 303, "hungarian": 294, "switzerland": 123, "va": 200}
 PROMISED = {"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32, "min_participants": 4}
@@ -32,7 +33,7 @@ def command_in(page, start):
 
 def check_validation(folder, capsys, *connection):
     """Run the commands of the validation guide, with one round for each training."""
-    page = MANUAL.with_name("validation.md")
+    page = DOCS / "reference/validation.md"
     for start in ("model validate heart --folds", "model validate heart(?= --leave-one-site-out)"):
         assert commands.run([*command_in(page, start), "--rounds", "1", *connection]) == 0
         assert "on 920 rows." in capsys.readouterr().out
@@ -111,7 +112,7 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
         assert commands.run([*map(str, arguments)]) == 0
         return capsys.readouterr().out
 
-    page, name = MANUAL.with_name("record-privacy.md"), "heart-private"
+    page, name = DOCS / "record-privacy.md", "heart-private"
     (tmp_path / "token").write_text(token(cluster, "root", "admin"))
     (tmp_path / "token").chmod(0o600)
     connection = ["--url", url, "--token-file", tmp_path / "token"]

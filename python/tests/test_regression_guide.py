@@ -1,4 +1,4 @@
-"""Follows docs/regression.md from the published TCGA-BRCA files to its table and its forest plot."""
+"""Follows docs/examples/regression.md from the published TCGA-BRCA files to its table and its forest plot."""
 
 import re
 import subprocess
@@ -23,7 +23,7 @@ def test_six_regions(cluster, url, tmp_path):  # noqa: F811
         words = [tmp_path / word if word.endswith((".csv", ".html")) else word for word in command_in(PAGE, start)]
         return said(fed(tmp_path, *words, "--dsn", cluster.dsn("alice")))
 
-    subprocess.run([sys.executable, PAGE.parents[1] / "examples/survival/data.py", *FILES], cwd=tmp_path, check=True)
+    subprocess.run([sys.executable, PAGE.parents[2] / "examples/survival/data.py", *FILES], cwd=tmp_path, check=True)
     assert "until died = yes, stratified by site, with 7 terms." in creator("workload create")
     admin, options = federated.connect(url=url, token=token(cluster, "root", "admin")), command_in(PAGE, "join")[3:5]
     codes = {file: admin.invite("brca", f"brca-{file.stem}") for file in tmp_path.glob("*.csv")}
@@ -38,4 +38,4 @@ def test_six_regions(cluster, url, tmp_path):  # noqa: F811
     table, _ = creator("ask"), creator("model report")
     assert table in PAGE.read_text() and "the fit converged" in watched
     plot = re.search("<svg.*?</svg>", (tmp_path / "report.html").read_text())[0]
-    assert plot == (PAGE.parent / "images/forest.svg").read_text().strip()
+    assert plot == (PAGE.parents[1] / "images/forest.svg").read_text().strip()

@@ -32,7 +32,7 @@ def simulate(page):
 def test_four_hospitals():
     for file in published("heart").glob("*.data"):
         Path(file.name).symlink_to(file)
-    output = simulate("docs/tables.md")
+    output = simulate("docs/examples/tables.md")
     assert "On the same 185 test rows" in output and output.count("Remove a real value") == 1
     # Nearly all Swiss patients are ill, so the model that is better elsewhere is worse for them.
     swiss = json.loads(Path("simulation/comparison.json").read_text())["sites"][2]
@@ -46,7 +46,7 @@ def test_four_hospitals():
 def test_three_lenders():
     Path("data.csv").write_bytes(gzip.decompress(published("tables/taiwan.csv.gz").read_bytes()))
     prepare("credit", "data.csv")
-    simulate("docs/finance.md")
+    simulate("docs/examples/finance.md")
     models = check_result()
     assert models["federated"]["auc"]["value"] > max(0.7, models["all data pooled"]["auc"]["value"] - 0.03)
 
@@ -54,7 +54,7 @@ def test_three_lenders():
 @pytest.mark.slow
 def test_three_law_firms():
     prepare("contracts", published("cuad/cuad.jsonl.xz"))
-    simulate("docs/documents.md")
+    simulate("docs/examples/documents.md")
     models = check_result()
     assert list(models)[:3] == ["ash alone", "birch alone", "cedar alone"]
     assert models["federated"]["loss"]["value"] < 0.6
@@ -63,5 +63,5 @@ def test_three_law_firms():
 @pytest.mark.slow
 def test_six_regions_give_the_coefficients_of_real_sites():
     prepare("survival", published("tables/brca.csv.gz"), published("tables/brca-split.csv.gz"))
-    table = simulate("docs/regression.md").partition("\nterm ")[2].partition("\n\n")[0]
-    assert check_result() == {} and table and table in (TREE / "docs/regression.md").read_text()
+    table = simulate("docs/examples/regression.md").partition("\nterm ")[2].partition("\n\n")[0]
+    assert check_result() == {} and table and table in (TREE / "docs/examples/regression.md").read_text()

@@ -1,4 +1,4 @@
-"""Runs docs/support.md with a tiny base model and a few made-up dialogues."""
+"""Runs docs/examples/support.md with a tiny base model and a few made-up dialogues."""
 
 import json
 import os
@@ -59,7 +59,7 @@ def test_three_companies_get_tuned_models_and_the_address_stays_at_the_bank(tria
             assert commands.run(words) == 0, capsys.readouterr().err
         return capsys.readouterr().out
 
-    page = (TREE / "docs/support.md").read_text()
+    page = (TREE / "docs/examples/support.md").read_text()
     page = re.sub(r":(743[23])\b", lambda port: f":{int(port[1]) - 7432 + trial.port}", page)
     base = write_base(Path("base").absolute(), TEMPLATES["turns"][0])
     page = page.replace("HuggingFaceTB/SmolLM2-135M-Instruct", str(base))

@@ -1,4 +1,4 @@
-"""fed join --by: an Island for each tenant. The first test runs docs/tenants.md."""
+"""fed join --by: an Island for each tenant. The first test runs docs/examples/tenants.md."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class Page:
         sql(self.trial, "CREATE DATABASE app")
         self.database = {"PGHOST": str(self.trial.socket), "PGPORT": str(self.trial.port)}
         self.database["PGUSER"] = sql(self.trial, "SELECT current_user")
-        text = (TREE / "docs/tenants.md").read_text().replace("localhost:7432", self.trial.address)
+        text = (TREE / "docs/examples/tenants.md").read_text().replace("localhost:7432", self.trial.address)
         self.blocks = re.findall(r"test_tenants.py -->\n```sh\n(.*?)```", text, re.DOTALL)
         self.site: subprocess.Popen[bytes] | None = None
 

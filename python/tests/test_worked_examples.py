@@ -1,4 +1,4 @@
-"""Runs docs/finance.md in the shell that docs/examples.md sets up, and the data script of docs/documents.md."""
+"""Runs two pages of docs/examples/: finance.md in the shell that README.md sets up, and documents.md's script."""
 
 import gzip
 import json
@@ -31,8 +31,8 @@ def test_lenders_score_in_sql_as_well_as_a_pooled_model() -> None:
     from sklearn.metrics import roc_auc_score
 
     Path("data.csv").write_bytes(gzip.decompress(TAIWAN.read_bytes()))
-    connect = manual("export PGHOST", "examples.md").splitlines()[1]
-    page = blocks("docs/finance.md").replace("--rounds 10", "--rounds 2")
+    connect = manual("export PGHOST", "examples/README.md").splitlines()[1]
+    page = blocks("docs/examples/finance.md").replace("--rounds 10", "--rounds 2")
     export = "psql lender --csv -c 'SELECT * FROM customers NATURAL JOIN scores' >scores.csv"
     with closing(TrialCoordinator(Path("trial"), "127.0.0.1", free_port(), "127.0.0.1")) as trial:
         # A long temporary path moves the socket out of the trial's folder.
@@ -61,7 +61,7 @@ def test_contracts_keep_their_labels(file: str) -> None:
     Path("CUADv1.json").write_text(json.dumps({"data": published}))
     Path("cuad.jsonl.xz").write_bytes(lzma.compress("\n".join(rows).encode()))
 
-    bash(blocks("docs/documents.md").replace("CUADv1.json", file))
+    bash(blocks("docs/examples/documents.md").replace("CUADv1.json", file))
     assert Path("ash/contracts.csv").read_text().endswith("ce\nfiles/10.pdf,no,yes,no\nfiles/13.docx,no,yes,no\n")
     assert [row[CONTENT] for _, row in read_texts(Path("ash/contracts.csv"), (), {}).rows] == ["§ 10", "§ 13"]
     assert (len(list(Path().glob("new/*"))), len(list(Path().glob("*/files/*")))) == (10, 4)

@@ -1,20 +1,23 @@
 """Every link between the pages of this tree leads to a file, and to a heading that is there.
 
-`links.py COMMIT` also checks that each page and heading of that commit's manual can still be reached.
+`links.py COMMIT` also checks that each page of that commit's manual can still be reached.
 """
 
 import re
 import subprocess
 import sys
+from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
+DOCS = TOP / "docs"
 
-# Released messages, help texts and the notebook name these. Installed copies cannot be corrected, so a page that
-# moves must leave a link behind.
+# Released messages, help texts, the notebook and the npm package name these. Installed copies cannot be corrected,
+# so a page that moves must leave a link behind.
 RELEASED_LINKS = (
     "demo.md",
+    "devices.md",
     "docker.md",
     "install.md",
     "islands.md",
@@ -23,7 +26,10 @@ RELEASED_LINKS = (
     "python.md#an-island",
     "regions.md",
     "several-sites.md",
+    "sql.md",
+    "support.md",
     "trainer.md",
+    "use.md",
 )
 
 
@@ -41,11 +47,10 @@ def prose(text: str) -> str:
 
 @cache
 def anchors(text: str) -> set[str]:
-    """Return a page's headings as GitHub names them in links, and the anchors that moved sections have left."""
+    """Return a page's headings as GitHub names them in links."""
     headings = re.findall(r"^#+ (.*)$", prose(text), re.M)
     plain = (re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", heading) for heading in headings)
-    moved = set(re.findall(r'<a id="([^"]+)">', text))
-    return moved | {re.sub(r"[^\w\- ]", "", heading).strip().lower().replace(" ", "-") for heading in plain}
+    return {re.sub(r"[^\w\- ]", "", heading).strip().lower().replace(" ", "-") for heading in plain}
 
 
 def problem(page: Path, link: str) -> str | None:
@@ -54,36 +59,73 @@ def problem(page: Path, link: str) -> str | None:
     target = (page.parent / path).resolve() if path else page
     if not target.exists():
         return "no such file"
+    if target.is_relative_to(DOCS) and str(target.relative_to(DOCS)) in redirects():
+        return "the page has moved"
     if anchor and anchor not in anchors(target.read_text()):
         return "no such heading"
     return None
 
 
-def links_of(commit: str) -> list[str]:
-    """Return a link to each heading of the manual as it was in a commit."""
+@cache
+def redirects() -> dict[str, str]:
+    """Return the successor of each moved page."""
+    return dict(re.findall(r"^ +(\S+\.md): (\S+)$", (DOCS / "redirects.yml").read_text(), re.M))
 
-    def git(*arguments: str) -> str:
-        return subprocess.check_output(["git", *arguments], cwd=TOP / "docs", text=True)
 
-    names = [name for name in git("ls-tree", "-r", "--name-only", commit).splitlines() if name.endswith(".md")]
-    return [f"{name}#{anchor}" for name in names for anchor in sorted(anchors(git("show", f"{commit}:./{name}")))]
+def missing(links: Iterable[str]) -> list[str]:
+    """Describe each link, relative to docs/, that leads nowhere."""
+    return [f"docs/{link}: {why}" for link in links if (why := problem(DOCS / "README.md", link))]
+
+
+def broken_links() -> Iterator[str]:
+    for page in pages():
+        for link in re.findall(r"\]\(([^)\s]+)\)", prose(page.read_text())):
+            if not re.match(r"[a-z]+:", link) and (why := problem(page, link)):
+                yield f"{page.relative_to(TOP)}: {link}: {why}"
+
+
+def lost_released_links() -> Iterator[str]:
+    """Check that each released path is a page, or a line that links to the page's successor."""
+    moved = redirects()
+    yield from missing(link for link in RELEASED_LINKS if link not in moved)
+    for old, successor in moved.items():
+        stub = DOCS / old
+        if old not in RELEASED_LINKS:
+            if stub.exists():
+                yield f"docs/{old}: it is in redirects.yml, but still exists"
+        elif not stub.exists() or not re.fullmatch(rf"This page has moved .*\({successor}\).*\n", stub.read_text()):
+            yield f"docs/{old}: it must be the line 'This page has moved to [TITLE]({successor}).'"
+
+
+def lost_pages(commits: list[str]) -> list[str]:
+    """Check that each page of these commits, and each moved page, still exists or has a successor."""
+    moved = redirects()
+    names = set(moved)
+    for commit in commits:
+        listing = subprocess.check_output(["git", "ls-tree", "-r", "--name-only", commit], cwd=DOCS, text=True)
+        names.update(name for name in listing.splitlines() if name.endswith(".md"))
+    return missing(moved.get(name, name) for name in sorted(names))
+
+
+def dashboard_links() -> Iterator[str]:
+    """Return the pages and headings that the dashboard links to."""
+    source = TOP / "http/dashboard/src"
+    found = re.findall(r"'([\w/-]+)\.html(#[\w-]+)?'", (source / "guides.ts").read_text())
+    for path in source.rglob("*.tsx"):
+        found += re.findall(r"/manual/([\w/-]+)\.html(#[\w-]+)?", path.read_text())
+    return (f"{page}.md{anchor}" for page, anchor in found)
 
 
 def main() -> int:
-    broken = 0
-    for page in pages():
-        for link in re.findall(r"\]\(([^)\s]+)\)", prose(page.read_text())):
-            why = None if re.match(r"[a-z]+:", link) else problem(page, link)
-            if why:
-                broken += 1
-                print(f"{page.relative_to(TOP)}: {link}: {why}")
-    print(f"{'not ok' if broken else 'ok'} 1 - links between the pages")
-    released = list(RELEASED_LINKS)
-    for commit in sys.argv[1:]:
-        released += links_of(commit)
-    lost = [f"docs/{link}: {why}" for link in released if (why := problem(TOP / "docs/README.md", link))]
-    print(*lost, f"{'not ok' if lost else 'ok'} 2 - links that released programs print", sep="\n")
-    return 1 if broken or lost else 0
+    checks = {
+        "links between the pages": list(broken_links()),
+        "links that released programs print": list(lost_released_links()),
+        "moved pages have successors": lost_pages(sys.argv[1:]),
+        "links of the dashboard": missing(dashboard_links()),
+    }
+    for number, (name, faults) in enumerate(checks.items(), 1):
+        print(*faults, f"{'not ok' if faults else 'ok'} {number} - {name}", sep="\n")
+    return 1 if any(checks.values()) else 0
 
 
 if __name__ == "__main__":

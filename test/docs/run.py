@@ -71,7 +71,7 @@ def blocks(page: Path) -> list[Block]:
 
 def script(page: Path, steps: list[Block]) -> str:
     """All of a page for bash, which ends at the first command that fails."""
-    before = HERE / "before" / f"{page.stem}.sh"
+    before = HERE / "before" / page.relative_to(TOP).with_suffix(".sh").as_posix().removeprefix("docs/")
     lines = ["set -e", f". '{HERE}/world.sh'"]
     if before.exists():
         lines += [f". '{before}'", "settle"]

@@ -5,7 +5,7 @@
 guarantee_rows() { grep '^|' "$1" | grep -vE '^\|( guarantee \||---)'; }
 
 # linked_tests < TEXT: prints the paths that links in the manual lead to.
-linked_tests() { grep -oP '\]\(\.\./\K[^)#]+'; }
+linked_tests() { grep -oP '\]\(\.\./\.\./\K[^)#]+'; }
 
 # example_comments README: prints "LINE:COMMENT" for each example that names its test. The part docs runs the other
 # examples, except those that only prepare or start the tests.

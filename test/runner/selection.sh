@@ -56,7 +56,7 @@ describe_tests() {
 	done
 	list_tests | sed 's/^/test /'
 	say "always $always_parts python/tests/test_chat_guides.py"
-	guarantee_rows "$top/docs/guarantees.md" | cut -d '|' -f 4 | linked_tests | sed 's/^/always /'
+	guarantee_rows "$top/docs/reference/guarantees.md" | cut -d '|' -f 4 | linked_tests | sed 's/^/always /'
 	example_comments "$top/README.md" | commented_tests | sed 's/^/always /'
 	recent_files | sed 's/^/changed  /' | add_groups | cut -d ' ' -f 1,2 | sed 's/^/changed /'
 }

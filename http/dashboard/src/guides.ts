@@ -10,7 +10,7 @@ const GUIDES: Record<Route['page'], string> = {
   workload: 'models.html',
   version: 'use.html',
   islands: 'islands.html',
-  credits: 'credits.html',
+  credits: 'reference/credits.html',
   unknown: 'README.html',
 };
 

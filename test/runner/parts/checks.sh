@@ -75,12 +75,16 @@ part_build() {
 }
 
 part_docs() {
-	local status=0
+	local status=0 before pages=("$top/README.md" "$top"/docs/*.md "$top"/docs/examples/*.md)
 	"$top/scripts/reference" --check || status=$?
 	/usr/bin/python3 -B "$top/test/docs/links.py" || status=$?
 	"$top/bench/publish" --check || status=$?
 	with_default_server sql-page /usr/bin/python3 -B "$top/test/docs/test_sql_page.py" || status=$?
 	use_new_node || status=$?
-	"$top/test/docs/page" "$top/README.md" "$top"/docs/*.md "$top"/docs/reference/{groups,scaling,upgrades}.md || status=$?
+	# The commands of a reference page run if it has a script that prepares them.
+	for before in "$top"/test/docs/before/reference/*.sh; do
+		pages+=("$top/docs/reference/$(basename "$before" .sh).md")
+	done
+	"$top/test/docs/page" "${pages[@]}" || status=$?
 	return "$status"
 }

@@ -1,0 +1,30 @@
+# Pages that have moved, and their successors. The built manuals forward each old address.
+plugins:
+  redirects:
+    redirect_maps:
+      algorithms.md: reference/algorithms.md
+      credits.md: reference/credits.md
+      demo.md: examples/README.md#the-demos
+      devices.md: examples/devices.md
+      distributed-privacy.md: privacy.md#distributed-noise
+      docker.md: reference/installation.md#containers
+      documents.md: examples/documents.md
+      events.md: reference/events.md
+      examples.md: examples/README.md
+      finance.md: examples/finance.md
+      groups.md: reference/groups.md
+      guarantees.md: reference/guarantees.md
+      image-classification.md: examples/image-classification.md
+      public-examples.md: reference/public-examples.md
+      reference/fsa1-messages.md: dev/fsa1-messages.md
+      reference/fsa1.md: dev/fsa1.md
+      reference/protocol.md: dev/protocol.md
+      regions.md: reference/scaling.md#regions
+      regression.md: examples/regression.md
+      scaling.md: reference/scaling.md
+      support.md: examples/support.md
+      tables.md: examples/tables.md
+      tenants.md: examples/tenants.md
+      text.md: examples/text.md
+      trial.md: several-sites.md
+      validation.md: reference/validation.md
