@@ -95,6 +95,12 @@ SELECT test.train(:workload, 0.5, 0.9) AS gain \gset
 SELECT test.compared(:'gain', 0.3, 3);
 SELECT test.compared(:'gain', -0.3, 3);
 SELECT substring(federated_model_card(federated_find_version(:workload)) FROM '(?n)^[*][*]Version.*');
+-- A test's figures are public. Its verdict quotes the sites', which Islands and other creators must not read.
+SELECT federated_set_held_out(v.id, v.held_out || '{"threshold_50_rows": 0}'), v.id AS tested
+FROM federated.current_version(:workload) v \gset
+SELECT role, s #>> '{judgement,test_verdict}', s ->> 'test_thresholds' IS NOT NULL, s::text ~ 'sites find'
+FROM unnest('{creator,viewer,auditor,other,a}'::text[]) role,
+	 CAST(test.run_as('regress_' || role, format('SELECT federated_statement(%s)', :tested)) AS jsonb) s;
 SELECT test.compared(:'gain', 0.05, 3);
 
 -- A comparison with the base or an older version stays a detail.
@@ -113,6 +119,11 @@ SELECT test.compared(:'loss', change, 5) FROM unnest('{0.3,0,-0.3}'::numeric[]) 
 -- A refused result is put into use only if its test shows a gain.
 SELECT test.train(:workload, 0.9, 0.89) AS refused \gset
 SELECT test.compared(:'refused', change, 6) FROM unnest('{0.3,-0.3}'::numeric[]) change;
+
+-- It keeps its rival after a rollback to it, and after early stopping has withdrawn a later result.
+SELECT FROM federated_rollback(:workload, 7);
+SELECT federated_stop_early(test.train(:workload, 0.5, 0.9), 7) ->> 'code';
+SELECT test.compared(:'refused', -0.3, 6);
 
 -- A first classifier must beat a constant, not only its random weights. A language model's base is a real rival.
 SELECT federated.test_verdict(v, '{"against": "constant"}') FROM federated.model_versions stored,

@@ -83,6 +83,12 @@ SELECT test.doc(test.run('[[2, 2, null], [1, 1, 4]]')) #>> '{outcome,judgement,d
 -- A differentially private session shows no mean over some of its Islands
 SELECT d #>> '{outcome,reason}', d #> '{outcome,before}', d #> '{outcome,judgement,details}'
 FROM test.doc(test.run('[[1, 2, 9], [2, 3, null]]', '{"dp_sigma": 5, "min_participants": 3}')) d;
+-- Only administrators and the Island itself see its evaluation of such a session's result
+SELECT test.run('[[1, 2, 9], [2, 3, 4]]', '{"dp_sigma": 5, "min_participants": 3}') AS noisy \gset
+SELECT role, test.run_as('regress_' || role, format(
+	'SELECT jsonb_path_query_array(federated_session(%L)::jsonb, ''$.participants[*].result_evaluation.loss'')',
+	:'noisy'))
+FROM unnest('{admin,creator,viewer,auditor,a}'::text[]) role;
 
 -- "Better" and "worse" need more than noise. On 144 rows, accuracies of 0.90 and 0.97 are 2.3 standard errors apart
 -- at least. Two Islands cannot measure the scatter of a loss

@@ -27,10 +27,8 @@ extern void fed_cell_metrics(const json_t *row, const char *key, bool is_brief, 
 /* Formats the coordinator's verdict on a version. */
 extern void fed_cell_verdict(const json_t *row, const char *key, bool is_brief, char *out);
 
-/* Formats the figure of that verdict, or the evaluation if the row has no verdict. */
+/* Formats the figure that a workload's versions share, or else that of the verdict, or else the evaluation. */
 extern void fed_cell_figure(const json_t *row, const char *key, bool is_brief, char *out);
-
-/* Prefers the metric that all versions of a workload share, so that they can be compared. */
 
 /* Returns whether a version belongs to a cross-validation. */
 extern bool fed_is_validation_version(const json_t *row);

@@ -289,6 +289,10 @@ def test_thresholds_and_unanswered_rows_are_recorded(ask, server, tmp_path, monk
         printed["high"],
     ]
     assert "threshold_99_right" not in kept
+    table = [line for line in version.card.splitlines() if line.startswith("| 0.")]
+    assert table[0] == f"| 0.50 | 4 | 0.750 ({printed['low']:.3f} to {printed['high']:.3f}) |"
+    assert [line[:12] for line in table[1:4]] == ["| 0.80 | 2 |", "| 0.90 | 2 |", "| 0.95 | 2 |"]
+    assert table[4:] == ["| 0.99 | 0 | none |"] and "unanswered rows (16) count as wrong" in version.card
 
     # Release 0.9.0 recorded no thresholds.
     released = {name: value for name, value in kept.items() if not name.startswith("threshold")}

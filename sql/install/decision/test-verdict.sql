@@ -9,11 +9,14 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	-- Only the first move can be the publication. The withdrawal of a later result also has the reason "trained".
+	first_move CONSTANT federated.head_moves := (
+		SELECT m FROM federated.head_moves m WHERE m.to_version_id = version.id ORDER BY m.id LIMIT 1);
 	replaced_id bigint;
 BEGIN
-	SELECT m.from_version_id INTO replaced_id FROM federated.head_moves m
-	WHERE m.to_version_id = version.id AND m.reason <> 'rolled_back' ORDER BY m.id LIMIT 1;
-	IF NOT FOUND THEN
+	IF first_move.reason <> 'rolled_back' THEN
+		replaced_id := first_move.from_version_id;
+	ELSE
 		SELECT m.to_version_id INTO replaced_id FROM federated.head_moves m
 		WHERE m.workload_id = version.workload_id AND m.moved_at <= version.published_at
 		  AND m.to_version_id <> version.id ORDER BY m.id DESC LIMIT 1;
