@@ -36,6 +36,8 @@ SELECT test.status(:'first');
 SELECT test.set_options('{"max_length": 64}') AS unchanged, test.readiness();
 SELECT test.set_options('{"max_length": 128}') AS changed;
 SELECT test.readiness(), test.set_options('{"max_length": 256}') AS changed_again;
+SELECT sum((c ->> 'count')::integer) AS islands, sum((c ->> 'needs_consent')::integer) AS waiting
+FROM json_array_elements(federated.island_overview(NULL, 0) -> 'counts') c;
 SELECT test.set_options('{"max_length": 64}') AS undone;
 SELECT test.readiness(), test.set_options('{"system": null}') AS removed;
 SELECT v.version, federated.training_of(w, v.version) -> 'options' AS own, w.training -> 'options' AS present
@@ -66,6 +68,14 @@ FROM unnest('{a,b}'::text[]) x;
 SELECT i.host_id, t.reason FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
 WHERE t.round_id = test.round(:'second') ORDER BY 1;
 
+-- A site does not stop for the same number in another notation, nor for a recipe that is removed and restored
+SELECT test.accept(:workload, 'a');
+SELECT federated_set_training(:workload, jsonb_set(:'training', '{options,max_length}', '64.0'));
+SELECT test.readiness() AS same_number;
+SELECT federated_set_training(:workload, NULL);
+SELECT federated_set_training(:workload, :'training');
+SELECT test.readiness() AS restored;
+
 -- A site of version 0.3.0 does not compare the workload with its consent
 SELECT test.accept(:workload, 'a');
 UPDATE federated.heartbeats SET client = 'fed/0.3.0';
@@ -73,6 +83,39 @@ SELECT federated_set_training(:workload, jsonb_set(:'training', '{options,max_le
 SELECT test.readiness() AS at_0_3_0;
 ROLLBACK;
 SELECT federated_cancel_session(:'second');
+
+-- A queued session prevents a change too. The hint names the one that runs first
+BEGIN;
+SELECT test.start('queued', :workload, 1) AS queued \gset
+SELECT test.start('ahead', :workload, 1) AS ahead \gset
+UPDATE federated.sessions SET queued_after = :'ahead', recruit_deadline = NULL WHERE id = :'queued';
+SELECT test.set_options('{"max_length": 32}') LIKE '%cancel ' || left(:'ahead', 8) AS names_first;
+SELECT federated_cancel_session(:'ahead');
+SELECT test.set_options('{"max_length": 32}') LIKE '%cancel ' || left(:'queued', 8) AS names_queued;
+ROLLBACK;
+
+-- So does a region's share of its parent's session
+BEGIN;
+SELECT federated_region_round(jsonb_build_object('session_id', gen_random_uuid(), 'workload', 'attempts',
+	'kind', 'train', 'round', 1, 'total_rounds', 1), 'north', sha256('')) ->> 'state' AS regional;
+SELECT split_part(test.set_options('{"max_length": 32}'), ' |', 1) AS in_a_region;
+ROLLBACK;
+
+-- A suspended Island cannot consent, and is not asked to
+BEGIN;
+UPDATE federated.islands SET suspended_at = now() WHERE host_id = 'island-b';
+SELECT test.set_options('{"max_length": 32}') AS without_suspended;
+ROLLBACK;
+
+-- Record-level privacy keeps its terms, and its Islands keep their unit
+SELECT test.workload('noisy-attempts', 0) AS noisy \gset
+SELECT jsonb_build_object('epsilon', 3, 'delta', 1e-5, 'unit', 'row', 'sampling_rate', 0.2, 'steps', 10,
+						  'learning_rate', 1, 'clip_norm', 1) AS terms \gset
+SELECT federated_set_training(:noisy, jsonb_build_object('recipe', 'chat', 'privacy', :'terms'::jsonb));
+SELECT test.outcome('regress_a', format('SELECT federated_accept_workload(%s, NULL, ''row'')', :noisy));
+SELECT federated_set_options(:noisy, '{"max_length": 32}');
+SELECT w.training -> 'privacy' = :'terms' AS same_terms, c.privacy_unit
+FROM federated.workloads w JOIN federated.consents c ON c.workload_id = w.id WHERE w.id = :noisy;
 
 -- A session's config names the command
 SELECT test.refusal('regress_creator', 'SELECT federated_plan_session(''attempts'', 1, ''{"max_length": 256}'')');

@@ -15,11 +15,11 @@ from test_declared import write
 from federated import FederatedError
 from federated._commands import run as fed
 from federated._results.answers import Answerer
-from federated._site import dataset
+from federated._site import dataset, enrollment
+from federated._site.budget import accounts
 from federated._site.consent.changes import differences
 from federated._site.context import context_of
-from federated._site.lifecycle import with_training
-from federated._site.site import folder_of
+from federated._site.site import Site, folder_of
 from federated.recipes import recipe_in, recipe_of
 
 TASK = {"inputs": ["mail"], "target": "reply"}
@@ -65,11 +65,22 @@ def test_no_row_changes_its_side(base, tmp_path, rows, options, changes):
     file = write(tmp_path / "rows.jsonl", rows)
     splits = [sides(settings, file)]
     for change in changes:
-        settings = with_training(settings, {**training, "options": training["options"] | change})
+        settings = settings.with_training({**training, "options": training["options"] | change})
         splits.append(sides(settings, file))
     assert len({len(trained) for trained, _ in splits}) == 3, "each change lets other rows fit"
     ever_trained, ever_held_out = (set().union(*side) for side in zip(*splits, strict=True))
     assert not ever_trained & ever_held_out
+
+
+def test_a_new_invitation_keeps_the_limit_of_the_split(monkeypatch):
+    saved = settings_with(training={"recipe": "chat", "options": {"max_length": 70}})
+    monkeypatch.setattr(enrollment, "sites_of", lambda host_id: [Site(folder_of(host_id), saved)])
+
+    def limit_after(**options):
+        invitation = {"host_id": "north", "workload": "risk", "training": {"recipe": "chat", "options": options}}
+        return enrollment.invited_site(saved.url, invitation, "").settings.split_max_length
+
+    assert (limit_after(max_length=70), limit_after(max_length=200), limit_after()) == (None, 70, 70)
 
 
 def test_a_site_sees_where_a_long_system_message_differs():
@@ -83,6 +94,7 @@ def test_new_values_are_checked_and_nothing_else_changes(server, cluster, base, 
     for options, message in [
         ({"max_length": "long"}, "must be an integer"),
         ({"max_length": 0}, "must be an integer"),
+        ({"max_length": None}, "must be an integer"),
         ({"max_length": 8}, "even the shortest example"),
         ({"system": "z" * 600}, "even the shortest example"),
         ({"system": 3}, "must be a text"),
@@ -124,6 +136,16 @@ def test_other_workloads_change_only_what_they_have(server, base, tmp_path):
         server.set_options("ngrams", max_length=64)
 
 
+def test_record_level_privacy_keeps_its_terms_and_the_sites_account(server, base):
+    first = server.create("noisy-attempts", "chat", base=str(base), epsilon=3, **TASK).training
+    server.set_options("noisy-attempts", max_length=128, system=SECOND)
+    (workload,) = server._way.rows("workloads", name="noisy-attempts")
+    assert workload["training"] == first | {"options": first["options"] | {"max_length": 128, "system": SECOND}}
+    before = settings_with(training=first)
+    terms = accounts.terms(before, "mails")
+    assert terms["epsilon"] == 3 and accounts.terms(before.with_training(workload["training"]), "mails") == terms
+
+
 def test_a_template_without_system_messages_still_gets_the_new_one(server, tmp_path):
     strict = write_base(tmp_path / "strict", TEMPLATES["strict"][0])
     server.create("no-system-role", "chat", base=str(strict), **TASK)
@@ -153,6 +175,9 @@ def test_a_second_attempt(clinic, base, tmp_path, monkeypatch):
     assert f"fed join --resume {name}" in clinic.log.read_text().splitlines()[-1]
     assert Forked(FED, "join", "--resume", name, log=clinic.log).wait() == 1
     assert waiting in clinic.creator.islands(name)
+    # An owner whose command was killed repeats it, and still learns whom to ask.
+    repeated = clinic.fed("workload", "set", name, "--option=max_length=128", *database)
+    assert "Nothing was changed" in repeated and f"fed join --resume {name}" in repeated
     run = clinic.session(make_current="always")
     assert {"needs_consent", "other_options"} <= {notice["code"] for notice in run.document["notice_details"]}
     assert "has not ended" in clinic.fed("workload", "set", name, "--option=max_length=99", *database, status=1)

@@ -154,10 +154,14 @@ def test_a_change_just_before_a_session(clinic: Clinic, monkeypatch: pytest.Monk
     (clinic.home.path / f"status.json.{clinic.process.pid}.new").mkdir()
     clinic.train()
     sent = clinic.events("sending")
+    # The coordinator invites a site after a change only if it has no summary of the site's data.
+    clinic.sql("UPDATE federated.islands SET capabilities = capabilities - 'data' WHERE host_id = %s", clinic.name)
     clinic.redefine(dose={"range": [0, 20]})
     run = clinic.session()
     clinic.until(lambda: "needs new consent" in clinic.log.read_text())
-    assert clinic.events("sending") == sent and run.document["participants"]
+    assert clinic.events("sending") == sent
+    (participant,) = run.document["participants"]
+    assert "needs new consent, because the workload has changed" in json.dumps(participant)
 
 
 def test_resume_applies_or_refuses_each_option(joined: Clinic, tmp_path: Path) -> None:

@@ -62,8 +62,8 @@ def why_fixed(spec: TrainingSpec, name: str) -> str | None:
         return "fed cannot tell whether the models of a custom recipe depend on it. Use federated_set_training()"
     if name not in CHANGEABLE_OPTIONS:
         return (
-            "only max_length and system can, because other options decide the model's tensors, what they mean, or how"
-            " the sites' rows are protected. Create a new workload"
+            "only max_length and system can, because the other options determine the model's tensors, their meaning, or"
+            " how the sites' rows are protected. Create a new workload"
         )
     if name == "system" and spec.descriptor.generates_text and not spec.declaration:
         return "the workload declares no task, so each site has its own system message (fed join --system)"

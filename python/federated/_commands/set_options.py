@@ -60,11 +60,12 @@ def shown(value: Any) -> str:
 
 def report_sites(workload: str, change: OptionChange, sites: list[str]) -> None:
     if restored := [site for site in change.outdated_sites if site not in sites]:
-        say("These sites have already agreed to these options. Each starts again, if it has stopped, with:")
+        say("These sites have already agreed to these options. If one has stopped, ask it to run:")
         list_commands(restored)
     if sites:
         say("These sites must consent again before they train. Ask each to run:")
         list_commands(sites)
+        say("A region or an Island with its own trainer instead needs the same change there, and a restart.")
         say(f"To see which are ready: fed island list --workload {shell_words(workload)}")
     elif change.new_values and not restored:
         say("No site has joined, so none must consent again.")

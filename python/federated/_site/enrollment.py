@@ -64,12 +64,12 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
     # The site keeps its choices, its tenants' pseudonyms and its split: with another one, its held-out rows would
     # include some that the model was trained on.
     kept = replace(
-        saved,
+        saved.with_training(training),
         answers=saved.answers if saved.file == file else {},
         bounds=replace(saved.bounds, max_local_epochs=saved.bounds.max_local_epochs or limit),
         tenants=replace(saved.tenants, max_islands=cap) if saved.tenants and cap else tenancy,
     )
-    return Site(site.folder, replace(kept, url=url, training=training, workload_id=None, public_answers=public))
+    return Site(site.folder, replace(kept, url=url, workload_id=None, public_answers=public))
 
 
 def public_answers_in(invitation: Mapping[str, Any]) -> tuple[str, ...] | None:

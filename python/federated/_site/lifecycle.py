@@ -14,7 +14,6 @@ from .._connections import trial
 from .._data import Question
 from .._data.conversations.rules import NEWEST
 from .._data.sheet import GROUP, MAP
-from .._declaration import DEFAULT_MAX_LENGTH
 from .._text import one_line, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, new_rows, runner, service
@@ -199,7 +198,7 @@ def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
     if workload and (change := workload_change(site.settings, workload)):
         if is_replaced(site.settings, workload) or not workload["training"]:
             raise FederatedError(f"{change}. Ask for a new invitation, or run fed leave {site.name}")
-        site.settings = with_training(site.settings, workload["training"])
+        site.settings = site.settings.with_training(workload["training"])
     elif workload:
         training = with_other_files(dict(site.settings.training), workload["training"] or {})
         site.settings = replace(site.settings, training=training)
@@ -207,14 +206,6 @@ def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
         policy.refuse_unnamed(site.settings.spec.recipe, request.recipe)
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
     return workload
-
-
-def with_training(settings: Settings, training: Mapping[str, Any]) -> Settings:
-    """Adopt a changed definition. Conversations are still split at the first max_length, so none changes its side."""
-    spec, limit = settings.spec, settings.split_max_length
-    if limit is None and spec.descriptor.generates_text and not spec.declaration:
-        limit = spec.options.get("longest") or spec.options.get("max_length", DEFAULT_MAX_LENGTH)
-    return replace(settings, training=training, split_max_length=limit)
 
 
 def moving_advice(site: Site) -> str:

@@ -16,6 +16,7 @@ from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
 from .._data.conversations.rules import NEWEST
+from .._declaration import DEFAULT_MAX_LENGTH
 from .._results.unmerged import can_stay_unmerged
 from .._training import TrainingSpec
 from ..errors import FederatedError
@@ -96,7 +97,7 @@ class Settings(Baseline):
     # The PG* variables with which a query was run.
     connection: Mapping[str, str] | None = None
     split_salt: str | None = None
-    # The workload's max_length when the site joined. It is stored when the workload first changes.
+    # The workload's max_length when the site joined. It is stored when that option first changes.
     split_max_length: int | None = None
     # The extra time of a first round. It is not in `summary`, because version 0.9.0 refuses unknown keys there.
     startup_seconds: int = 0
@@ -156,6 +157,14 @@ class Settings(Baseline):
         """Return a workload's `training` without the kind of answer, unless the site has agreed to read by it."""
         return {key: value for key, value in training.items() if key != "answer" or self.reads_values}
 
+    def with_training(self, training: Mapping[str, Any]) -> Settings:
+        """Adopt another definition. Conversations are still split at the first max_length, so none changes its side."""
+        adopted = replace(self, training=training)
+        before, after = max_length_of(self.spec), max_length_of(adopted.spec)
+        if before != after and self.spec.descriptor.generates_text and not self.spec.declaration:
+            return replace(adopted, split_max_length=self.split_max_length or before)
+        return adopted
+
     @property
     def has_record_privacy(self) -> bool:
         return bool(self.spec.privacy)
@@ -209,6 +218,12 @@ class Settings(Baseline):
     def small_cells(self) -> tuple[int, int]:
         """The bounds that guard the Hessian of a regression. A site that only validates sends none."""
         return (0, 0) if self.validate_only else (self.min_class_rows, self.min_rows_per_term)
+
+
+def max_length_of(spec: TrainingSpec) -> int:
+    """Return the token limit of a chat workload."""
+    limit: int = spec.options.get("longest") or spec.options.get("max_length") or DEFAULT_MAX_LENGTH
+    return limit
 
 
 def options_of(record: Any) -> dict[str, Any]:

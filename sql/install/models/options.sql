@@ -4,14 +4,20 @@
 -- the workload again when it starts, which it does only after its new consent. The coordinator can therefore tell.
 
 -- The keys that every site since version 0.4.0 compares. Any further one could keep out a site that does not stop.
-CREATE OR REPLACE FUNCTION federated.definition_digest(training jsonb) RETURNS bytea
+CREATE OR REPLACE FUNCTION federated.consented_parts(training jsonb) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT sha256(convert_to(jsonb_strip_nulls(jsonb_build_array(
+	SELECT jsonb_strip_nulls(jsonb_build_array(
 		training -> 'recipe', coalesce(training -> 'recipe_revision', '1'), coalesce(training -> 'options', '{}'),
-		training #> '{base,name}', training #> '{base,revision}', training #> '{base,files}'))::text, 'UTF8'))
+		training #> '{base,name}', training #> '{base,revision}', training #> '{base,files}'))
 $$;
+COMMENT ON FUNCTION federated.consented_parts(jsonb) IS 'Return the parts of a training that a site''s consent covers';
+
+CREATE OR REPLACE FUNCTION federated.definition_digest(training jsonb) RETURNS bytea
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT sha256(convert_to(federated.consented_parts(training)::text, 'UTF8')) $$;
 COMMENT ON FUNCTION federated.definition_digest(jsonb) IS 'Hash the parts of a training that a site''s consent covers';
 
 CREATE OR REPLACE FUNCTION federated.stops_for_consent(workload text, island_id bigint) RETURNS boolean
@@ -35,7 +41,8 @@ DECLARE
 	old_digest CONSTANT bytea := federated.definition_digest(workload.training);
 	new_digest CONSTANT bytea := federated.definition_digest(training);
 BEGIN
-	IF workload.training IS NULL OR old_digest = new_digest THEN
+	-- The digests would differ for 1.0 and 1, which are equal to a site.
+	IF federated.consented_parts(workload.training) = federated.consented_parts(training) THEN
 		RETURN;
 	END IF;
 	-- A change that is undone needs no consent.
@@ -71,19 +78,32 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.outdated_consent(bigint, bigint) IS
-	'Return the reason that an Island with an outdated consent is given, or NULL if its consent is not outdated';
+	'Return the reason for leaving out an Island whose consent is outdated, or NULL if its consent is current';
 
-CREATE OR REPLACE FUNCTION federated.consent_notice(session federated.sessions) RETURNS SETOF jsonb
+-- A suspended member cannot accept, so it would keep its group in this list after the site has consented.
+CREATE OR REPLACE FUNCTION federated.sites_awaiting_consent(workload_id bigint, config jsonb) RETURNS text[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET jit = off
 AS $$
 DECLARE
-	awaiting CONSTANT bigint[] := federated.awaiting_consent(session.workload_id);
-	sites text[];
+	awaiting CONSTANT bigint[] := federated.awaiting_consent(workload_id);
 BEGIN
-	sites := ARRAY(SELECT DISTINCT coalesce(i.group_name, i.host_id) COLLATE "C" FROM federated.islands i
-				   WHERE i.id = ANY (awaiting) AND federated.is_wanted(session.config, i.host_id) ORDER BY 1);
+	RETURN ARRAY(SELECT DISTINCT coalesce(i.group_name, i.host_id) COLLATE "C" FROM federated.islands i
+				 WHERE i.id = ANY (awaiting) AND i.suspended_at IS NULL AND federated.is_wanted(config, i.host_id)
+				 ORDER BY 1);
+END
+$$;
+COMMENT ON FUNCTION federated.sites_awaiting_consent(bigint, jsonb) IS
+	'List the Islands and groups that a config admits and whose consent is outdated, except suspended ones';
+
+CREATE OR REPLACE FUNCTION federated.consent_notice(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	sites CONSTANT text[] := federated.sites_awaiting_consent(session.workload_id, session.config);
+BEGIN
 	IF sites <> '{}' THEN
 		RETURN NEXT federated.message('needs_consent',
 			format('the workload has changed, so these sites take part only after new consent: %s%s',
@@ -114,8 +134,8 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('workload "%s" has a session that has not ended', workload.name),
 			HINT = CASE WHEN federated.sees_session(active.id)
-				THEN format('Wait for its end, or cancel it: fed session cancel %s', left(active.id::text, 8))
-				ELSE 'The session belongs to another user. Wait for its end.' END;
+				THEN format('Wait for it to end, or cancel it: fed session cancel %s', left(active.id::text, 8))
+				ELSE 'The session belongs to another user. Wait for it to end.' END;
 	END IF;
 END
 $$;
@@ -147,19 +167,17 @@ BEGIN
 	END IF;
 	training := jsonb_set(workload.training, '{options}', (coalesce(workload.training -> 'options', '{}') || options)
 		- ARRAY(SELECT o.key FROM jsonb_each(options) o WHERE o.value = 'null'));
-	IF training -> 'options' <> coalesce(workload.training -> 'options', '{}') THEN
+	IF federated.consented_parts(training) <> federated.consented_parts(workload.training) THEN
 		consenting := ARRAY(SELECT c.island_id FROM federated.consents c
 							WHERE c.workload_id = workload.id AND c.outdated_digest IS NULL);
-		-- An import may be trained too, as is the version that has learned the public examples.
+		-- An imported version may have been trained too, for example on the public examples.
 		PERFORM federated.keep_earlier_training(workload.id, training, with_imports => true);
 		PERFORM @extschema@.federated_set_training(workload.id, training);
 		-- This adds the sites that send no summary, and regions, which would go on with their own options.
 		UPDATE federated.consents c SET outdated_digest = federated.definition_digest(workload.training)
 		WHERE c.island_id = ANY (consenting) AND c.workload_id = workload.id AND c.outdated_digest IS NULL;
 	END IF;
-	RETURN ARRAY(SELECT DISTINCT coalesce(i.group_name, i.host_id) COLLATE "C"
-				 FROM unnest(federated.awaiting_consent(workload.id)) awaiting (id) JOIN federated.islands i USING (id)
-				 ORDER BY 1);
+	RETURN federated.sites_awaiting_consent(workload.id, '{}');
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_set_options(bigint, jsonb) IS

@@ -69,7 +69,9 @@ BEGIN
 	RETURN json_build_object('total', total,
 		'counts', (SELECT coalesce(json_agg(c), '[]') FROM (
 			SELECT p.group_name, CASE WHEN p.state = 'silent' AND p.last_seen IS NULL THEN 'unseen' ELSE p.state END
-				   AS state, count(*)
+				   AS state, count(*), count(*) FILTER (WHERE p.id IN (
+					   SELECT o.island_id FROM federated.consents o WHERE o.outdated_digest IS NOT NULL))
+				   AS needs_consent
 			FROM federated.island_presence p WHERE p.max_islands IS NULL AND p.retired_at IS NULL GROUP BY 1, 2) c),
 		'islands', (SELECT coalesce(json_agg(r), '[]') FROM (
 			SELECT d.*, i.group_name, i.max_islands FROM federated.describe_islands(page) d

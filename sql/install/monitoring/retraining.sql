@@ -149,7 +149,7 @@ BEGIN
 					  WHERE v.id = session.result_version_id), workload.training) -> 'options';
 	RETURN QUERY
 	SELECT federated.message('other_options', format(
-		'version %s was trained with other options (%s), but this session evaluates it with the new ones',
+		'version %s was trained with different options (%s), but this session evaluates it with the new ones',
 		base.version, string_agg(key, ', ' ORDER BY key)), array_agg(key ORDER BY key))
 	FROM jsonb_each(own) earlier FULL JOIN jsonb_each(used) later USING (key)
 	WHERE earlier.value IS DISTINCT FROM later.value

@@ -12,7 +12,6 @@ import signal
 import sys
 import threading
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, cast
@@ -72,7 +71,7 @@ class LocalTraining:
 
     def __init__(self, site: Site) -> None:
         self.site, self.installed = site, installed(site.folder.models) or {}
-        self.data = data_of(Site(site.folder, replace(site.settings, training=self.installed["training"])))
+        self.data = data_of(Site(site.folder, site.settings.with_training(self.installed["training"])))
         rebind(self.data.recipe, is_tuning=True)
         if not self.data.recipe.has_example_losses:
             raise FederatedError("the recipe does not define example_losses; join with --compare no --use joint")

@@ -94,7 +94,7 @@ class ExampleMaker:
                 continue
             found[line] = messages
             remarks.update(changes)
-            keys[line] = self.split_key(talk, self.first_skipped_greeting(talk, changes))
+            keys[line] = self.split_key(talk, self.split_skips_greeting(talk, changes))
         examples, line_of = recipe.hold_out(sheet, keys, left_out), {id(keys[line]): line for line in found}
         lines, held_lines = ([line_of[id(key)] for key in side] for side in (examples.trained, examples.held_out))
         stored = {line: redactor.stored(found[line]) for line in (*lines, *held_lines)}
@@ -148,17 +148,17 @@ class ExampleMaker:
         key = talk.split_key if self.tidies and self.recipe.is_built_in else talk.uncorrected
         return (skips_greeting and without_greeting(key)) or key
 
-    def first_skipped_greeting(self, talk: Talk, remarks: Sequence[str]) -> bool:
+    def split_skips_greeting(self, talk: Talk, remarks: Sequence[str]) -> bool:
         """Return whether a conversation lost its greeting at the site's first max_length, which decides its side."""
         if self.context.split_max_length is None or not without_greeting(list(talk)):
             return GREETING in remarks
         try:
-            return GREETING in self.first_maker.fitted(talk)[1]
+            return GREETING in self.split_maker.fitted(talk)[1]
         except Unlearnable:
             return False
 
     @cached_property
-    def first_maker(self) -> ExampleMaker:
+    def split_maker(self) -> ExampleMaker:
         recipe = cast(ChatEncoding, copy_of(self.recipe))
         recipe.given["longest" if "longest" in recipe.given else "max_length"] = self.context.split_max_length
         return ExampleMaker(recipe, self.redactor)
