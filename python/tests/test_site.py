@@ -155,7 +155,8 @@ def test_a_change_just_before_a_session(clinic: Clinic, monkeypatch: pytest.Monk
     clinic.train()
     sent = clinic.events("sending")
     # The coordinator invites a site after a change only if it has no summary of the site's data.
-    clinic.sql("UPDATE federated.islands SET capabilities = capabilities - 'data' WHERE host_id = %s", clinic.name)
+    query = "UPDATE federated.islands SET capabilities = capabilities - 'data' WHERE host_id = %s RETURNING id"
+    assert clinic.sql(query, clinic.name)
     clinic.redefine(dose={"range": [0, 20]})
     run = clinic.session()
     clinic.until(lambda: "needs new consent" in clinic.log.read_text())
