@@ -3,6 +3,7 @@ plugins:
   redirects:
     redirect_maps:
       algorithms.md: reference/algorithms.md
+      backup.md: reference/backup.md
       credits.md: reference/credits.md
       demo.md: examples/README.md#the-demos
       devices.md: examples/devices.md
@@ -15,6 +16,7 @@ plugins:
       groups.md: reference/groups.md
       guarantees.md: reference/guarantees.md
       image-classification.md: examples/image-classification.md
+      operations.md: reference/operations.md
       public-examples.md: reference/public-examples.md
       reference/fsa1-messages.md: dev/fsa1-messages.md
       reference/fsa1.md: dev/fsa1.md
@@ -27,4 +29,5 @@ plugins:
       tenants.md: examples/tenants.md
       text.md: examples/text.md
       trial.md: several-sites.md
+      troubleshooting.md: reference/troubleshooting.md
       validation.md: reference/validation.md
