@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "common/json.h"
+#include "common/terminal.h"
 #include "common/text.h"
 
 #define FED_MESSAGE_LEN 1400
@@ -74,9 +75,9 @@ print(const char *level, const char *event, json_t *fields, const char *message)
 
 	fed_timestamp(time);
 	if (with_timestamps)
-		fprintf(stderr, "%s fed: %s\n", time, message);
+		fed_print_message(stderr, "%s fed: %s\n", time, message);
 	else
-		fprintf(stderr, "fed: %s\n", message);
+		fed_print_message(stderr, "fed: %s\n", message);
 	if (with_json)
 		print_json(time, level, event, message, fields);
 }

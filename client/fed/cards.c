@@ -12,8 +12,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/terminal.h"
 #include "common/text.h"
-#include "terminal.h"
 
 /* Without a terminal, a line counts the participants if there are more. */
 #define MOST_IN_A_LINE 12

@@ -9,6 +9,7 @@
 #include "common/file.h"
 #include "common/json.h"
 #include "common/log.h"
+#include "common/terminal.h"
 #include "common/text.h"
 #include "login.h"
 #include "server.h"
@@ -100,8 +101,15 @@ invite(FedTransport *t, bool over_http, int64_t id, const FedInvitation *wanted,
 static void
 print_message(FedInvitation invitation, const char *code)
 {
+	char	   *text = NULL;
+	size_t		length;
+	FILE	   *buffer = open_memstream(&text, &length);
+
 	invitation.has_installer = fed_has_installer(invitation.url);
-	fed_print_invitation(stderr, &invitation);
+	fed_print_invitation(buffer != NULL ? buffer : stderr, &invitation);
+	if (buffer != NULL && fclose(buffer) == 0)
+		fed_print_message(stderr, "%s", text);
+	free(text);
 	puts(code);
 }
 
@@ -151,7 +159,7 @@ fed_cmd_workload_invite(int argc, char **argv)
 		fed_json_copy(invitation, "notice", notice, sizeof(notice));
 		fed_text_clean(notice);
 		if (notice[0] != '\0')
-			fprintf(stderr, "NOTICE:  %s\n", notice);
+			fed_print_message(stderr, "NOTICE:  %s\n", notice);
 		if (common.json)
 			print_json(names[1], url, fed_json_text(invitation, "code"));
 		else

@@ -13,6 +13,7 @@
 #include "common/json.h"
 #include "common/lock.h"
 #include "common/log.h"
+#include "common/terminal.h"
 #include "common/text.h"
 #include "island/group.h"
 #include "island/island.h"
@@ -91,13 +92,13 @@ add_accept(void *arg, const char *value)
 
 	if (accepts->n == FED_MAX_ACCEPTS)
 	{
-		fprintf(stderr, "fed: --accept can be given at most %d times\n", FED_MAX_ACCEPTS);
+		fed_print_message(stderr, "fed: --accept can be given at most %d times\n", FED_MAX_ACCEPTS);
 		exit(FED_EXIT_USAGE);
 	}
 	/* A variable of the shell that is not set. */
 	if (value[0] == '\0' || value[0] == ':')
 	{
-		fprintf(stderr, "fed: --accept requires a workload name, not \"%s\"\n", value);
+		fed_print_message(stderr, "fed: --accept requires a workload name, not \"%s\"\n", value);
 		exit(FED_EXIT_USAGE);
 	}
 	accept = &accepts->all[accepts->n++];
@@ -132,15 +133,15 @@ static int
 read_encoding(const char *option, const char *name)
 {
 	FedEncoding encoding;
+	char		known[200] = "";
 
 	if (name == NULL)
 		return FED_AS_ASKED;
 	if (fed_encoding_parse(name, &encoding) && encoding < FED_ENCODINGS)
 		return (int) encoding;
-	fprintf(stderr, "fed: %s must be one of", option);
 	for (int e = 0; e < FED_ENCODINGS; e++)
-		fprintf(stderr, " %s", fed_encoding_name((FedEncoding) e));
-	fprintf(stderr, ", not \"%s\"\n", name);
+		snprintf(known + strlen(known), sizeof(known) - strlen(known), " %s", fed_encoding_name((FedEncoding) e));
+	fed_print_message(stderr, "fed: %s must be one of%s, not \"%s\"\n", option, known, name);
 	exit(FED_EXIT_USAGE);
 }
 
@@ -166,7 +167,7 @@ connect_region(const Given *given, const FedCommon *common, Made *made, FedError
 		return FED_EXIT_OK;
 	if (given->region == NULL)
 	{
-		fprintf(stderr, "fed: --region-config requires --region\n");
+		fed_print_message(stderr, "fed: --region-config requires --region\n");
 		return FED_EXIT_USAGE;
 	}
 	made->region_config = given->region_config == NULL ? strdup("{}")
@@ -249,7 +250,8 @@ introduce_keys(const Given *given, Made *made, FedIsland *island, FedError *err)
 {
 	if (given->identity != NULL && given->trust == NULL)
 	{
-		fprintf(stderr, "fed: --identity requires --trust: secure aggregation needs the verified keys of the other Islands\n");
+		fed_print_message(stderr, "fed: --identity requires --trust:"
+						  " secure aggregation needs the verified keys of the other Islands\n");
 		return FED_EXIT_USAGE;
 	}
 	if (given->identity != NULL && !fed_identity_load(given->identity, &made->identity, err))

@@ -9,11 +9,11 @@
 #include "commands.h"
 #include "common/json.h"
 #include "common/log.h"
+#include "common/terminal.h"
 #include "common/text.h"
 #include "login.h"
 #include "server.h"
 #include "server/workload.h"
-#include "terminal.h"
 
 static const char workload_usage[] =
 "usage: fed workload list\n"

@@ -16,6 +16,7 @@
 #include "common/json.h"
 #include "common/log.h"
 #include "common/stop.h"
+#include "common/terminal.h"
 #include "common/text.h"
 #include "config.h"
 #include "login.h"
@@ -24,7 +25,6 @@
 #include "server.h"
 #include "server/task.h"
 #include "server/workload.h"
-#include "terminal.h"
 
 #define LOOK_SECONDS 0.3
 #define LOOK_SECONDS_HTTP 1.0
@@ -211,8 +211,9 @@ warn_of_budget(FedTransport *t, int64_t workload_id, int64_t rounds, const char 
 	if (waits)
 		print_planned(json_string_value(json_object_get(json_object_get(plan, "expected_duration"), "text")));
 	if (spends_all)
-		fprintf(stderr, "fed: warning: this session will spend all of the privacy budget that the workload has left."
-				" To keep some, set \"epsilon_budget\" in --config.%s\n", waits ? " It starts in 10 seconds; press Ctrl-C to stop." : "");
+		fed_print_message(stderr, "fed: warning: this session will spend all of the privacy budget that the workload"
+						  " has left. To keep some, set \"epsilon_budget\" in --config.%s\n",
+						  waits ? " It starts in 10 seconds; press Ctrl-C to stop." : "");
 	json_decref(plan);
 	free(document);
 	return !waits || fed_sleep(10) || fed_error_stopped(err);

@@ -12,6 +12,7 @@
 #include "commands.h"
 #include "common/json.h"
 #include "common/log.h"
+#include "common/terminal.h"
 #include "common/text.h"
 #include "login.h"
 #include "server/workload.h"
@@ -55,7 +56,7 @@ confirm(char *name, FedError *err)
 	if (!isatty(STDIN_FILENO))
 		return fed_error_set(err, FED_ERR_USAGE, "without a terminal, --yes is required");
 	fed_text_clean(name);
-	fprintf(stderr, "Delete workload \"%s\" with all its model versions? [y/N] ", name);
+	fed_print_message(stderr, "Delete workload \"%s\" with all its model versions? [y/N] ", name);
 	if (fgets(answer, sizeof(answer), stdin) == NULL)
 		fputc('\n', stderr);
 	fed_text_trim(answer);

@@ -8,7 +8,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/terminal.h"
 #include "options.h"
+
+#define SUMMARY_INDENT 19
 
 const FedCommand fed_commands[] = {
 	{"At a site", "join", NULL, "take part in federated learning with a data file"},
@@ -96,31 +99,84 @@ has_package(void)
 	return false;
 }
 
+/* The commands of the guides, in the order in which a new user needs them. */
+static const char *const main_commands[] = {
+	"simulate", "serve", "login", "workload create", "workload invite", "join", "session start", "session watch",
+	"status", "ask", "model export", "model list", "model rollback", "workload set", "keys", "leave", NULL
+};
+
+static bool
+is_main_command(const FedCommand *command)
+{
+	for (const char *const *name = main_commands; *name != NULL; name++)
+	{
+		if (strcmp(*name, command->name) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Returns whether the line has the mark for a missing Python package. */
+static bool
+print_command(FILE *out, const FedCommand *command, bool installed)
+{
+	bool		missing = command->run == NULL && command->fallback == NULL && !installed;
+	char		line[200];
+
+	snprintf(line, sizeof(line), "  %-15s  %s%s", command->name, command->summary, missing ? " *" : "");
+	fed_print_wrapped(out, line, 0, SUMMARY_INDENT, fed_terminal_width(out));
+	return missing;
+}
+
+static bool
+print_main_commands(FILE *out, bool installed)
+{
+	bool		marked = false;
+
+	fputs("\nMain commands:\n", out);
+	for (const char *const *name = main_commands; *name != NULL; name++)
+	{
+		for (const FedCommand *c = fed_commands; c->name != NULL; c++)
+		{
+			if (strcmp(*name, c->name) == 0)
+				marked |= print_command(out, c, installed);
+		}
+	}
+	return marked;
+}
+
+/* A pipe gets all commands by subject, which the completion and the reference read. */
 void
 fed_print_commands(FILE *out, const char *object)
 {
 	bool		installed = has_package();
-	bool		marked = false;
+	bool		leads_with_main = object == NULL && fed_terminal_width(out) > 0;
+	const char *heading = NULL;
+	bool		marked;
 
 	if (object == NULL)
 		fputs("usage: fed COMMAND [ARGUMENT]... [OPTION]...\n", out);
 	else
 		fprintf(out, "usage: fed %s COMMAND [ARGUMENT]... [OPTION]...\n", object);
+	marked = leads_with_main && print_main_commands(out, installed);
 	for (const FedCommand *c = fed_commands; c->name != NULL; c++)
 	{
-		bool		missing = c->run == NULL && c->fallback == NULL && !installed;
-
 		if (object != NULL && (strncmp(c->name, object, strlen(object)) != 0 || c->name[strlen(object)] != ' '))
 			continue;
 		if (object == NULL && c->group != NULL)
-			fprintf(out, "\n%s:\n", c->group);
-		fprintf(out, "  %-15s  %s%s\n", c->name, c->summary, missing ? " *" : "");
-		marked |= missing;
+			heading = c->group;
+		if (leads_with_main && is_main_command(c))
+			continue;
+		if (heading != NULL)
+			fprintf(out, "\n%s:\n", heading);
+		heading = NULL;
+		marked |= print_command(out, c, installed);
 	}
-	fputs(marked ? "\n* Requires " FED_NEEDS_PACKAGE ".\n" : "\n", out);
-	fputs("fed COMMAND --help shows the options of a command, and fed --version the version.\n", out);
+	fed_print_message(out, "%s", marked ? "\n* Requires " FED_NEEDS_PACKAGE ".\n" : "\n");
+	fed_print_message(out, "fed COMMAND --help shows the options of a command, and fed --version the version.\n");
 	if (object == NULL)
-		fputs("A coordinator serves the manual at https://HOST/get/manual/.\nExit status: " FED_EXIT_STATUS "\n", out);
+		fed_print_message(out, "A coordinator serves the manual at https://HOST/get/manual/.\n"
+						  "Exit status: " FED_EXIT_STATUS "\n");
 }
 
 static const char completion_usage[] =

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/json.h"
+#include "common/terminal.h"
 #include "common/text.h"
 #include "options.h"
 
@@ -103,7 +104,7 @@ add_pair(FedConfigOption *option, const char *argument)
 		option->overrides = json_object();
 	earlier = json_object_get(option->overrides, key);
 	if (earlier != NULL && !json_equal(earlier, value))
-		fprintf(stderr, "fed: warning: --config %s is given more than once; the last value is used\n", key);
+		fed_print_message(stderr, "fed: warning: --config %s is given more than once; the last value is used\n", key);
 	if (json_object_set_new(option->overrides, key, value) != 0)
 		fed_error_set(&option->err, FED_ERR_LOCAL, "a key of --config is not valid UTF-8");
 }
@@ -113,7 +114,7 @@ static void
 add_object(FedConfigOption *option, const char *argument)
 {
 	if (option->object != NULL && strcmp(option->object, argument) != 0)
-		fputs("fed: warning: --config is given more than once; the last value is used\n", stderr);
+		fed_print_message(stderr, "fed: warning: --config is given more than once; the last value is used\n");
 	option->object = argument;
 	if (option->overrides == NULL)
 		return;

@@ -21,9 +21,9 @@
 #include "common/json.h"
 #include "common/log.h"
 #include "common/stop.h"
+#include "common/terminal.h"
 #include "common/text.h"
 #include "server/http/token.h"
-#include "terminal.h"
 
 #define MAX_CA_BYTES 1048576
 #define PATH_SIZE 4096
@@ -323,11 +323,12 @@ static void
 print_connection(const FedCommon *common, const char *source)
 {
 	if (common->url != NULL)
-		printf("coordinator: %s (from %s)\ntoken file: %s\n", common->url, source, fed_token_file(common));
+		fed_print_message(stdout, "coordinator: %s (from %s)\ntoken file: %s\n",
+						  common->url, source, fed_token_file(common));
 	else if (common->dsn != NULL)
-		printf("coordinator: the database \"%s\" (from %s)\n", common->dsn, source);
+		fed_print_message(stdout, "coordinator: the database \"%s\" (from %s)\n", common->dsn, source);
 	else
-		printf("coordinator: the database that psql connects to (from %s)\n", source);
+		fed_print_message(stdout, "coordinator: the database that psql connects to (from %s)\n", source);
 	if (common->ca_file != NULL)
 		printf("CA file: %s\n", common->ca_file);
 	if (common->insecure)

@@ -12,6 +12,7 @@
 #include "commands.h"
 #include "common/log.h"
 #include "common/stop.h"
+#include "common/terminal.h"
 #include "options.h"
 #include "server/http/authorities.h"
 
@@ -20,7 +21,7 @@ static int
 hand_on(char **argv, const char *what)
 {
 	execvp(fed_python_program(), argv);
-	fprintf(stderr, "fed: %s requires " FED_NEEDS_PACKAGE "\n", what);
+	fed_print_message(stderr, "fed: %s requires " FED_NEEDS_PACKAGE "\n", what);
 	return FED_EXIT_USAGE;
 }
 
@@ -59,6 +60,7 @@ refuse_command(const char *first, const char *second)
 {
 	FedSuggestion best = {0};
 	char		both[200];
+	char		suggestion[100] = "";
 
 	snprintf(both, sizeof(both), "%s%s%s", first, second == NULL ? "" : " ", second == NULL ? "" : second);
 	for (const FedCommand *c = fed_commands; c->name != NULL; c++)
@@ -75,10 +77,10 @@ refuse_command(const char *first, const char *second)
 		else if (second != NULL && strncmp(c->name, first, strlen(first)) == 0)
 			fed_suggest(&best, second, verb + 1, c->name);
 	}
-	fprintf(stderr, "fed: unknown command \"%s\"", is_object(first) ? both : first);
 	if (best.name != NULL)
-		fprintf(stderr, "; did you mean \"fed %s\"?", best.name);
-	fputs("\nfed --help lists all commands.\n", stderr);
+		snprintf(suggestion, sizeof(suggestion), "; did you mean \"fed %s\"?", best.name);
+	fed_print_message(stderr, "fed: unknown command \"%s\"%s\nfed --help lists all commands.\n",
+					  is_object(first) ? both : first, suggestion);
 	return FED_EXIT_USAGE;
 }
 

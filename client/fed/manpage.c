@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "common/terminal.h"
 #include "options.h"
 
 static const char usage[] =
@@ -87,7 +88,7 @@ fed_cmd_manpage(int argc, char **argv)
 		{
 			/* A pager that has quit needs no message. */
 			if (!ferror(stdout))
-				fprintf(stderr, "fed: could not get the help text of \"fed %s\"\n", c->name);
+				fed_print_message(stderr, "fed: could not get the help text of \"fed %s\"\n", c->name);
 			return FED_EXIT_FAILED;
 		}
 		puts(".fi");

@@ -13,6 +13,7 @@
 #include <sys/param.h>
 
 #include "common/log.h"
+#include "common/terminal.h"
 
 /* Where "usage: fed OBJECT VERB …" and its other forms end, and the explanations begin. */
 static const char *
@@ -40,20 +41,23 @@ fed_usage_error(const char *usage, const char *format,...)
 {
 	const char *command = usage + strlen("usage: ");
 	va_list		args;
+	char	   *problem;
 
-	fputs("fed: ", stderr);
 	va_start(args, format);
-	vfprintf(stderr, format, args);
+	if (vasprintf(&problem, format, args) >= 0)
+	{
+		fed_print_message(stderr, "fed: %s\n%.*s%.*s --help shows all options.\n", problem,
+						  (int) (end_of_forms(usage) - usage), usage, command_length(command), command);
+		free(problem);
+	}
 	va_end(args);
-	fprintf(stderr, "\n%.*s%.*s --help shows all options.\n", (int) (end_of_forms(usage) - usage), usage,
-			command_length(command), command);
 	return FED_EXIT_USAGE;
 }
 
 void
 fed_warn_ignored(const char *option, const char *reason)
 {
-	fprintf(stderr, "fed: warning: %s has no effect %s\n", option, reason);
+	fed_print_message(stderr, "fed: warning: %s has no effect %s\n", option, reason);
 }
 
 #define MAX_WORD 40
@@ -174,7 +178,7 @@ store(Parser *p, const char *argument, const char *next)
 	else
 	{
 		if ((p->seen[shared] & bit) != 0 && strcmp(*option->text, value) != 0)
-			fprintf(stderr, "fed: warning: %s is given more than once; the last value is used\n", name);
+			fed_print_message(stderr, "fed: warning: %s is given more than once; the last value is used\n", name);
 		*option->text = value;
 	}
 	p->seen[shared] |= bit;
@@ -205,7 +209,7 @@ fed_options_parse_up_to(int argc, char **argv, const char *usage, const FedOptio
 			options_ended = true;
 		else if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
 		{
-			fputs(usage, stdout);
+			fed_print_help(stdout, usage);
 			exit(FED_EXIT_OK);
 		}
 		else
@@ -236,7 +240,8 @@ fed_option_int(const char *name, const char *text, int64_t min, int64_t missing)
 	value = strtoll(text, &end, 10);
 	if (end == text || *end != '\0' || errno == ERANGE || value < min)
 	{
-		fprintf(stderr, "fed: %s must be an integer of at least %lld, not \"%s\"\n", name, (long long) min, text);
+		fed_print_message(stderr, "fed: %s must be an integer of at least %lld, not \"%s\"\n",
+						  name, (long long) min, text);
 		exit(FED_EXIT_USAGE);
 	}
 	return value;
@@ -253,7 +258,7 @@ fed_option_seconds(const char *name, const char *text, double missing)
 	value = strtod(text, &end);
 	if (end == text || *end != '\0' || !isfinite(value) || value <= 0)
 	{
-		fprintf(stderr, "fed: %s must be a positive number of seconds, not \"%s\"\n", name, text);
+		fed_print_message(stderr, "fed: %s must be a positive number of seconds, not \"%s\"\n", name, text);
 		exit(FED_EXIT_USAGE);
 	}
 	return value;

@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "common/json.h"
+#include "common/terminal.h"
 #include "common/text.h"
-#include "terminal.h"
 
 static void __attribute__((format(printf, 3, 4)))
 print_paragraph(FILE *stream, int indent, const char *format,...)

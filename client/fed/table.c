@@ -8,8 +8,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/terminal.h"
 #include "common/text.h"
-#include "terminal.h"
 
 #define GAP 2
 

@@ -2,8 +2,8 @@
  * terminal.h
  *		Fits text to the width of a terminal.
  */
-#ifndef FED_FED_TERMINAL_H
-#define FED_FED_TERMINAL_H
+#ifndef FED_COMMON_TERMINAL_H
+#define FED_COMMON_TERMINAL_H
 
 #include <stdio.h>
 
@@ -18,11 +18,18 @@ extern void fed_text_shorten(char *text, int width);
 
 /*
  * Prints text and a line feed, from the column start on. It breaks lines between words, and indents the
- * following lines. With a width of 0 it prints a single line. Returns the number of lines.
+ * following lines. A command, path or URL stays whole, even if it is wider than the line. With a width of 0 it
+ * prints a single line. Returns the number of lines.
  */
 extern int	fed_print_wrapped(FILE *stream, const char *text, int start, int indent, int width);
 
 /* Prints each line of untrusted text, wrapped to the width of the stream. */
 extern void fed_print_lines(FILE *stream, const char *text, int indent);
 
-#endif							/* FED_FED_TERMINAL_H */
+/* Like fprintf(), but wraps each line on a terminal. All messages go through this. */
+extern void fed_print_message(FILE *stream, const char *format,...) __attribute__((format(printf, 2, 3)));
+
+/* Prints a help text. On a terminal it refills the paragraphs and the descriptions of the options. */
+extern void fed_print_help(FILE *stream, const char *text);
+
+#endif							/* FED_COMMON_TERMINAL_H */
