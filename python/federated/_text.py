@@ -6,14 +6,19 @@ import math
 import re
 import shlex
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby
+from typing import TextIO
+
+from ._notes import WARNING, NoteCode, has_code, with_text
+from ._terminal import fit_table, terminal_size, wrap
 
 CONTROL_CHARACTERS = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]+")
 
 
 def one_line(text: str) -> str:
     """Replace the characters with which untrusted text could end a line or control a terminal."""
-    return CONTROL_CHARACTERS.sub(" ", text)
+    return with_text(text, CONTROL_CHARACTERS.sub(" ", text))
 
 
 def shell_words(*words: object) -> str:
@@ -26,14 +31,67 @@ def pip_command(*libraries: str) -> str:
     return shell_words(sys.executable, "-m", "pip", "install", *libraries)
 
 
+class WarningFilter:
+    """Keeps a terminal from showing a warning twice, from the start of fed join until the site runs."""
+
+    def __init__(self) -> None:
+        # With None, warnings may repeat: in a list of sites or in a log, each belongs to its place.
+        self.shown: set[str] | None = None
+
+    def __enter__(self) -> None:
+        self.shown = set()
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def stop(self) -> None:
+        self.shown = None
+
+    def has_shown(self, line: str) -> bool:
+        return one_line(line) in (self.shown or ())
+
+    def admit(self, line: str) -> bool:
+        """Return whether to show a line, and remember it if it is a warning."""
+        is_new = not self.has_shown(line)
+        if self.shown is not None and line.startswith(WARNING):
+            self.shown.add(one_line(line))
+        return is_new
+
+
+WARNING_FILTER = WarningFilter()
+
+
+def fitted(texts: Iterable[str], width: int) -> Iterator[str]:
+    """Yield the lines that a terminal of this width shows."""
+    for is_table, group in groupby(texts, lambda text: has_code(text, NoteCode.TABLE_ROW)):
+        if is_table:
+            yield from fit_table(list(group), width)
+            continue
+        for text in group:
+            for line in text.split("\n"):
+                yield from [line] if has_code(text, NoteCode.MODEL_ANSWER) else wrap(line, width)
+
+
+def print_wrapped(*texts: str, file: TextIO | None = None, flush: bool = False) -> None:
+    """Print each text and a line feed. A terminal gets them fitted to its width, and a pipe gets them unchanged."""
+    size = terminal_size(file or sys.stdout)
+    for line in fitted(filter(WARNING_FILTER.admit, texts), size.columns) if size else texts:
+        print(line, file=file, flush=flush)
+
+
 def say(*lines: str) -> None:
     """Print lines that may quote untrusted text."""
-    for line in lines:
-        print(one_line(line), flush=True)
+    print_wrapped(*map(one_line, lines), flush=True)
+
+
+def prompt(question: str) -> str:
+    """Ask a question, and return the line that the user types."""
+    size = terminal_size(sys.stdout)
+    return input("\n".join(wrap(question, size.columns)) if size else question)
 
 
 def warn(message: str) -> None:
-    print(one_line(f"fed: warning: {message}"), file=sys.stderr)
+    print_wrapped(one_line(f"fed: warning: {message}"), file=sys.stderr)
 
 
 def epsilon_text(epsilon: float) -> str:

@@ -9,6 +9,7 @@ from test_study import cells
 
 from federated._commands import simulate
 from federated._data.dates import reading
+from federated._notes import NoteCode, coded
 from federated._study import partition
 from federated._study.notes import Notes
 from federated._study.reading import IDENTITY
@@ -160,7 +161,8 @@ def test_an_identifier_is_found_under_any_name(check, kind):
 
 def test_advice_is_given_once(capsys):
     notes = Notes()
-    notes.say(['Warning: "a. B" repeats. Add --group q', "Warning: q has 9 values. Add --group q, or else."])
+    suspicions = ['Warning: "a. B" repeats. Add --group q', "Warning: q has 9 values. Add --group q, or else."]
+    notes.say(coded(NoteCode.SUGGESTED_GROUP, text, "q") for text in suspicions)
     for site, column in (("north", "x"), ("south", "z"), ("east", "z")):
         notes.say([f"Warning: {column} is odd. Add --map."], site)
     said = capsys.readouterr().out

@@ -10,12 +10,14 @@ import unicodedata
 from types import SimpleNamespace
 
 import pytest
+from conftest import package_programs
 from terminal import on_a_terminal
 
 from federated import _program
 from federated._client.display import Judgement, card, summary, words
 from federated._study.study import held_out_metrics
 from federated._tables import Table
+from federated._terminal import wrap
 
 ID = "1a2b3c4d-0000-4000-8000-000000000001"
 TIME = "2030-01-31T12:00:00+00:00"
@@ -137,7 +139,9 @@ def columns_of(line):
 def test_a_list_fits_the_terminal(coordinator, command):
     for width in (20, 47, 80, 132):
         lines = shown(coordinator, command, width)
-        assert len(lines) > 1 and max(map(columns_of, lines)) <= width, lines
+        too_wide = [line for line in lines if columns_of(line) > width]
+        assert len(lines) > 1 and (not too_wide or width == 20), lines
+        assert all(re.fullmatch('"fed [^"]*"', line) for line in too_wide), "only a command stays whole"
 
 
 def test_the_current_version_leads(coordinator):
@@ -309,3 +313,60 @@ def test_python_shows_the_same_verdict():
     assert summary({**DOCUMENT, "outcome": None}) == state + DOCUMENT["reason"]
     assert Table([{"judgement": Judgement(JUDGEMENT)}]).cells() == [["No clear change, accuracy 0.972"]]
     assert list(held_out_metrics(SimpleNamespace(document=copy.deepcopy(DOCUMENT)), None)) == VERDICT[:2]
+
+
+@pytest.mark.parametrize(
+    "whole",
+    [
+        "fed join --resume north --address 'my host' --accept-changes",
+        """fed keys north --words 'one, two and '"'"'three'""",
+        "/opt/venv/bin/python -m pip install html-text pypdfium2",
+        "cd project && . bin/activate",
+        "SELECT federated_issue_token('NAME', 'creator');",
+        "(--map 'ill:not known=no' --map ill:WAHR=yes)",
+        '"/home/Anna Smith/the data of all our clinics, as of last year/patients and visits.csv"',
+        '"date of birth"',
+        "https://fed.example.org:7433/get/manual/reference/record-privacy/#the-budget",
+    ],
+)
+def test_c_and_python_wrap_alike_and_keep_a_command_whole(coordinator, whole):
+    text = f"The round has ended. To go on, use {whole} in a second terminal, and then wait for 病院の学習 to end"
+    coordinator.answers["session"]["ending"] = {"text": text}
+    for width in (30, 45, 80):
+        lines = wrap(f"{text}.", width, indent=0)
+        assert " ".join(lines) == f"{text}." and any(whole in line for line in lines)
+        assert all(columns_of(line) <= width or line == whole for line in lines)
+        assert shown(coordinator, f"session show {ID}", width)[-len(lines) :] == lines
+
+
+@pytest.fixture
+def python_commands(tmp_path, monkeypatch):
+    monkeypatch.setenv("FEDERATED_PYTHON", str(package_programs(tmp_path / "bin") / "fed-python"))
+
+
+@pytest.mark.usefixtures("python_commands")
+@pytest.mark.parametrize("command", ["session list", "leave north"])
+def test_an_error_wraps_only_on_a_terminal(command):
+    words = [*command.split(), "surplus " * 15]
+    lines = on_a_terminal(*words, status=2)
+    in_pipe = subprocess.run([_program.path(), *words], capture_output=True, text=True).stderr
+    assert in_pipe.startswith("fed: unexpected argument")
+    assert max(map(len, lines)) <= 80 < len(in_pipe.splitlines()[0]) and " ".join(lines).split() == in_pipe.split()
+
+
+def test_the_help_leads_with_the_main_commands_and_lists_all():
+    lines = on_a_terminal("--help")
+    in_pipe = subprocess.run([_program.path(), "--help"], capture_output=True, text=True).stdout
+    names, all_names = (re.findall(r"(?m)^  (\w[\w-]*(?: [\w-]+)?)  ", text) for text in ("\n".join(lines), in_pipe))
+    main = [cells(line)[1] for line in lines[3 : lines.index("", 3)]]
+    assert {"simulate", "workload create", "join", "session start", "ask"} <= set(main) and len(main) <= 20
+    assert names[: len(main)] == main and sorted(names) == sorted(all_names) and max(map(len, lines)) <= 80
+
+
+@pytest.mark.usefixtures("python_commands")
+@pytest.mark.parametrize("command", ["session start", "model export", "island run", "join", "workload create"])
+def test_the_help_of_a_command_fits_the_terminal(command):
+    words = [*command.split(), "--help"]
+    lines = on_a_terminal(*words)
+    in_pipe = subprocess.run([_program.path(), *words], capture_output=True, text=True).stdout
+    assert max(map(len, lines)) <= 80 and "".join(" ".join(lines).split()) == "".join(in_pipe.split())

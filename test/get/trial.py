@@ -126,7 +126,7 @@ def main() -> None:
         terminal.expect(r"\[y/N\] ", "y\n")
     Terminal("lead", start).wait()
     for terminal in sites:
-        terminal.expect(r"uses version \d+ now")
+        terminal.expect(r"uses\s+version\s+\d+\s+now")
     wall = time.monotonic() - began
     for terminal in (*sites, server):
         terminal.expect("", "\x03")
@@ -135,7 +135,7 @@ def main() -> None:
 
     server = Terminal("lead", f"exec {serve}")
     server.expect("Ctrl-C")
-    assert "the current one" in Terminal("south", "fed status").wait()
+    assert "the current one" in " ".join(Terminal("south", "fed status").wait().split())
     server.expect("", "\x03")
     server.wait()
     # The wheel's own pg_dump.

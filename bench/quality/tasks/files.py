@@ -65,9 +65,7 @@ def as_query(stack: ExitStack, frame: pd.DataFrame, file: Path) -> Source:
 def write_sources(stack: ExitStack, task: Task, folder: Path) -> dict[str, Source]:
     """Store each site's rows and secrets in its format, with the defaults of pandas."""
     planted = planted_rows(task)
-    north, south, west = (
-        frame_of(rows + [one.row() for one in planted if one.site == site]) for site, rows in task.sites.items()
-    )
+    north, south, west = (frame_of(rows + [one.row() for one in planted if one.site == site]) for site, rows in task.sites.items())
     north.to_csv(csv := folder / "north.csv")
     south.to_parquet(parquet := folder / "south.parquet")
     return {"north": Source(csv), "south": Source(parquet), "west": as_query(stack, west, folder / "west.sql")}
@@ -101,7 +99,9 @@ def attend(terminal: int, screen: Path, code: str, redacts: bool) -> None:
     with screen.open("wb", buffering=0) as out, suppress(OSError):
         while shown := os.read(terminal, 65536).replace(b"\r\n", b"\n"):
             out.write(shown)
-            unanswered = b"\n".join((unanswered + shown).split(b"\n")[-2:])
+            # A terminal indents the rest of a wrapped line.
+            unwrapped = (unanswered + shown).replace(b"\n  ", b" ")
+            unanswered = b"\n".join(unwrapped.split(b"\n")[-2:])
             if asked := PROMPT.fullmatch(unanswered.decode(errors="replace")):
                 answer, unanswered = reply(asked[1] or "", asked[2], code, redacts), b""
                 if answer is None:
@@ -128,9 +128,7 @@ def start_site(consortium: Consortium, site: str, source: Source, redacts: bool,
     os.close(theirs)
 
 
-def join_at_terminals(
-    stack: ExitStack, consortium: Consortium, task: Task, base: str, redacts: bool, kept: Path
-) -> None:
+def join_at_terminals(stack: ExitStack, consortium: Consortium, task: Task, base: str, redacts: bool, kept: Path) -> None:
     """Create the workload and let the sites join. Their screens and settings are saved in the folder `kept`."""
     kept.mkdir(exist_ok=True)
     create_workload(consortium, task, base, kept / "draft.txt")

@@ -23,7 +23,7 @@ from .._bases.files import (
     settings_of,
 )
 from .._connections.coordinator import Coordinator
-from .._text import one_line, size_text, warn
+from .._text import one_line, print_wrapped, size_text, warn
 from .._version import is_older
 from ..errors import NO_CONNECTION, FederatedError
 from .progress import Progress
@@ -156,4 +156,4 @@ def prepare(partial: Path, base: Mapping[str, Any]) -> None:
 
 def note(text: str) -> None:
     """Print to standard error, because the standard output of fed ask is its answer."""
-    print(one_line(text), file=sys.stderr, flush=True)
+    print_wrapped(one_line(text), file=sys.stderr, flush=True)

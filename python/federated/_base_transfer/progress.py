@@ -6,7 +6,7 @@ import json
 import sys
 import time
 
-from .._text import one_line
+from .._text import one_line, print_wrapped
 
 # A log gets a line this often, while a terminal shows each percent.
 LOG_SECONDS = 10.0
@@ -22,7 +22,7 @@ class Progress:
         event = json.loads(line)
         text = one_line(event["message"])
         if event["level"] == "warning":
-            print(f"fed: warning: {text}", file=sys.stderr)
+            print_wrapped(f"fed: warning: {text}", file=sys.stderr)
         elif event["event"] != "progress":
             return
         elif sys.stderr.isatty():

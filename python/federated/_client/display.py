@@ -12,7 +12,7 @@ from typing import Any
 
 from .._metrics import NON_METRICS
 from .._tables import Table, show
-from .._text import one_line
+from .._text import one_line, print_wrapped
 
 WIDTH, HEIGHT, MARGIN = 560, 180, 36
 COLOURS = ("#2563eb", "#d97706", "#059669", "#db2777", "#7c3aed")
@@ -167,21 +167,21 @@ class Screen:
             kind = re.sub(r"\d+", "", notice)
             if kind not in self.noticed:
                 self.noticed.add(kind)
-                print(f"notice: {one_line(notice)}", file=sys.stderr, flush=True)
+                print_wrapped(f"notice: {one_line(notice)}", file=sys.stderr, flush=True)
         if not self.is_on:
             return
         for key in ("settings_note", "expected_duration"):
             if key not in self.noticed and document.get(key):
                 self.noticed.add(key)
-                print(one_line(document[key]["text"]), file=sys.stderr, flush=True)
+                print_wrapped(one_line(document[key]["text"]), file=sys.stderr, flush=True)
         if in_notebook():
             self.draw(document, rows)
         elif summary(document) != self.last and document["status"] not in ("training",):
             self.last = summary(document)
-            print(self.last, file=sys.stderr, flush=True)
+            print_wrapped(self.last, file=sys.stderr, flush=True)
         elif (end := expected_end(document)) and end not in self.noticed:
             self.noticed.add(end)
-            print(end, file=sys.stderr, flush=True)
+            print_wrapped(end, file=sys.stderr, flush=True)
 
     def draw(self, document: dict[str, Any], rows: Table) -> None:
         ipython: Any = importlib.import_module("IPython.display")

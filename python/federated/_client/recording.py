@@ -9,7 +9,7 @@ from typing import Any
 
 from .._connections.web import Web
 from .._results.scoring.scorecard import Scorecard
-from .._text import shell_words, warn
+from .._text import print_wrapped, shell_words, warn
 from ..errors import NO_CONNECTION, FederatedError
 from .versions import TEST_ROWS, Version, find_version
 
@@ -186,7 +186,7 @@ def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
     store(versions, pending)
     warn_of_conflicts(versions, conflicts)
     if recorded := " and ".join(name for name in versions if name not in conflicts):
-        print(f"The scores are recorded with {recorded}.", file=sys.stderr)
+        print_wrapped(f"The scores are recorded with {recorded}.", file=sys.stderr)
 
 
 def store(versions: Mapping[str, Version], pending: Mapping[str, Mapping[str, float]]) -> None:

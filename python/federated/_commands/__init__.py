@@ -56,6 +56,12 @@ def discard_closed_output() -> bool:
     return is_closed
 
 
+def print_error(message: str) -> None:
+    from .._text import print_wrapped
+
+    print_wrapped(message, file=sys.stderr)
+
+
 def report_unexpected(name: str, error: Exception) -> None:
     """Print one line and save the traceback. A typical cause is a bug in a recipe."""
     import tempfile
@@ -66,49 +72,54 @@ def report_unexpected(name: str, error: Exception) -> None:
     with tempfile.NamedTemporaryFile("w", prefix="fed-", suffix=".log", delete=False) as file:
         traceback.print_exception(error, file=file)
     reason = one_line(f"{type(error).__name__}: {error}")[:300]
-    print(f"fed: {name} has failed: {reason}. Details are in {file.name}", file=sys.stderr)
+    print_error(f"fed: {name} has failed: {reason}. Details are in {file.name}")
 
 
 def run(arguments: list[str]) -> int:
     """Run a command that the fed executable has delegated, and return an exit status as fed defines them."""
     import signal
+    import warnings
 
     from .._signals import resending_lost
+    from .._text import warn
 
     if isinstance(sys.stdout, io.TextIOWrapper):
         # The data may contain characters that the terminal cannot encode.
         sys.stdout.reconfigure(errors="replace")
+    if os.isatty(2):
+        # Python would add a line of source code, and would not wrap.
+        warnings.showwarning = lambda message, *_, **__: warn(str(message))
     name = find(arguments)
     if arguments in ([], ["--help"], ["-h"]):
         # The fed executable of version 0.3.0 appends this line to its own help.
         print(f"Commands of the Python package: {', '.join(COMMANDS)}")
         return 0
     if name is None:
-        print(f'fed: unknown command "{" ".join(arguments[:2])}"\nfed --help lists all commands.', file=sys.stderr)
+        print_error(f'fed: unknown command "{" ".join(arguments[:2])}"\nfed --help lists all commands.')
         return 2
     try:
         with resending_lost(signal.SIGINT, KeyboardInterrupt):
             module = importlib.import_module(f".{COMMANDS[name]}", __name__)
             return int(module.command(arguments[len(name.split()) :]))
     except FederatedError as error:
-        print(f"fed: {error}", file=sys.stderr)
+        print_error(f"fed: {error}")
         return error.exit_code
     except ModuleNotFoundError as error:
-        print(f"fed: {name} needs the module {error.name}. {NEEDED}", file=sys.stderr)
+        print_error(f"fed: {name} needs the module {error.name}. {NEEDED}")
         return 1
     except BrokenPipeError as error:
         if not discard_closed_output():
-            print(f"fed: {error}", file=sys.stderr)
+            print_error(f"fed: {error}")
         return 1
     except OSError as error:
         # This is usually about a file or folder that the user named.
-        print(f"fed: {error}", file=sys.stderr)
+        print_error(f"fed: {error}")
         return 1
     except MemoryError:
-        print(f"fed: {name} has run out of memory. Use a machine with more, or a smaller file", file=sys.stderr)
+        print_error(f"fed: {name} has run out of memory. Use a machine with more, or a smaller file")
         return 1
     except EOFError:
-        print(f"fed: {name} has stopped, because its input ended too early", file=sys.stderr)
+        print_error(f"fed: {name} has stopped, because its input ended too early")
         return 1
     except Exception as error:
         report_unexpected(name, error)

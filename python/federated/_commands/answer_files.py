@@ -22,7 +22,7 @@ from .._data.reader import WORKBOOKS
 from .._data.values import cell_text
 from .._data.white_space import untrimmed
 from .._results.partial_file import PartialFile
-from .._text import one_line
+from .._text import one_line, print_wrapped
 from .._training import TrainingSpec
 from ..errors import FederatedError, with_exit_code
 from .typed_answers import as_numbers, shown_text, write_typed
@@ -86,9 +86,9 @@ def saving_answers(path: Path | None) -> Iterator[PartialFile]:
         partial_file.close(is_finished=False)
         if partial_file.path and partial_file.path.exists():
             message = f'the answers so far are saved in "{path}". The same command continues with the missing rows'
-            print(one_line(f"fed: {message}"), file=sys.stderr)
+            print_wrapped(one_line(f"fed: {message}"), file=sys.stderr)
         elif path is None and partial_file.has_begun:
-            print("fed: no answers are saved. With --out FILE, a stopped command can continue", file=sys.stderr)
+            print_wrapped("fed: no answers are saved. With --out FILE, a stopped command can continue", file=sys.stderr)
         raise
     partial_file.close(is_finished=True)
 

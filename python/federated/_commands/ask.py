@@ -23,7 +23,7 @@ from .._results.predict_options import PredictOptions
 from .._results.predictions import sheet_of_records
 from .._results.predictor import Predictor
 from .._results.scoring.scorecard import BASE, Scorecard
-from .._text import one_line, warn
+from .._text import one_line, print_wrapped, warn
 from .._training import Input
 from ..errors import FederatedError
 from .answer_columns import columns_of, rounded_down
@@ -120,11 +120,11 @@ def show_coefficients(args: argparse.Namespace, name: str, predictor: Predictor)
         form = args.format or ("csv" if str(records).isascii() else None)
         write_answers(out, form, sheet_of_records(records, {}), {}, wants_tabs(out, args.format))
     if out == STREAM:
-        sys.stderr.writelines(f"{note}\n" for note in summary.get("notes", ()))
+        print_wrapped(*summary.get("notes", ()), file=sys.stderr)
     elif args.json:
         print_json(model=name, meaning=predictor.meaning, **summary)
     else:
-        print(*map(one_line, predictor._coefficient_lines(name)), sep="\n")
+        print_wrapped(*map(one_line, predictor._coefficient_lines(name)))
 
 
 def ask_file(args: argparse.Namespace, models: Models, file: Path, options: PredictOptions) -> None:
@@ -137,7 +137,7 @@ def ask_file(args: argparse.Namespace, models: Models, file: Path, options: Pred
         raise FederatedError(f'there is no file "{file}"')
     if args.record:
         check_versions(models.versions)
-        print(NOTICE, file=sys.stderr)
+        print_wrapped(NOTICE, file=sys.stderr)
     with saving_answers(partial_path(STREAM if args.file == STREAM else file, out)) as partial_file:
         answered = answer_after_checks(args, models, file, out, replace(options, partial_file=partial_file))
         columns = columns_of(answered, has_fixed_names=bool(args.format))
@@ -173,7 +173,6 @@ def report(args: argparse.Namespace, answered: AnsweredFile, out: Path) -> None:
         rows = sheet.row_count + len(sheet.rejected)
         print_json(out=str(out), rows=rows, notes=sheet.notes, **({"scores": scores} if scores else {}))
         return
-    for note in sheet.notes:
-        print(one_line(note), file=sys.stderr if out == STREAM else sys.stdout)
+    print_wrapped(*map(one_line, sheet.notes), file=sys.stderr if out == STREAM else sys.stdout)
     if out != STREAM:
-        print(f"the answers are in {out}")
+        print_wrapped(f"the answers are in {out}")

@@ -12,6 +12,7 @@ from .._data.documents.formats import DOCUMENT_SUFFIXES
 from .._data.folders import as_on_disk
 from .._data.reader import WORKBOOKS
 from .._data.text_files import document_text
+from .._text import print_wrapped
 from .._training import Descriptor, Input
 from ..errors import FederatedError
 
@@ -49,5 +50,5 @@ def text_or_file(question: str, expects_files: bool) -> str | Path:
         return path
     with Extractor() as extractor:
         text = document_text(path, extractor)
-    sys.stderr.writelines(f"{note}\n" for note in extractor.notes())
+    print_wrapped(*extractor.notes(), file=sys.stderr)
     return text

@@ -21,7 +21,7 @@ from .._site.model.install import installed
 from .._site.model.loading import load_folder, local_model, name_clash, prompt_reader, saved_model
 from .._site.model.lookup import models_to_compare, site_of
 from .._site.site import all_sites, readable_sites
-from .._text import one_line, warn
+from .._text import one_line, print_wrapped, warn
 from .._training import TrainingSpec
 from ..errors import FederatedError, with_exit_code
 from .connection import CONNECTION, connection_options, server_of, settings_of
@@ -120,7 +120,7 @@ def model_folder(args: argparse.Namespace) -> Iterator[Path | None]:
         yield None
         return
     if needs_login(args):
-        print("fed: the model comes from the coordinator, with your login", file=sys.stderr)
+        print_wrapped("fed: the model comes from the coordinator, with your login", file=sys.stderr)
         yield None
         return
     if not args.tenant and (problem := name_clash(args.workload)):
@@ -160,7 +160,7 @@ def check_folder(args: argparse.Namespace, folder: Path) -> None:
             remedy = f"The simulation's comparison with other models is in {folder / 'report.html'}"
         raise FederatedError(f"{folder} has only one model version. {remedy}")
     if not args.compare and folder.name.endswith("-tuned") and (owner := site_of(folder)):
-        print(one_line(f"fed: this model is tuned on the data of {args.tenant or owner.name}"), file=sys.stderr)
+        print_wrapped(one_line(f"fed: this model is tuned on the data of {args.tenant or owner.name}"), file=sys.stderr)
     warn_ignored(args, f"on the model in {folder}", "--base", *CONNECTION)
 
 

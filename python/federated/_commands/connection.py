@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import _program
 from .._connections.web import Web, token_of
-from .._text import one_line, short_list, warn
+from .._text import one_line, print_wrapped, prompt, short_list, warn
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 from .options import Parser, given_options
 
@@ -135,10 +135,10 @@ def settle(question: Question, answers: dict[str, str], confirms: bool = False) 
         return
     if not sys.stdin.isatty() or not question.choices:
         raise FederatedError(f"{question}, using --answer") from None
-    print(one_line(question.text))
+    print_wrapped(one_line(question.text))
     choices = {choice.casefold(): choice for choice in question.choices}
     if choices.keys() == {"yes", "no"}:
         choices |= {"y": choices["yes"], "n": choices["no"]}
-    while (answer := input(one_line(f"{short_list(question.choices, ' / ')}: ")).strip().casefold()) not in choices:
-        print("Type one of these choices, or press Ctrl-C to stop.")
+    while (answer := prompt(one_line(f"{short_list(question.choices, ' / ')}: ")).strip().casefold()) not in choices:
+        print_wrapped("Type one of these choices, or press Ctrl-C to stop.")
     answers[question.key] = choices[answer]

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._data import Question
 from .._data.mapping import parse_maps
-from .._text import one_line, say, shell_words
+from .._text import one_line, print_wrapped, prompt, say, shell_words
 from .._training import Input, descriptor_named
 from ..errors import FederatedError
 from .connection import add_answers, add_maps, connection_options, settle
@@ -137,8 +137,9 @@ def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, A
     from ..recipes import new_training, recipe_of
 
     result = draft_columns(args, options)
-    print(f"Columns, drafted from {args.like}:\n{as_json(result.options['columns'])}", end="")
-    print(*map(one_line, result.notes), VISIBLE, *[UNPROTECTED] * (args.epsilon is not None), sep="\n")
+    print_wrapped(f"Columns, drafted from {args.like}:")
+    print(as_json(result.options["columns"]), end="")
+    print_wrapped(*map(one_line, result.notes), VISIBLE, *[UNPROTECTED] * (args.epsilon is not None))
     recipe_of(new_training(args.recipe, **result.options))
     return result.options
 
@@ -158,24 +159,30 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
     recipe = descriptor_named(args.recipe, args.recipe_revision)
     sample = (image_sample if recipe.input is Input.IMAGES else text_sample)(args, options)
     counts = sample.counts
-    print(one_line(f"Labels in {args.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}."))
+    print_wrapped(
+        one_line(f"Labels in {args.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}.")
+    )
     if sample.is_multi_label:
-        print("An example can have several of these labels (--option multi_label=true).")
+        print_wrapped("An example can have several of these labels (--option multi_label=true).")
         options = {**options, "multi_label": True}
     for note in filter(None, sample.notes):
-        print(one_line(note))
+        print_wrapped(one_line(note))
     ranges = {name: bounds for name, bounds in sample.ranges.items() if name not in options}
     if ranges and not recipe.has_brightness_range:
-        print("Revision 1 scales each image by itself, so no range of brightness is drafted.")
+        print_wrapped("Revision 1 scales each image by itself, so no range of brightness is drafted.")
         ranges = {}
     for name, (low, high) in ranges.items():
-        print(f"Drafted --option {name}={low:.10g},{high:.10g}: these values become black and white at all sites.")
+        print_wrapped(
+            f"Drafted --option {name}={low:.10g},{high:.10g}: these values become black and white at all sites."
+        )
     options = {**options, **ranges}
-    print(f"Invited sites will see the labels{' and ranges' if ranges else ''}, but nothing else of the sample.")
+    print_wrapped(
+        f"Invited sites will see the labels{' and ranges' if ranges else ''}, but nothing else of the sample."
+    )
     if args.epsilon is not None:
-        print(UNPROTECTED)
+        print_wrapped(UNPROTECTED)
         if 1 < len(common := {label: count for label, count in counts.items() if count >= 10}) < len(counts):
-            print(
+            print_wrapped(
                 f"Labels with fewer than 10 {args.recipe}s are left out."
                 " To keep them, use --option labels instead of --like."
             )
@@ -257,7 +264,7 @@ def confirmed_labels(args: argparse.Namespace, options: Mapping[str, Any], label
 
 
 def is_confirmed(args: argparse.Namespace) -> bool:
-    return not sys.stdin.isatty() or args.yes or input("Create the workload? [y/N] ").strip().lower()[:1] == "y"
+    return not sys.stdin.isatty() or args.yes or prompt("Create the workload? [y/N] ").strip().lower()[:1] == "y"
 
 
 def answering(args: argparse.Namespace, read_sample: Callable[[dict[str, str]], T]) -> T:
@@ -292,7 +299,7 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
     command = shell_words(
         "fed", "workload", "create", args.name, "--recipe", args.recipe, *words, *connection_options(args)
     )
-    print(f"Edit {args.draft}, then run:\n    {command}")
+    print_wrapped(f"Edit {args.draft}, then run:\n    {command}")
     return {"draft": str(args.draft), "command": command}
 
 
@@ -301,7 +308,7 @@ def reviewed(recipe: str, options: dict[str, Any]) -> dict[str, Any] | None:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "columns.json")
         path.write_text(as_json(options["columns"]), "utf-8")
-        while (answer := input("Create the workload? [y]es, [e]dit, [n]o: ").strip().lower()[:1]) != "n":
+        while (answer := prompt("Create the workload? [y]es, [e]dit, [n]o: ").strip().lower()[:1]) != "n":
             try:
                 if answer == "e":
                     edit(path)
@@ -311,7 +318,7 @@ def reviewed(recipe: str, options: dict[str, Any]) -> dict[str, Any] | None:
                         return options
                     print(as_json(options["columns"]), end="")
             except FederatedError as error:
-                print(f"fed: {error}", file=sys.stderr)
+                print_wrapped(f"fed: {error}", file=sys.stderr)
     return None
 
 

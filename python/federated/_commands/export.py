@@ -23,7 +23,7 @@ from .._site.model.loading import load_folder, local_model, name_clash
 from .._site.model.lookup import tuned_model
 from .._site.site import Site, all_sites
 from .._site.status import State
-from .._text import shell_words, warn
+from .._text import print_wrapped, shell_words, warn
 from .._training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 from ..recipes import TABULAR
@@ -176,5 +176,5 @@ def command(arguments: list[str]) -> int:
         now = datetime.now(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         print_json(time=now, level="info", event="exported", message=message)
     else:
-        print(message, advice, sep="\n")
+        print_wrapped(message, advice)
     return 0

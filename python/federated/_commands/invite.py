@@ -12,6 +12,7 @@ from urllib.error import HTTPError
 from .._client.invitations import create_invitation
 from .._connections.trial import is_trial
 from .._connections.web import Web
+from .._text import print_wrapped
 from .._training import Input, descriptor_named
 from .connection import parser, print_json, server_of, text_of
 
@@ -47,7 +48,7 @@ def command(arguments: list[str]) -> int:
         warnings.simplefilter("always", UserWarning)
         invitation = create_invitation(server._way, workload_id, args.island, ca, args.max_islands)
     for notice in notices:
-        print(f"NOTICE:  {notice.message}", file=sys.stderr)
+        print_wrapped(f"NOTICE:  {notice.message}", file=sys.stderr)
     if args.json:
         print_json(host_id=args.island, code=invitation["code"], url=invitation["url"] or None)
         return 0
@@ -56,7 +57,7 @@ def command(arguments: list[str]) -> int:
         args.workload, args.island, training["recipe"], url, invitation["ca"], has_installer(url), max_islands
     ).message()
     # Scripts read only the code, and logs get only the rest. A terminal shows both as one message.
-    print(text, file=sys.stderr, flush=True)
+    print_wrapped(text, file=sys.stderr, flush=True)
     print(invitation["code"])
     return 0
 

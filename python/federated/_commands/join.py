@@ -23,6 +23,7 @@ from .._site.invitation import locate
 from .._site.settings import RECORD_NOISE, SHARES
 from .._site.site import open_site
 from .._site.tenants.lifecycle import take_back
+from .._text import WARNING_FILTER
 from ..errors import FederatedError
 from .connection import add_answers, add_maps, answers_of, settle, text_of
 from .options import Parser, ask_yes_or_no, given_options, warn_ignored
@@ -165,13 +166,14 @@ def command(arguments: list[str]) -> int:
         is_address = args.resume is not None and ":" in str(args.file)
         advice = ". To give the coordinator's new address, use --address" * is_address
         raise FederatedError(f'there is no file "{args.file}"{advice}')
-    if args.resume is None:
-        code, url = read_code(args.code_file), locate(args.coordinator)
-        lifecycle.join(url, code, request_of(args, url))
-    elif args.tenant is None:
-        lifecycle.resume(site := open_site(args.resume), request_of(args, site.settings.url))
-    else:
-        take_back(site := open_site(args.resume), args.tenant, request_of(args, site.settings.url))
+    with WARNING_FILTER:
+        if args.resume is None:
+            code, url = read_code(args.code_file), locate(args.coordinator)
+            lifecycle.join(url, code, request_of(args, url))
+        elif args.tenant is None:
+            lifecycle.resume(site := open_site(args.resume), request_of(args, site.settings.url))
+        else:
+            take_back(site := open_site(args.resume), args.tenant, request_of(args, site.settings.url))
     return 0
 
 

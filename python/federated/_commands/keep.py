@@ -7,6 +7,7 @@ from pathlib import Path
 
 from .._site.model.install import ModelFile, install, installed
 from .._site.settings import read_settings
+from .._text import print_wrapped
 from ..errors import FederatedError
 from .options import Parser
 
@@ -33,9 +34,9 @@ def command(arguments: list[str]) -> int:
     earlier = (installed(args.folder) or {}).get("folders", {}).get(os.environ["FED_WORKLOAD"])
     if not is_current:
         outcome = f"keeping {earlier}" if earlier else "installing it anyway, because there is no other model"
-        print(f"version {os.environ['FED_VERSION']} is not the current version; {outcome}")
+        print_wrapped(f"version {os.environ['FED_VERSION']} is not the current version; {outcome}")
     if is_current or not earlier:
         env = os.environ
         file = ModelFile(Path(env["FED_MODEL"]), env["FED_WORKLOAD"], int(env["FED_VERSION"]), env.get("FED_DIGEST"))
-        print(install(args.folder, file, args.base, (settings and settings.training) or None, settings)["use"])
+        print_wrapped(install(args.folder, file, args.base, (settings and settings.training) or None, settings)["use"])
     return 0

@@ -6,7 +6,7 @@ import sys
 
 from .._site import keys
 from .._site.site import open_site
-from .._text import say
+from .._text import print_wrapped, say
 from ..errors import FederatedError
 from .connection import about_island
 from .options import ask_yes_or_no
@@ -34,8 +34,10 @@ def command(arguments: list[str]) -> int:
             " Do not trust these keys"
         )
     if args.words is None and not (sys.stdin.isatty() and ask_yes_or_no("Do all sites see the same words?")):
-        print(f"No key was verified. If all sites see these words, run: fed keys {site.name} --words '{words}'")
+        print_wrapped(f"No key was verified. If all sites see these words, run: fed keys {site.name} --words '{words}'")
         return 0
     keys.trust(site, found)
-    print("The other sites' keys are now trusted; no restart is needed. Repeat this step when another site joins.")
+    print_wrapped(
+        "The other sites' keys are now trusted; no restart is needed. Repeat this step when another site joins."
+    )
     return 0

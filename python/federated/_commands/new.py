@@ -7,7 +7,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from .._text import shell_words
+from .._text import print_wrapped, shell_words
 from .options import Parser
 
 TEMPLATE = Path(__file__).parents[1] / "template"
@@ -19,12 +19,12 @@ def command(arguments: list[str]) -> int:
     parser.add_argument("folder", metavar="DIR", type=Path, help="a new or empty folder")
     folder = parser.parse_args(arguments).folder
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        print(f'fed: "{folder}" already exists and is not an empty folder', file=sys.stderr)
+        print_wrapped(f'fed: "{folder}" already exists and is not an empty folder', file=sys.stderr)
         return 1
     folder.mkdir(parents=True, exist_ok=True)
     for path in sorted(TEMPLATE.glob("*.py")):
         shutil.copy(path, folder)
     needed = "" if importlib.util.find_spec("torch") else "pip install torch && "
     trial = f"{needed}cd {shell_words(folder)} && python simulate.py"
-    print(f"Created model.py, simulate.py and island.py in {folder}. Try: {trial}")
+    print_wrapped(f"Created model.py, simulate.py and island.py in {folder}. Try: {trial}")
     return 0

@@ -5,13 +5,15 @@ from __future__ import annotations
 import argparse
 import difflib
 import re
+import sys
 import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn
 
-from .._text import warn
+from .._terminal import terminal_size, wrap
+from .._text import print_wrapped, prompt, warn
 
-INDENT, WIDTH = 24, 118
+INDENT, USAGE_INDENT, WIDTH = 24, 11, 118
 
 
 class Parser(argparse.ArgumentParser):
@@ -66,7 +68,8 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         message = message.replace("the following arguments are required:", "an argument is missing:")
-        self.exit(2, f"fed: {message}\n{self.format_usage()}{self.prog} --help shows all options.\n")
+        print_wrapped(f"fed: {message}\n{self.format_usage()}{self.prog} --help shows all options.", file=sys.stderr)
+        self.exit(2)
 
     def format_usage(self) -> str:
         needed = [item for item in self._actions if item.required or not item.option_strings]
@@ -75,13 +78,16 @@ class Parser(argparse.ArgumentParser):
         return "usage: " + "\n       ".join(f"{self.prog} {item}".rstrip() for item in self.forms or [form]) + "\n"
 
     def format_help(self) -> str:
-        lines = textwrap.wrap(self.description or "", WIDTH, initial_indent="  ", subsequent_indent="  ")
+        lines = paragraph(self.description or "", 2, break_on_hyphens=True)
         for group in self._action_groups:
             shown = [action for action in group._group_actions if action.help not in (None, argparse.SUPPRESS)]
             if shown and group not in (self._positionals, self._optionals):
                 lines += ["", f"{group.title}:"]
             lines += [line for action in shown if action.dest != "help" for line in describe(action)]
-        return self.format_usage() + "".join(f"{line}\n" for line in lines)
+        usage = self.format_usage().splitlines()
+        if size := terminal_size(sys.stdout):
+            usage = [line for form in usage for line in wrap(form, size.columns, USAGE_INDENT)]
+        return "".join(f"{line}\n" for line in (*usage, *lines))
 
 
 def label(action: argparse.Action) -> str:
@@ -91,14 +97,22 @@ def label(action: argparse.Action) -> str:
     return action.option_strings[0] + ("" if action.nargs == 0 else f" [{value}]" if action.nargs else f" {value}")
 
 
+def paragraph(text: str, indent: int, break_on_hyphens: bool = False) -> list[str]:
+    """Wrap a part of the help to the terminal, or to the fixed width that a pipe gets."""
+    margin = " " * indent
+    if size := terminal_size(sys.stdout):
+        return wrap(margin + text, size.columns, indent)
+    return [margin + line for line in textwrap.wrap(text, WIDTH - indent, break_on_hyphens=break_on_hyphens)]
+
+
 def describe(action: argparse.Action) -> list[str]:
     head = f"  {label(action)} "
-    lines = [" " * INDENT + line for line in textwrap.wrap(action.help or "", WIDTH - INDENT, break_on_hyphens=False)]
+    lines = paragraph(action.help or "", INDENT)
     return [head.rstrip(), *lines] if len(head) > INDENT else [head + lines[0][len(head) :], *lines[1:]]
 
 
 def ask_yes_or_no(question: str) -> bool:
-    return input(f"{question} [y/N] ").strip().lower() in ("y", "yes")
+    return prompt(f"{question} [y/N] ").strip().lower() in ("y", "yes")
 
 
 def given_options(args: argparse.Namespace, *names: str) -> list[str]:

@@ -20,7 +20,7 @@ from .._serve.network import free_port, is_address, own_address
 from .._serve.trial import TrialCoordinator, dump
 from .._signals import resending_lost
 from .._simulation.cluster import find_programs
-from .._text import shell_words, warn
+from .._text import print_wrapped, shell_words, warn
 from ..errors import FederatedError
 from .connection import settings_of
 from .options import Parser, given_options
@@ -53,7 +53,7 @@ def command(arguments: list[str]) -> int:
         if unused := given_options(options, "--listen", "--port", "--host", "--dashboard"):
             cli.error(f"{unused[0]} cannot be used with --dump")
         dump(options.directory, options.dump)
-        print(f"Wrote {options.dump}. Restore it into an empty database with psql.")
+        print_wrapped(f"Wrote {options.dump}. Restore it into an empty database with psql.")
         return 0
     listen, port, host = endpoint(cli, options)
     if options.dashboard:
@@ -66,14 +66,13 @@ def command(arguments: list[str]) -> int:
         plain_port = free_port() if options.dashboard else None
         web = serve_dashboard(trial, stack, plain_port) if plain_port else serve_http(trial, stack)
         lines = [log_in(trial, plain_port), web, *reach(trial), "Ctrl-C stops it."]
-        print(
+        print_wrapped(
             f"The coordinator is running at {trial.address}, with its data in {options.directory}.",
             *lines,
-            sep="\n",
             flush=True,
         )
         run(trial)
-    print("\nThe coordinator has stopped. Run the same command to start it again.")
+    print_wrapped("\nThe coordinator has stopped. Run the same command to start it again.")
     return 0
 
 

@@ -23,6 +23,7 @@ from .._data.mapping import as_answers, parse_maps
 from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
 from .._declaration import ADVICE, TEXT, Declaration
+from .._notes import NoteCode, coded
 from .._study import checks, identifiers, notation, partition, reading
 from .._study.consortium import Consortium
 from .._study.forks import can_fork
@@ -234,7 +235,8 @@ def check_rows(args: argparse.Namespace, sheets: list[Sheet], files: list[Sheet]
         use_as_group(args, person.column)
     elif person:
         problem = f'"{person.column}" repeats like an identifier, so the figures may be too good'
-        args.notes.say([f"{WARNING}{problem}. If it identifies people, add --group {shell_words(person.column)}"])
+        warning = f"{WARNING}{problem}. If it identifies people, add --group {shell_words(person.column)}"
+        args.notes.say([coded(NoteCode.SUGGESTED_GROUP, warning, person.column)])
     if copies:
         problem = f"{copies:,} of {len(whole.rows):,} rows are copies of others, which can distort the figures"
         is_together = args.compare != "no" and not args.descriptor.is_exact and not args.options.get("group")

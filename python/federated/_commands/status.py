@@ -5,12 +5,13 @@ from __future__ import annotations
 import argparse
 import json
 
+from .._notes import table_rows
 from .._site.report import SiteReport
 from .._site.settings import NewerSettings
 from .._site.site import Site, all_sites, open_sites, readable_sites
 from .._site.tenants import report
 from .._site.tenants.members import find_tenant, groups_among
-from .._text import say
+from .._text import print_wrapped, say
 from .options import Parser, given_options, warn_ignored
 
 NO_SITES = "No Island has joined from this machine. Start with fed join ADDRESS FILE."
@@ -50,15 +51,21 @@ def show(sites: list[Site], args: argparse.Namespace) -> int:
         warn_ignored(args, "with --tenant", "--tenants")
         tenants, member = find_tenant([site.members for site in sites], args.tenant)
         (facts,) = report.facts_of(tenants, member)
-        say(*[json.dumps(facts)] if args.json else report.describe(tenants, member, facts))
+        if args.json:
+            print(json.dumps(facts))
+        else:
+            say(*report.describe(tenants, member, facts))
     elif args.tenants:
         groups = groups_among([site.members for site in sites], "--tenants")
         rows = [facts for tenants in groups for facts in report.facts_of(tenants)]
-        print(json.dumps(rows) if args.json else report.table(rows))
+        if args.json:
+            print(json.dumps(rows))
+        else:
+            print_wrapped(*table_rows(report.table(rows)) or [""])
     elif args.json:
         print(json.dumps([SiteReport(site).document() for site in sites]))
     elif not sites:
-        print(NO_SITES)
+        print_wrapped(NO_SITES)
     else:
         say(*(line for site in sites for line in SiteReport(site).lines()))
     return 0

@@ -11,8 +11,9 @@ from typing import Any
 
 from .._client.legacy_validation import LegacyValidation
 from .._client.validation import Validation
+from .._notes import table_rows
 from .._tables import Table
-from .._text import one_line, say, shell_words
+from .._text import one_line, print_wrapped, say, shell_words
 from .._version import is_older
 from ..errors import FederatedError
 from .config import add_config, read_config, without_replaced_objects
@@ -59,7 +60,7 @@ def overrides(cli: Parser, settings: list[str]) -> dict[str, Any]:
 
 
 def progress(text: str) -> None:
-    print(one_line(text), file=sys.stderr, flush=True)
+    print_wrapped(one_line(text), file=sys.stderr, flush=True)
 
 
 def show(estimate: Mapping[str, Any]) -> None:
@@ -69,7 +70,7 @@ def show(estimate: Mapping[str, Any]) -> None:
     shown = sorted(header, key=lambda name: name not in ("site", "rows", "AUC", "observed/expected"))[:6]
     notes = [note for note in estimate["notes"] if "skill" in shown or not note.startswith("Skill ")]
     table = Table({name: row[header.index(name)] for name in shown} for row in rows)
-    say("", *str(table).splitlines(), "", *notes)
+    say("", *table_rows(table), "", *notes)
 
 
 def command(arguments: list[str]) -> int:

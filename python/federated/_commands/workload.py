@@ -12,7 +12,7 @@ from typing import Any
 from .._base_transfer.upload import require_upload
 from .._client.server import Server
 from .._client.versions import Version
-from .._text import say, shell_words
+from .._text import print_wrapped, say, shell_words
 from .._training import TrainingSpec, descriptor_named
 from .._version import is_older
 from ..errors import FederatedError
@@ -140,7 +140,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
         require_upload(server._way)
     if args.like:
         if (accepted := drafting.with_draft(args, recipe_args)) is None:
-            print("No workload was created.")
+            print_wrapped("No workload was created.")
             return None
         recipe_args = accepted
     server._on_creation_notes = lambda *notes: say(*(note for note in notes if note not in args.shown_notes))
@@ -148,19 +148,21 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     try:
         version = create_version(server, args, recipe_args, config)
     except public_examples.NotConfirmed:
-        print("No workload was created.")
+        print_wrapped("No workload was created.")
         return None
     number = server._workload(args.name)
     if args.epsilon and not recipe_args.get("group"):
-        print("Epsilon protects each example separately. If a person can have several, use a workload with --group.")
-    print(
+        print_wrapped(
+            "Epsilon protects each example separately. If a person can have several, use a workload with --group."
+        )
+    print_wrapped(
         f'Workload "{args.name}" (ID {number}) now has version {version.number}.'
         f" To invite a site: fed workload invite {shell_words(args.name)} SITE"
     )
     if args.upload_base:
         upload(server, args.name, is_confirmed=False)
     elif args.base is not None and not is_older(server._way.extension_version(), "0.7.0"):
-        print(
+        print_wrapped(
             f"To let sites get the base model from the coordinator: fed workload upload-base {shell_words(args.name)}"
         )
     return {"workload_id": number, "workload": args.name, "version": version.number}

@@ -8,6 +8,7 @@ from typing import Any
 
 import numpy as np
 
+from .._notes import NoteCode, coded
 from .gain import (
     CANNOT_TELL,
     MIN_CASES,
@@ -100,7 +101,8 @@ def table(title: str, report: Mapping[str, Any], in_use: str | None = None) -> I
             loss = "diverged" if model["loss"] is None else f"{model['loss']:#.3g}"
             rows.append((f"  {name}{' (in use)' * (key == in_use)}", loss, accuracy))
     width = max(len(name) for name, _, _ in rows)
-    return (f"{name:{width}}  {loss:>8}  {accuracy:>8}".rstrip() for name, loss, accuracy in rows)
+    for name, loss, accuracy in rows:
+        yield coded(NoteCode.TABLE_ROW, f"{name:{width}}  {loss:>8}  {accuracy:>8}".rstrip())
 
 
 def verdict(report: Mapping[str, Any], in_use: str = "tuned") -> str:

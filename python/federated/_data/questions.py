@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
+from .._notes import NoteCode, coded
 from .sheet import Row, Sheet, plain_name, text_of_cell
 
 # The column names that identify the header of a table of questions.
@@ -26,7 +27,8 @@ def question_column(sheet: Sheet, asks: bool = False) -> str:
         if asks and len(texts) > 1:
             raise sheet.which_column(key, "the texts")
         column = (texts or sheet.columns)[0]
-        note = f'The texts are read from the column "{column}". To use another column, add --answer text=COLUMN.'
+        text = f'The texts are read from the column "{column}". To use another column, add --answer text=COLUMN.'
+        note: str = coded(NoteCode.TEXT_COLUMN, text, column)
         if len(sheet.columns) == 1:
             note = f'The first line, "{column:.60}", is read as the header. If it is data, add --answer header=no.'
         if note not in sheet.notes and (sheet.has_header or len(sheet.columns) > 1):

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from .._notes import WARNING as WARNING
+from .._notes import with_text
 from .._text import shell_words, short_list
 from ..errors import FederatedError
 from .cells import Array, Cells
@@ -37,7 +39,6 @@ FILE_ANSWERS = (
 MAP, PERCENT, INTERNAL = PREFIXES = "map:", "percent:", "internal:"
 # The answer that names the column that identifies persons or customers.
 GROUP = "group-column"
-WARNING = "Warning: "
 # In `found`, this prefix marks a column that only keeps rows out of the training, for one of these reasons.
 FILTER = "filter:"
 BAD_ANSWER = "all of its answers are excluded from training (weight 0, label false or a bad rating)"
@@ -185,7 +186,7 @@ class Sheet:
         """Add a warning, if there is a problem. Unlike a Question, it does not stop a site that runs unattended."""
         # A file is read once for each model that is asked.
         if problem and WARNING + problem not in self.notes:
-            self.notes.append(WARNING + problem)
+            self.notes.append(with_text(problem, WARNING + problem))
 
     def doubt(self, question: Question, problem: str) -> None:
         self.doubts.append(question)

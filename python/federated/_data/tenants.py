@@ -13,6 +13,7 @@ from pathlib import Path
 import psycopg
 from psycopg.sql import SQL, Identifier, Literal
 
+from .._notes import NoteCode, coded
 from .._text import short_list
 from ..errors import FederatedError
 from . import database
@@ -36,6 +37,12 @@ class Division:
     column: str = ""
     # The code behind each name that is a value label of an SPSS, Stata or SAS file.
     codes: dict[str, str] = field(default_factory=dict)
+    # The number of rows that belong to no tenant.
+    unused: int = 0
+
+
+def left_out_note(lack: str, count: int) -> str:
+    return coded(NoteCode.NO_TENANT, f"Rows that are left out because they have {lack}: {count:,}.")
 
 
 @dataclass
@@ -163,14 +170,14 @@ class Source:
         owner = "no tenant" if names is None else "no tenant of --tenant-list"
         notes = list(sheet.notes)
         if unused:
-            notes.append(f"Rows that are left out because they have {owner}: {unused:,}.")
+            notes.append(left_out_note(owner, unused))
         if any(is_rounded(row.values.get(column)) for row in sheet.rows):
             notes.append(
                 f'{WARNING}the column "{column}" stores long IDs as floating-point numbers, which lose their last'
                 " digits. Tenants may be mixed up, and an opt-out may miss its tenant. Store the IDs as text."
             )
         codes = {label: text_of_cell(code) for label, code in sheet.codes.get(column, {}).items()}
-        return Division(dict(out), notes, column, codes)
+        return Division(dict(out), notes, column, codes, unused)
 
 
 def is_rounded(cell: object) -> bool:

@@ -24,6 +24,7 @@ from safetensors.numpy import load_file, save_file
 from .._models.model import Arrays, Model, is_a, some
 from .._models.task import Task, numbers
 from .._progress import erase_bar
+from .._text import print_wrapped
 from .._values import count, is_number, need_function, whole
 from ..errors import ModelError
 from .conversation import TAKEN_BACK, Cancelled, Conversation
@@ -35,7 +36,7 @@ Evaluate = Callable[..., Any]
 def say(text: str) -> None:
     """To whoever watches: a terminal, a log file, the cell of a notebook."""
     erase_bar()
-    print(text, file=sys.stderr, flush=True)
+    print_wrapped(text, file=sys.stderr, flush=True)
 
 
 def takes_task(function: Callable[..., Any]) -> bool:

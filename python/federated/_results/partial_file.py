@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from .._progress import progress
-from .._text import one_line, warn
+from .._text import one_line, print_wrapped, warn
 from .._version import VERSION
 from .answers import Answerer, Completion
 
@@ -46,7 +46,7 @@ class PartialFile:
         answers = {at: self.saved[key] for at, key in keys.items() if key in self.saved}
         if answers:
             message = f'fed: {name}: {len(answers):,} of {len(prompts):,} answers are taken from "{self.path}"'
-            print(one_line(message), file=sys.stderr)
+            print_wrapped(one_line(message), file=sys.stderr)
         missing = {at: ids for at, ids in prompts.items() if at not in answers}
         with progress(one_line(name), len(prompts), len(answers)) as advance:
             for at, answer in answerer.answers(missing, max_new_tokens, stops_loops):

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from .._notes import table_rows
 from .._tables import Table
 from ..errors import FederatedError
 from ..recipes.regression.design import Design
@@ -88,7 +89,7 @@ class RegressionPredictor(Predictor):
             for row in (per_step(self._schema, one) for one in coefficients)
         ]
         filled = [key for key in rows[0] if any(row[key] for row in rows)]
-        return str(Table({key: row[key] for key in filled} for row in rows)).splitlines()
+        return table_rows(Table({key: row[key] for key in filled} for row in rows))
 
 
 def number_text(value: float | None) -> str:

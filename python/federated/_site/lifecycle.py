@@ -7,6 +7,7 @@ import secrets
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cache
 from typing import Any, NoReturn
 
 from .._bases.files import with_other_files
@@ -14,7 +15,7 @@ from .._connections import trial
 from .._data import Question
 from .._data.conversations.rules import NEWEST
 from .._data.sheet import GROUP, MAP
-from .._text import one_line, say, warn
+from .._text import WARNING_FILTER, one_line, print_wrapped, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, new_rows, runner, service
 from .budget import accounts, caps, describe, ledger
@@ -91,7 +92,7 @@ def join(url: str, code: str, request: Request) -> None:
             read(data := data_of(site), request)
         has_agreed = ask_consent(data, request)
     except (KeyboardInterrupt, EOFError):
-        print(f"\n{NOT_JOINED}")
+        print_wrapped(f"\n{NOT_JOINED}")
         raise
     if not has_agreed:
         return say(NOT_JOINED)
@@ -393,7 +394,7 @@ def redaction_question(data: SiteData) -> str:
     """Recommend redaction, except for a declared task with free text, where the question states what it would cost."""
     from ..recipes.chat.redaction.trial import lost_share_of_text
 
-    risk = "A model can recite your customers' details at other sites."
+    risk = "A model can recite names and other details from your data at other sites."
     if (lost := lost_share_of_text(data.largest.recipe, data.largest.reading.sheet)) is None:
         return f"{risk} Redact them (recommended)?"
     return (
@@ -408,15 +409,20 @@ def ask_consent(data: SiteData, request: Request) -> bool:
     data.store_layout()
     is_undecided = request.options.get("--compare") is None and not data.site.folder.settings.exists()
     may_skip = is_undecided and data.site.settings.spec.declaration is not None
-    data.take_baseline(data.summary(screen.show(data, request.dry_run, skips_long_comparison=may_skip)))
+    # A terminal asks about the values in the middle of the screen, and a pipe after it.
+    accepts_values = cache(lambda: confirm_values(data, request))
+    seconds = screen.show(data, request.dry_run, skips_long_comparison=may_skip, confirm_values=accepts_values)
+    data.take_baseline(data.summary(seconds))
     data.site.settings = replace(as_agreed(data.site.settings), consent=secrets.token_hex(8))
-    return confirm_values(data, request) and confirm(request)
+    return accepts_values() and confirm(request)
 
 
 def confirm_values(data: SiteData, request: Request) -> bool:
     """Ask about each warning, which is easily overlooked on the screen. Without a terminal it stays a warning."""
+    if not request.confirm or request.yes or request.accept_changes or request.dry_run:
+        return True
     answers = {"values": "yes"}
-    for warning in data.largest.reading.sheet.warnings if request.confirm else ():
+    for warning in filter(WARNING_FILTER.admit, data.largest.reading.sheet.warnings):
         request.settle(Question("values", f"{warning} Use the values as they are?", ["yes", "no"], "yes"), answers)
         if answers["values"] == "no":
             return False

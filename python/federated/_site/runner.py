@@ -23,7 +23,7 @@ from .._connections.trial import LoginRefused
 from .._island.conversation import TAKEN_BACK, Conversation
 from .._island.worker import Declined
 from .._signals import resending_lost
-from .._text import one_line, say
+from .._text import WARNING_FILTER, one_line, print_wrapped, say
 from ..errors import FederatedError
 from . import checkpoints, keys, service
 from .budget import accounts, describe, repair
@@ -79,6 +79,7 @@ def run(data: SiteData) -> None:
                 say(*describe.exhaustion(account))
         except (FederatedError, OSError) as error:
             say(one_line(f"Warning: {site.name} declines sessions with dp_mode record: {error}"))
+        WARNING_FILTER.stop()
         tasks = CheckedTasks(data)
         say(f"{site.name} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.")
         tasks.worker.serve(tasks)
@@ -117,7 +118,7 @@ def stopping_cleanly(site: Site) -> Iterator[None]:
         with resending_lost(signal.SIGTERM, Terminated):
             yield
     except KeyboardInterrupt:
-        print(f"\n{site.name} is stopped. Start it again with fed join --resume {site.name}")
+        print_wrapped(f"\n{site.name} is stopped. Start it again with fed join --resume {site.name}")
         raise
     except Terminated:
         service.reset_back_off(site)

@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from .._text import one_line
+from .._text import one_line, print_wrapped
 from ..errors import FederatedError
 from .dataset import CONNECTION
 from .folder import write_file
@@ -78,7 +78,7 @@ def back_off(site: Site) -> None:
             failures = int(file.read_text())
     if failures:
         pause = min(FIRST_PAUSE * 2 ** min(failures - 1, 20), LONGEST_PAUSE)
-        print(f"{site.name} failed to start. Trying again in {pause // 60} min.", flush=True)
+        print_wrapped(f"{site.name} failed to start. Trying again in {pause // 60} min.", flush=True)
         time.sleep(pause)
     # Counted in advance: a process that runs out of memory cannot do it afterwards.
     write_file(file, str(failures + 1))
@@ -143,11 +143,11 @@ def install(site: Site) -> None:
     reset_back_off(site)
     if not start(site, unit, f"join --resume {site.name}", "on-failure", "30s"):
         raise FederatedError(f"{site.name} has joined, but systemd could not start it; start it manually with {resume}")
-    print(
+    print_wrapped(
         f'{site.name} is taking part in "{one_line(workload)}" in the background.'
         f" To see its progress, run fed status. To stop it, run systemctl --user disable --now {unit.name}"
     )
     if not outlives_logout():
-        print(
+        print_wrapped(
             f"It will stop when you log out, unless an administrator runs: loginctl enable-linger {getpass.getuser()}"
         )

@@ -10,6 +10,7 @@ from .._comparison.report import MIN_GENERAL_ANSWERS, audit, forgetting_note, me
 from .._comparison.scores import Scores
 from .._data.conversations.messages import learned
 from .._models.model import Arrays
+from .._notes import NoteCode, coded
 from ..recipes import Examples
 from ..recipes.chat.memorisation.forgetting import QUESTIONS, general_answers, greedy_answers
 from ..recipes.chat.memorisation.recital import RecitalTest, memorised
@@ -47,7 +48,8 @@ def answer_lines(sample: Mapping[str, str]) -> Iterator[str]:
     yield f"  From the test rows of {sample['site']}:"
     for key, label in LABELS.items():
         text = " ".join(str(sample[key]).split())
-        yield f"    {label + ':':<13}{text if len(text) <= 200 else text[:199] + '…'}"
+        line = f"    {label + ':':<13}{text if len(text) <= 200 else text[:199] + '…'}"
+        yield coded(NoteCode.MODEL_ANSWER, line) if key in ("before", "after") else line
 
 
 def memorisation_of(

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable
 
 from .._data.sheet import WARNING
+from .._notes import Note, NoteCode
 from .._text import say
 
 
@@ -18,10 +19,10 @@ class Notes:
         """Print the notes. After the first sentence comes advice, which is left out if it has been given."""
         for note in notes:
             # The draft and each site also suspect identifiers, each in its own words.
-            subject = re.search(r"--group \S+?(?=,? |$)", note)
-            key = subject[0] if subject else note.removeprefix(first_sentence(note)) or note
+            group = note.column if isinstance(note, Note) and note.code is NoteCode.SUGGESTED_GROUP else None
+            key = f"--group {group}" if group else note.removeprefix(first_sentence(note)) or note
             is_repeated = key in self.said
-            if is_repeated and (subject or key == note):
+            if is_repeated and (group or key == note):
                 continue
             self.said.add(key)
             text = first_sentence(note) if is_repeated else note

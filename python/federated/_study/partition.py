@@ -17,8 +17,9 @@ from pathlib import Path
 from .._data.classes import plain_class
 from .._data.numbers import is_missing
 from .._data.sheet import Percent, Row, Sheet, text_of_cell
-from .._data.tenants import Source
+from .._data.tenants import Source, left_out_note
 from .._data.white_space import untrimmed
+from .._notes import NoteCode, has_code
 from .._text import say
 from ..errors import FederatedError
 from .reading import IDENTITY, group_column
@@ -56,7 +57,8 @@ def by_file(paths: Sequence[Path], sheets: Sequence[Sheet]) -> Sites:
 
 def by_column(sheet: Sheet, column: str) -> Sites:
     division = Source(Path(), (), {}, column).split(replace(sheet, notes=[]), None)
-    say(*(note.replace("no tenant", f'no value in "{division.column}"') for note in division.notes))
+    left_out = left_out_note(f'no value in "{division.column}"', division.unused)
+    say(*(left_out if has_code(note, NoteCode.NO_TENANT) else note for note in division.notes))
     sheets = {name: part for name, part in division.sheets.items() if isinstance(part, Sheet)}
     names = sorted(sheets, key=lambda name: name.zfill(20) if name.isdigit() else name)
     labels = (f"{division.column}-{name}" if name.isdigit() else name for name in names)

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from .._comparison.gain import direction
+from .._notes import WARNING, table_rows
 from .._tables import Table
 from .._text import say
 from .figures import FEDERATED, HEADINGS, POOLED, comparison_table, figure_text
@@ -73,12 +74,12 @@ def elsewhere_lines(comparison: Mapping[str, Any]) -> Iterator[str]:
 
 
 def indented(table: Table) -> list[str]:
-    return [f"  {line}" for line in str(table).splitlines()]
+    return table_rows(table, "  ")
 
 
 def paragraphs(lines: Iterable[str]) -> str:
     kinds = {True: ' class="warning"', False: ""}
-    return "".join(f"<p{kinds[line.startswith('Warning')]}>{escape(line)}</p>" for line in lines)
+    return "".join(f"<p{kinds[line.startswith(WARNING)]}>{escape(line)}</p>" for line in lines)
 
 
 def section(title: str, *parts: str) -> str:

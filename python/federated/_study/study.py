@@ -20,6 +20,7 @@ from .._data.conversations.rules import DEFAULT_RULES
 from .._data.dates import first_part
 from .._data.numbers import decimal_sign
 from .._data.sheet import GROUP, WARNING
+from .._notes import NoteCode, has_code, split_notes
 from .._results.forms import BASE_FILE
 from .._results.training_file import COLUMNS
 from .._site import dataset
@@ -42,8 +43,6 @@ from .reading import IDENTITY
 ROW_GROUP = "group of the test row"
 # The answers that name the columns of a chat model's prompts and answers.
 PROMPT_KEYS = ("prompt", "completion", "input", "system", "history", "tools", "messages")
-# The beginnings of the notes on what a chat model does not see.
-REPLACED, STRIPPED = ("Masked before", "Redacted before"), "Stripped from"
 
 
 @dataclass
@@ -85,11 +84,11 @@ class Study:
             self.sites[name] = reading = self.read(sheet, f"site {name}")
         except FederatedError as error:
             raise FederatedError(f'at the site "{name}": {error}') from None
-        notes = [*reading.sheet.notes, *reading.examples.note.splitlines(), *repeated_people(self.recipe, reading)]
+        notes = [*reading.sheet.notes, *split_notes(reading.examples.note), *repeated_people(self.recipe, reading)]
         say(f"  {name}: {counts_text(reading.examples)}")
         self.notes.say((note for note in notes if note.startswith(WARNING)), site=name)
         for note in notes:
-            if note.startswith(REPLACED):
+            if has_code(note, NoteCode.IDENTIFIERS_REPLACED):
                 say(f"    {first_sentence(note)}")
 
     def first_example(self) -> Iterator[str]:
@@ -97,7 +96,7 @@ class Study:
         name, reading = next(iter(self.sites.items()))
         unused = [column for column in reading.sheet.columns if column not in reading.columns]
         yield f"  Columns used at {name}: {', '.join(reading.columns)}. Not used: {short_list(unused) or 'none'}."
-        yield from (f"  {note}" for note in reading.sheet.notes if note.startswith(STRIPPED))
+        yield from (f"  {note}" for note in reading.sheet.notes if has_code(note, NoteCode.MESSAGES_STRIPPED))
         if self.recipe._site_context.masks and not self.recipe._site_context.redacts:
             yield "  To learn identifiers and long numbers as they are, add --option mask=false."
         yield "  The model will see:"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 
+from ..._notes import NoteCode, coded
 from .. import Sheet
 from ..sheet import yes_or_no
 from .earlier import narrowed, stripped_by
@@ -65,7 +66,8 @@ class Cleaner:
         if self.event_count:
             yield f"Rows without a speaker or a text, such as events and photos, are left out: {self.event_count:,}."
         if counts := ", ".join(f"{name} from {count:,}" for name, count in sorted(self.parts.items())):
-            yield f"Stripped from messages: {counts}. To keep all that, add --answer strip=no."
+            text = f"Stripped from messages: {counts}. To keep all that, add --answer strip=no."
+            yield coded(NoteCode.MESSAGES_STRIPPED, text)
 
 
 def without_notes(messages: list[Message], are_notes: Sequence[bool]) -> list[Message]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ..._notes import NoteCode, coded
 from ...errors import FederatedError
 from ..sheet import Question, Sheet
 from ..summary import lines_of
@@ -30,7 +31,8 @@ def continues_above(sheet: Sheet) -> bool:
 def report(sheet: Sheet, column: str, lines: Sequence[int]) -> None:
     """Tell a site that has not chosen, also if only a later session may bring record-level privacy."""
     if lines and KEY not in sheet.answers:
-        sheet.warn(f'"{column}" is empty in {lines_of(lines)}. Record-level privacy leaves such a row out; {REMEDY}.')
+        problem = f'"{column}" is empty in {lines_of(lines)}. Record-level privacy leaves such a row out; {REMEDY}.'
+        sheet.warn(coded(NoteCode.PRIVACY_UNIT, problem))
 
 
 def required_answer(column: str, lines: Sequence[int]) -> Question:

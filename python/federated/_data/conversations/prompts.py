@@ -8,6 +8,7 @@ from itertools import takewhile
 from typing import Any, NamedTuple
 
 from ..._declaration import ADVICE
+from ..._notes import NoteCode, coded, has_code
 from .. import Question, Row, Sheet
 from ..questions import TITLES, question_column
 from ..sheet import plain_name
@@ -63,8 +64,9 @@ def announce_guess(sheet: Sheet, column: str, has_answers: bool) -> None:
     if rivals and not has_answers and OUTPUT_NAME.search(plain_name(column)):
         text = f'"{column}" may have the answers. {ADVICE} Which column has the questions?'
         raise Question("prompt", text, [*rivals, column])
-    if not any(f'read from the column "{column}"' in note for note in sheet.notes):
-        sheet.notes.append(f'The questions are read from the column "{column}". --answer prompt=COLUMN changes that.')
+    if not any(has_code(note, NoteCode.TEXT_COLUMN, column) for note in sheet.notes):
+        text = f'The questions are read from the column "{column}". --answer prompt=COLUMN changes that.'
+        sheet.notes.append(coded(NoteCode.TEXT_COLUMN, text, column))
 
 
 def prompts_of(sheet: Sheet, tidies: bool) -> tuple[dict[int, Prompt], dict[int, str]]:

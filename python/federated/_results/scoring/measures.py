@@ -12,6 +12,7 @@ import numpy as np
 from ..._comparison.intervals import MIN_AUC_CASES, auc_figure, figure, mean_figure, wilson
 from ..._comparison.scores import Array
 from ..._comparison.statistics import Z_95, effective_groups, paired, student_quantile
+from ..._notes import NoteCode, coded
 from ...recipes.sums import auc_influence
 
 Figure = dict[str, Any]
@@ -147,4 +148,4 @@ def figure_table(columns: Mapping[str, Mapping[str, Figure]]) -> list[str]:
 
 def aligned(rows: Sequence[Sequence[str]]) -> list[str]:
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return ["  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    return [coded(NoteCode.TABLE_ROW, "  " + "  ".join(map(str.ljust, row, widths)).rstrip()) for row in rows]

@@ -5,10 +5,11 @@ A plain string appears in both forms, so a new line is never hidden by accident.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Mapping, Sequence
 
 from ..._data.sheet import WARNING
-from ..._text import one_line
+from ..._text import WARNING_FILTER, fitted, one_line
 
 
 class Line(str):
@@ -16,6 +17,8 @@ class Line(str):
 
     short: str
     is_summary: bool
+    # A terminal shows this text directly above the question instead. It is empty if another line includes it.
+    closing: str | None = None
 
 
 def detail(text: str, short: str = "") -> Line:
@@ -32,6 +35,13 @@ def summary(text: str, short: str = "") -> Line:
     return line
 
 
+def closing(text: str, on_terminal: str | None = None) -> Line:
+    """Mark a line of the summary that says what leaves the site. A pipe keeps the wording of earlier releases."""
+    line = summary(text)
+    line.closing = text if on_terminal is None else on_terminal
+    return line
+
+
 def screen_line(text: str) -> str:
     """Sanitise a line. With runs of spaces, a creator's text could wrap into a line that looks like ours."""
     return " ".join(one_line(text).split())
@@ -42,8 +52,8 @@ def as_note(line: str) -> str:
     return line if line.startswith("    ") else f"  {line}"
 
 
-def short_form(lines: Sequence[str]) -> list[str]:
-    """Return the summary, the notes and the warnings. These come last, so that they stand above the question."""
+def sorted_lines(lines: Sequence[str]) -> tuple[list[str], list[str], list[str]]:
+    """Return the summary, the notes and the warnings of the short form."""
     opening, notes, warnings = [], [], []
     for line in lines:
         if line.startswith(WARNING):
@@ -54,7 +64,24 @@ def short_form(lines: Sequence[str]) -> list[str]:
             opening.append(line.short)
         elif line.short:
             notes.append(line.short)
-    return [*opening, "", *map(as_note, notes), *warnings]
+    return opening, list(map(as_note, notes)), warnings
+
+
+def short_form(lines: Sequence[str]) -> list[str]:
+    """Return the short form as a pipe gets it."""
+    opening, notes, warnings = sorted_lines(lines)
+    return [*opening, "", *notes, *warnings]
+
+
+def terminal_form(lines: Sequence[str], size: os.terminal_size) -> list[str]:
+    """Return the summary and the warnings, and then what leaves the site, so that it is visible at the question."""
+    last = [line.closing for line in lines if isinstance(line, Line) and line.closing]
+    opening, _, warnings = sorted_lines([line for line in lines if getattr(line, "closing", None) is None])
+    warnings = [line for line in dict.fromkeys(warnings) if not WARNING_FILTER.has_shown(line)]
+    # The question takes the last row.
+    if warnings and len(list(fitted([*warnings, "", *last], size.columns))) >= size.lines:
+        last.append(f"Scroll up to read {'the warning' if len(warnings) == 1 else f'all {len(warnings)} warnings'}.")
+    return ["", *opening, *warnings, "", *last]
 
 
 def full_form(sections: Mapping[str, Sequence[str]]) -> Iterator[str]:

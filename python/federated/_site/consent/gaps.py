@@ -11,6 +11,7 @@ import numpy as np
 from ..._data.conversations.units import PERSON_SPLIT
 from ..._data.numbers import is_missing
 from ..._data.sheet import GROUP
+from ..._notes import NoteCode, coded
 from ..._text import shell_words
 from ...errors import FederatedError
 from ..budget import ledger
@@ -50,11 +51,14 @@ def repeated_people(recipe: Recipe, reading: Reading, protects_rows: bool = Fals
     units = "conversations" if sources.conversation_key else "rows"
     for name, count in most_rows.items():
         found = f'Warning: "{name}" repeats, up to {count:,} times. If it identifies people,'
-        yield (
-            f"{found} epsilon does not protect them, only single {units}. Ask the owner for a workload with --group."
-            if has_epsilon
-            else f"{found} add --group {shell_words(name)}, or the model is evaluated on people it was trained on."
-        )
+        if has_epsilon:
+            yield (
+                f"{found} epsilon does not protect them, only single {units}."
+                " Ask the owner for a workload with --group."
+            )
+        else:
+            advice = f"add --group {shell_words(name)}, or the model is evaluated on people it was trained on."
+            yield coded(NoteCode.SUGGESTED_GROUP, f"{found} {advice}", name)
 
 
 def has_same_data(site: Site, reading: Reading) -> bool:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Iterable, Iterator, Mapping
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
@@ -15,6 +16,7 @@ from ..._bases.loading import stored_weights
 from ..._comparison.training import MAX_TUNING_ROUNDS
 from ..._data.conversations.units import NO_UNIT_NOTE
 from ..._data.sheet import WARNING
+from ..._terminal import terminal_size
 from ..._text import duration, one_line, say, size_text
 from ..._training import RECIPE_CONTENTS, TrainingSpec
 from ...errors import FederatedError
@@ -25,7 +27,7 @@ from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
 from . import gaps, policy, public, wording
-from .forms import detail, full_form, screen_line, short_form, summary
+from .forms import closing, detail, full_form, screen_line, short_form, sorted_lines, summary, terminal_form
 from .sent import Sent
 from .units import unit_word
 
@@ -60,11 +62,18 @@ def offer(invitation: Mapping[str, Any]) -> str:
     )
 
 
-def show(data: SiteData, is_dry_run: bool, only: Member | None = None, skips_long_comparison: bool = False) -> float:
+def show(
+    data: SiteData,
+    is_dry_run: bool,
+    only: Member | None = None,
+    skips_long_comparison: bool = False,
+    confirm_values: Callable[[], bool] = lambda: True,
+) -> float:
     """Print the consent screen of the site or of one member, and return the seconds that a round takes.
 
     It has what an owner must know in order to decide, including every warning. A dry run adds methods and advice.
     With `skips_long_comparison`, a comparison that could take over an hour is turned off in the unsaved settings.
+    A terminal shows the data first, and the terms only if `confirm_values` then returns true.
     """
     settings, recipe, reading = data.site.settings, data.recipe, data.largest.reading
     # One member's consent does not change the site's.
@@ -78,7 +87,7 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None, skips_lon
     if skips_long_comparison and is_long_comparison(found.seconds):
         data.site.settings = replace(data.site.settings, compare=False)
     sent = Sent(data, found, gate)
-    overview = [*map(summary, sent.overview()), *sent.label_counts(), *map(summary, audience(sent))]
+    overview = [*sent.overview(), *sent.label_counts(), *audience(sent)]
     sections = {"Your data:": about_file, **terms(data, found, sent, only)}
     if is_dry_run:
         say(*overview, *full_form({"Tenants:": tenants, **sections}), *public.listing(settings))
@@ -88,8 +97,17 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None, skips_lon
     else:
         lines = [*overview, *header, *tenants, file, *chain(*sections.values()), *scope(settings)]
         choice = " To send less, pass --share with a list, or none." if gate.shared else ""
-        say(*short_form([*lines, f"To read the full terms, add --dry-run.{choice}"]))
+        show_short(lines, f"To read the full terms, add --dry-run.{choice}", confirm_values)
     return found.seconds
+
+
+def show_short(lines: list[str], hint: str, confirm_values: Callable[[], bool]) -> None:
+    if not (size := terminal_size(sys.stdout)):
+        return say(*short_form([*lines, hint]))
+    _, notes, _ = sorted_lines(lines)
+    say("", *notes)
+    if confirm_values():
+        say(*terminal_form([*lines, summary(hint)], size))
 
 
 def terms(data: SiteData, found: DryRun, sent: Sent, only: Member | None) -> dict[str, list[str]]:
@@ -128,7 +146,8 @@ def audience(sent: Sent) -> Iterator[str]:
         opening = "Your rows are not sent. The coordinator sees only the sum of the sites' updates."
     else:
         opening = "Your rows are not sent. The coordinator can see your updates."
-    yield from f"{opening} {AUDIENCE}".split("\n")
+    first, second = f"{opening} {AUDIENCE}".split("\n")
+    yield from (closing(first, f"{first} {second}"), closing(second, ""))
 
 
 def training_data(data: SiteData, gate: Gate) -> Iterator[str]:

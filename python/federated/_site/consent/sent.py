@@ -13,13 +13,16 @@ from ...recipes.kinds import ExactFit
 from ..data import SiteData
 from ..gate import Disclosure, Gate, has_only_loss_sums, offers_pairs
 from ..settings import Settings
-from .forms import detail
+from .forms import closing, detail
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
     from .dry_run import DryRun
 
 ANSWER_SCORES = ("token_accuracy", "exact_match")
+LOSS_SUMS = (
+    "The sums add up your held-out examples' losses, relative lengths, and changes in loss since the session began."
+)
 LOSS_SUMS_NOTE = (
     "Each evaluation sends sums of your held-out examples' losses and relative lengths, and paired sums of the changes"
     " in loss since the session began. With few examples they can reveal a single one's loss, but no text."
@@ -130,15 +133,15 @@ class Sent:
     def overview(self) -> Iterator[str]:
         """Name everything that is sent, with one line for each occasion. Both forms of the screen begin with this."""
         for occasion, contents in groupby(self.contents, self.occasion):
-            yield f"Sent {occasion}: {', '.join(map(self.phrase, contents))}."
+            yield closing(f"Sent {occasion}: {', '.join(map(self.phrase, contents))}.")
         keys = list(self.gate.terms(evaluations_used=0))
         if self.gate.settings.reads_conversations:
             # The absence of this key tells as much as its presence.
             keys.append("conversations")
         others = ["a new public key", "the keys that you verify", *dict.fromkeys(TERMS[key] for key in keys)]
-        yield f"Also sent: {', '.join(others)}."
+        yield closing(f"Also sent: {', '.join(others)}.")
         if self.has("counts"):
-            yield f"{self.sums}."
+            yield closing(f"{self.sums}.", LOSS_SUMS if has_only_loss_sums(self.gate.settings) else None)
 
     def label_counts(self) -> Iterator[str]:
         if self.revealing:

@@ -10,6 +10,7 @@ from typing import Any
 
 from ..._data.conversations.layout import NONE
 from ..._data.conversations.units import COUNTED, PERSON, UNIT, stored_unit
+from ..._notes import NoteCode, has_code
 from ..journal import Journal
 from ..settings import Baseline, Settings
 
@@ -36,7 +37,7 @@ def promises_conversations(task: Mapping[str, str]) -> bool:
 
 def is_about_unit(warning: str) -> bool:
     """Return whether a reader's warning concerns only the sessions with record-level privacy."""
-    return "record-level privacy" in warning.lower()
+    return has_code(warning, NoteCode.PRIVACY_UNIT)
 
 
 def with_unit(settings: Settings, key: str) -> Settings:

@@ -14,7 +14,7 @@ from ..._bases.files import fetch
 from ..._bases.loading import choose_device, load, load_for_training
 from ..._results.forms import open_folder
 from ..._results.system_message import tokenizer_of, write_system
-from ..._text import one_line, warn
+from ..._text import one_line, print_wrapped, warn
 from ...errors import FederatedError
 from ..folder import Folder, joined_folders
 from ..site import Site, all_sites
@@ -46,7 +46,7 @@ def model_in_use(workload: str) -> Path | None:
         if model := installed(site.folder.models):
             choose_device(site.settings.device, is_default=True)
             if len(sites) > 1:
-                print(f"fed: using the model of {site.name}, version {model['version']}", file=sys.stderr)
+                print_wrapped(f"fed: using the model of {site.name}, version {model['version']}", file=sys.stderr)
             if site.settings.keeps_adapter:
                 site.obtain_base()
             weak = weakness(current_report(model, site.settings) or {}, model.get("previous", {}))

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ..._client.display import confidence
+from ..._notes import table_rows
 from ..._tables import Table
 from ..dataset import is_query
 from ..settings import Settings
@@ -59,7 +60,7 @@ def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
     if len(names) > MATRIX_CLASSES:
         yield from commonest_errors(names, report["confusion"])
         return
-    yield from (f"    {line}" for line in confusion_matrix(names, report["confusion"]))
+    yield from table_rows("\n".join(confusion_matrix(names, report["confusion"])), "    ")
     if report["positive"] is not None and metrics.get("recall", 1) < 0.5:
         yield (
             f'The model misses most cases of "{report["positive"]}".'
@@ -74,7 +75,7 @@ def label_table(labels: Mapping[str, Mapping[str, float]]) -> Iterator[str]:
         | {LABELS[key]: f"{one[key]:.2f}" if key in one else "-" for key in ("auc", "recall", "precision")}
         for name, one in labels.items()
     )
-    yield from (f"    {line}" for line in str(rows).splitlines())
+    yield from table_rows(rows, "    ")
     if any(min(one["yes"], one["no"]) < 10 for one in labels.values()):
         yield "The figures of a label are unreliable if it has fewer than ten rows of either kind."
 

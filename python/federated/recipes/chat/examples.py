@@ -15,6 +15,7 @@ from ..._data.conversations.messages import learned, problem, with_system
 from ..._data.conversations.misreading import warn_of_misreading
 from ..._data.file_sheet import FileSheet
 from ..._data.text_files import CONTENT
+from ..._notes import join_notes
 from ...errors import FederatedError
 from ..examples import RowSources
 from ..privacy import as_part_of
@@ -71,7 +72,7 @@ class ExampleMaker:
         talks = [one for own in parts.values() for one in own]
         notes = [f"The documents are learned as {len(talks):,} passages."]
         notes += self.redactor.identifier_notes(talks, self.recipe.is_built_in)
-        whole.note = "\n".join([*notes, *self.redactor.count_phrases(self.recipe, sheet, whole, lines)])
+        whole.note = join_notes([*notes, *self.redactor.count_phrases(self.recipe, sheet, whole, lines)])
         return whole
 
     def from_conversations(self, sheet: Sheet) -> Examples:
@@ -103,7 +104,7 @@ class ExampleMaker:
         examples.sources = sources
         notes = self.notes(sheet, list(found.values()), remarks)
         notes += system_notes(read.values()) if self.context.system else ()
-        examples.note = "\n".join([*notes, *self.protect(sheet, examples, lines, found)])
+        examples.note = join_notes([*notes, *self.protect(sheet, examples, lines, found)])
         # A program that uses the recipe without a site keeps its held-out rows.
         is_site = self.context.layout is not None or self.context.rules.splits_by_origin
         if units or (is_site and not recipe.protects_persons):

@@ -26,7 +26,7 @@ from ..._data.images import Unusable
 from ..._data.intensity import RANGE_OPTIONS, Scale, parse_range
 from ..._data.sheet import GROUP, WARNING, FileLine
 from ..._data.summary import NAMED_FILES
-from ..._text import one_line
+from ..._text import one_line, print_wrapped
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.centring import CentredHead
@@ -227,5 +227,5 @@ def opened(picture: Picture) -> Image.Image:
         return picture.open()
     except Unusable as problem:
         # The error of a task is sent to the coordinator, so it must not name the file.
-        print(one_line(f"fed: {picture.name}: {problem}"), file=sys.stderr, flush=True)
+        print_wrapped(one_line(f"fed: {picture.name}: {problem}"), file=sys.stderr, flush=True)
         raise FederatedError("an image was changed or removed after the data were read") from None

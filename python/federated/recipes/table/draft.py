@@ -17,6 +17,7 @@ from ..._data.numbers import decimal_sign, is_missing, is_number
 from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause, lines_of
 from ..._data.totals import reject_totals
+from ..._notes import NoteCode, coded
 from ..._text import shell_words, short_list
 from ...errors import FederatedError
 from ..metrics import AFFIRMATIVE
@@ -232,7 +233,8 @@ def advice(
                 f" add --ignore {shell_words(column.name)}"
             )
     if person is not None:
-        yield (
+        note = (
             f'"{person.name}" has {len(person.cells):,} values in {len(person.texts):,} rows. If these are people, add'
             f" --group {shell_words(person.name)}, or the model is evaluated on people it was trained on."
         ) + " Without it, epsilon protects only single rows, not a person with several." * context.is_private
+        yield coded(NoteCode.SUGGESTED_GROUP, note, person.name)

@@ -22,6 +22,7 @@ from ..._data.durations import are_durations, in_unit, unit_of
 from ..._data.mapping import ValueMap
 from ..._data.numbers import currency_of, is_missing, is_number, limit_of, number
 from ..._data.sheet import text_of_cell
+from ..._notes import NoteCode, coded, has_code
 from ..._text import shell_words
 from .column_names import hints_of
 from .leakage import Value
@@ -245,10 +246,11 @@ class SampleColumn:
                     values[text] = value
         if unreadable := [text for text in self.cells if text not in values]:
             rows = sum(self.counts[text] for text in unreadable)
-            self.notes.append(
+            note = (
                 f'Rows in which "{self.name}" is not {what} will be left out: {rows:,} in the sample, such as'
                 f' "{unreadable[0]:.40}". To keep them, declare such values with --missing.'
             )
+            self.notes.append(coded(NoteCode.UNREADABLE_CELLS, note))
         self.values = values
         return values
 
@@ -325,7 +327,7 @@ class SampleColumn:
     def integer_classes(self, by_text: Mapping[str, float], context: Context) -> About:
         names = {text: text_of_cell(value) for text, value in by_text.items()}
         # Unreadable cells are unknown classes now, and their rows are used.
-        self.notes = [note for note in self.notes if not note.startswith("Rows in which")]
+        self.notes = [note for note in self.notes if not has_code(note, NoteCode.UNREADABLE_CELLS)]
         about = self.classes(names, context)
         # Sites compare classes as text, so they need a map for spellings such as '1' or +1.
         lookup = Lookup(about.get("values", ()))

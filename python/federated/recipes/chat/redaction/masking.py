@@ -19,6 +19,7 @@ from ...._data.identifiers import CODES, KINDS, Detector, Known, Span, birth_dat
 from ...._data.lists import parsed
 from ...._data.markup import without_markup
 from ...._data.sheet import WARNING
+from ...._notes import NoteCode, coded
 from ..mask import REASONING_FIELDS, Tokens
 from .public import NO_PUBLIC_ANSWERS, PublicAnswers
 from .values import DIGIT, is_value
@@ -212,9 +213,10 @@ def masking_notes(
         return
     verb = "Redacted" if redacts else "Masked"
     if kinds:
-        yield f"{verb} before training ({counts}). To keep one, such as your hotline, add --keep TEXT."
+        text = f"{verb} before training ({counts}). To keep one, such as your hotline, add --keep TEXT."
     else:
-        yield f"{verb} before training: identifiers such as e-mail addresses (nothing found in your file)."
+        text = f"{verb} before training: identifiers such as e-mail addresses (nothing found in your file)."
+    yield coded(NoteCode.IDENTIFIERS_REPLACED, text)
     if detector.keep:
         yield f"{WARNING}these strings are kept, and reach all sites through the model: {', '.join(detector.keep)}."
     if not redacts:

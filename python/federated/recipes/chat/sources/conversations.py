@@ -21,6 +21,7 @@ from ...._data.conversations.origins import MIN_IDS, opening_of, origin_of, raw_
 from ...._data.conversations.thread_ids import filled_down
 from ...._data.conversations.units import EACH_ROW, GROUP_JOINS, NO_UNIT_NOTE, OPENING, UNIT, fit_key
 from ...._data.sheet import FILTER, GROUP
+from ...._notes import NoteCode, coded
 from ...._text import shell_words
 from ...context import SiteContext
 from ...examples import RowSources
@@ -126,7 +127,8 @@ class ConversationFinder:
         unit = self.stored.get(UNIT)
         if unit in (None, NONE, OPENING) or self.column(unit):
             return unit
-        self.sheet.warn(f'the file no longer has "{unit}", so record-level privacy protects only single rows.')
+        problem = f'the file no longer has "{unit}", so record-level privacy protects only single rows.'
+        self.sheet.warn(coded(NoteCode.PRIVACY_UNIT, problem))
         return None
 
     @cached_property
@@ -189,11 +191,12 @@ class ConversationFinder:
         if self.answer == NONE and not was_settled:
             self.sheet.notes.append(problem)
         elif self.answer or may_be_log or not choices:
-            self.sheet.warn(problem + ("" if self.answer else f" {EACH_ROW}"))
+            self.sheet.warn(coded(NoteCode.PRIVACY_UNIT, problem if self.answer else f"{problem} {EACH_ROW}"))
         else:
             opening = f", or {OPENING} for the first question and answer" if OPENING in choices else ""
             text = f"{evidence}. Which column identifies a conversation? Choose {NONE} if each row is one{opening}."
-            self.sheet.doubt(Question("conversation", text, [*choices, NONE]), f"{problem} {EACH_ROW}")
+            warning = coded(NoteCode.PRIVACY_UNIT, f"{problem} {EACH_ROW}")
+            self.sheet.doubt(Question("conversation", text, [*choices, NONE]), warning)
 
     def record(self, unit: str, is_settled: bool) -> None:
         sheet = self.sheet

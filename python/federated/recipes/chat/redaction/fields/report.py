@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from ....._data.identifiers import KINDS
 from ....._data.sheet import WARNING
+from ....._notes import NoteCode, coded
 from ....._text import short_list
 from ..phrases import MIN_SOURCES
 from ..rule import LOW_SHARE
@@ -107,6 +108,7 @@ def rule_notes(is_label: bool, unit: str) -> Iterator[str]:
 
 def identifier_notes(kinds: Counter[str], keep: Collection[str]) -> Iterator[str]:
     counts = ", ".join(f"{name}: {kinds[kind]:,}" for kind, name in KINDS.items() if kinds[kind])
-    yield f"Redacted before training: rare names and identifiers{f' ({counts})' if counts else ''}."
+    text = f"Redacted before training: rare names and identifiers{f' ({counts})' if counts else ''}."
+    yield coded(NoteCode.IDENTIFIERS_REPLACED, text)
     if keep:
         yield f"{WARNING}these strings are kept, and reach all sites through the model: {', '.join(keep)}."

@@ -1,0 +1,69 @@
+"""Notes with a code, so that the program recognises a note without depending on its wording."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import Enum, auto
+
+WARNING = "Warning: "
+
+
+class NoteCode(Enum):
+    # The output does not wrap these two like prose.
+    MODEL_ANSWER = auto()
+    TABLE_ROW = auto()
+
+    IDENTIFIERS_REPLACED = auto()
+    MESSAGES_STRIPPED = auto()
+    NO_TENANT = auto()
+    PRIVACY_UNIT = auto()
+    SUGGESTED_GROUP = auto()
+    TEXT_COLUMN = auto()
+    UNREADABLE_CELLS = auto()
+
+
+class Note(str):
+    """A line of output with a code, and with the column that it is about. A string made from it has neither."""
+
+    code: NoteCode
+    column: str | None
+
+
+class JoinedNotes(str):
+    """Several notes as the text that `Examples.note` holds."""
+
+    notes: list[str]
+
+
+def coded(code: NoteCode, text: str, column: str | None = None) -> Note:
+    note = Note(text)
+    note.code, note.column = code, column
+    return note
+
+
+def has_code(note: str, code: NoteCode, column: str | None = None) -> bool:
+    """Return whether a note has this code and, if a column is given, is about that one."""
+    return isinstance(note, Note) and note.code is code and column in (None, note.column)
+
+
+def with_text(note: str, text: str) -> str:
+    """Return the text with the code of the note, if that has one."""
+    return coded(note.code, text, note.column) if isinstance(note, Note) else text
+
+
+def join_notes(notes: Iterable[str]) -> JoinedNotes:
+    notes = list(notes)
+    joined = JoinedNotes("\n".join(notes))
+    joined.notes = notes
+    return joined
+
+
+def split_notes(text: str) -> list[str]:
+    """Return the lines of a text, with the codes that they had before they were joined."""
+    notes = text.notes if isinstance(text, JoinedNotes) else [text]
+    return [with_text(note, line) for note in notes for line in note.splitlines()]
+
+
+def table_rows(table: object, indent: str = "") -> list[str]:
+    """Return the lines of an aligned table, marked so that a narrow terminal divides it between columns."""
+    return [coded(NoteCode.TABLE_ROW, indent + row) for row in str(table).splitlines()]

@@ -1,0 +1,90 @@
+"""Fits prose and tables to a terminal. client/common/terminal.c wraps by the same rules."""
+
+from __future__ import annotations
+
+import os
+import re
+import unicodedata
+from collections.abc import Iterator, Sequence
+from typing import TextIO
+
+DEFAULT_SIZE = os.terminal_size((80, 24))
+MIN_WIDTH = 20
+HANGING_INDENT = 2
+
+# A command begins with a program, and ends with its clause or before an English word that continues the sentence.
+PROGRAM = r"(?:fed|pip|ollama|systemctl|loginctl|apt-get|chmod|cd)(?= )|[^ ]{2,}(?= -[a-zA-Z])"
+CONNECTIVE = r"(?:and|or|to|in|on|of|for|with|if|is|the|that) "
+ARGUMENT = rf"""(?<![^ ][,.;:)]) (?!{CONNECTIVE}|[ \[(#]|$)(?:'[^']*'|"[^"]*")*[^ ]*"""
+OPTION = rf"--[^ ]*(?:(?! --){ARGUMENT})?"
+COMMAND = rf"(?:{PROGRAM})(?:{ARGUMENT})*|{OPTION}(?:(?<![,.;:)]) {OPTION})*"
+STATEMENT = r"(?:SELECT|ALTER|GRANT) .*?(?:[.;](?= )|$)"
+QUOTATION = r'"(?:/[^"]*|[^"]{0,60})"[^ ]*'
+# A line never breaks within a match.
+UNBREAKABLE = re.compile(rf"( *)(\(?(?:{STATEMENT}|{QUOTATION}|{COMMAND})|[^ ]+)")
+
+
+def terminal_size(stream: TextIO) -> os.terminal_size | None:
+    """Return the columns and lines of a terminal, or None if the stream is a pipe or a file."""
+    # A program may have replaced the stream with an object that can only write.
+    if not hasattr(stream, "isatty") or not stream.isatty():
+        return None
+    try:
+        size = os.get_terminal_size(stream.fileno())
+    except (AttributeError, OSError):
+        # The console of an IDE has no file descriptor.
+        return DEFAULT_SIZE
+    return size if size.columns >= MIN_WIDTH else DEFAULT_SIZE
+
+
+def text_width(text: str) -> int:
+    """Count the columns that a text takes."""
+    visible = (character for character in text if not unicodedata.combining(character))
+    return sum(2 if unicodedata.east_asian_width(character) in "WF" else 1 for character in visible)
+
+
+def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
+    """Break a line between words. A command, path or URL stays whole, even if it is wider than the terminal.
+
+    By default the following lines are indented further than the first, so quoted text cannot pass for a new message.
+    """
+    if text_width(line) <= width:
+        return [line]
+    if indent is None:
+        indent = len(line) - len(line.lstrip(" ")) + HANGING_INDENT
+    lines = [""]
+    for spaces, words in UNBREAKABLE.findall(line):
+        if lines[-1] and text_width(lines[-1] + spaces + words) > width:
+            lines.append(" " * indent + words)
+        else:
+            lines[-1] += spaces + words
+    if line.endswith(" "):
+        # The answer to a prompt follows this space.
+        lines[-1] += " "
+    return lines
+
+
+def table_columns(rows: Sequence[str]) -> list[list[str]]:
+    """Cut aligned rows at the gaps that all of them share. A cell keeps the gap on its left."""
+    padded = [row.ljust(max(map(len, rows))) for row in rows]
+    outline = "".join(" " if set(characters) == {" "} else "x" for characters in zip(*padded, strict=True))
+    return [[row[cell.start() : cell.end()] for row in padded] for cell in re.finditer(" *x+(?: x+)*", outline)]
+
+
+def fit_table(rows: Sequence[str], width: int) -> Iterator[str]:
+    """Continue a table below itself with the columns that do not fit. Each part repeats the first column."""
+    first, *others = table_columns(rows) or [list(rows)]
+    parts = [first]
+    for column in others:
+        if parts[-1] is not first and max(map(text_width, side_by_side(parts[-1], column))) > width:
+            parts.append(first)
+        parts[-1] = side_by_side(parts[-1], column)
+    for number, part in enumerate(parts):
+        if number:
+            yield ""
+        for row in part:
+            yield from wrap(row.rstrip(), width)
+
+
+def side_by_side(left: Sequence[str], right: Sequence[str]) -> list[str]:
+    return [start + end for start, end in zip(left, right, strict=True)]
