@@ -15,6 +15,7 @@ plugins:
       finance.md: examples/finance.md
       groups.md: reference/groups.md
       guarantees.md: reference/guarantees.md
+      http.md: sql.md
       image-classification.md: examples/image-classification.md
       operations.md: reference/operations.md
       public-examples.md: reference/public-examples.md

@@ -1,7 +1,11 @@
-"""Pastes docs/sql.md into psql, and checks its printed results and its model. PG* must name an empty server."""
+"""Pastes docs/sql.md into psql, and checks its results, its model and its requests. PG* must name an empty server."""
 
+import json
+import os
 import re
+import shutil
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 
@@ -9,7 +13,8 @@ import numpy as np
 from sklearn.linear_model import LogisticRegression
 from sklearn.metrics import log_loss
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "sql.md").read_text()
+TOP = Path(__file__).resolve().parents[2]
+PAGE = (TOP / "docs" / "sql.md").read_text()
 BLOCKS = re.findall(r"^```(\w*)\n(.*?)^```", PAGE, re.S | re.M)
 PATIENTS = "(TABLE north.patients UNION ALL TABLE south.patients UNION ALL TABLE west.patients) p"
 
@@ -21,6 +26,13 @@ def psql(script, *options):
 
 def numbers(query):
     return np.loadtxt(psql(query, "--csv", "-t").splitlines(), delimiter=",")
+
+
+def with_http(folder: Path, commands: str) -> None:
+    """Run functions of scripts/lib/http.sh, which get the API server's folder as $1."""
+    script = f'for file in common cluster http; do . "$0/scripts/lib/$file.sh"; done; {commands}'
+    environment = {"POSTGREST": str(folder / "standin/postgrest-standin"), **os.environ}
+    subprocess.run(["bash", "-ec", script, TOP, folder / "http"], env=environment, check=True)
 
 
 class SqlPage(unittest.TestCase):
@@ -51,7 +63,24 @@ class SqlPage(unittest.TestCase):
     def test_the_loss_is_that_of_the_held_out_rows(self):
         rows = numbers(f"SELECT relapse, 1, age, dose FROM {PATIENTS} WHERE held_out")
         risks = 1 / (1 + np.exp(-rows[:, 1:] @ self.weights))
-        self.assertAlmostEqual(numbers("SELECT loss FROM federated.progress"), log_loss(rows[:, 0], risks), delta=1e-4)
+        loss = numbers("SELECT loss FROM federated.progress WHERE session = 'First try'")
+        self.assertAlmostEqual(loss, log_loss(rows[:, 0], risks), delta=1e-4)
+
+    def test_the_token_starts_and_lists_a_session_over_http(self) -> None:
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        shutil.copytree(TOP / "test/http", folder / "standin")
+        subprocess.run(["chmod", "-R", "a+rX", folder], check=True)
+        self.addCleanup(with_http, folder, 'http_stop "$1"')
+        with_http(folder, 'http_prepare "$1" "$PGHOST" tryout; http_start "$1"')
+        (token,) = re.findall(r"eyJ\S+", self.output)
+        (folder / "creator.header").write_text(f"Authorization: Bearer {token}\n")
+        (requests,) = [text for language, text in BLOCKS if language == "sh"]
+        requests = requests.replace("https://fed.example.org", (folder / "http/url").read_text().strip())
+        environment = {**os.environ, "CURL_CA_BUNDLE": str(folder / "http/tls/ca.pem"), "no_proxy": "*"}
+        responses = subprocess.check_output(["bash", "-ec", requests], cwd=folder, env=environment, text=True)
+        session, end = json.JSONDecoder().raw_decode(responses)
+        self.assertEqual((session["owner"], session["workload"], session["total_rounds"]), ("alice", "relapse", 10))
+        self.assertEqual(json.loads(responses[end:]), [{"name": "Second try", "status": "recruiting"}])
 
 
 if __name__ == "__main__":

@@ -2,8 +2,8 @@
 import { SITE, type Route } from './route';
 
 const GUIDES: Record<Route['page'], string> = {
-  sessions: 'http.html#the-dashboard',
-  compare: 'http.html#the-dashboard',
+  sessions: 'sql.html#the-dashboard',
+  compare: 'sql.html#the-dashboard',
   session: 'sessions.html',
   start: 'sessions.html',
   workloads: 'recipes.html',
