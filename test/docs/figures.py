@@ -1,0 +1,133 @@
+"""Checks that the figures which the README and the manual repeat are those of the benchmarks' tables."""
+
+import re
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parents[2]
+NUMBER = r"(?<![\w.])-?\d+(?:\.\d+)?"
+
+
+@dataclass(frozen=True)
+class Figure:
+    """A number in a table of bench/. A table is named by its comment, or else by the title of its first column."""
+
+    page: str
+    table: str
+    # If several rows are named, the figure is the highest of them.
+    rows: tuple[str, ...]
+    column: str
+    # Among the cell's numbers. The ends of an interval are 1 and 2.
+    position: int
+
+    def __str__(self) -> str:
+        return f"bench/{self.page}, table {self.table!r}, row {' or '.join(self.rows)!r}, column {self.column!r}"
+
+    def published(self) -> float:
+        cells = {
+            row[0]: dict(zip(header, row, strict=True)).get(self.column, "")
+            for name, header, rows in tables((TOP / "bench" / self.page).read_text())
+            if name == self.table
+            for row in rows
+        }
+        return max(float(re.findall(NUMBER, cells[row])[self.position]) for row in self.rows)
+
+
+def tables(page: str) -> Iterator[tuple[str, list[str], list[list[str]]]]:
+    """Return the name, the header and the rows of each table."""
+    for name, text in re.findall(r"(?:^<!-- table (\S+) -->\n\n)?((?:^\|.*\n)+)", page, re.M):
+        header, _, *rows = ([cell.strip() for cell in line[1:-1].split("|")] for line in text.splitlines())
+        yield name or header[0], header, rows
+
+
+def extraction(*rows: str, position: int = 0, table: str = "tasks-extraction") -> Figure:
+    return Figure("tasks.md", table, tuple(f"135M, {row}" for row in rows), "exact match", position)
+
+
+def intents(*rows: str, position: int = 0) -> Figure:
+    return Figure("quality.md", "triage", rows, "all sites' test rows", position)
+
+
+def quality(table: str, row: str, column: str, position: int = 0) -> Figure:
+    return Figure("quality.md", table, (row,), column, position)
+
+
+ALONE = ("north alone", "south alone", "west alone")
+
+# Each page has these passages, with a figure in place of each {}.
+QUOTES: dict[str, dict[str, list[Figure]]] = {
+    "README.md": {
+        "| best site alone | {}% | {}% |": [extraction(*ALONE), intents(*ALONE)],
+        "| **federated** | **{}%** | **{}%** |": [extraction("federated"), intents("federated")],
+        "| all data in one place | {}% | {}% |": [extraction("pooled"), intents("pooled")],
+        "#what-redaction-does) | | {}% |": [intents("federated, with redaction")],
+        "(epsilon 8) | | {}% |": [intents("federated, with epsilon 8")],
+        "#from-public-examples) | | {}% |": [quality("public-chat", "real queries, seed 1", "epsilon 8")],
+        "intervals of {} to {} for extraction": [extraction("federated", position=end) for end in (1, 2)],
+        "and {} to {} for intents": [intents("federated", position=end) for end in (1, 2)],
+        "recited {} of 30 planted secrets, and with redaction {}": [
+            quality("triage-secrets", row, "recited greedily") for row in ("federated", "federated, with redaction")
+        ],
+        "took extraction from {}% to {}%": [
+            extraction(row, table="tasks-files") for row in ("without redaction", "with redaction")
+        ],
+        "[{} times as fast as Flower]": [Figure("speed.md", "name", ("`fedavg-live`",), "ratio", 0)],
+    },
+    "docs/examples/documents.md": {
+        "an AUC of {}]": [quality("five random splits", "federated", "mean AUC of the labels")],
+        "the best firm alone {}.": [
+            quality("five random splits", "the same at the best firm alone", "mean AUC of the labels")
+        ],
+    },
+    "docs/examples/image-classification.md": {
+        "an accuracy of {}, and no site alone exceeded {}.": [
+            quality("3 seeds", "federated, also with secure aggregation", "accuracy"),
+            quality("3 seeds", "each site alone", "accuracy", position=1),
+        ],
+    },
+}
+
+
+def difference(quoted: str, figure: Figure) -> str | None:
+    """Say how a figure differs from the published one, which may have more digits."""
+    try:
+        published = figure.published()
+    except (KeyError, IndexError):
+        return f"{quoted} has no source: nothing is published in {figure}"
+    is_same = abs(float(quoted) - published) <= 0.5001 * 10 ** -len(quoted.partition(".")[2])
+    return None if is_same else f"{quoted} should be {published}, as in {figure}"
+
+
+def faults(page: str) -> Iterator[str]:
+    text = (TOP / page).read_text()
+    for passage, figures in QUOTES[page].items():
+        match = re.search(f"({NUMBER})".join(map(re.escape, passage.split("{}"))), text)
+        if not match:
+            yield f"{page}: the passage {passage!r} is missing; correct QUOTES in test/docs/figures.py"
+            continue
+        line = text.count("\n", 0, match.start()) + 1
+        for quoted, figure in zip(match.groups(), figures, strict=True):
+            if why := difference(quoted, figure):
+                yield f"{page}:{line}: {why}"
+
+
+def unchecked_rows(page: str) -> Iterator[str]:
+    """Find the table rows with a percentage that no passage covers."""
+    for row in re.findall(r"^\|.*\d%.*", (TOP / page).read_text(), re.M):
+        if not any(passage.partition("{}")[0] in row for passage in QUOTES[page]):
+            yield f"{page}: add this row to QUOTES in test/docs/figures.py: {row}"
+
+
+def main() -> int:
+    status = 0
+    for number, page in enumerate(QUOTES, 1):
+        found = [*faults(page), *unchecked_rows(page)]
+        print(*found, f"{'not ok' if found else 'ok'} {number} - the figures of {page} are the benchmarks'", sep="\n")
+        status |= bool(found)
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())
