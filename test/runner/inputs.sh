@@ -7,7 +7,7 @@ test_cache=${XDG_CACHE_HOME:-$HOME/.cache}/federated/tests
 # as the runner itself or a new folder, is an input of every part.
 input_groups() {
 	cat <<-'TABLE'
-		notes      CHANGELOG.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md bench/published/*
+		notes      CHANGELOG.md changelogs/* ARCHITECTURE.md CONTRIBUTING.md SECURITY.md bench/published/*
 		notes      bench/*.md sql/README.md client/README.md http/README.md packaging/README.md test/README.md
 		docs       docs/* README.md
 		core       src/core/* test/vectors/*
