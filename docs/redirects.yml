@@ -17,6 +17,8 @@ plugins:
       guarantees.md: reference/guarantees.md
       http.md: sql.md
       image-classification.md: examples/image-classification.md
+      islands.md: reference/islands.md
+      lora.md: examples/lora.md
       operations.md: reference/operations.md
       public-examples.md: reference/public-examples.md
       reference/fsa1-messages.md: dev/fsa1-messages.md
@@ -29,6 +31,8 @@ plugins:
       tables.md: examples/tables.md
       tenants.md: examples/tenants.md
       text.md: examples/text.md
+      trainer.md: reference/trainer-interface.md
       trial.md: several-sites.md
       troubleshooting.md: reference/troubleshooting.md
+      tutorial.md: examples/own-trainer.md
       validation.md: reference/validation.md

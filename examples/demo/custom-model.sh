@@ -6,7 +6,7 @@
 # choose_own MODEL TRAIN: what choose_example sets for an example, and own_model, own_trainer, own_directory.
 choose_own() {
 	[ -n "$1" ] || die "--train needs --model FILE, a safetensors file to start from"
-	[ -n "$2" ] || die "--model needs --train COMMAND, your trainer; docs/trainer.md says what it reads and writes"
+	[ -n "$2" ] || die "--model needs --train COMMAND, your trainer; docs/python.md says what it reads and writes"
 	[ -f "$1" ] || die "--model: there is no file '$1'"
 	[ -r "$1" ] || die "--model: no permission to read '$1'"
 	own_model=$(realpath "$1") own_trainer=$2 own_directory=$PWD

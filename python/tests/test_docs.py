@@ -11,13 +11,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.waiting import until
+from support.guides import bash
 
-import federated
 from federated._simulation.cluster import Cluster
 
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
-PAGES = ("python.md", "tutorial.md", "lora.md")
+PAGES = ("python.md", "examples/own-trainer.md", "examples/lora.md")
 
 
 @pytest.fixture(scope="module")
@@ -35,16 +34,15 @@ def run(folder: Path, script: str, **options: Any) -> subprocess.CompletedProces
     return subprocess.run([sys.executable, script], cwd=folder, capture_output=True, text=True, **options)
 
 
+def run_guide(folder: Path, blocks: slice) -> str:
+    """Run some of the Python guide's shell blocks, and return their output and their errors."""
+    commands = re.findall(r"^```sh\n(.*?)^```$", (DOCS / "python.md").read_text(), re.MULTILINE | re.DOTALL)
+    return bash(f"cd {folder}; PATH={Path(sys.executable).parent}:$PATH\n{{\n{''.join(commands[blocks])}}} 2>&1\nwait")
+
+
 def test_simulation(scripts: Path) -> None:
-    done = run(scripts, "simulate.py")
-    assert done.returncode == 0, done.stderr
-    assert "round  10" in done.stderr and "accuracy" in done.stdout
-
-
-def wait_for_island(cluster: Cluster, name: str) -> None:
-    """Until the Island has accepted the workload."""
-    server = federated.connect(cluster.dsn("alice"))
-    until(lambda: any(row["ready"] for row in server.islands("points") if row["host_id"] == name))
+    accuracies = re.findall(r"^round +\d+ .*accuracy ([0-9.]+)", run_guide(scripts, slice(1)), re.MULTILINE)
+    assert len(accuracies) == 11 and float(accuracies[-1]) > 0.9
 
 
 def test_tutorial(scripts: Path) -> None:
@@ -66,22 +64,11 @@ def test_adapter(scripts: Path) -> None:
     assert (scripts / "adapter" / "adapter_model.safetensors").exists()
 
 
-def test_island_and_session(cluster: Cluster, scripts: Path) -> None:
-    with cluster.connect() as admin:
-        admin.execute("CREATE ROLE north LOGIN IN ROLE federated_island")
-        admin.execute("SELECT federated_register_island('north', role_name => 'north')")
-    where = {**os.environ, "PGHOST": str(cluster.socket), "PGDATABASE": "federated"}
-    publish = "import federated, simulate; federated.connect().publish('points', simulate.net)"
-    subprocess.run([sys.executable, "-c", publish], cwd=scripts, env={**where, "PGUSER": "alice"}, check=True)
-    with subprocess.Popen([sys.executable, "island.py"], cwd=scripts, env={**where, "PGUSER": "north"}) as island:
-        try:
-            wait_for_island(cluster, "north")
-            done = run(scripts, "start.py", env={**where, "PGUSER": "alice"})
-        finally:
-            island.terminate()
-    assert done.returncode == 0, done.stderr
-    assert re.search(r"north\s+True", done.stdout)
-    assert "held_out" in done.stderr
+def test_island_and_session(cluster: Cluster, scripts: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PGHOST", str(cluster.socket))
+    monkeypatch.setenv("PGDATABASE", "federated")
+    output = run_guide(scripts, slice(1, None))
+    assert re.search(r"north\s+True", output) and "held_out" in output
     assert (scripts / "best" / "model.safetensors").exists()
 
 

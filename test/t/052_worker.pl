@@ -18,7 +18,7 @@ $fed->add_island($_) for 1 .. 3;
 sub printed
 {
 	my ($language) = @_;
-	for my $page ('README.md', glob 'docs/*.md')
+	for my $page ('README.md', glob 'docs/*.md docs/examples/*.md')
 	{
 		my ($text) = map { $_ // () } slurp_file($page) =~ /^```$language\n((?:(?!^```).)*"fed": "done".*?)^```$/ms;
 		return $text if defined $text;

@@ -9,7 +9,7 @@ const GUIDES: Record<Route['page'], string> = {
   workloads: 'recipes.html',
   workload: 'models.html',
   version: 'use.html',
-  islands: 'islands.html',
+  islands: 'reference/islands.html',
   credits: 'reference/credits.html',
   unknown: 'README.html',
 };
