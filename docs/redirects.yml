@@ -7,7 +7,7 @@ plugins:
       credits.md: reference/credits.md
       demo.md: examples/README.md#the-demos
       devices.md: examples/devices.md
-      distributed-privacy.md: privacy.md#distributed-noise
+      distributed-privacy.md: reference/privacy-accounting.md#distributed-noise
       docker.md: reference/installation.md#containers
       documents.md: examples/documents.md
       events.md: reference/events.md
@@ -20,13 +20,17 @@ plugins:
       islands.md: reference/islands.md
       lora.md: examples/lora.md
       operations.md: reference/operations.md
+      privacy.md: reference/privacy-accounting.md
       public-examples.md: reference/public-examples.md
+      record-privacy.md: reference/record-privacy.md
       reference/fsa1-messages.md: dev/fsa1-messages.md
       reference/fsa1.md: dev/fsa1.md
       reference/protocol.md: dev/protocol.md
       regions.md: reference/scaling.md#regions
       regression.md: examples/regression.md
       scaling.md: reference/scaling.md
+      secure-aggregation.md: reference/secure-aggregation.md
+      security.md: reference/security.md
       support.md: examples/support.md
       tables.md: examples/tables.md
       tenants.md: examples/tenants.md

@@ -112,7 +112,11 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
         assert commands.run([*map(str, arguments)]) == 0
         return capsys.readouterr().out
 
-    page, name = DOCS / "record-privacy.md", "heart-private"
+    def as_site(start, host_id):
+        """Return the guide's command for the hospital va, with another site's name."""
+        return [host_id if word == "va" else word for word in command_in(page, start)]
+
+    page, name = DOCS / "protect.md", "heart-private"
     (tmp_path / "token").write_text(token(cluster, "root", "admin"))
     (tmp_path / "token").chmod(0o600)
     connection = ["--url", url, "--token-file", tmp_path / "token"]
@@ -124,15 +128,17 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
     # Each hospital has a machine of its own, and so its own ledger.
     folders = {f"dp-{hospital}": tmp_path / hospital for hospital in ROWS}
     options = [*command_in(page, "join")[3:], "--yes"]
+    codes = {host_id: here(*as_site("workload invite", host_id), *connection).strip() for host_id in folders}
     sites = [
-        fed(folder, "join", url, HEART / f"processed.{folder.name}.data", *options, code=admin.invite(name, host_id))
+        fed(folder, "join", url, HEART / f"processed.{folder.name}.data", *options, code=codes[host_id])
         for host_id, folder in folders.items()
     ]
     try:
         while_running(sites, lambda: sum(row["ready"] for row in admin.islands(name)) == 4)
         for host_id, folder in folders.items():
             monkeypatch.setenv("XDG_DATA_HOME", str(folder))
-            here("keys", host_id, "--words", here("keys", host_id).splitlines()[1])
+            keys = as_site("keys", host_id)
+            here(*keys, "--words", here(*keys).splitlines()[1])
         start = [_program.path(), *command_in(page, f"session start --workload {name}"), *connection]
         started = subprocess.run(start, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
         assert "0 of the workload's 3 will be left" in started and "Record-level (epsilon = 3," in started, started
@@ -148,7 +154,7 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
         monkeypatch.setenv("XDG_DATA_HOME", str(folder))
         dry_run = here("join", "--resume", host_id, "--dry-run")
         check_journal([json.loads(line) for line in journal.read_text().splitlines()], screen, dry_run)
-    assert "epsilon 3 over all sessions (delta 1e-05), of which 3.00 is spent" in here("status", host_id)
+    assert "epsilon 3 over all sessions (delta 1e-05), of which 3.00 is spent" in here(*as_site("status", host_id))
     assert "epsilon 5 per row, of which 3.00" in here("join", "--resume", host_id, "--dry-run", "--max-epsilon", "5")
     assert '"ward" is epsilon 3 per row, of which 3.00' in here(
         "join", "--resume", host_id, "--dry-run", "--dataset", "ward"

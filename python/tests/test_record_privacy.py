@@ -32,7 +32,7 @@ from federated.recipes.memory import transformer_of  # noqa: E402
 from federated.recipes.privacy import PrivateTrainer, new_terms  # noqa: E402
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-PAGE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs/record-privacy.md")
+PAGE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs/protect.md")
 COLUMNS = {"age": {"range": [0, 100]}, "dose": {"range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
 
 
