@@ -1,5 +1,5 @@
 // Counts Islands. The coordinator lists only a page of a large fleet, so the length of a list is no count.
-import type { EligibleIsland, ParticipantStatus, Session, StatusCount } from './types';
+import type { EligibleIsland, IslandOverview, ParticipantStatus, Session, StatusCount } from './types';
 
 type Counted = Pick<Session, 'participants' | 'counts'>;
 
@@ -10,6 +10,13 @@ export function tally<T extends string>(entries: (readonly [T, number])[]): Part
 }
 
 export const total = (counts: number[]): number => counts.reduce((sum, count) => sum + count, 0);
+
+// An Island that has stopped for new consent is not unresponsive.
+export function islandCounts(counts: IslandOverview['counts']) {
+  const waiting = total(counts.filter(({ state }) => state === 'silent').map(({ needs_consent }) => needs_consent));
+  const sums = tally(counts.map(({ state, count }) => [state, count]));
+  return { ...sums, silent: (sums.silent ?? 0) - waiting, needs_consent: waiting };
+}
 
 // The response to starting or steering a session has the full list, and no counts.
 export const statusCounts = ({ counts, participants }: Counted): StatusCount =>

@@ -16,6 +16,8 @@ const isEvaluated = (round: Round): boolean => Object.keys(round.evaluation).len
 export const toneOf = ({ tone, routine }: Pick<Judgement, 'tone' | 'routine'>, isSuperseded = false) =>
   tone === 'warn' && (routine || isSuperseded) ? 'plain' : tone;
 
+export const hasFailedTest = (judgement?: Judgement | null): boolean => judgement?.test_verdict === 'worse';
+
 export const headlineMetric = ({ outcome }: Session): string | undefined => outcome?.judgement?.figure?.metric;
 
 // Beside a verdict's figure, a card must describe the same version, which need not be the last one.

@@ -30,7 +30,9 @@ export function inputsOf(training: Training): string[] {
 }
 
 function maxLengthWords({ recipe, base, options }: Training): string {
-  if (typeof options?.max_length === 'number') return `${formatCount(options.max_length)} tokens`;
+  // Release 0.3.0 called this option "longest".
+  const given = options?.longest ?? options?.max_length;
+  if (typeof given === 'number') return `${formatCount(given)} tokens`;
   const tokens = base && DEFAULT_MAX_LENGTH[recipe];
   return tokens ? `${formatCount(tokens)} tokens (default)` : '';
 }

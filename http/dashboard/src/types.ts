@@ -543,7 +543,8 @@ export interface IslandRow {
 export interface IslandOverview {
   total: number; // that match the search
   islands: IslandRow[];
-  counts: { group_name: string | null; state: IslandRow['state'] | 'unseen'; count: number }[];
+  // Each count includes the Islands that need new consent.
+  counts: { group_name: string | null; state: IslandRow['state'] | 'unseen'; count: number; needs_consent: number }[];
 }
 
 // One line of health().

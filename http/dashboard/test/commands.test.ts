@@ -79,6 +79,7 @@ test('a task names its columns, its kind of answer, its limit and its system mes
   });
   const undeclared = { 'Input columns': 'not declared', max_length: '512 tokens (default)' };
   assert.deepEqual(factsOf('chat', { base: {} }), undeclared);
+  assert.equal(factsOf('chat', { base: {}, options: { longest: 64 } }).max_length, '64 tokens');
   assert.deepEqual(factsOf('text', { options: { labels: ['a', 'b'] } }), { Labels: 'a, b' });
   const table = { target: 'died', time: 'days', columns: ['age', 'days', 'died'].map((name) => ({ name })) };
   assert.deepEqual(factsOf('regression', { options: table }), { 'Input columns': 'age', Target: 'died' });

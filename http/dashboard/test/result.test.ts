@@ -4,7 +4,7 @@ import { evaluationsCsv } from '../src/csv';
 import { withEvaluators } from '../src/evaluators';
 import { eventText } from '../src/event-words';
 import { islandStatus } from '../src/phase';
-import { listsAll, participantCount, readyCount } from '../src/counts';
+import { islandCounts, listsAll, participantCount, readyCount } from '../src/counts';
 import {
   cardMetrics, earlierRoundWords, evaluatorCount, protectionWords, reasonWords, inUseWords, toneOf,
 } from '../src/result';
@@ -134,6 +134,9 @@ test('a site that waits for consent is not shown as unresponsive', () => {
   const statusWith = (code: string) =>
     islandStatus({ state: 'silent', last_seen: at(0), workloads: [{ code } as Accepted] });
   assert.deepEqual(['needs_consent', 'offline'].map(statusWith), ['needs_consent', 'silent']);
+  const counts = (['alive', 'silent'] as const)
+    .map((state) => ({ group_name: null, state, count: 3, needs_consent: 1 }));
+  assert.deepEqual(islandCounts(counts), { alive: 3, silent: 2, needs_consent: 1 });
 });
 
 test('a stopped Island is named, and not those that wait for it', () => {

@@ -54,9 +54,13 @@ test('an ending says how good the model is, which version is in use, and what to
     await expect(ending).toContainText(`fed model rollback ${env.workload} ${base_version}`);
     await expect(ending).not.toContainText('export');
     await expectGoodLooks(page, 'failed-test');
-    await result(page).getByRole('link').click();
+    await result(page).getByRole('link', { name: 'Model card' }).click();
     const rows = page.getByRole('group', { name: 'Answers by probability' }).locator('tbody tr');
     await expect(rows.getByRole('cell')).toHaveText(['0.90', '40', '0.950 (0.835 to 0.986)', '0.99', '0', 'none']);
+    const exported = page.getByRole('region', { name: 'Export the weights' });
+    await expect(exported).toBeHidden();
+    await page.getByText('Use it anyway').click();
+    await expect(exported).toBeVisible();
     await expectGoodLooks(page, 'thresholds');
     sql(`SELECT federated_set_held_out(${versionId}, '${JSON.stringify(METRICS)}')`);
   });
@@ -84,4 +88,6 @@ test("a workload's page shows its task, and the sites that must consent again", 
   await expect(task).toHaveText(['request, date', 'slots', 'JSON', '178 tokens', options.system]);
   await expect(page.getByRole('row', { name: env.island })).toContainText(/Needs consent.*fed join --resume/);
   await expectGoodLooks(page, 'task');
+  // The page may be polling when it is closed.
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
 });

@@ -10,7 +10,7 @@ import { PageTitle } from '../components/page-title';
 import { Pager, SearchField, usePaged } from '../components/paging';
 import { Status } from '../components/status';
 import { Ago, Time } from '../components/time';
-import { tally, total } from '../counts';
+import { islandCounts, total } from '../counts';
 import { declaredWords, measuredWords } from '../data-words';
 import { formatCount, plural } from '../format';
 import { islandStatus, STATUS_WORDS } from '../phase';
@@ -19,6 +19,7 @@ import { Link, sessionPath, workloadPath } from '../route';
 import type { Accepted, IslandOverview, IslandRow } from '../types';
 
 const MANY = 12; // from which on one looks for a name
+const COUNT_WORDS = { ...STATUS_WORDS, needs_consent: 'waiting for consent' };
 
 function Ready({ workloads }: { workloads: Accepted[] }) {
   if (workloads.length === 0) return <span class="muted">No workloads accepted</span>;
@@ -121,9 +122,9 @@ function Table({ islands, ...rest }: { islands: IslandRow[] } & Omit<RowProps, '
 }
 
 function countWords(counts: IslandOverview['counts']): string {
-  const sums = tally(counts.map(({ state, count }) => [state, count]));
-  return (['alive', 'silent', 'unseen', 'suspended'] as const)
-    .flatMap((state) => (sums[state] ? [`${formatCount(sums[state])} ${STATUS_WORDS[state].toLowerCase()}`] : []))
+  const sums = islandCounts(counts);
+  return (['alive', 'needs_consent', 'silent', 'unseen', 'suspended'] as const)
+    .flatMap((state) => (sums[state] ? [`${formatCount(sums[state])} ${COUNT_WORDS[state].toLowerCase()}`] : []))
     .join(', ');
 }
 

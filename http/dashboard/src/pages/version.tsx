@@ -16,8 +16,9 @@ import { ValidateButton } from '../components/validate-button';
 import { Validations } from '../components/validations';
 import { predictionWords } from '../invitation';
 import { SELDOM, usePoll } from '../poll';
+import { hasFailedTest } from '../result';
 import { Link, workloadPath, workloadsPath } from '../route';
-import { isPart, type Version, type Workload } from '../types';
+import { isPart, type Provenance, type Version, type Workload } from '../types';
 import { isUntrained } from '../version-marks';
 
 async function load(workloadId: number, number: number, signal: AbortSignal) {
@@ -60,6 +61,20 @@ function titleOf(version: Version, workload: Workload): string {
   return isUntrained(version, workload) ? 'Initial weights, before any training' : 'Use this model';
 }
 
+function UsePanel(props: { workload: Workload; version: Version; facts: Provenance; who: Account }) {
+  const { workload, version, facts: { recipe, judgement }, who } = props;
+  const uses = <Uses workload={workload} version={version} recipe={recipe} who={who} />;
+  if (!hasFailedTest(judgement)) return <Panel id="use" title={titleOf(version, workload)}>{uses}</Panel>;
+  return (
+    <Panel id="use" title="This version failed its test">
+      <details>
+        <summary>Use it anyway</summary>
+        {uses}
+      </details>
+    </Panel>
+  );
+}
+
 export function VersionPage({ workloadId, number, who }: { workloadId: number; number: number; who: Account }) {
   const { data: model, error } = usePoll(`version ${workloadId} ${number}`, (signal) => load(workloadId, number, signal), () => SELDOM);
   return (
@@ -82,9 +97,7 @@ export function VersionPage({ workloadId, number, who }: { workloadId: number; n
       )}
       {model && (
         <div class="columns halves">
-          <Panel id="use" title={titleOf(model.version, model.workload)}>
-            <Uses workload={model.workload} version={model.version} recipe={model.facts.recipe} who={who} />
-          </Panel>
+          <UsePanel {...model} who={who} />
           <ModelCard {...model} />
         </div>
       )}

@@ -13,7 +13,7 @@ import { Verdict } from '../components/verdict';
 import { formatCount, plural, someNames } from '../format';
 import { phaseOf, roundsDone } from '../phase';
 import { SELDOM, usePoll } from '../poll';
-import { earlierRoundWords, messageWords, protectionWords, reasonWords, toneOf } from '../result';
+import { earlierRoundWords, hasFailedTest, messageWords, protectionWords, reasonWords, toneOf } from '../result';
 import { Link, versionPath, workloadPath } from '../route';
 import { useStore } from '../store';
 import { isActive, type Judgement, type Session } from '../types';
@@ -136,7 +136,7 @@ function Result({ session, judgement }: SectionProps & { judgement: Judgement })
         </Verdict>
         {data && (
           <Link to={versionPath(session.workload_id, data.version.version)} class={look}>
-            {mayUse ? 'Use this model' : 'Model card'}
+            {mayUse && !hasFailedTest(judgement) ? 'Use this model' : 'Model card'}
           </Link>
         )}
       </div>
