@@ -62,7 +62,7 @@ def settings_of(options: list[str]) -> dict[str, Any]:
     process = subprocess.run([_program.path(), "connection", "--json", *options], capture_output=True, text=True)
     if process.returncode != 0:
         raise with_exit_code(_program.explain(process.stderr), max(process.returncode, 1))
-    sys.stderr.write(process.stderr)
+    print_wrapped(*process.stderr.split("\n")[:-1], file=sys.stderr)
     return dict(json.loads(process.stdout))
 
 

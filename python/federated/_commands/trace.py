@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from .._text import print_wrapped
 from .connection import parser, print_json, server_of
 
 
@@ -15,6 +16,6 @@ def command(arguments: list[str]) -> int:
         print_json(**{key: version.facts[key] for key in ("workload", "version", "current", "digest")})
         return 0
     current = ", the current one" if version.facts["current"] else ""
-    print(f'version {version.number} of workload "{version.workload}"{current}')
+    print_wrapped(f'version {version.number} of workload "{version.workload}"{current}')
     print(f"digest {version.facts['digest']}")
     return 0

@@ -79,9 +79,9 @@ def terminal_form(lines: Sequence[str], size: os.terminal_size) -> list[str]:
     opening, _, warnings = sorted_lines([line for line in lines if getattr(line, "closing", None) is None])
     warnings = [line for line in dict.fromkeys(warnings) if not WARNING_FILTER.has_shown(line)]
     # The question takes the last row.
-    if warnings and len(list(fitted([*warnings, "", *last], size.columns))) >= size.lines:
+    if warnings and len(list(fitted([*warnings, *last], size.columns))) >= size.lines:
         last.append(f"Scroll up to read {'the warning' if len(warnings) == 1 else f'all {len(warnings)} warnings'}.")
-    return ["", *opening, *warnings, "", *last]
+    return ["", *opening, *warnings, *last]
 
 
 def full_form(sections: Mapping[str, Sequence[str]]) -> Iterator[str]:
