@@ -44,4 +44,5 @@ def is_rounding(expected: Tensor, logits: Tensor, dtype: torch.dtype) -> bool:
 def log_probabilities(logits: Tensor, tokens: list[int]) -> list[float]:
     """Return the log-probability of one token for each row of logits."""
     rows = torch.arange(len(tokens), device=logits.device)
-    return logits.float().log_softmax(-1)[rows, tokens].tolist()
+    scores: list[float] = logits.float().log_softmax(-1)[rows, tokens].tolist()
+    return scores
