@@ -16,7 +16,7 @@ from federated._bases import Base
 from federated._results.forms import write_ollama
 from federated._results.layout import merged_config
 from federated._results.ollama import into_ollama, write_modelfile
-from federated._results.ollama_families import REFUSED, WORKING
+from federated._results.ollama_families import REFUSED, WORKING, conversion_advice
 from federated._results.system_message import write_system
 from federated.errors import FederatedError
 
@@ -61,6 +61,13 @@ def test_a_family_whose_template_ollama_ignores_gets_a_warning(tmp_path, capsys)
     write_modelfile(tmp_path)
     assert "send the message with each request" in capsys.readouterr().err
     assert 'SYSTEM """Oui' in (tmp_path / "Modelfile").read_text()
+
+
+def test_a_tokenizer_whose_rules_ollama_replaces_gets_a_warning(tmp_path):
+    assert not conversion_advice(write_base(tmp_path, TURNS + PROMPT))
+    rules = {"type": "Sequence", "pretokenizers": [{"type": "Digits"}, {"type": "ByteLevel"}]}
+    (tmp_path / "tokenizer.json").write_text(json.dumps({"pre_tokenizer": rules}))
+    assert "other tokens than training" in conversion_advice(tmp_path)
 
 
 def test_granite_keeps_its_config_and_is_sent_to_llama_cpp(ollama, tmp_path, monkeypatch, capsys):

@@ -29,9 +29,21 @@ def ignores_template(folder: Path) -> bool:
     return architecture_of(folder).startswith("Gemma4")
 
 
+def has_unknown_tokenizer(folder: Path) -> bool:
+    """Tell whether the tokenizer splits texts as SmolLM2's does. Ollama replaces these rules with its default ones."""
+    path = folder / "tokenizer.json"
+    rules = json.loads(path.read_text("utf-8")).get("pre_tokenizer") if path.exists() else None
+    return any(rule["type"] == "Digits" for rule in (rules or {}).get("pretokenizers", ()))
+
+
 def conversion_advice(folder: Path) -> str:
     """Return a warning unless Ollama is known to convert and run the model."""
     if (name := architecture_of(folder)) in WORKING:
+        if has_unknown_tokenizer(folder):
+            return (
+                f"{TESTED} splits this model's prompts into other tokens than training did, which can change its"
+                " answers. Test them in Ollama, or export the model as merged"
+            )
         return ""
     if name in REFUSED:
         return f"{TESTED} cannot import {name} by itself. Before you export, {CONVERT}"
