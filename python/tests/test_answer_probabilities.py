@@ -1,11 +1,13 @@
 """Generated JSON and labels have a probability, and a test shows what each threshold is worth."""
 
 import json
+import shutil
 from pathlib import Path
 
 import numpy as np
 import pandas as pd
 import pytest
+from sites import saved_site
 from statsmodels.stats.proportion import proportion_confint
 from support.answering import completion, prescribe, save_model
 
@@ -13,6 +15,7 @@ import federated
 from federated._commands import run as fed
 from federated._declaration import JSON, LABEL, TEXT
 from federated._results.scoring.thresholds import threshold_scores
+from federated._site.model.install import NEWEST
 
 PROBABILITIES = [0.999, 0.98999, 0.6, 0.2]
 READERS = {
@@ -127,6 +130,19 @@ def test_workloads_of_earlier_releases_keep_their_last_columns(ask, model):
     (model / "recipe.json").unlink()
     assert fed(["ask", str(model), "--file=test.csv", "--answer=prompt=text", "--answer=completion=out"]) == 0
     assert list(pd.read_csv("test-answers.csv")) == ["text", "out", "m"]
+
+
+def test_a_site_compares_its_base_joint_and_tuned_models(ask, model, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    training = json.loads((save_model(model, JSON) / "recipe.json").read_text())
+    models = saved_site("north", training=training).folder.models
+    joint, tuned = (str(shutil.copytree(model, models / name)) for name in ("risk-2", "risk-2-tuned"))
+    (models / NEWEST).write_text(json.dumps({"version": 2, "training": training, "joint": joint, "folder": tuned}))
+    assert fed(["ask", tuned, "--file=test.csv", "--compare"]) == 0
+    titles = ("{}", "probability ({})", "correct ({})")
+    written = pd.read_csv("test-answers.csv")
+    assert list(written)[2:] == [title.format(name) for title in titles for name in ("base", "joint", "tuned")]
+    assert written["correct (tuned)"].tolist() == [True, True, False, True]
 
 
 def test_a_test_of_free_text_has_no_thresholds(ask):
