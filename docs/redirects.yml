@@ -4,6 +4,7 @@ plugins:
     redirect_maps:
       algorithms.md: reference/algorithms.md
       backup.md: reference/backup.md
+      concepts.md: reference/glossary.md
       credits.md: reference/credits.md
       demo.md: examples/README.md#the-demos
       devices.md: examples/devices.md
@@ -28,6 +29,7 @@ plugins:
       reference/protocol.md: dev/protocol.md
       regions.md: reference/scaling.md#regions
       regression.md: examples/regression.md
+      retraining.md: examples/retraining.md
       scaling.md: reference/scaling.md
       secure-aggregation.md: reference/secure-aggregation.md
       security.md: reference/security.md

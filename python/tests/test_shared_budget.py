@@ -316,7 +316,7 @@ def test_two_islands_of_one_workload_are_told_that_they_share_the_cap():
 def test_all_epsilon_is_spent_only_after_the_notices_and_never_by_the_weekly_job(server, cluster):
     columns = [{"name": "age", "range": [0, 100]}, {"name": "ill", "values": ["no", "yes"]}]
     server.create("deliberate", "table", columns=columns, target="ill", epsilon=8)
-    job = (TREE / "docs/retraining.md").read_text().split("$$")[1].replace("mortality", "deliberate")
+    job = (TREE / "docs/sessions.md").read_text().split("$$")[1].replace("mortality", "deliberate")
     with psycopg.connect(cluster.dsn("alice"), autocommit=True) as owner:
         (session,) = owner.execute(job).fetchone()
         (document,) = owner.execute("SELECT federated_session(%s)", [session]).fetchone()

@@ -4,10 +4,10 @@
 #
 # Globals used: as in examples/demo/federation.sh; test/browser/support/env.ts says what the tests need.
 
-# preload_cron DIR: restarts the server with the settings of the guide to retraining, if it has pg_cron.
+# preload_cron DIR: restarts the server with the settings of the guide to sessions, if it has pg_cron.
 preload_cron() {
 	[ -f "$("$PG_CONFIG" --sharedir)/extension/pg_cron.control" ] || return 0
-	grep -E '^(shared_preload_libraries|cron\.[a-z_]+) = ' "$top/docs/retraining.md" >>"$1/data/postgresql.conf"
+	grep -E '^(shared_preload_libraries|cron\.[a-z_]+) = ' "$top/docs/sessions.md" >>"$1/data/postgresql.conf"
 	cluster_stop "$1"
 	cluster_start "$1"
 }

@@ -1,4 +1,4 @@
-// Plays docs/retraining.md with pg_cron and real sites. The runner has applied the guide's server settings.
+// Plays docs/sessions.md and its sequel with pg_cron and real sites. The runner has applied the guide's settings.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { env, sql } from '../support/env';
@@ -6,7 +6,8 @@ import { expect, openAs, test } from '../support/fixtures';
 import { expectGoodLooks } from '../support/looks';
 import { Machine } from '../support/machine';
 
-const GUIDE = readFileSync('../../docs/retraining.md', 'utf8');
+const PAGES = ['sessions.md', 'examples/retraining.md'];
+const GUIDE = PAGES.map((page) => readFileSync(`../../docs/${page}`, 'utf8')).join('');
 const unplayed = new Set([...GUIDE.matchAll(/^```(?:sh|sql)\n(.*?)^```/gms)].map((match) => match[1]!));
 const machines = new Map<string, Machine>();
 
@@ -76,7 +77,10 @@ test('a model is kept up to date as the guide says', async ({ page }) => {
       fed workload invite mortality north
       fed workload invite mortality south`);
     await Promise.all(['north', 'south'].map((name) => join('mortality', name, TWO_LABELS)));
-    await ownerShell(`${train}\n${block('invite mortality lakeside')}`);
+    await ownerShell(block('fed session watch').replace('--config', '--config make_current=always $&'));
+    expect(await ownerShell(block('fed session show'))).toContain('published: version 2');
+    expect(ownerSql(block('federated.round_metrics'))).toMatch(/First week.*completed/);
+    await ownerShell(block('invite mortality lakeside'));
     await join('mortality', 'lakeside', TWO_LABELS);
     expect(await ownerShell(train)).not.toContain('absent');
   });

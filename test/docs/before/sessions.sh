@@ -1,5 +1,5 @@
 # shellcheck shell=bash
 extension
-workload support
-islands clinic-1 clinic-2 clinic-3
+workload mortality
+islands north south
 run_islands

@@ -102,7 +102,7 @@ export function DepartedSites({ workloadId, current }: { workloadId: number; cur
         <SiteTable departures={data} />
         <p class="note">
           Copies at sites and exported files are not recalled. The data behind imported weights are unknown. See{' '}
-          <a href={`${SITE}/training/manual/retraining.html#a-site-withdraws`}>what to do when a site withdraws</a>.
+          <a href={`${SITE}/training/manual/examples/retraining.html#a-site-withdraws`}>what to do when a site withdraws</a>.
         </p>
       </div>
     </Panel>
