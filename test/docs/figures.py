@@ -54,6 +54,10 @@ def quality(table: str, row: str, column: str, position: int = 0) -> Figure:
     return Figure("quality.md", table, (row,), column, position)
 
 
+def privacy_cost(setting: str) -> list[Figure]:
+    return [quality("setting", f"`{setting}`", column) for column in ("epsilon", "without noise", "with noise")]
+
+
 ALONE = ("north alone", "south alone", "west alone")
 
 # Each page has these passages, with a figure in place of each {}.
@@ -74,6 +78,13 @@ QUOTES: dict[str, dict[str, list[Figure]]] = {
             extraction(row, table="tasks-files") for row in ("without redaction", "with redaction")
         ],
         "[{} times as fast as Flower]": [Figure("speed.md", "name", ("`fedavg-live`",), "ratio", 0)],
+    },
+    "docs/protect.md": {
+        "hospitals: AUC | {} | {} | {} |": privacy_cost("fed workload create --epsilon 3"),
+        "Islands: accuracy | {} | {} | {} |": privacy_cost('"dp_mode": "record", "dp_sigma": 4'),
+        "as a whole: accuracy | {} | {} | {} |": privacy_cost('"dp_mode": "central", "dp_sigma": 1'),
+        # These percentages follow from epsilon, and are not measured.
+        "% sure": [],
     },
     "docs/examples/documents.md": {
         "an AUC of {}]": [quality("five random splits", "federated", "mean AUC of the labels")],
