@@ -323,6 +323,18 @@ def test_the_creator_and_a_site_get_the_same_predictions(clinics: Study, cluster
     assert own == [answers[0].replace("version 4", "risk-4"), *answers[1:]]
 
 
+def test_only_the_owner_records_a_test_over_https(clinics: Study, cluster: Cluster, tmp_path: Path) -> None:
+    version = clinics.creator.create("tested risk", "table", columns=COLUMNS, target="ill")
+    (file := tmp_path / "test.csv").write_text("age,dose,ill\n90,1,yes\n30,9,no\n")
+    (token_file := tmp_path / "token").touch(0o600)
+    command = ["ask", version.workload, f"--file={file}", "--record", "--url", clinics.url]
+    for creator, status in (("dave", 1), ("carol", 0)):
+        token_file.write_text(token(cluster, creator, "creator"))
+        assert commands.run([*command, f"--token-file={token_file}"]) == status
+        assert (tmp_path / "test-answers.csv").exists() == (status == 0)
+    assert clinics.creator.version(version.workload).facts["held_out"]["creator_test_rows"] == 2
+
+
 def test_rows_of_a_table(
     server: federated.Server,
     cluster: Cluster,
