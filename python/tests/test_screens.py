@@ -4,6 +4,7 @@
 import json
 import re
 import sys
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -16,6 +17,7 @@ from federated._results.scoring.measures import figure_table
 from federated._results.scoring.thresholds import threshold_scores, threshold_table
 from federated._site import runner
 from federated._site.consent import screen
+from federated._site.data import SiteData
 from federated._study.chat import answer_lines
 from federated._text import say
 
@@ -43,7 +45,15 @@ def paragraphs(lines):
 def join_on_terminal(site, monkeypatch, replies, *options):
     """Return the screen up to the question for consent, and the lines that a pipe gets for the same terms."""
     monkeypatch.setattr(runner, "run", lambda data: data.record())
-    monkeypatch.setattr(screen, "round_cost", lambda _: "A round takes a second.")
+    measure, measured = SiteData.dry_run, []
+
+    def dry_run(data):
+        # Both screens must state the same times, however busy the machine is.
+        if not measured:
+            measured.append(replace(measure(data), seconds=1, first_seconds=0))
+        return measured[0]
+
+    monkeypatch.setattr(SiteData, "dry_run", dry_run)
     invitation = site.invitation([])
     piped = site.fed("join", *invitation, *options, status=1).splitlines()[:-1]
     use_terminal(monkeypatch, replies)
@@ -58,8 +68,8 @@ def check_consent(lines, piped):
     visible = paragraphs(lines[-24:])
     sent = [line for line in piped if re.match("Sent |Also sent|Your rows are not sent|other sites can", line)]
     assert len(sent) >= 5 and all(line in visible for line in sent)
-    # These lines have a measured time, or clearer words on a terminal.
-    told = [line for line in piped if not re.match("Comparing with|The sums are of", line)]
+    # A terminal has clearer words for this line.
+    told = [line for line in piped if not line.startswith("The sums are of")]
     assert [line for line in told if paragraphs([line]) not in paragraphs(lines)] == []
 
 
