@@ -4,6 +4,8 @@ plugins:
     redirect_maps:
       algorithms.md: reference/algorithms.md
       backup.md: reference/backup.md
+      chat.md: examples/chat.md
+      comparison.md: join.md#did-joining-pay
       concepts.md: reference/glossary.md
       credits.md: reference/credits.md
       demo.md: examples/README.md#the-demos
@@ -20,9 +22,11 @@ plugins:
       image-classification.md: examples/image-classification.md
       islands.md: reference/islands.md
       lora.md: examples/lora.md
+      memory.md: reference/memory.md
       operations.md: reference/operations.md
       privacy.md: reference/privacy-accounting.md
       public-examples.md: reference/public-examples.md
+      recipes.md: tasks.md
       record-privacy.md: reference/record-privacy.md
       reference/fsa1-messages.md: dev/fsa1-messages.md
       reference/fsa1.md: dev/fsa1.md

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/tasks.md and docs/chat.md as they are printed, on a tiny base and made-up rows."""
+"""Runs the guides and examples on language models as they are printed, on a tiny base and made-up rows."""
 
 import csv
 import json
@@ -13,6 +13,7 @@ from chat_bases import TEMPLATES, write_base
 from psycopg.conninfo import conninfo_to_dict
 from support.coordinator import TREE, free_port, own_home, sql  # noqa: F401 - a fixture
 from support.guides import bash, workspace  # noqa: F401 - a fixture
+from support.questions import GuideReader
 from support.waiting import until
 
 import federated
@@ -34,10 +35,20 @@ class Consortium(ExitStack):
         self.creator = federated.connect(self.trial.user_dsn())
         self.base = write_base(Path("base").absolute(), TEMPLATES["turns"][0])
 
-    def blocks(self, page):
-        text = (TREE / "docs" / page).read_text().replace("HuggingFaceTB/SmolLM2-135M-Instruct", str(self.base))
-        assert "<!-- not run" not in text
-        return re.findall(r"test_chat_guides.py -->\n```\w+\n(.*?)```", text, re.DOTALL)
+    def page(self, name):
+        text = (TREE / "docs" / name).read_text().replace("HuggingFaceTB/SmolLM2-135M-Instruct", str(self.base))
+        return re.sub(r"(?<=fed join )(HOST:PORT|fed\.example\.org)", self.trial.address, text)
+
+    def blocks(self, name):
+        return re.findall(r"test_chat_guides.py -->\n```\w+\n(.*?)```", self.page(name), re.DOTALL)
+
+    def reader(self, name):
+        assert "<!-- not run" not in self.page(name)
+        return self.enter_context(GuideReader(self.page(name)))
+
+    def current_version(self):
+        query = "SELECT version FROM federated.workload_heads JOIN federated.model_versions v ON v.id = version_id"
+        return sql(self.trial, query)
 
     def join(self, invite, join, sites=SITES):
         """Run the guide's two commands for each site. Without a terminal, only --yes can give consent."""
@@ -57,8 +68,7 @@ class Consortium(ExitStack):
         (session,) = self.creator.runs()
         assert (session["status"], session["current_round"]) == ("completed", 10)
         assert sql(self.trial, "SELECT array_agg(rounds_completed) FROM federated.participants") == [10, 10]
-        current = "SELECT version FROM federated.workload_heads JOIN federated.model_versions v ON v.id = version_id"
-        assert sql(self.trial, current) > 1
+        assert self.current_version() > 1
 
 
 def wait_for_consent(process, log):
@@ -97,23 +107,86 @@ def write_files(write, sample, at_site):
         write(path, range(20 * number, 20 * number + (15 if "/" in path else 3)))
 
 
-def test_a_declared_task_is_trained_tested_and_exported(consortium):
-    create, train, test, ask, change, export, predict = consortium.blocks("tasks.md")
-    write_files(write_visits, "sample.csv", "visits.csv")
-    invite, join, start = train.splitlines()
+def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch):
+    """North follows tasks.md and improve.md, and south follows join.md. The second session is shortened."""
+    tasks, improve, join = readers = [consortium.reader(page) for page in ("tasks.md", "improve.md", "join.md")]
+    prepare, create, invite, join_north, *later = consortium.blocks("tasks.md")
+    join_south, keys, status, resume_south, leave = consortium.blocks("join.md")
+    # The comparison with training alone would triple the time of this test.
+    join_south = f"{join_south.strip()} --compare no"
+    bash(prepare)
+    monkeypatch.chdir("bookings")
+    # Ten test rows are enough, and take far less time to answer.
+    Path("test.csv").write_text("".join(Path("test.csv").read_text().splitlines(keepends=True)[:11]))
 
-    bash(create)
-    consortium.join(invite, join)
+    assert "Answers must be JSON" in tasks.run(create)
+    north, south = re.findall(r"(?m)^(?:\w{4}-){3}\w{4}$", tasks.run(invite))
+    sites = [tasks.start(join_north, "north", north), join.start(join_south, "south", south)]
+    for site in sites:
+        site.wait_for("is now taking part")
+        assert "guest 100% (made up)" in " ".join(site.screen().split())
+    assert "now trusted" in join.run(keys)
+
+    train_and_test(consortium, *later)
+    for site in sites:
+        site.wait_for("uses version 11 now")
+    assert "version 11" in bash(status)
+
+    read, change, resume_north, *later = consortium.blocks("improve.md")
+    wrong = json.loads(bash(read).splitlines()[-1])
+    assert wrong["prediction"] != wrong["booking"] and {"request", "note"} <= wrong.keys()
+    assert "  fed join --resume north\n  fed join --resume south\n" in bash(change)
+    for site in sites:
+        site.wait_for_exit()
+    sites = [improve.start(resume_north), join.start(resume_south)]
+    for site in sites:
+        site.wait_for("is now taking part")
+    retrain_and_compare(consortium, *later)
+
+    sites[1].stop()
+    bash(leave)
+    assert "south\tno\thas not accepted" in bash("fed island list --workload bookings")
+    for reader in readers:
+        reader.assert_same_questions()
+
+
+def train_and_test(consortium, start, test, ask_and_export, predict):
     bash(start)
     consortium.assert_trained()
+    assert consortium.current_version() == 11
+    scores = bash(test)
+    # The tiny model may give no valid field, and then has no precision.
+    assert all(words in scores for words in ("minus base", "exact match", "valid JSON")), scores
+    assert len(read_rows("test-answers.csv")) == 10
+    shown = bash(ask_and_export)
+    exec(predict, names := {})
+    assert names["result"]["booking"] and shown.startswith(names["result"]["booking"])
 
-    assert "minus base" in bash(test)
-    assert [row["section_text"] for row in read_rows("test-answers.csv")] == [*NOTES.values()] * 3
-    answer = bash(ask).strip()
+
+def retrain_and_compare(consortium, start, compare, roll_back, export, predict):
+    bash(f"{start.strip()} --config local_steps=1")
+    assert "version 21 minus version 11" in bash(compare)
+    # The sites' random held-out rows decide whether the result becomes current by itself.
+    if consortium.current_version() != 21:
+        bash("fed model rollback bookings 21")
+    bash(roll_back)
+    assert consortium.current_version() == 11
     bash(export)
     exec(predict, names := {})
-    assert answer and names["result"]["section_text"] == answer
-    assert "  fed join --resume north\n  fed join --resume south\n" in bash(change)
+    assert 0 <= names["result"]["probability"] <= 1
+
+
+@pytest.mark.filterwarnings("ignore:.*cut off")
+def test_a_task_with_two_inputs_is_asked_and_exported(consortium):
+    create, test, ask_and_export, predict = consortium.blocks("examples/notes.md")
+    write_files(write_visits, "sample.csv", "visits.csv")
+
+    bash(create)
+    assert "minus base" in bash(test)
+    assert [row["section_text"] for row in read_rows("test-answers.csv")] == [*NOTES.values()] * 3
+    shown = bash(ask_and_export)
+    exec(predict, names := {})
+    assert names["result"]["section_text"] and shown.startswith(names["result"]["section_text"])
 
 
 def test_sites_with_three_formats_learn_the_same_json(consortium, monkeypatch):
@@ -137,7 +210,7 @@ def test_sites_with_three_formats_learn_the_same_json(consortium, monkeypatch):
 
 
 def test_a_chat_model_is_trained_and_asked(consortium):
-    create, start, ask = consortium.blocks("chat.md")[0].replace("\\\n", "").splitlines()
+    create, start, ask = consortium.blocks("examples/chat.md")[0].replace("\\\n", "").splitlines()
     write_files(write_tickets, "faq.csv", "tickets.csv")
 
     bash(create)
@@ -148,7 +221,7 @@ def test_a_chat_model_is_trained_and_asked(consortium):
 
 
 def test_a_private_chat_model_starts_from_public_examples(consortium):
-    _, prepare, train = consortium.blocks("chat.md")
+    prepare, train = consortium.blocks("examples/private-chat.md")
     write_files(write_tickets, "faq.csv", "tickets.csv")
     *create, invite = prepare.splitlines()
 

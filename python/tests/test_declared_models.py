@@ -84,7 +84,7 @@ def export(request, cluster, tmp_path_factory):
 
 
 def test_the_guides_program_gets_the_answer_of_fed_ask(export, ollama, capsys):
-    guide = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs/tasks.md").read_text()
+    guide = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs/examples/notes.md").read_text()
     create(ollama, "notes", export)
     capsys.readouterr()
     exec(re.search("from openai[^`]*", guide)[0].replace("localhost:11434", ollama), {})

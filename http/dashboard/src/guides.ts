@@ -6,7 +6,7 @@ const GUIDES: Record<Route['page'], string> = {
   compare: 'sql.html#the-dashboard',
   session: 'sessions.html',
   start: 'sessions.html',
-  workloads: 'recipes.html',
+  workloads: 'tasks.html',
   workload: 'models.html',
   version: 'use.html',
   islands: 'reference/islands.html',
