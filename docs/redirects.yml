@@ -37,6 +37,7 @@ plugins:
       scaling.md: reference/scaling.md
       secure-aggregation.md: reference/secure-aggregation.md
       security.md: reference/security.md
+      simulate.md: several-sites.md#1-simulate-a-federation
       support.md: examples/support.md
       tables.md: examples/tables.md
       tenants.md: examples/tenants.md

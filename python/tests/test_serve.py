@@ -25,6 +25,7 @@ import psycopg
 import pytest
 from conftest import package_programs
 from support.coordinator import POSTGREST, TREE, free_port, own_home, sql  # noqa: F401 - a fixture
+from support.questions import GuideReader
 from support.waiting import until
 
 import federated
@@ -498,14 +499,13 @@ class Terminals(ExitStack):
         assert done.returncode == 0, done.stderr
         return str(done.stdout)
 
-    def start(self, command: str, folder: str, ready: str, typed: str = "") -> subprocess.Popen[bytes]:
+    def start(self, command: str, folder: str, ready: str) -> subprocess.Popen[bytes]:
         log = Path(folder, "log")
         with log.open("w") as out:
             process = subprocess.Popen(
-                ["sh", "-c", f"exec {command}"], cwd=folder, stdin=subprocess.PIPE, stdout=out, stderr=out
+                ["sh", "-c", f"exec {command}"], cwd=folder, stdin=subprocess.DEVNULL, stdout=out, stderr=out
             )
         self.callback(process.wait), self.callback(process.terminate)
-        process.stdin.write(typed.encode()), process.stdin.close()
         until(lambda: ready in log.read_text() or process.poll() is not None)
         assert process.poll() is None, log.read_text()
         return process
@@ -520,29 +520,30 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
     pytest.importorskip("torch")
     monkeypatch.chdir(common_path)
     monkeypatch.setenv("PATH", f"{package_programs(common_path / 'bin')}:{os.environ['PATH']}")
-    for seed, path in enumerate(("sample.csv", "north/patients.csv", "south/patients.csv")):
+    for seed, path in enumerate(("sample.csv", "north/patients.csv", "south/patients.csv", "test.csv")):
         patients(Path(path), seed)
     port = free_port()
     # Tests stay on this machine.
     start = manual("--listen").replace("0.0.0.0", f"127.0.0.1 --port {port} --host localhost")
-    with Terminals() as terminals:
+    with Terminals() as terminals, GuideReader((TREE / "docs/several-sites.md").read_text()) as reader:
         server = terminals.start(start, ".", "Ctrl-C")
         assert f"The coordinator is running at localhost:{port}," in Path("log").read_text()
-        codes = terminals.run(manual("fed workload create")).split()[-2:]
+        codes = re.findall(r"(?m)^(?:\w{4}-){3}\w{4}$", reader.run(manual("fed workload create")))
         Path("code").write_text(codes[0])
         looked = fed("join", f"localhost:{port}", "north/patients.csv", "--dry-run", "--code-file", "code")
         assert "the code is still valid" in looked and not folder_of("north").path.exists()
         assert manual("fed join").replace("HOST:PORT", "fed.example.org") in (TREE / "README.md").read_text()
-        join = manual("fed join").replace("HOST:PORT", f"localhost:{port}") + " --yes"
-        north, _ = (
-            terminals.start(join, *site)
-            for site in zip(("north", "south"), ["is now taking part"] * 2, codes, strict=True)
-        )
+        join = manual("fed join").replace("HOST:PORT", f"localhost:{port}")
+        north, south = (reader.start(join, *site) for site in zip(("north", "south"), codes, strict=True))
+        for site in (north, south):
+            site.wait_for("is now taking part")
+        reader.assert_same_questions()
         # The data outlast a restart, and running Islands reconnect.
         server.send_signal(signal.SIGINT)
         assert server.wait() == 0
         server = terminals.start(start, ".", "Ctrl-C")
         assert "completed" in terminals.run(manual("--watch") + """ --config '{"publish": "last"}'""")
+        assert "Scores on 80 examples" in fed(*manual("--record").split()[1:])
         until(lambda: "version 11, the current one" in fed("status", "north"))
         assert 'The last session, "mortality", completed' in fed("status", "north")
         until(lambda: "whether joining paid" in fed("status", "north"))
@@ -556,7 +557,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
             patch.setenv("XDG_CONFIG_HOME", str(common_path / "north"))
             patch.setenv("PGHOST", str(common_path / "north"))
             assert "version 11 of mortality was exported" in fed("export", "mortality", "joint", "--as", "merged")
-        north.terminate(), north.wait()
+        north.stop()
         assert "notified" not in fed("leave", "north")
         assert re.search("north\tno\thas not accepted", terminals.run("fed island list --workload mortality"))
         terminals.start("fed join --resume north", "north", "is now taking part")

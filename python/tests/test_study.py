@@ -181,7 +181,7 @@ def test_the_manuals_command_scores_the_saved_model_on_unseen_persons(patients, 
         join(consortium, arguments, *more)
 
     monkeypatch.setattr(Consortium, "join", record_and_join)
-    assert fed(printed_command("docs/simulate.md").removeprefix("fed ")) == 0
+    assert fed(printed_command("docs/several-sites.md").removeprefix("fed ")) == 0
     models = check_result("result")
     assert list(models) == ["Zurich alone", "north alone", "federated", "all data pooled"]
     assert parts["draft"] == parts["north"] | parts["Zurich"]
