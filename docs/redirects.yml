@@ -23,7 +23,9 @@ plugins:
       islands.md: reference/islands.md
       lora.md: examples/lora.md
       memory.md: reference/memory.md
+      models.md: reference/models.md
       operations.md: reference/operations.md
+      predict.md: examples/predict.md
       privacy.md: reference/privacy-accounting.md
       public-examples.md: reference/public-examples.md
       recipes.md: tasks.md

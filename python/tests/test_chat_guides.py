@@ -131,6 +131,8 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
     for site in sites:
         site.wait_for("uses version 11 now")
     assert "version 11" in bash(status)
+    (compare,) = consortium.blocks("use.md")
+    assert re.match("base: .*\njoint: ", bash(compare), re.DOTALL)
 
     read, change, resume_north, *later = consortium.blocks("improve.md")
     wrong = json.loads(bash(read).splitlines()[-1])

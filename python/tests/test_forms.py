@@ -485,11 +485,13 @@ def test_the_manual(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """The blocks of docs/use.md, as they are printed, with the programs that are here."""
+    """Run the manual's exports as they are printed, with the programs that are here."""
     server.publish("support", build(family, tokenizer, tmp_path / "base", is_silent=True))
-    page = (Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2])) / "docs/use.md").read_text()
-    shell = re.findall(r'^<!-- tested by: the part "python" [^\n]*\n```sh\n(.*?)^```', page, re.MULTILINE | re.DOTALL)
-    scripts = re.findall(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
+    docs = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
+    guide, reference = (docs / "use.md").read_text(), (docs / "reference/exports.md").read_text()
+    pages = guide.replace("bookings", "support") + reference
+    shell = re.findall(r"test_forms.py -->\n```sh\n(.*?)^```", pages, re.MULTILINE | re.DOTALL)
+    scripts = re.findall(r"^```python\n(.*?)^```", reference, re.MULTILINE | re.DOTALL)
     assert (len(shell), len(scripts)) == (4, 2)
     places = [package_programs(tmp_path / "bin"), Path(program("ollama")).parent, *os.environ["PATH"].split(os.pathsep)]
     env = {

@@ -19,7 +19,7 @@ from test_join import fed
 import federated
 
 # The other tests of the manual have a workload "heart" on the same server.
-PAGE = (DOCS / "predict.md").read_text().replace("heart", "cardio").replace("clinic", "practice")
+PAGE = (DOCS / "examples/predict.md").read_text().replace("heart", "cardio").replace("clinic", "practice")
 PREPARE, JOIN, TRAIN, VIEW, ROLL_BACK, PYTHON, PIPE = re.findall(r"^```\w+\n(.*?)\n```", PAGE, re.MULTILINE | re.DOTALL)
 COLUMNS = {"Age": {"range": [10, 90]}, "sex": {"values": ["f", "m"]}, "num": {"values": ["no", "yes"]}}
 PATIENTS = """

@@ -547,9 +547,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         until(lambda: "version 11, the current one" in fed("status", "north"))
         assert 'The last session, "mortality", completed' in fed("status", "north")
         until(lambda: "whether joining paid" in fed("status", "north"))
-        Path("new.csv").write_text("age,dose\n80,2.5\n")
-        fed(*manual("fed ask", "use.md").split()[1:])
-        assert "died (mortality-11)" in Path("new-answers.csv").read_text()
+        use_the_model(terminals)
         assert ": 2. " in (keys := fed("keys", "north"))
         assert "now trusted" in fed("keys", "north", "--words", keys.splitlines()[1])
         with monkeypatch.context() as patch:
@@ -567,6 +565,24 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
     assert Path("trial.sql").stat().st_mode & 0o777 == 0o600
     monkeypatch.setattr("federated._site.runner.run", lambda data: None)
     moves_to_a_lasting_coordinator(fed, versions)
+
+
+def use_the_model(terminals: Terminals) -> None:
+    """Follow docs/use.md. The file, Python, the pipe and the export must give the same prediction."""
+    blocks = re.findall(r"test_serve.py -->\n```\w+\n(.*?)```", (TREE / "docs/use.md").read_text(), re.DOTALL)
+    ask, python, pipe, export, export_sql, list_versions = blocks
+    Path("new.csv").write_text("age,dose\n80,2.5\n")
+    terminals.run(ask + export + export_sql)
+    header, row = Path("new-answers.csv").read_text().splitlines()
+    assert "died (mortality-11)" in header and Path("copy-answers.csv").read_text().splitlines()[1] == row
+    exec(python, names := {})
+    (predicted,) = names["model"].predict("new.csv")
+    piped = json.loads(terminals.run(pipe))
+    assert piped["prediction"] == predicted["died"]
+    highest = max(value for name, value in predicted.items() if name.startswith("p("))
+    assert piped["probability"] == pytest.approx(highest, abs=1e-4)
+    assert "mortality_predict" in Path("mortality.sql").read_text()
+    assert re.search(r"(?m)^11\t", terminals.run(list_versions))
 
 
 def moves_to_a_lasting_coordinator(fed: Callable[..., str], versions: str) -> None:

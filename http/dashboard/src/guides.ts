@@ -7,7 +7,7 @@ const GUIDES: Record<Route['page'], string> = {
   session: 'sessions.html',
   start: 'sessions.html',
   workloads: 'tasks.html',
-  workload: 'models.html',
+  workload: 'reference/models.html',
   version: 'use.html',
   islands: 'reference/islands.html',
   credits: 'reference/credits.html',
