@@ -12,7 +12,7 @@ CREATE FUNCTION test.choice(workload bigint, rounds integer, config jsonb DEFAUL
 	SELECT test.auto(workload, rounds, config) #>> '{settings_note,text}'
 $$;
 SELECT test.workload('auto-chat', 1, 2) AS chat, test.workload('auto-table', 1, 2) AS tab \gset
-SELECT '{"recipe": "chat", "recipe_revision": 2,
+SELECT '{"recipe": "chat", "recipe_revision": 2, "base": {"name": "HuggingFaceTB/SmolLM2-135M-Instruct"},
 		 "config": {"local_epochs": 1, "learning_rate": 0.0005, "batch_size": 4}}' AS training \gset
 SELECT test.choice(:chat, 10) AS without_a_recipe;
 SELECT federated_set_training(:chat, :'training'), federated_set_training(:tab,

@@ -14,7 +14,7 @@ SELECT test.workload('chat', 0) AS chat, test.workload('table', 0) AS tab, feder
 \gset
 SELECT federated_import_model(:number, test.safetensors(
 	'{"linear.bias":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}', test.f32(0))) \gset
-SELECT federated_set_training(:chat, '{"recipe": "chat", "recipe_revision": 2,
+SELECT federated_set_training(:chat, '{"recipe": "chat", "recipe_revision": 2, "base": {"name": "smollm2-135m"},
 	"config": {"local_epochs": 1, "learning_rate": 0.0005, "batch_size": 4}}') \gset
 SELECT count(federated_set_training(w, '{"recipe": "table", "recipe_revision": 3,
 	"config": {"local_epochs": 5, "learning_rate": 0.002, "batch_size": 32}}')) FROM unnest(ARRAY[:tab, :number]) w;
@@ -35,6 +35,13 @@ SELECT config, test.chosen(:chat, '{1000,1000,1000}', 10, config) FROM jsonb_arr
 	{"server_optimizer": "scaffold"}, {"server_optimizer": "fed_adam"},
 	{"server_learning_rate": 1}, {"server_learning_rate": 1.01},
 	{"algorithm": "fed_prox"}, {"algorithm": "fed_prox", "server_optimizer": "fed_dyn"}]') config;
+
+-- Other families of bases diverge at 0.005, and get the cautious rate.
+BEGIN;
+SELECT federated_set_training(id, training || '{"base": {"name": "ibm-granite/granite-4.0-350m"}}')
+FROM federated.workloads WHERE id = :chat \gset
+SELECT test.chosen(:chat, '{1000,1000,1000}', 10);
+ROLLBACK;
 
 -- The last round is published after at most six epochs with a decaying rate, unless a given key selects a round.
 CREATE FUNCTION test.published(workload bigint, rounds integer, config jsonb) RETURNS text LANGUAGE sql

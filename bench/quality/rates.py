@@ -20,7 +20,7 @@ ROUNDS, STEPS, TEST_ROWS = 3, 10, 60
 FACTORS = (0.4, 1, 2.5)
 
 
-def measure(base: str, data: Path, steps: int) -> list[object]:
+def measure(base: str, data: Path, steps: int, rate: float | None) -> list[object]:
     """Train one site on rows of the training file, and score it on others. A coordinator only chooses the config."""
     sites, tests = plan.tickets(data, "small", plan.Sizes(validation=TEST_ROWS))
     examples = Examples([messages_of(turns) for own in sites.values() for turns in own], [], {})
@@ -28,6 +28,7 @@ def measure(base: str, data: Path, steps: int) -> list[object]:
         consortium = Consortium(stack, "rates")
         training = consortium.server.create("rates", "chat", base=base).training
         config = consortium.server.start("rates", ROUNDS, auto_settings=True, local_steps=steps).document["config"]
+        config["learning_rate"] = rate or config["learning_rate"]
         torch.manual_seed(plan.SEED)
         examiner, row = Examiner(training), [Path(base).name, config["learning_rate"]]
         start = weights_of(examiner.model, examiner.model.travels())
@@ -45,9 +46,11 @@ def measure(base: str, data: Path, steps: int) -> list[object]:
 def main() -> None:
     parser = common_parser(__doc__)
     parser.add_argument("--base", default=BASE)
+    parser.add_argument("--rate", type=float, help="instead of the one that auto_settings chooses")
     given = start_run(parser)
-    head = ["base", "chosen rate", *(f"loss at {factor} times that" for factor in FACTORS)]
-    print(record(given.results, "rates", head, [measure(given.base, given.data, 1 if given.quick else STEPS)]))
+    head = ["base", "rate", *(f"loss at {factor} times that" for factor in FACTORS)]
+    row = measure(given.base, given.data, 1 if given.quick else STEPS, given.rate)
+    print(record(given.results, "rates", head, [row]))
 
 
 if __name__ == "__main__":

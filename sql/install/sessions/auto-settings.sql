@@ -19,7 +19,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.adapter_rates(bigint) IS
-	'Return the peak learning rates of a LoRA adapter: for short rounds with a decaying rate, and for other sessions';
+	'Return two peak learning rates for a LoRA adapter. The fast one suits only some bases and sessions';
 
 CREATE OR REPLACE FUNCTION federated.predicts_number(workload federated.workloads) RETURNS boolean
 LANGUAGE sql STABLE
@@ -181,7 +181,8 @@ BEGIN
 	ELSIF is_chat AND coalesce(federated.round_steps(config, typical_rows) > 100, true) THEN
 		rate := rate / 2;
 		reason := reason || ', halved against client drift in long rounds';
-	ELSIF is_chat THEN
+	-- The weights of SmolLM2 are unusually large. Granite's are a tenth as large, and diverge at the fast rate.
+	ELSIF is_chat AND workload.training #>> '{base,name}' ILIKE '%SmolLM2%' THEN
 		rate := (federated.adapter_rates(workload.id)).fast;
 	END IF;
 	rate := greatest(trim_scale(round(rate, 1 - floor(log(rate))::integer)), (config -> 'min_learning_rate')::numeric);
