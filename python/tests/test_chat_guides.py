@@ -137,7 +137,7 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
     read, change, resume_north, *later = consortium.blocks("improve.md")
     wrong = json.loads(bash(read).splitlines()[-1])
     assert wrong["prediction"] != wrong["booking"] and {"request", "note"} <= wrong.keys()
-    assert "  fed join --resume north\n  fed join --resume south\n" in bash(change)
+    assert "  fed join --resume north@bookings\n  fed join --resume south@bookings\n" in bash(change)
     for site in sites:
         site.wait_for_exit()
     sites = [improve.start(resume_north), join.start(resume_south)]

@@ -177,11 +177,11 @@ def test_a_second_attempt(clinic, base, tmp_path, monkeypatch):
     assert waiting in clinic.creator.islands(name)
     # An owner whose command was killed repeats it, and still learns whom to ask.
     repeated = clinic.fed("workload", "set", name, "--option=max_length=128", *database)
-    assert "Nothing was changed" in repeated and f"fed join --resume {name}" in repeated
+    assert "Nothing was changed" in repeated and f"fed join --resume {name}@{clinic.name}" in repeated
     run = clinic.session(make_current="always")
     assert {"needs_consent", "other_options"} <= {notice["code"] for notice in run.document["notice_details"]}
     assert "has not ended" in clinic.fed("workload", "set", name, "--option=max_length=99", *database, status=1)
-    clinic.start("--resume", name, "--accept-changes")
+    clinic.start("--resume", f"{name}@{clinic.name}", "--accept-changes")
     clinic.until(lambda: run.document["status"] == "completed")
     new = run.document["result_version"]
 

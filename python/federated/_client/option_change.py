@@ -27,7 +27,7 @@ class OptionChange:
         coordinator.require(RELEASE, "changing a workload's options")
         self.coordinator, self.workload_id = coordinator, workload_id
         (workload,) = coordinator.rows("workloads", id=workload_id)
-        training = workload["training"]
+        self.workload_name, training = workload["name"], workload["training"]
         for name in options:
             if reason := why_fixed(TrainingSpec.parse(training), name):
                 raise FederatedError(f'option "{name}" of workload "{workload["name"]}" cannot be changed: {reason}')

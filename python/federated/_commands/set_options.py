@@ -8,6 +8,7 @@ from contextlib import redirect_stdout
 from typing import Any
 
 from .._client.option_change import OptionChange
+from .._site.folder import full_name
 from .._text import one_line, say, shell_words
 from .config import pairs
 from .connection import add_server, print_json, server_of
@@ -35,7 +36,7 @@ def command(arguments: list[str]) -> int:
         change = OptionChange(server._way, server._workload(args.name), options)
         sites = change.apply()
         report_change(args.name, change)
-        report_sites(args.name, change, sites)
+        report_sites(change.workload_name, change, sites)
     if args.json:
         print_json(workload_id=change.workload_id, workload=args.name, changed=change.new_values, needs_consent=sites)
     return 0
@@ -61,17 +62,18 @@ def shown(value: Any) -> str:
 def report_sites(workload: str, change: OptionChange, sites: list[str]) -> None:
     if restored := [site for site in change.outdated_sites if site not in sites]:
         say("These sites have already agreed to these options. If one has stopped, ask it to run:")
-        list_commands(restored)
+        list_commands(workload, restored)
     if sites:
         say("These sites must consent again before they train. Ask each to run:")
-        list_commands(sites)
+        list_commands(workload, sites)
         say("A region or an Island with its own trainer instead needs the same change there, and a restart.")
         say(f"To see which are ready: fed island list --workload {shell_words(workload)}")
     elif change.new_values and not restored:
         say("No site has joined, so none must consent again.")
 
 
-def list_commands(sites: list[str]) -> None:
-    say(*(f"  fed join --resume {site}" for site in sites[:MAX_LISTED_SITES]))
+def list_commands(workload: str, sites: list[str]) -> None:
+    # The Island's name alone would resume the first workload that it has joined.
+    say(*(f"  fed join --resume {full_name(site, workload)}" for site in sites[:MAX_LISTED_SITES]))
     if len(sites) > MAX_LISTED_SITES:
         say(f"  and {len(sites) - MAX_LISTED_SITES:,} more")
