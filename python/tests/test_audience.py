@@ -33,7 +33,7 @@ updates version_details
 """.split()
 # These have digests, keys or epsilons, or compute a result from their arguments.
 NO_WEIGHTS = """
-bytes_to_floats event_chains events federated_mean federated_sum floats_to_bytes hex_digest island_identities
+bytes_to_floats consents event_chains events federated_mean federated_sum floats_to_bytes hex_digest island_identities
 model_versions privacy_spent secret_digests updates upper_rounds
 """.split()
 # An Island gets the same from these as any other Island does, which includes no site's figures.

@@ -144,7 +144,7 @@ def test_long_rows_are_reported_with_the_length_that_fits(base, load):
     counts = [len(chat_on(base).tokenizer.tokenize(row["reply"])) + 1 for row in rows]
     (warning,) = load(rows, **OPTIONS, max_length=64)[0].warnings
     assert f"1, with {counts[-1] / sum(counts):.1%} of the answers' tokens" in warning
-    length = int(warning.rpartition("=")[2].rstrip("."))
+    length = int(warning.rpartition("=")[2].partition(",")[0])
     assert [len(load(rows, **OPTIONS, max_length=limit)[1].left_out) for limit in (length - 1, length)] == [1, 0]
     with pytest.raises(FederatedError, match=f"max_length={length}"):
         load(rows, **OPTIONS, max_length=5)

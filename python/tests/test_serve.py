@@ -548,6 +548,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         assert 'The last session, "mortality", completed' in fed("status", "north")
         until(lambda: "whether joining paid" in fed("status", "north"))
         use_the_model(terminals)
+        capsys.readouterr()
         assert ": 2. " in (keys := fed("keys", "north"))
         assert "now trusted" in fed("keys", "north", "--words", keys.splitlines()[1])
         with monkeypatch.context() as patch:
