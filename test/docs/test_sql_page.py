@@ -80,7 +80,9 @@ class SqlPage(unittest.TestCase):
         responses = subprocess.check_output(["bash", "-ec", requests], cwd=folder, env=environment, text=True)
         session, end = json.JSONDecoder().raw_decode(responses)
         self.assertEqual((session["owner"], session["workload"], session["total_rounds"]), ("alice", "relapse", 10))
-        self.assertEqual(json.loads(responses[end:]), [{"name": "Second try", "status": "recruiting"}])
+        # The page's three Islands are still ready, so the worker may have opened the first round already.
+        listings = [[{"name": "Second try", "status": status}] for status in ("recruiting", "training")]
+        self.assertIn(json.loads(responses[end:]), listings)
 
 
 if __name__ == "__main__":
