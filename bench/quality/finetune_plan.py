@@ -36,7 +36,7 @@ class Settings(NamedTuple):
 
 
 # Most figures were measured at this rate, which auto_settings chose in 0.9.0.
-AUTOMATIC = {"auto_settings": True, "learning_rate": 0.002}
+AUTOMATIC: dict[str, Any] = {"auto_settings": True, "learning_rate": 0.002}
 PLAIN = {
     "defaults": Settings(),
     "promised": Settings(PROMISED),

@@ -8,10 +8,11 @@ from functools import partial
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 from federated._declaration import Declaration
 
 from quality.datasets import banking77
-from quality.tasks.data import MAIN_SERVICES, SEED, SERVICES, Task, extraction, notes
+from quality.tasks.data import MAIN_SERVICES, SEED, SERVICES, Row, Task, extraction, notes
 
 DEVELOPMENT_ROWS = 150
 SHORT_NOTES, DEVELOPMENT_NOTES = 260, 60
@@ -27,13 +28,17 @@ def slots(data: Path) -> Task:
     return replace(task, tests=[row for rows in by_service for row in rows])
 
 
+def rows_of(frame: pd.DataFrame) -> list[Row]:
+    return [{str(name): value for name, value in row.items()} for row in frame.to_dict("records")]
+
+
 def intents(data: Path, queries: int) -> Task:
     """Deal queries of Banking77's training file to sites with skewed intents, and develop on twice as many others."""
     generator = np.random.default_rng(SEED)
     split = banking77(data / "banking77", generator)
     order = generator.permutation(len(split.pooled))
-    sites = {site: own.loc[own.index.isin(order[:queries])].to_dict("records") for site, own in split.sites.items()}
-    development = split.pooled.loc[order[-2 * DEVELOPMENT_ROWS :]].to_dict("records")
+    sites = {site: rows_of(own.loc[own.index.isin(order[:queries])]) for site, own in split.sites.items()}
+    development = rows_of(split.pooled.loc[order[-2 * DEVELOPMENT_ROWS :]])
     return Task(Declaration(("text",), "category", "Name the intent."), "text", 16, sites, development)
 
 
