@@ -331,7 +331,7 @@ class ChatRevision2(Chat):
         if end := (self._adapter or {}).get("end_token"):
             yield f'The base was never trained to write its template\'s end token, so answers end with "{end}".'
         if not is_older(release := self.training.get("requires_fed", "0.3.0"), "0.6.0"):
-            yield f"Sites need fed {release} or later."
+            yield f"Sites before fed {release} cannot join."
         elif template != workload_template(load_tokenizer(self.folder), self.given["reasoning"]):
             yield (
                 "Sites before fed 0.6.0 can join, but mishandle this base's reasoning, tool calls or end token."
