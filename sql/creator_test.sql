@@ -120,7 +120,8 @@ SELECT test.compared(:'loss', change, 5) FROM unnest('{0.3,0,-0.3}'::numeric[]) 
 SELECT test.train(:workload, 0.9, 0.89) AS refused \gset
 SELECT test.compared(:'refused', change, 6) FROM unnest('{0.3,-0.3}'::numeric[]) change;
 
--- It keeps its rival after a rollback to it, and after early stopping has withdrawn a later result.
+-- It keeps its rival after a rollback to it from a later result, and after early stopping has withdrawn another.
+SELECT FROM test.train(:workload, 0.5, 0.9);
 SELECT FROM federated_rollback(:workload, 7);
 SELECT federated_stop_early(test.train(:workload, 0.5, 0.9), 7) ->> 'code';
 SELECT test.compared(:'refused', -0.3, 6);
