@@ -16,6 +16,7 @@ TRAINING = {
     "epsilon": {"recipe": "table", "privacy": PRIVACY},
     "regression": {"recipe": "regression"},
     "noisy": None,
+    "chat": {"recipe": "chat", "recipe_revision": 2},
 }
 
 

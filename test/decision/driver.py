@@ -255,10 +255,15 @@ class Driver:
             "epsilon_budget": self.model.is_private and 3,
             "dp_sigma": self.model.is_private and 10,
             "make_current": plan.make_current,
-            # The key must make no difference to the decision, so the model does not know it.
+            # Beside a given publish, the key must make no difference, so the model does not know it.
             "auto_settings": len(self.history) % 2 == 0,
         }
-        return config | {key: value for key, value in optional.items() if value}
+        config |= {key: value for key, value in optional.items() if value}
+        if self.workload.kind == "chat":
+            # Here auto_settings must choose the last round. A tie would otherwise go to the first.
+            del config["publish"]
+            config["auto_settings"] = True
+        return config
 
     def add_session(self, id, plan, base):
         self.counts["sessions"] += 1

@@ -70,7 +70,9 @@ def check_ending(ending, judgement, result, model):
     elif result.test_verdict() == "better" and result.predecessor is model.current:
         assert first[2::2] == ["rollback", str(result.number)], f"A gain is not put into use: {ending}"
     elif "--record" in first:
-        rival = int(first[first.index("--compare") + 1]) if "--compare" in first else 1
+        # Without a number, a test compares with the untrained model at most.
+        named = re.search(r"--compare (\d+)", " ".join(first))
+        rival = int(named[1]) if named else 1
         assert rival == result.predecessor.number, f"Wrong rival: {ending}"
 
 

@@ -82,6 +82,9 @@ EXAMPLES = [
     ("plain", "accepted", [Action("record_test", change="gain", rival="base"), RUN, LOSS, ROLLBACK, ROLL_FORWARD]),
     ("plain", "accepted", [Action("run", base="first"), Action("record_test", change="loss", rival="base"), GAIN]),
     ("plain", "worse_than_base", [Action("run", result="worse"), GAIN, LOSS, IMPORT, Action("review")]),
+    ("chat", "accepted", [Action("run", rounds=2)]),
+    ("chat", "worse_than_base", [Action("run", rounds=2, result="worse")]),
+    ("chat", "worse_than_current", [Action("run", rounds=2, base="first", result="same")]),
     ("plain", "no_result", [BEGIN, CANCEL]),
 ]
 
