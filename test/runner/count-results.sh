@@ -41,7 +41,8 @@ count_tests() {
 			}
 		}
 		END {
-			passed += ran
+			# unittest counts each failed subtest, so it can report more failures than tests.
+			if (ran > 0) passed += ran
 			if (status != 0 && failed == 0) failed = 1
 			if (status == 0 && passed + failed + skipped == 0) passed = 1
 			print passed + 0, failed + 0, skipped + 0
