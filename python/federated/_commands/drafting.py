@@ -139,7 +139,9 @@ def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, A
     result = draft_columns(args, options)
     print_wrapped(f"Columns, drafted from {args.like}:")
     print(as_json(result.options["columns"]), end="")
-    print_wrapped(*map(one_line, result.notes), VISIBLE, *[UNPROTECTED] * (args.epsilon is not None))
+    print_wrapped(*map(one_line, result.notes), VISIBLE)
+    if args.epsilon is not None:
+        print_wrapped(UNPROTECTED)
     recipe_of(new_training(args.recipe, **result.options))
     return result.options
 
