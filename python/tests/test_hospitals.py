@@ -9,7 +9,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from conftest import package_programs
 from support.coordinator import token, url  # noqa: F401 - a fixture
+from support.questions import GuideReader
 from support.waiting import while_running
 from test_join import fed, said
 
@@ -127,15 +129,24 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
     admin = federated.connect(url=url, token_file=tmp_path / "token")
     # Each hospital has a machine of its own, and so its own ledger.
     folders = {f"dp-{hospital}": tmp_path / hospital for hospital in ROWS}
-    options = [*command_in(page, "join")[3:], "--yes"]
+    options = command_in(page, "join")[3:]
     codes = {host_id: here(*as_site("workload invite", host_id), *connection).strip() for host_id in folders}
+    # The hospital va answers the guide's questions on a terminal, and the others join unattended.
+    others = {host_id: folder for host_id, folder in folders.items() if host_id != "dp-va"}
     sites = [
-        fed(folder, "join", url, HEART / f"processed.{folder.name}.data", *options, code=codes[host_id])
-        for host_id, folder in folders.items()
+        fed(folder, "join", url, HEART / f"processed.{folder.name}.data", *options, "--yes", code=codes[host_id])
+        for host_id, folder in others.items()
     ]
+    monkeypatch.setenv("PATH", f"{package_programs(tmp_path / 'bin')}:{os.environ['PATH']}")
+    monkeypatch.setenv("XDG_DATA_HOME", str(folders["dp-va"]))
+    reader = GuideReader(page.read_text())
+    terminal = reader.start(shlex.join(["fed", "join", url, "processed.va.data", *options]), str(HEART), codes["dp-va"])
     try:
+        terminal.wait_for("is now taking part")
         while_running(sites, lambda: sum(row["ready"] for row in admin.islands(name)) == 4)
-        for host_id, folder in folders.items():
+        assert "now trusted" in reader.run(shlex.join(["fed", *as_site("keys", "dp-va")]))
+        reader.assert_same_questions()
+        for host_id, folder in others.items():
             monkeypatch.setenv("XDG_DATA_HOME", str(folder))
             keys = as_site("keys", host_id)
             here(*keys, "--words", here(*keys).splitlines()[1])
@@ -148,7 +159,8 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
     finally:
         for site in sites:
             site.terminate()
-        screens = [said(site) for site in sites]
+        reader.close()
+        screens = [*map(said, sites), " ".join(terminal.screen().split())]
     for (host_id, folder), screen in zip(folders.items(), screens, strict=True):
         journal = folder / "federated" / host_id / "journal"
         monkeypatch.setenv("XDG_DATA_HOME", str(folder))
