@@ -48,7 +48,7 @@ AS $$
 	SELECT jsonb_build_object(
 		'Error', federated.openapi_object('code text, message text, details text, hint text'),
 		'Participant', federated.openapi_object('host_id text, status text, rounds_completed integer, total_samples bigint, approved_samples bigint,
-			reason text, last_seen timestamptz, metrics json, contribution json'),
+			reason text, last_seen timestamptz, metrics json, result_evaluation json, contribution json'),
 		'Round', federated.openapi_object('round integer, kind text, state text, tasks integer, updates integer, samples bigint,
 			base_version_id bigint, result_version_id bigint, deadline timestamptz, opened_at timestamptz, closed_at timestamptz,
 			evaluation json, training json'),
