@@ -10,7 +10,7 @@ from chat_bases import TOOLS, write_base
 from tickets import exchange, read, said, site_recipe, write_tickets
 
 from federated._commands import ask
-from federated._results.answer_scores import answer_scores
+from federated._results.answer_scores import answer_scores, scores_line
 from federated._results.answers import Answerer, Completion
 from federated._site.model.answers import AnswerSample
 from federated.recipes import Examples
@@ -122,3 +122,12 @@ def test_json_is_scored_by_field():
     assert scores["exact_matches"] == 1
     assert scores["fields"] == {"a": {"right": 2, "expected": 3}, "b.c": {"right": 1, "expected": 3}}
     assert answer_scores([("It left.", "it left today")])["word_f1"] == pytest.approx(0.8)
+
+
+def test_invented_fields_are_named_although_the_expected_ones_are_right():
+    pairs = [('{"a": 1, "b": 2}', '{"a": 1}'), ('{"b": 2, "c": 3, "d": null}', "{}"), ('{"b": 2}', '{"b": 2}')]
+    assert scores_line("version 2", answer_scores(pairs)) == (
+        "version 2: 1 of 3 answers match exactly; right by field: a 1 of 1, b 1 of 1. Invented most often: b 2, c 1."
+    )
+    # A wrong value is no invention, and an expected text has no fields.
+    assert not answer_scores([('{"a": 2}', '{"a": 1}'), ('{"a": 1}', "Hello")])["invented_fields"]

@@ -19,6 +19,7 @@ from .scoring.texts import chrf, composed, f1, is_same_text, rouge_l, word_f1
 
 # An answer or None, and all references for its input. A row that cannot be read has neither.
 Case = tuple[str | None, Sequence[str]]
+MAX_LISTED_FIELDS = 5
 
 
 def expected_value(text: str, kind: str | None) -> Any:
@@ -106,13 +107,15 @@ def answer_measures(cases: Sequence[Case], groups: Array, kind: str | None = Non
 
 def answer_scores(pairs: Sequence[tuple[str | None, str]], kind: str | None = None) -> dict[str, Any]:
     """Count the matches of each answer with the expected one of its own row. Programs rely on these keys."""
-    right, wanted, overlaps = Counter[str](), Counter[str](), []
+    right, wanted, invented, overlaps = Counter[str](), Counter[str](), Counter[str](), []
     for given, expected in pairs:
         answer = given or ""
         # A list within an object is one field here.
         is_list = isinstance(value := expected_value(expected, kind), list)
         wanted += fields_in(value, is_list)
         right += right_fields(given_value(answer, kind), value, is_list)
+        if is_structure(value):
+            invented += fields_in(given_value(answer, kind), is_list) - fields_in(value, is_list)
         if is_list:
             # Words alone cannot tell which item of a list has which value.
             overlaps.append(f1(*field_counts(answer, [expected], kind)))
@@ -125,10 +128,14 @@ def answer_scores(pairs: Sequence[tuple[str | None, str]], kind: str | None = No
         "exact_matches": sum(is_exact(*pair, kind) for pair in pairs),
         "word_f1": fmean(overlaps),
         "fields": {name: {"right": right[name], "expected": count} for name, count in wanted.items()},
+        "invented_fields": dict(invented.most_common()),
     }
 
 
 def scores_line(model: str, scores: Mapping[str, Any]) -> str:
     fields = ", ".join(f"{name} {one['right']:,} of {one['expected']:,}" for name, one in scores["fields"].items())
     rest = f"right by field: {fields}" if fields else f"word overlap (F1) {scores['word_f1']:.2f}"
-    return f"{model}: {scores['exact_matches']:,} of {scores['expected']:,} answers match exactly; {rest}."
+    line = f"{model}: {scores['exact_matches']:,} of {scores['expected']:,} answers match exactly; {rest}."
+    if invented := [f"{name} {count:,}" for name, count in scores["invented_fields"].items()]:
+        line += f" Invented most often: {', '.join(invented[:MAX_LISTED_FIELDS])}."
+    return line
