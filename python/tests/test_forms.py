@@ -377,7 +377,7 @@ def test_questions(
     assert len(lines) == 3
     for out, reason in (
         ("answers.xls", "use .xlsx, .parquet, .jsonl or .csv"),
-        ("nowhere/answers.csv", "cannot be written"),
+        ("nowhere/answers.csv", "there is no folder"),
     ):
         assert fed(["ask", workload, "--file", str(table), "--out", str(tmp_path / out), *where]) == 1
         assert reason in capsys.readouterr().err

@@ -112,8 +112,10 @@ def refuse_unwritable(out: Path, source: Path) -> None:
     """Check the output file in advance, because the answers may take hours."""
     if out.is_dir():
         raise FederatedError(f'"{out}" is a folder, but the answers need a file, such as "{out / "answers.csv"}"')
-    if not (out.parent.is_dir() and os.access(out if out.exists() else out.parent, os.W_OK)):
-        raise FederatedError(f'"{out}" cannot be written')
+    if not out.parent.is_dir():
+        raise FederatedError(f'"{out}" cannot be written, because there is no folder "{out.parent}"')
+    if not os.access(out if out.exists() else out.parent, os.W_OK):
+        raise FederatedError(f'"{out}" cannot be written, because you lack the permission')
     if library := TYPED_LIBRARIES.get(out.suffix.lower()):
         importlib.import_module(library)
     if out.exists() and source.exists() and out.samefile(source):
