@@ -99,6 +99,7 @@ def test_new_values_are_checked_and_nothing_else_changes(server, cluster, base, 
         ({"system": "z" * 600}, "even the shortest example"),
         ({"system": 3}, "must be a text"),
         ({"rank": 2}, "only max_length and system"),
+        ({"max_lenght": 64}, 'Did you mean "max_length"'),
     ]:
         with pytest.raises(FederatedError, match=message):
             server.set_options("checked", **options)
@@ -166,6 +167,8 @@ def test_a_second_attempt(clinic, base, tmp_path, monkeypatch):
     clinic.until(lambda: clinic.events("installed"))
     create = ("workload", "create", name, "--recipe=chat", f"--base={base}", *database)
     assert f"fed workload set {name} --option" in clinic.fed(*create, status=1)
+    refusal = clinic.fed(*create, f"--like={clinic.file}", "--target=reply", status=1)
+    assert "already has a trained model" in refusal and "drafted" not in refusal
 
     # The owner uses HTTP. The site stops, and stays stopped after a restart.
     assert clinic.admin.set_options(name, system=SECOND, max_length=128) == [name]

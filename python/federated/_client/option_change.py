@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 from collections.abc import Mapping
 from contextlib import nullcontext
 from typing import Any
@@ -61,6 +62,8 @@ def why_fixed(spec: TrainingSpec, name: str) -> str | None:
     if spec.is_custom:
         return "fed cannot tell whether the models of a custom recipe depend on it. Use federated_set_training()"
     if name not in CHANGEABLE_OPTIONS:
+        if similar := difflib.get_close_matches(name, CHANGEABLE_OPTIONS, 1, cutoff=0.8):
+            return f'there is no such option. Did you mean "{similar[0]}"?'
         return (
             "only max_length and system can, because the other options determine the model's tensors, their meaning, or"
             " how the sites' rows are protected. Create a new workload"

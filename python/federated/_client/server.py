@@ -241,11 +241,7 @@ class Server(Aliased):
         if public_examples is not None:
             public.check_request(recipe, recipe_revision, Path(public_examples))
             self._way.require(public.RELEASE, "a workload with public examples")
-        known = self._way.rows("workloads", name=workload)
-        if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
-            # An untrained version would take the place of the current one.
-            raise trained_workload_error(known[0])
-        existing = known[0] if known else {}
+        existing = self._untrained_workload(workload)
         public.check_unchanged(existing, public_examples is not None)
         training, reason = training_for(recipe, plain(options), base is not None, recipe_revision, existing, release)
         if base is not None:
@@ -317,6 +313,14 @@ class Server(Aliased):
         if upload_base:
             self.upload_base(workload)
         return version
+
+    def _untrained_workload(self, name: str) -> dict[str, Any]:
+        """Return the workload that `create()` would redefine, or an empty dict. Refuse one that is trained."""
+        known = self._way.rows("workloads", name=name)
+        if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
+            # An untrained version would take the place of the current one.
+            raise trained_workload_error(known[0])
+        return known[0] if known else {}
 
     def set_options(self, workload: str, **options: Any) -> list[str]:
         """Change options of a workload that has no active session, and return the sites that must consent again.

@@ -139,6 +139,8 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     if args.upload_base:
         require_upload(server._way)
     if args.like:
+        # Refuse a trained workload before the user has reviewed a draft for it.
+        server._untrained_workload(args.name)
         if (accepted := drafting.with_draft(args, recipe_args)) is None:
             print_wrapped("No workload was created.")
             return None
