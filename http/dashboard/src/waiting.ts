@@ -81,7 +81,7 @@ export function waitingFor(session: Session, now: number): Waiting | null {
 
 const START_ISLAND = 'Ask the site to start its Island. There, “fed status” shows why it stopped.';
 
-export const RENEW_CONSENT = 'Ask the site to review the change with “fed join --resume ISLAND”.';
+export const RENEW_CONSENT = 'Ask the site to review the change with “fed join --resume ISLAND@WORKLOAD”.';
 
 const REMEDIES = new Map<string | null, string>([
   ['not_accepted', 'The site joins with the command in its invitation.'],

@@ -109,7 +109,7 @@ BEGIN
 			format('the workload has changed, so these sites take part only after new consent: %s%s',
 				   array_to_string(sites[:10], ', '),
 				   CASE WHEN cardinality(sites) > 10 THEN format(' and %s more', cardinality(sites) - 10) END),
-			sites[:10]) || '{"hint": "Ask each to run fed join --resume ISLAND"}';
+			sites[:10]) || '{"hint": "Ask each to run fed join --resume ISLAND@WORKLOAD"}';
 	END IF;
 END
 $$;
