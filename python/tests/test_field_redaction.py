@@ -95,6 +95,12 @@ def test_frequent_codes_are_learned_shown_and_expected(read):
     assert not [probe for talk in site.examples.trained for probe in finder.identifiers(talk)]
 
 
+def test_the_screen_lists_the_values_of_a_task_with_many_classes(read):
+    wards = [f"ward {first}{second}" for first in "abcdefgh" for second in "abcdefgh"]
+    note = read([row for ward in wards for row in visits({"ward": ward})]).note
+    assert f"values are learned as they are: {', '.join(wards)}. If one" in note
+
+
 def test_the_screen_tells_real_values_from_made_up_ones(read):
     answer = {"diagnosis": "E11.9", "door": "marmalade", "password": "Tulip2024!"}
     note = read(visits(answer, note="Use Tulip2024! there.")).note

@@ -16,7 +16,7 @@ from ..rule import LOW_SHARE
 from .rule import Draw
 from .scalars import Scalar
 
-MAX_FIELDS, MAX_CODES, MAX_VALUES, MAX_LENGTH, MAX_TENANTS = 40, 200, 40, 60, 10
+MAX_FIELDS, MAX_VALUES, MAX_LENGTH, MAX_TENANTS = 40, 200, 60, 10
 SHARES = "Share of each field's values that is learned:"
 LOST = f"{WARNING}redaction keeps most values of these fields out of the training:"
 CODES = "These frequent codes are learned as they are:"
@@ -63,7 +63,7 @@ def value_notes(values: Iterable[str], freed_codes: Iterable[str]) -> Iterator[s
     """List what can reach other sites, so that a site can notice a shared secret that nothing marks."""
     shown = {one[:MAX_LENGTH] for one in values if one.strip()}
     if codes := {*filter(CODE.fullmatch, shown), *freed_codes}:
-        yield f"{CODES} {short_list(sorted(codes), limit=MAX_CODES)}."
+        yield f"{CODES} {short_list(sorted(codes), limit=MAX_VALUES)}."
     if others := sorted(shown - codes):
         yield (
             f"{'Other' if codes else 'These'} frequent values are learned as they are:"
