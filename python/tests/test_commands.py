@@ -155,6 +155,22 @@ def test_a_command_in_c_starts_without_libraries(programs: Path, monkeypatch: py
     assert imported.isdisjoint({"psycopg", "numpy", "typing", "pathlib", "subprocess", "tempfile", "importlib.abc"})
 
 
+@pytest.mark.parametrize(
+    ("variable", "value", "polls"),
+    [(None, None, "1000"), ("GOMP_SPINCOUNT", "5", "5"), ("OMP_WAIT_POLICY", "passive", "0")],
+)
+def test_idle_threads_release_their_cores(monkeypatch, variable, value, polls):
+    """OpenMP reports its settings when PyTorch loads it."""
+    for name in ("GOMP_SPINCOUNT", "OMP_WAIT_POLICY"):
+        monkeypatch.delenv(name, raising=False)
+    if variable:
+        monkeypatch.setenv(variable, value)
+    monkeypatch.setenv("OMP_DISPLAY_ENV", "verbose")
+    program = "from federated._commands import fed\ntry: fed()\nfinally: import torch"
+    done = run(sys.executable, "-c", program, "join", "--help")
+    assert set(re.findall(r"GOMP_SPINCOUNT = '(\d+)'", done.stderr)) == {polls}, done.stderr
+
+
 def test_without_the_package() -> None:
     refused = run(_program.path(), "new", "project")
     assert refused.returncode == 2 and "pip install" in refused.stderr

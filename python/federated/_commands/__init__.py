@@ -38,6 +38,10 @@ COMMANDS = {
     # The name of install-model in 0.3.0.
     "keep": "keep",
 }
+# An idle OpenMP thread polls this often before it sleeps. With libgomp's default of 300,000, it holds its core for
+# milliseconds while the thread that it waits for cannot run, so two Islands on one machine stall each other.
+# Sleeping at once would slow down an Island that has the machine to itself.
+SPIN_COUNT = 1000
 
 
 def find(arguments: list[str]) -> str | None:
@@ -128,8 +132,15 @@ def run(arguments: list[str]) -> int:
         return 130
 
 
+def limit_busy_waiting() -> None:
+    """Keep PyTorch fast on a shared machine. This must precede its import, and changes no result."""
+    if "OMP_WAIT_POLICY" not in os.environ:
+        os.environ.setdefault("GOMP_SPINCOUNT", str(SPIN_COUNT))
+
+
 def main() -> None:
     """Run the program `fed-python`, which the fed executable looks for."""
+    limit_busy_waiting()
     defer_full_collections()
     status = run(sys.argv[1:])
     # Otherwise the interpreter searches PyTorch's objects for garbage several times before it exits.

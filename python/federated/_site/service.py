@@ -36,7 +36,7 @@ WantedBy=default.target
 KEPT = re.compile(
     r"PG\w+|HF_\w+|FEDERATED_\w+|(PYTHON|LD_LIBRARY_)?PATH|XDG_(DATA|CACHE|CONFIG|STATE)_HOME|SSL_CERT_\w+"
     r"|CURL_CA_BUNDLE|REQUESTS_CA_BUNDLE"
-    r"|CUDA_VISIBLE_DEVICES|OMP_NUM_THREADS|OLLAMA_HOST|(?i:(https|all|no)_proxy)"
+    r"|CUDA_VISIBLE_DEVICES|OMP_(NUM_THREADS|WAIT_POLICY)|OLLAMA_HOST|(?i:(https|all|no)_proxy)"
 )
 # The first and the longest delay in seconds before a start that follows a failure.
 FIRST_PAUSE, LONGEST_PAUSE = 60, 3600
