@@ -7,8 +7,8 @@ import re
 import shutil
 import ssl
 import urllib.request
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -53,19 +53,26 @@ def post_readme_request(stack: ExitStack, consortium: Consortium) -> Run:
         return Run(consortium.server, json.load(response)["id"])
 
 
-def site_processes(consortium: Consortium) -> list[psutil.Process]:
-    sites = (psutil.Process(process.pid) for process in consortium.sites.values())
-    return [one for site in sites for one in (site, *site.children(recursive=True))]
+def measure_sites(consortium: Consortium, measure: Callable[[psutil.Process], float]) -> Iterator[float]:
+    """Measure each process of the sites, except a short-lived one that has ended since it was listed."""
+    for site in (psutil.Process(process.pid) for process in consortium.sites.values()):
+        for process in (site, *site.children(recursive=True)):
+            with suppress(psutil.NoSuchProcess, FileNotFoundError, ProcessLookupError):
+                yield measure(process)
 
 
 def cpu_seconds(consortium: Consortium) -> float:
-    return float(sum(sum(process.cpu_times()[:2]) for process in site_processes(consortium)))
+    return sum(measure_sites(consortium, lambda process: sum(process.cpu_times()[:2])))
 
 
-def peak_bytes(consortium: Consortium) -> int:
+def peak_resident(process: psutil.Process) -> int:
+    peak = re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{process.pid}/status").read_text())
+    return 1024 * int(peak[1]) if peak else 0
+
+
+def peak_bytes(consortium: Consortium) -> float:
     """Return the largest resident size that any process of a site has had."""
-    statuses = "".join(Path(f"/proc/{process.pid}/status").read_text() for process in site_processes(consortium))
-    return 1024 * max(map(int, re.findall(r"VmHWM:\s*(\d+) kB", statuses)))
+    return max(measure_sites(consortium, peak_resident))
 
 
 def has_passed(run: Run, number: int) -> bool:
