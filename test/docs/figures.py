@@ -58,20 +58,20 @@ def privacy_cost(setting: str) -> list[Figure]:
     return [quality("setting", f"`{setting}`", column) for column in ("epsilon", "without noise", "with noise")]
 
 
-# This arm was trained as the sites alone and the pooled data were.
-FEDERATED = "federated at rate 0.002"
+LARGE_BASE = "HuggingFaceTB/SmolLM2-1.7B-Instruct"
 ALONE = ("north alone", "south alone", "west alone")
 
 # Each page has these passages, with a figure in place of each {}.
 QUOTES: dict[str, dict[str, list[Figure]]] = {
     "README.md": {
         "| best site alone | {}% | {}% |": [extraction(*ALONE), intents(*ALONE)],
-        "| **federated** | **{}%** | **{}%** |": [extraction(FEDERATED), intents("federated")],
+        "| **federated** | **{}%** | **{}%** |": [extraction("federated"), intents("federated")],
         "| all data in one place | {}% | {}% |": [extraction("pooled"), intents("pooled")],
+        "#bases) | {}% | |": [Figure("tasks.md", "tasks-bases", (LARGE_BASE,), "exact match, %", 0)],
         "#what-redaction-does) | | {}% |": [intents("federated, with redaction")],
         "(epsilon 8) | | {}% |": [intents("federated, with epsilon 8")],
         "#from-public-examples) | | {}% |": [quality("public-chat", "real queries, seed 1", "epsilon 8")],
-        "intervals of {} to {} for extraction": [extraction(FEDERATED, position=end) for end in (1, 2)],
+        "intervals of {} to {} for extraction": [extraction("federated", position=end) for end in (1, 2)],
         "and {} to {} for intents": [intents("federated", position=end) for end in (1, 2)],
         "recited {} of 30 planted secrets, and with redaction {}": [
             quality("triage-secrets", row, "recited greedily") for row in ("federated", "federated, with redaction")

@@ -66,6 +66,7 @@ ARMS = [
     Arm("extraction", "second-seed", "135M, federated with a second seed", config={**AUTOMATIC, "seed": 2}),
     Arm("extraction", "earlier", "135M, federated at rate 0.002", config=EARLIER),
     Arm("extraction", "pooled", "135M, pooled", source="pooled", config=AUTOMATIC),
+    Arm("extraction", "earlier-pooled", "135M, pooled at rate 0.002", source="pooled", config=EARLIER),
     Arm("extraction", "granite", "Granite 350M, federated", config=AUTOMATIC, base=GRANITE),
     Arm("extraction", "large", "1.7B, federated for two epochs", config=TWO_EPOCHS, base=LARGE),
     Arm("extraction", "one-epoch", "1.7B, federated for one epoch", config=ONE_EPOCH, base=LARGE),

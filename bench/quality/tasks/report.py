@@ -25,11 +25,11 @@ COMPARISONS = {
         *((arm, "federated") for arm in ("granite", "large")),
     ],
     "request": [("federated", "tagger-pooled")],
-    "files": [("redacted", "plain"), ("automatic", "south")],
+    "files": [("redacted", "plain"), ("automatic", "north")],
     "notes": [("federated", "base"), ("federated", "retrieved")],
 }
-# The arms of another experiment with the same test rows. South is the best site alone.
-BORROWED = {"files": ["extraction/south"]}
+# The arms of another experiment with the same test rows. North is the best site alone.
+BORROWED = {"files": ["extraction/north"]}
 # The table of bases has these arms of the extraction.
 BASES = ("federated", "granite", "large")
 
