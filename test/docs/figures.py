@@ -58,7 +58,7 @@ def privacy_cost(setting: str) -> list[Figure]:
     return [quality("setting", f"`{setting}`", column) for column in ("epsilon", "without noise", "with noise")]
 
 
-LARGE_BASE = "HuggingFaceTB/SmolLM2-1.7B-Instruct"
+GRANITE = "ibm-granite/granite-4.0-350m"
 ALONE = ("north alone", "south alone", "west alone")
 
 # Each page has these passages, with a figure in place of each {}.
@@ -67,7 +67,7 @@ QUOTES: dict[str, dict[str, list[Figure]]] = {
         "| best site alone | {}% | {}% |": [extraction(*ALONE), intents(*ALONE)],
         "| **federated** | **{}%** | **{}%** |": [extraction("federated"), intents("federated")],
         "| all data in one place | {}% | {}% |": [extraction("pooled"), intents("pooled")],
-        "#bases) | {}% | |": [Figure("tasks.md", "tasks-bases", (LARGE_BASE,), "exact match, %", 0)],
+        "#bases) instead | {}% | |": [Figure("tasks.md", "tasks-bases", (GRANITE,), "exact match, %", 0)],
         "#what-redaction-does) | | {}% |": [intents("federated, with redaction")],
         "(epsilon 8) | | {}% |": [intents("federated, with epsilon 8")],
         "#from-public-examples) | | {}% |": [quality("public-chat", "real queries, seed 1", "epsilon 8")],
