@@ -1,0 +1,43 @@
+"""Paths name the fields of an answer, and a copied value is found in its input."""
+
+import unicodedata
+
+import pytest
+
+from federated._data.field_paths import path_of, walk
+from federated._data.verbatim import SearchedText
+
+
+def test_each_field_has_its_own_path():
+    answer = {"seller": {"name": "A"}, "items": [{"name": "B"}, {"name": "C"}], "seller.name": [["D"]], "": "E"}
+    paths = [(path_of(steps), value) for steps, value in walk(answer) if isinstance(value, str)]
+    assert paths == [
+        ("seller.name", "A"),
+        ("items[].name", "B"),
+        ("items[].name", "C"),
+        ('"seller.name"[][]', "D"),
+        ('""', "E"),
+    ]
+    assert path_of((0, "name")) == "[].name"
+
+
+@pytest.mark.parametrize(
+    "text, value, expected",
+    [
+        ("Serotonin  syndrome followed.", "serotonin syndrome", ["Serotonin  syndrome"]),
+        ("12 High\r\nStreet", "12 High Street", ["12 High\r\nStreet"]),
+        ("总价\n1011元", "总价1011", ["总价\n1011"]),
+        ("Große Straße", "GROSSE STRASSE", ["Große Straße"]),
+        (unicodedata.normalize("NFD", "Un Café"), "café", [unicodedata.normalize("NFD", "Café")]),
+        ("an ACE inhibitor in place", "ace", ["ACE"]),
+        ("Rash, rash and rash", "rash", ["rash", "rash"]),
+        ("Kopfschmerzen", "schmerz", ["schmerz"]),
+        ("serotonin syndrome", "sotonin syndrome", []),
+        ("hypertension", "hypotension", []),
+        ("café", "cafe", []),
+        ("Maß", "mas", []),
+        ("anything", " ", []),
+    ],
+)
+def test_a_value_is_found_whatever_its_case_and_white_space(text, value, expected):
+    assert [text[place.start : place.stop] for place in SearchedText(text).find(value)] == expected
