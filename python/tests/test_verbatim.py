@@ -5,7 +5,7 @@ import unicodedata
 import pytest
 
 from federated._data.field_paths import path_of, walk
-from federated._data.verbatim import SearchedText
+from federated._data.verbatim import SearchedText, is_copied
 
 
 def test_each_field_has_its_own_path():
@@ -41,3 +41,19 @@ def test_each_field_has_its_own_path():
 )
 def test_a_value_is_found_whatever_its_case_and_white_space(text, value, expected):
     assert [text[place.start : place.stop] for place in SearchedText(text).find(value)] == expected
+
+
+@pytest.mark.parametrize(
+    "text, values, expected",
+    [
+        ("A skin\nrash", ["Skin rash"] * 19 + ["fever"], True),
+        ("A skin rash", ["skin rash"] * 18 + ["fever"] * 2, False),
+        ("A skin rash", ["rash"] * 4, False),
+        ("A skin rash", ["rash"] * 5 + ["", " "], True),
+        ("Some note from a woman", ["m", "f", "no"] * 5, False),
+        ("Size M, in 5 ml", ["M", "ml"] * 5, True),
+        ("患者咳嗽三天", ["咳嗽"] * 5, True),
+    ],
+)
+def test_a_field_is_copied_if_the_inputs_contain_nearly_all_of_its_values(text, values, expected):
+    assert is_copied((value, SearchedText(text)) for value in values) == expected

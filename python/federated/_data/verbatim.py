@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+
+# A field is copied if the inputs contain this share of its values, and it has enough of them to tell.
+COPIED_SHARE, MIN_COPIED_VALUES = 0.95, 5
+# A shorter value, such as "m" or "no", is inside some word of most inputs. Two Chinese characters are long enough.
+MIN_DISTINCT_BYTES = 4
 
 
 def folded(text: str) -> str:
@@ -27,6 +32,12 @@ class SearchedText:
         best = max((rank for rank, _ in ranked), default=None)
         return [place for rank, place in ranked if rank == best]
 
+    def is_source_of(self, value: str) -> bool:
+        """Return whether the text contains a value, and not merely by chance."""
+        if len(value.strip().encode(errors="replace")) >= MIN_DISTINCT_BYTES:
+            return bool(self.find(value))
+        return any(self._rank(place, value)[0] for place in self.find(value))
+
     def _places(self, wanted: str) -> Iterator[range]:
         start = self._folded.find(wanted) if wanted else -1
         while start >= 0:
@@ -47,3 +58,9 @@ class SearchedText:
 
     def _splits_word(self, position: int) -> bool:
         return 0 < position < len(self.text) and self.text[position - 1 : position + 1].isalnum()
+
+
+def is_copied(values: Iterable[tuple[str, SearchedText]]) -> bool:
+    """Return whether the inputs contain nearly all strings of a field. Each string comes with its own input."""
+    found = [text.is_source_of(value) for value, text in values if value.strip()]
+    return len(found) >= MIN_COPIED_VALUES and sum(found) >= COPIED_SHARE * len(found)
