@@ -26,6 +26,7 @@ SELECT answer, split_part(test.try('regress_creator', format('SELECT federated_s
 	jsonb_build_object('recipe', 'chat', 'answer', answer))), ' | ', 2) AS problem
 FROM unnest(ARRAY['null', '"json"', '{}', '{"kind": "prose"}', '{"kind": "label", "labels": ["a"]}',
 	'{"kind": "json", "keys": "a"}', '{"kind": "json", "keys": [["a"]]}', '{"kind": "text", "json_inputs": [1]}',
+	'{"kind": "text", "may_repeat": "no"}', '{"kind": "text", "may_repeat": false}',
 	'{"kind": "json", "keys": ["b", "a"], "json_inputs": []}']::jsonb[]) answer;
 SELECT given, test.outcome('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, given))
 FROM unnest(ARRAY['{"recipe": "table"}', '{"recipe": "chat", "base": {"name": "a", "license": "other", "license_name": "clinic", "license_link": "LICENSE", "language": ["en"]}}', '{"recipe": "our.recipes:Notes", "base": {"name": "a"}, "options": {}}', NULL]) given;

@@ -17,6 +17,8 @@ JSON, LABEL, TEXT = "json", "label", "text"
 KIND_NAMES = {JSON: "JSON", LABEL: "labels", TEXT: "text"}
 # The first release that stores the kind of answer, and reads by it.
 KIND_RELEASE = "0.10.0"
+# The first release whose coordinator stores "may_repeat". Older sites ignore it.
+REPEAT_RELEASE = "0.11.0"
 # Every warning about a guessed task ends with this.
 ADVICE = "A workload that declares its task (--like FILE --target COLUMN) needs no guesses."
 
@@ -35,6 +37,8 @@ class Declaration:
     keys: tuple[str, ...] = ()
     # The inputs whose cells are objects or lists. The text of any other input stays as it is written.
     json_inputs: tuple[str, ...] = ()
+    # False if a sample has shown that no answer repeats itself. Only then is a generated one stopped in a loop.
+    may_repeat: bool = True
 
     @classmethod
     def parse(cls, options: Mapping[str, Any], answer: Mapping[str, Any] | None = None) -> Declaration | None:
@@ -55,13 +59,14 @@ class Declaration:
         if (kind := answer.get("kind")) not in (None, *KIND_NAMES):
             raise FederatedError(f"the kind of answer is {kind!r:.80}, which this version does not know; update fed")
         keys, json_inputs = (tuple(answer.get(name, ())) for name in ("keys", "json_inputs"))
-        return cls(inputs, target, system, max_length, kind, keys, json_inputs)
+        return cls(inputs, target, system, max_length, kind, keys, json_inputs, answer.get("may_repeat") is not False)
 
     @property
     def answer(self) -> dict[str, Any]:
         """The part "answer" of a workload's `training`."""
         inputs = {"json_inputs": list(self.json_inputs)} if self.json_inputs else {}
-        return {"kind": self.kind, "keys": list(self.keys), **inputs}
+        repetition = {} if self.may_repeat else {"may_repeat": False}
+        return {"kind": self.kind, "keys": list(self.keys), **inputs, **repetition}
 
     @property
     def columns(self) -> tuple[str, ...]:

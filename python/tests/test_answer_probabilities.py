@@ -40,8 +40,8 @@ def ask(model, tmp_path, monkeypatch, capsys):
     rows = {"text": ["Q0", "Q1", "Q2", "Q3"], "out": [json.dumps({"n": n}) for n in (0, 1, 7, 3)]}
     pd.DataFrame(rows).to_csv("test.csv", index=False)
 
-    def run(kind, *options, target="out"):
-        assert fed(["ask", str(save_model(model, kind, target)), "--json", *options]) == 0
+    def run(kind, *options, target="out", **recorded):
+        assert fed(["ask", str(save_model(model, kind, target, **recorded)), "--json", *options]) == 0
         return json.loads(capsys.readouterr().out)
 
     return run
@@ -176,20 +176,31 @@ def test_rows_without_an_answer_count_as_wrong(ask):
 
 
 @pytest.mark.parametrize(
-    ("kind", "limit", "expected"),
-    [(TEXT, None, True), (None, None, True), (TEXT, 512, False), (JSON, None, False), (LABEL, None, False)],
+    ("kind", "recorded", "limit", "expected"),
+    [
+        (TEXT, {"may_repeat": False}, None, True),
+        (TEXT, {"may_repeat": False}, 512, False),
+        (JSON, {"may_repeat": False}, None, False),
+        (TEXT, {"may_repeat": True}, None, False),
+        # These are exports of 0.10.0 and 0.9.0.
+        (TEXT, {}, None, False),
+        (None, {}, None, False),
+    ],
 )
-def test_only_text_without_a_limit_of_the_user_is_stopped_in_a_loop(ask, model, monkeypatch, kind, limit, expected):
+def test_only_text_that_never_repeats_is_stopped_in_a_loop(ask, model, monkeypatch, kind, recorded, limit, expected):
     calls, options = prescribe(monkeypatch, lambda _: completion("No")), [f"--max-new-tokens={limit}"] if limit else []
-    ask(kind, "Q0", *options)
-    ask(kind, "--file=test.csv", *options)
+    ask(kind, "Q0", *options, **recorded)
+    ask(kind, "--file=test.csv", *options, **recorded)
     federated.load(model).predict(["Q0"], max_new_tokens=limit)
     assert [limits for limits, _ in calls] == [(512, expected)] * 3
 
 
-def test_a_loop_is_reported_without_advising_a_higher_limit(ask, model, monkeypatch, capsys):
+def test_a_stopped_answer_names_the_option_that_lets_it_continue(ask, model, monkeypatch, capsys):
     prescribe(monkeypatch, lambda _: completion("No No No", 0.0, cut_after=40, has_looped=True))
-    notes, note = "\n".join(ask(TEXT, "--file=test.csv")["notes"]), "the answer looped, and was stopped after 40 tokens"
-    assert "4 of 4 answers looped" in notes and "max-new-tokens" not in notes
+    notes = "\n".join(ask(TEXT, "--file=test.csv", may_repeat=False)["notes"])
+    note = "the answer looped, and was stopped after 40 tokens; with --max-new-tokens, it would continue"
+    assert "4 of 4 answers looped" in notes and "pass --max-new-tokens" in notes
     assert set(pd.read_csv("test-answers.csv")["note on m"]) == {note}
     assert fed(["ask", str(model), "Q0"]) == 0 and capsys.readouterr().err == f"fed: warning: {note}\n"
+    with pytest.warns(UserWarning, match="pass max_new_tokens"):
+        assert "with max_new_tokens" in federated.load(model).predict(["Q0"])[0]["note"]

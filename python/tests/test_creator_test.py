@@ -309,7 +309,7 @@ def test_repeating_a_table_test_that_had_left_out_rows_keeps_its_figures(ask, pu
     ask(version, PATIENTS, "--record")
     released = stored(version)
     said = ask(version, PATIENTS.to_csv(index=False) + unanswered, "--record")["said"]
-    assert "scoring rules of 0.9.0" in said and "are recorded" not in said and stored(version) == released
+    assert "an earlier release" in said and "are recorded" not in said and stored(version) == released
     other = PATIENTS.assign(ill="yes").to_csv(index=False) + unanswered
     assert "figures of another test" in ask(version, other, "--record", status=1)
 
@@ -319,11 +319,14 @@ def test_repeating_a_chat_test_with_long_prompts_or_loops_keeps_its_figures(ask,
     prescribe(monkeypatch, lambda number: completion(["No", "No No No No"][number]))
     ask(version, rows, "--record")
     released = stored(version)
-    assert "scoring rules of 0.9.0" in ask(version, f"{rows}A,{'z' * 700},No\n", "--record")["said"]
+    assert "an earlier release" in ask(version, f"{rows}A,{'z' * 700},No\n", "--record")["said"]
     answers = [completion("No"), completion("No No No", cut_after=3, has_looped=True)]
     prescribe(monkeypatch, answers.__getitem__)
-    assert "scoring rules of 0.9.0" in ask(version, rows, "--record")["said"] and stored(version) == released
+    assert "an earlier release" in ask(version, rows, "--record")["said"] and stored(version) == released
     assert "figures of another test" in ask(version, rows.replace("Q0,No", "Q0,Yes"), "--record", status=1)
+    # Release 0.10.0 stopped such a loop, which now runs on.
+    answers[1] = completion("No " * 60, cut_after=180)
+    assert "an earlier release" in ask(version, rows, "--record")["said"] and stored(version) == released
 
 
 def test_a_comparison_continues_and_only_the_owner_may_start_it(ask, server, cluster, tmp_path, monkeypatch):

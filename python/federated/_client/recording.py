@@ -21,7 +21,7 @@ NOTICE = (
 )
 THRESHOLD, UNANSWERED = "threshold_", "unanswered_rows"
 OTHER_TEST = "the figures of another test or comparison"
-OLD_RULES = "figures that this test may have had under the scoring rules of 0.9.0"
+OLD_RULES = "figures that this test may have had under the scoring rules of an earlier release"
 
 
 def metrics_of(scores: Mapping[str, Any], rival: Version | None) -> dict[str, float]:
@@ -153,8 +153,9 @@ def counts_answered_rows(stored: Mapping[str, float], scorecard: Scorecard) -> b
 
 
 def follows_old_rules(stored: Mapping[str, float], metrics: Mapping[str, float], scorecard: Scorecard) -> bool:
-    """Tell whether 0.9.0 may have stored this test, without its unanswered rows and with loops up to the limit."""
-    if not (counts_answered_rows(stored, scorecard) and (UNANSWERED in metrics or scorecard.has_loops)):
+    """Tell whether an earlier release may have stored this test, with fewer rows or with another end of its loops."""
+    lacks_unanswered = counts_answered_rows(stored, scorecard) and UNANSWERED in metrics
+    if not lacks_unanswered and not (scorecard.has_loops and stored.get(TEST_ROWS) == metrics[TEST_ROWS]):
         return False
     # Neither rule changes the precision, or the number of right answers.
     if "precision" in metrics:

@@ -226,6 +226,7 @@ class Server(Aliased):
             kind_notes,
             settle_adapter,
             settle_adjustment,
+            settle_repetition,
             stores_kind,
             tried_model,
         )
@@ -264,6 +265,7 @@ class Server(Aliased):
                 raise FederatedError(f"{reason}, which does not support record-level privacy")
             training = with_privacy(training, plain(epsilon), plain(privacy or {}))
         settle_adjustment(training, existing, release)
+        repetition_notes = settle_repetition(training, existing, release)
         ready = recipe_of(training)
         if task := ready._spec.declaration:
             training["requires_fed"] = _declaration.RELEASE
@@ -296,7 +298,7 @@ class Server(Aliased):
         if ready.privacy and "local_steps" in training["config"]:
             raise FederatedError("local_steps cannot be used with epsilon, whose accounting fixes the steps of a round")
         if ready.is_built_in and self._on_creation_notes:
-            self._on_creation_notes(*creation_notes(ready), *kind_notes(ready, existing, release))
+            self._on_creation_notes(*creation_notes(ready), *kind_notes(ready, existing, release), *repetition_notes)
         net = tried_model(ready)
         if ready.is_built_in and getattr(net, "calibration", None) is not None:
             self._way.require("0.5.0", 'the option "calibrate"')

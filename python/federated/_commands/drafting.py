@@ -210,6 +210,8 @@ def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str,
     say(f"Task, drafted from {args.like}:", *(f"  {note}" for note in [*draft.notes, *draft.costs]))
     say("The model will see:", *(f"    {line}" for line in draft.example.split("\n")))
     stored = "the kind of answer with its keys" if draft.answer["keys"] else "the kind of answer"
+    if "may_repeat" in draft.answer:
+        stored += ", and that no answer repeats itself"
     say(f"Invited sites will see the column names, the system message, max_length and {stored}, but no value.")
     args.shown_notes, args.drafted_answer = draft.costs, draft.answer
     return draft.options if is_confirmed(args) else None

@@ -105,6 +105,8 @@ def kind_description(task: Declaration) -> Iterator[str]:
         yield f"Answers must be JSON, with the keys {', '.join(task.keys)} in this order. Other keys are sorted."
     elif task.kind:
         yield f"Answers must be {KIND_NAMES[task.kind]}{', with sorted keys' if task.kind == JSON else ''}."
+    if not task.may_repeat:
+        yield "No answer of the sample repeats itself, so a generated answer is stopped when it loops."
     if task.json_inputs:
         yield f"These inputs are JSON, with sorted keys: {', '.join(task.json_inputs)}."
 

@@ -12,9 +12,10 @@ from typing import Any
 from .._bases.contents import json_object
 from .._data.conversations.prompts import Prompt
 from .._data.file_sheet import FileSheet
+from .._data.loops import has_loop
 from .._data.sheet import WARNING, Question, Sheet, text_of_cell
 from .._data.summary import by_cause
-from .._declaration import JSON, LABEL
+from .._declaration import JSON, LABEL, TEXT
 from .._models.model import is_a
 from .._tables import Table
 from .._training import TrainingSpec
@@ -27,6 +28,9 @@ from .predictions import Prediction, sheet_of_records
 from .prompts import PromptReader, with_system
 from .unmerged import UNMERGED
 
+# The names of the limit on an answer's length, in fed ask and in predict().
+FLAG, KEYWORD = "--max-new-tokens", "max_new_tokens"
+
 
 def has_language_model(folder: Path) -> bool:
     kinds = json_object(folder / "config.json").get("architectures") or [""]
@@ -37,9 +41,9 @@ def records_of(frame: Any) -> Any:
     return frame.astype(object).where(frame.notna(), None).to_dict("records")
 
 
-def cut_note(answer: Completion) -> str:
+def cut_note(answer: Completion, option: str) -> str:
     if answer.has_looped:
-        return f"the answer looped, and was stopped after {answer.cut_after} tokens"
+        return f"the answer looped, and was stopped after {answer.cut_after} tokens; with {option}, it would continue"
     return f"the answer was cut off after {answer.cut_after} tokens" if answer.cut_after else ""
 
 
@@ -62,7 +66,10 @@ class Answers:
                 f" Raise {option}, as far as the model's context allows."
             )
         if looped := sum(one.has_looped for one in answers):
-            yield f"{looped:,} of {len(answers):,} answers looped, and were stopped where they repeat themselves."
+            yield (
+                f"{looped:,} of {len(answers):,} answers looped, and were stopped where they repeat themselves."
+                f" If they are meant to, pass {option}."
+            )
 
 
 def answer_all(
@@ -118,7 +125,7 @@ class ChatPredictor:
             rows: A list of texts, a list of dicts, a pandas DataFrame, or the path of a data file.
             answers: Answers to questions about the columns or the file's format, as for `fed ask --answer`.
             max_new_tokens: The longest answer. Defaults to the `max_length` of a declared task, and otherwise to 200.
-                Without it, a declared task's text is also stopped if it loops.
+                Without it, a text is also stopped when it loops, if no answer of the task's sample repeats itself.
 
         Returns:
             A row for each input, with the answer and a `note` that says if it is unfinished or why it is None. JSON
@@ -130,9 +137,9 @@ class ChatPredictor:
         is_frame = is_a(rows, "pandas", "DataFrame")
         questions, reasons = self._questions(records_of(rows) if is_frame else rows, answers or {})
         result = answer_all(self._answerer, questions, *self._limits(max_new_tokens))
-        for problem in result.summary("max_new_tokens"):
+        for problem in result.summary(KEYWORD):
             warnings.warn(problem, stacklevel=2)
-        predictions = self._predictions(result, reasons).values()
+        predictions = self._predictions(result, reasons, KEYWORD).values()
         table = Table({self.target: one.value, "note": one.note} for one in predictions)
         if self._has_probabilities(predictions):
             for row, one in zip(table, predictions, strict=True):
@@ -165,19 +172,26 @@ class ChatPredictor:
         """Return the most tokens of an answer, and whether a loop ends it earlier."""
         if max_new_tokens is not None:
             return max_new_tokens, False
-        return self._reader.max_new_tokens, self._reader.task is not None and self._kind not in (JSON, LABEL)
+        task = self._reader.task
+        return self._reader.max_new_tokens, task is not None and task.kind == TEXT and not task.may_repeat
 
-    def _prediction(self, answer: Completion) -> Prediction:
+    def _prediction(self, answer: Completion, option: str = FLAG) -> Prediction:
         """Leave out the probability of free text, which falls with its length and has many right wordings."""
         is_value = self._kind in (JSON, LABEL) if self._kind else holds_structure(answer)
         probability = answer.probability if is_value else None
-        return Prediction(
-            str(answer), str(answer), note=cut_note(answer), probability=probability, has_looped=answer.has_looped
-        )
+        text, note = str(answer), cut_note(answer, option)
+        return Prediction(text, text, note=note, probability=probability, has_looped=self._has_loop(answer))
 
-    def _predictions(self, answers: Answers, reasons: Mapping[int, str]) -> dict[int, Prediction]:
+    def _has_loop(self, answer: Completion) -> bool:
+        """Tell whether a declared task's text repeats itself, whether or not it was stopped."""
+        if self._reader.task is None or self._kind in (JSON, LABEL):
+            return False
+        tokens = self.tokenizer.encode(str(answer), add_special_tokens=False)
+        return answer.has_looped or has_loop(tokens, self.tokenizer.decode)
+
+    def _predictions(self, answers: Answers, reasons: Mapping[int, str], option: str) -> dict[int, Prediction]:
         predictions = {line: Prediction(None, why, note=why) for line, why in {**reasons, **answers.refused}.items()}
-        predictions |= {line: self._prediction(answer) for line, answer in answers.completions.items()}
+        predictions |= {line: self._prediction(answer, option) for line, answer in answers.completions.items()}
         return dict(sorted(predictions.items()))
 
     def _has_probabilities(self, predictions: Iterable[Prediction]) -> bool:
@@ -217,12 +231,12 @@ class ChatPredictor:
         questions = {line: with_system(prompt.messages, options.system) for line, prompt in prompts.items()}
         limits = self._limits(options.max_new_tokens)
         result = answer_all(self._answerer, questions, *limits, options.partial_file, name)
-        sheet.notes += [f"{name}: {problem}" for problem in result.summary("--max-new-tokens")]
+        sheet.notes += [f"{name}: {problem}" for problem in result.summary(FLAG)]
         if not self._reader.task:
             # A file for spreadsheets has no column for these notes.
-            notes = ((line, cut_note(one)) for line, one in result.completions.items() if one.cut_after)
+            notes = ((line, cut_note(one, FLAG)) for line, one in result.completions.items() if one.cut_after)
             sheet.notes += [f"{name}: {cause}" for cause in by_cause(notes)]
-        return self._predictions(result, reasons)
+        return self._predictions(result, reasons, FLAG)
 
     def _unload(self) -> None:
         """Free the model's memory. The predictor cannot answer afterwards."""

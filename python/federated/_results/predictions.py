@@ -37,6 +37,7 @@ class Prediction:
     note: str = ""
     # The probability of a generated answer that is JSON or a label.
     probability: float | None = None
+    # Whether a generated text repeats itself. Releases differ in whether they stop it, and thus in its scores.
     has_looped: bool = False
 
 

@@ -9,7 +9,7 @@ import torch
 
 from .._bases.layers import ALL_LINEAR
 from .._bases.memory import is_out_of_memory
-from .._declaration import KIND_RELEASE
+from .._declaration import KIND_RELEASE, REPEAT_RELEASE
 from .._progress import progress
 from .._text import one_line, warn
 from .._training import TrainingSpec, descriptor_of
@@ -60,6 +60,22 @@ def stores_kind(training: Mapping[str, Any], existing: Mapping[str, Any], coordi
     earlier = TrainingSpec.parse(existing.get("training"))
     predates = "target" in earlier.options and not earlier.answer
     return bool(TrainingSpec.parse(training).declaration) and not predates and not is_older(coordinator, KIND_RELEASE)
+
+
+def settle_repetition(training: dict[str, Any], existing: Mapping[str, Any], coordinator: str) -> list[str]:
+    """Remove "may_repeat" from a drafted answer if it cannot be stored, and return a note that says so."""
+    if "may_repeat" not in training.get("answer", {}):
+        return []
+    earlier = TrainingSpec.parse(existing.get("training")).answer
+    if is_older(coordinator, REPEAT_RELEASE):
+        reason = f"A coordinator of version {coordinator} cannot store that no answer repeats itself"
+    elif earlier and "may_repeat" not in earlier:
+        # Its sites would stop for new consent, although the creator has only repeated a command.
+        reason = "The workload already exists, and allows answers that repeat themselves"
+    else:
+        return []
+    training["answer"] = {key: value for key, value in training["answer"].items() if key != "may_repeat"}
+    return [f"{reason}, so no generated answer is stopped when it loops."]
 
 
 def kind_notes(recipe: Recipe, existing: Mapping[str, Any], coordinator: str) -> Iterator[str]:

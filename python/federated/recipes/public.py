@@ -16,6 +16,7 @@ from .._data.answer_kinds import drafted_kind
 from .._data.identifiers import KINDS, Detector, plain
 from .._data.sheet import WARNING
 from .._data.summary import by_cause
+from .._declaration import Declaration
 from .._text import one_line, short_list, size_text
 from .._training import descriptor_named
 from ..errors import FederatedError
@@ -69,8 +70,7 @@ class PublicExamples:
         try:
             self.sheet = self.recipe.read_data(file, answers)
             if drafts_kind and (task := self.recipe._spec.declaration) and not task.kind:
-                answer = drafted_kind(self.sheet, task).answer
-                self.recipe = recipe_of({**self.recipe.training, "answer": answer}, split_salt="")
+                self.recipe = recipe_of({**self.recipe.training, "answer": self.drafted(task).answer}, split_salt="")
             with reading_test_set():
                 self.examples = self.recipe.examples(self.sheet)
         except Question:
@@ -85,6 +85,15 @@ class PublicExamples:
                 f'the distinct answers in "{file}" have {size:,} bytes, but the limit is {MAX_ANSWER_BYTES:,};'
                 " remove some examples"
             )
+
+    def drafted(self, task: Declaration) -> Declaration:
+        from .chat.declared import declared_talks
+        from .chat.loops import drafted_loops
+
+        task = drafted_kind(self.sheet, task)
+        task, notes = drafted_loops(self.recipe, task, declared_talks(self.sheet, task)[0])
+        self.sheet.notes += notes
+        return task
 
     @cached_property
     def public_answers(self) -> list[str]:

@@ -9,12 +9,12 @@ from chat_bases import TEMPLATES, chat_on, write_base
 from federated._results.answers import Answerer, Completion
 
 
-def save_model(folder: Path, kind: str | None, target: str = "out") -> Path:
+def save_model(folder: Path, kind: str | None, target: str = "out", **recorded) -> Path:
     """Save a model with the input "text". Without a kind, it is one of version 0.9.0."""
     if not folder.exists():
         write_base(folder, TEMPLATES["turns"][0])
     training = chat_on(folder, inputs=["text"], target=target).training
-    (folder / "recipe.json").write_text(json.dumps(training | ({"answer": {"kind": kind}} if kind else {})))
+    (folder / "recipe.json").write_text(json.dumps(training | ({"answer": {"kind": kind, **recorded}} if kind else {})))
     return folder
 
 

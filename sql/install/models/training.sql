@@ -39,12 +39,14 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE
 		WHEN jsonb_typeof(answer) <> 'object' THEN '"answer" must be an object.'
-		WHEN answer - '{kind,keys,json_inputs}'::text[] <> '{}' THEN
-			'"answer" must have only the keys kind, keys and json_inputs.'
+		WHEN answer - '{kind,keys,json_inputs,may_repeat}'::text[] <> '{}' THEN
+			'"answer" must have only the keys kind, keys, json_inputs and may_repeat.'
 		WHEN coalesce(answer ->> 'kind', '') NOT IN ('json', 'label', 'text') THEN
 			'"kind" of "answer" must be "json", "label" or "text".'
-		WHEN jsonb_path_exists(answer - 'kind', 'strict $.* ? (@.type() != "array")')
-			OR jsonb_path_exists(answer - 'kind', 'strict $.*[*] ? (@.type() != "string")', silent => true) THEN
+		WHEN jsonb_typeof(answer -> 'may_repeat') <> 'boolean' THEN '"may_repeat" of "answer" must be true or false.'
+		WHEN jsonb_path_exists(answer - 'kind' - 'may_repeat', 'strict $.* ? (@.type() != "array")')
+			OR jsonb_path_exists(answer - 'kind' - 'may_repeat', 'strict $.*[*] ? (@.type() != "string")',
+								 silent => true) THEN
 			'"keys" and "json_inputs" of "answer" must be lists of strings.'
 	END
 $$;

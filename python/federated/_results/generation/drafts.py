@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from .loops import ends_in_loop, may_be_json
+from ..._data.loops import is_loop
 
 
 @dataclass(frozen=True)
@@ -59,5 +59,4 @@ class AnswerDraft:
         self.tokens.append(token)
         self.log_probability += log_probability
         self.has_ended = self.ending.is_reached(self.tokens)
-        if self.stops_loops and not self.has_ended and ends_in_loop(self.tokens):
-            self.has_looped = not may_be_json(self.ending.decode(self.tokens))
+        self.has_looped = self.stops_loops and not self.has_ended and is_loop(self.tokens, self.ending.decode)

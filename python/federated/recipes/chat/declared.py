@@ -21,6 +21,7 @@ from ...errors import FederatedError
 from ..examples import Examples, RowSources
 from .encoding import ChatEncoding, TooLong
 from .examples import ExampleMaker
+from .loops import loop_warning
 from .mask import Unlearnable
 from .redaction.fields.protection import FieldProtection
 from .redaction.redactor import Redactor
@@ -121,6 +122,7 @@ class DeclaredExampleMaker(ExampleMaker):
                 f"rows that are too long are left out: {len(self.excess_lengths):,}, with"
                 f" {self.lost_tokens / self.answer_tokens:.1%} of the answers' tokens. {self.length_advice()}"
             )
+        sheet.warn(loop_warning(self.recipe, self.task, talks))
         indented = next((talk for talk in talks.values() if talk[-1]["content"].startswith(("  ", "\t"))), None)
         if indented and indented[-1]["content"].rstrip() not in self.recipe.encoder.completion(indented):
             sheet.warn("the base's chat template removes the indentation of an answer's first line.")

@@ -26,6 +26,7 @@ from .. import new_training, recipe_of
 from ..table.column_names import hints_of
 from ..table.people import identifier_kind
 from .declared import declared_talks
+from .loops import drafted_loops
 from .mask import Unlearnable
 from .redaction.trial import draft_notes
 
@@ -80,6 +81,7 @@ def draft(
     causes = by_cause([*left_out.items(), *((row.line, reason) for row, reason in sheet.rejected)])[:5]
     if not lengths:
         raise FederatedError(f'no row of "{sample}" can be used: {causes[0]}')
+    task, loop_notes = drafted_loops(recipe, task, talks)
     lines = sorted(lengths, key=lengths.__getitem__)
     if not options.keys() & {"max_length", "longest"}:
         longer = sorted(max(lengths[line], earlier_length(recipe, talks[line])) for line in lines)
@@ -91,6 +93,7 @@ def draft(
     notes = [
         f"Inputs: {', '.join(task.inputs)}. Answer: {task.target}.",
         *kind_description(task),
+        *loop_notes,
         f"Columns not used: {short_list([name for name in sheet.columns if name not in task.columns]) or 'none'}.",
         f"max_length {limit} fits {fitting:,} of {len(lines):,} rows. The longest has {lengths[lines[-1]]:,} tokens.",
         *(f"Left out: {cause}" for cause in causes),

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 
 # A loop is at least so many consecutive copies of one block, which together have at least so many tokens.
 MIN_COPIES, MIN_TOKENS = 3, 32
+# In any loop, at least so many of the last tokens have occurred before, in the same order.
+MIN_REPEATED = MIN_TOKENS - MIN_TOKENS // MIN_COPIES
 JSON_START = re.compile(
     r"""\s* (?: \{ | ```\s*(?:json|[\[{])
               | \[ \s* (?: [\[{"\d-] | true | false | null )  # "[NAME] is" begins a text.
@@ -14,6 +17,23 @@ JSON_START = re.compile(
               | $ )""",
     re.VERBOSE,
 )
+
+
+def is_loop(tokens: list[int], decode: Callable[[list[int]], str]) -> bool:
+    """Tell whether an unfinished answer has just become a loop."""
+    return ends_in_loop(tokens) and not may_be_json(decode(tokens))
+
+
+def has_loop(tokens: list[int], decode: Callable[[list[int]], str]) -> bool:
+    """Tell whether a whole answer is a loop at any of its tokens."""
+    # Applying the rule to every token would take quadratic time.
+    seen = set()
+    for end in range(MIN_REPEATED, len(tokens) + 1):
+        last = tuple(tokens[end - MIN_REPEATED : end])
+        if last in seen and is_loop(tokens[:end], decode):
+            return True
+        seen.add(last)
+    return False
 
 
 def ends_in_loop(tokens: list[int]) -> bool:

@@ -1,0 +1,55 @@
+"""Checks whether a task's true answers repeat themselves, by the rule and the tokens that stop a generated answer."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from ..._data.loops import has_loop
+from ..._data.summary import lines_of
+from ..._declaration import TEXT, Declaration
+from .encoding import ChatEncoding
+from .mask import IGNORED, Unlearnable
+
+# If none of so many different answers repeats itself, fewer than 3% of all do, with 95% confidence.
+MIN_ANSWERS = 100
+NOT_STOPPED = "a generated answer that loops runs on to max_length"
+
+
+def answer_tokens(recipe: ChatEncoding, talks: Mapping[int, Any]) -> dict[int, list[int]]:
+    """Return the tokens that a model writes for each line's answer, however long it is."""
+    tokens = {}
+    for line, talk in talks.items():
+        with suppress(Unlearnable):
+            tokens[line] = [label for label in recipe.sequences(talk)[-1].labels if label != IGNORED]
+    return tokens
+
+
+def looping_lines(recipe: ChatEncoding, answers: Mapping[int, list[int]]) -> list[int]:
+    decode = partial(recipe.tokenizer.decode, skip_special_tokens=True)
+    return [line for line, tokens in answers.items() if has_loop(tokens, decode)]
+
+
+def drafted_loops(recipe: ChatEncoding, task: Declaration, talks: Mapping[int, Any]) -> tuple[Declaration, list[str]]:
+    """Return the task with what a sample shows about repetition, and a note if a text's loops cannot be stopped."""
+    if task.kind != TEXT:
+        return task, []
+    answers = answer_tokens(recipe, talks)
+    if lines := looping_lines(recipe, answers):
+        return task, [f"An answer may repeat itself, as in {lines_of(lines)}, so {NOT_STOPPED}."]
+    if len(set(map(tuple, answers.values()))) < MIN_ANSWERS:
+        return task, [f"It takes {MIN_ANSWERS} different answers to show that none repeats itself, so {NOT_STOPPED}."]
+    return replace(task, may_repeat=False), []
+
+
+def loop_warning(recipe: ChatEncoding, task: Declaration, talks: Mapping[int, Any]) -> str | None:
+    """Name the rows whose answers contradict the sample, and would be stopped if the model wrote them."""
+    if task.may_repeat or not (lines := looping_lines(recipe, answer_tokens(recipe, talks))):
+        return None
+    return (
+        f"the answer repeats itself in {lines_of(lines)}, unlike those of the workload's sample. It is learned whole,"
+        " but fed ask and predict() stop such an answer unless you pass --max-new-tokens or max_new_tokens."
+    )
