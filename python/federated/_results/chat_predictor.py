@@ -17,14 +17,13 @@ from .._data.sheet import WARNING, Question, Sheet, text_of_cell
 from .._data.summary import by_cause
 from .._declaration import JSON, LABEL, TEXT
 from .._models.model import is_a
-from .._tables import Table
 from .._training import TrainingSpec
 from ..errors import FederatedError
 from .answer_scores import holds_structure
 from .answers import Answerer, Completion
 from .partial_file import PartialFile
 from .predict_options import PredictOptions
-from .predictions import Prediction, sheet_of_records
+from .predictions import Prediction, result_for, sheet_of_records
 from .prompts import PromptReader, with_system
 from .unmerged import UNMERGED
 
@@ -118,7 +117,14 @@ class ChatPredictor:
         self.target = task.target if task and task.target != "note" else "answer"
         self.class_names: list[str] = []
 
-    def predict(self, rows: Any, *, answers: Mapping[str, str] | None = None, max_new_tokens: int | None = None) -> Any:
+    def predict(
+        self,
+        rows: Any,
+        *,
+        answers: Mapping[str, str] | None = None,
+        max_new_tokens: int | None = None,
+        probability: bool = False,
+    ) -> Any:
         """Answer each text or row.
 
         Args:
@@ -126,11 +132,13 @@ class ChatPredictor:
             answers: Answers to questions about the columns or the file's format, as for `fed ask --answer`.
             max_new_tokens: The longest answer. Defaults to the `max_length` of a declared task, and otherwise to 200.
                 Without it, a text is also stopped when it loops, if no answer of the task's sample repeats itself.
+            probability: Also return the probability of every answer, whatever its kind.
 
         Returns:
-            A row for each input, with the answer and a `note` that says if it is unfinished or why it is None. JSON
-            and labels also have a `probability`, or a `model_probability` if the target has that name. For a
-            DataFrame the result is a DataFrame with the same index, and otherwise a list of dicts.
+            A row for each input, with the answer and a `note` that says if it is unfinished or why it is None. If
+            the workload records that its answers are JSON or labels, they always have a `probability`, or a
+            `model_probability` if the target has that name. For a DataFrame the result is a DataFrame with the same
+            index, whose columns never depend on the rows. Otherwise it is a list of dicts.
         """
         if max_new_tokens is not None and (not isinstance(max_new_tokens, int) or max_new_tokens < 1):
             raise FederatedError(f"max_new_tokens must be an integer of at least 1, but is {max_new_tokens!r:.40}")
@@ -139,12 +147,19 @@ class ChatPredictor:
         result = answer_all(self._answerer, questions, *self._limits(max_new_tokens))
         for problem in result.summary(KEYWORD):
             warnings.warn(problem, stacklevel=2)
-        predictions = self._predictions(result, reasons, KEYWORD).values()
-        table = Table({self.target: one.value, "note": one.note} for one in predictions)
-        if self._has_probabilities(predictions):
-            for row, one in zip(table, predictions, strict=True):
-                row["model_probability" if self.target == "probability" else "probability"] = one.probability
-        return table.frame().set_axis(rows.index) if is_frame else table
+        predictions = self._predictions(result, reasons, KEYWORD)
+        if probability:
+            for line, answer in result.completions.items():
+                predictions[line].probability = answer.probability
+        columns: dict[str, list[Any]] = {
+            self.target: [one.value for one in predictions.values()],
+            "note": [one.note for one in predictions.values()],
+        }
+        # Programs assign a DataFrame's columns by position, so its answers must not decide on them.
+        if probability or self._has_probabilities(() if is_frame else predictions.values()):
+            title = "model_probability" if self.target == "probability" else "probability"
+            columns[title] = [one.probability for one in predictions.values()]
+        return result_for(rows, columns)
 
     def _questions(self, rows: Any, answers: Mapping[str, str]) -> tuple[dict[int, Any], dict[int, str]]:
         if isinstance(rows, Mapping) or (isinstance(rows, str) and not exists(rows)):

@@ -28,10 +28,10 @@ class ImagePredictor(ClassifierPredictor):
         """Convert the rows to records, also accepting plain paths."""
         return [row if isinstance(row, Mapping) else {"path": row} for row in super()._records(rows)]
 
-    def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
+    def _paths(self, sheet: Sheet) -> dict[int, Any]:
         """Return each row's path, because the caller does not know the order of a folder's files."""
         column = sheet.found.get("path", "path")
-        return {line: {"path": row.get(column)} for line, row in (*sheet.rows, *(row for row, _ in sheet.rejected))}
+        return {line: row.get(column) for line, row in (*sheet.rows, *(row for row, _ in sheet.rejected))}
 
     def _logits(self, inputs: Sequence[Any]) -> Any:
         import torch

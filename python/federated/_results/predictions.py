@@ -55,6 +55,16 @@ def sheet_of_records(records: Sequence[Any], answers: Mapping[str, str]) -> Shee
     return sheet
 
 
+def result_for(rows: Any, columns: Mapping[str, Sequence[Any]]) -> Any:
+    """Return the columns as a list of dicts, or for a DataFrame as one with its index, even if it has no rows."""
+    table = Table(dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True))
+    if not is_a(rows, "pandas", "DataFrame"):
+        return table
+    import pandas
+
+    return pandas.DataFrame(table, columns=list(columns)).set_axis(rows.index)
+
+
 class BasePredictor(ABC):
     """Predicts a target for rows. `target` names the prediction, and `class_names` is empty for a regression."""
 
@@ -103,31 +113,28 @@ class BasePredictor(ABC):
 
         Returns:
             A row for each input row, with the prediction, the probability `p(CLASS)` of each class and a `note`. For
-            a DataFrame the result is a DataFrame with the same index, and otherwise a list of dicts.
+            a DataFrame the result is a DataFrame with the same index, whose columns never depend on the rows.
+            Otherwise it is a list of dicts.
         """
         allow = [allow] if isinstance(allow, str) else allow
         if not set(allow) <= set(ALLOWANCES):
             raise FederatedError(f"allow is {allow!r:.80}, but may contain only {' and '.join(ALLOWANCES)}")
-        is_frame = is_a(rows, "pandas", "DataFrame")
         if isinstance(rows, (str, Path)):
             sheet = self._read(Path(rows), answers or {})
         else:
             sheet = sheet_of_records(self._records(rows), answers or {})
         sheet.allowed = allow
         predictions = self._predictions(sheet, threshold) if sheet.rows else {}
-        identifiers = self._identifiers(sheet)
-        result = Table(
-            {
-                **identifiers.get(line, {}),
-                self.target: one.value,
-                **{f"p({name})": one.probabilities.get(name) for name in self.class_names},
-                "note": one.note,
-            }
-            for line, one in predictions.items()
-        )
+        columns: dict[str, list[Any]] = {}
+        if (paths := self._paths(sheet)) is not None:
+            columns["path"] = [paths[line] for line in predictions]
+        columns[self.target] = [one.value for one in predictions.values()]
+        for name in self.class_names:
+            columns[f"p({name})"] = [one.probabilities.get(name) for one in predictions.values()]
+        columns["model_note" if self.target == "note" else "note"] = [one.note for one in predictions.values()]
         for note in sheet.notes:
             warnings.warn(note, stacklevel=2)
-        return result.frame().set_axis(rows.index) if is_frame else result
+        return result_for(rows, columns)
 
     def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         return read(path, self._schema.columns, answers)
@@ -141,9 +148,9 @@ class BasePredictor(ABC):
         """Answer a file that this or another version has read. A slow model shows its progress under `name`."""
         return self._predictions(sheet, options.threshold)
 
-    def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
-        """Return, by line, the cells with which each row of the result begins."""
-        return {}
+    def _paths(self, sheet: Sheet) -> dict[int, Any] | None:
+        """Return the path with which each line's result begins, or None if the rows are no files."""
+        return None
 
     def _records(self, rows: Any) -> list[Any]:
         if not is_a(rows, "pandas", "DataFrame"):

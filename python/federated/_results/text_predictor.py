@@ -40,9 +40,10 @@ class BaseTextPredictor(ClassifierPredictor):
             items = [document_text(row, extractor) if isinstance(row, Path) else row for row in super()._records(rows)]
         return [row if isinstance(row, Mapping) else {"text": row} for row in items]
 
-    def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
-        rows = (*sheet.rows, *(row for row, _ in sheet.rejected)) if isinstance(sheet, FileSheet) else ()
-        return {line: {"path": row.get(sheet.found["path"])} for line, row in rows}
+    def _paths(self, sheet: Sheet) -> dict[int, Any] | None:
+        if not isinstance(sheet, FileSheet):
+            return None
+        return {line: row.get(sheet.found["path"]) for line, row in (*sheet.rows, *(row for row, _ in sheet.rejected))}
 
     def _length_note(self, texts: Sequence[str]) -> str:
         return ""
