@@ -14,6 +14,7 @@ import pytest
 from conftest import add_island
 from sites import saved_site, snapshot
 from support.coordinator import TREE
+from support.site import clinic, idle  # noqa: F401 - fixtures
 from support.waiting import until
 from test_privacy_reservations import TERMS, TRAINER, ended, machine  # noqa: F401 - a fixture
 
@@ -25,6 +26,7 @@ from federated._site.folder import root, write_json
 from federated._site.gate import Gate, as_agreed, sends_unnamed_pairs
 from federated._site.options import apply_options
 from federated._site.settings import Budget, Tenancy
+from federated._site.status import State
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 TABLE = {"recipe": "table"}
@@ -74,8 +76,9 @@ def test_a_unit_keeps_a_cap_of_its_own():
     assert (caps.limit(rows.settings), caps.limit(persons.settings)) == (3, 5)
 
 
-def restart(site, epsilon):
+def restart(site, epsilon, is_deliberate=False):
     site.settings = apply_options(site.settings, {"--max-epsilon": epsilon}, {})
+    site.settings = caps.with_lowered_cap(site, epsilon, is_deliberate)
     caps.save_and_tell(site)
     site.save()
     return caps.limit(site.settings)
@@ -88,6 +91,25 @@ def test_only_a_new_value_moves_a_cap(training, capsys):
     assert restart(first, 7) == 7 and "the cap of second from 2 to 7" in capsys.readouterr().out
     assert restart(second, 2) == 7 and "also caps" not in " ".join(description(first) + description(second))
     assert "may spend 7, which first has set" in " ".join(description(second))
+
+
+@pytest.mark.parametrize("training", [TABLE, PRIVATE], ids=["sessions", "workloads"])
+def test_a_repeated_value_can_lower_a_cap_but_never_raises_it(training, capsys):
+    low, high = joined("low", 2, training=training), joined("high", 8, training=training)
+    assert restart(low, 2) == 8 and restart(low, 2, is_deliberate=True) == 2
+    assert "the cap of high from 8 to 2" in capsys.readouterr().out
+    assert restart(high, 8, is_deliberate=True) == 2 and restart(high, 7) == 7
+    high.update_status(state=State.LEFT)
+    assert restart(low, None) == 7 and restart(low, 2) == 2
+
+
+def test_the_printed_command_takes_a_total_back(idle):  # noqa: F811
+    idle.fed("join", *idle.invitation(), "--yes", "--max-epsilon", 2)
+    joined("high", 8)
+    said = " ".join(idle.fed("join", "--resume", idle.name, "--max-epsilon", 2).split())
+    assert caps.limit(idle.site.settings) == 8
+    idle.fed(*re.search("and run fed (join .*? --accept-changes)", said)[1].split())
+    assert caps.limit(idle.site.settings) == 2
 
 
 def enforced_limit(settings):

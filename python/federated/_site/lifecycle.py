@@ -72,6 +72,7 @@ def join(url: str, code: str, request: Request) -> None:
     invitation = enrollment.find_invitation(url, code, ca)
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
     site.settings = apply_options(site.settings, request.options, request.answers)
+    site.settings = caps.with_lowered_cap(site, request.options.get("--max-epsilon"), is_deliberate=True)
     site.settings = with_default_share(with_tenant_labels(site.settings))
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
     policy.refuse_unnamed(site.settings.spec.recipe, request.recipe)
@@ -147,6 +148,7 @@ def review_and_start(site: Site, request: Request) -> None:
         # Each kind of workload stores --max-epsilon in its own field.
         budget = with_options(saved.budget, request.options)
         site.settings = with_own_epsilon(replace(site.settings, budget=budget), saved.budget)
+    site.settings = caps.with_lowered_cap(site, request.options.get("--max-epsilon"), request.accept_changes)
     if (changes := review(data, saved, workload, request)) is None:
         return say(NOT_CHANGED)
     ensure_not_running(site, request)

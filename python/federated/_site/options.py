@@ -47,7 +47,7 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
 
 
 def with_own_epsilon(settings: Settings, saved: Budget) -> Settings:
-    """Store --max-epsilon with the site. Only a new value moves the cap of all workloads, so no restart does."""
+    """Store --max-epsilon with the site. Only a new value sets the cap of all workloads, so no restart raises it."""
     budget, epsilon = settings.budget, settings.budget.max_epsilon
     if not epsilon:
         return settings

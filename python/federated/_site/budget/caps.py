@@ -82,6 +82,19 @@ def peers(site: Site) -> list[Site]:
     ]
 
 
+def with_lowered_cap(site: Site, epsilon: float | None, is_deliberate: bool) -> Settings:
+    """Let a repeated --max-epsilon lower the cap of all workloads. It never raises it.
+
+    A restart script repeats its value, and must not overrule another Island that takes part with a higher one.
+    """
+    settings = site.settings
+    if not epsilon or (limit(settings) or 0) <= epsilon:
+        return settings
+    if not is_deliberate and any((other.settings.own_epsilon or 0) > epsilon for other in peers(site)):
+        return settings
+    return replace(settings, budget=replace(settings.budget, max_epsilon=epsilon))
+
+
 def effects_on_peers(site: Site) -> list[str]:
     """Describe how a site's unsaved --max-epsilon changes the cap of each other Island."""
     effects = []

@@ -75,18 +75,18 @@ def foreign_cap(site: Site) -> Iterator[str]:
     if not cap or cap == own:
         return
     names = [other.name for other in caps.peers(site) if other.settings.own_epsilon == cap]
-    setter, resume = " and ".join(names) or "another Island", f"fed join --resume {site.name} --max-epsilon E"
+    setter, resume = " and ".join(names) or "another Island", f"fed join --resume {site.name} --max-epsilon"
     if own and own < cap:
         yield (
             f"Warning: the --max-epsilon {own:g} of {site.name} limits only its own workload. All workloads together"
-            f" may spend {cap:g}, which {setter} has set. To lower that total, run {resume} with a value other than"
-            f" {own:g}, because a repeated value does not move it."
+            f" may spend {cap:g}, which {setter} has set. To lower that total, stop {site.name} and run"
+            f" {resume} {own:g} --accept-changes"
         )
     elif own or (names and cap < settings.spec.privacy.get("epsilon", math.inf)):
         repeated = f". Repeating your stored {own:g} changes nothing" if own else ""
         yield (
             f"Warning: the --max-epsilon {cap:g} of {setter} also caps {site.name}, which declines sessions beyond it."
-            f" To raise it, run {resume}{repeated}. Data on other people can have their own --dataset NAME."
+            f" To raise it, run {resume} E{repeated}. Data on other people can have their own --dataset NAME."
         )
 
 
