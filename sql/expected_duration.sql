@@ -115,3 +115,20 @@ CALL test.drive(:'s');
 UPDATE federated.rounds SET opened_at = closed_at - interval '5 hours' WHERE session_id = :'s' AND state = 'closed';
 SELECT test.ending(:'s');
 SELECT federated_cancel_session(:'s');
+
+-- The times follow the samples that a site declares. With local_steps, only the evaluation does.
+CREATE FUNCTION test.grown(workload bigint, timed jsonb, samples bigint, config jsonb) RETURNS text LANGUAGE sql AS $$
+	SELECT test.report('a', jsonb_build_object('seconds_a_round', 100, 'startup_seconds', 60, 'examples', 400,
+											   'samples', timed));
+	SELECT test.run_as('regress_a', format('SELECT federated_accept_workload(%s, %L::bigint)', workload, samples));
+	SELECT test.expected(workload, 1, config || '{"islands": ["island-a", "island-c"]}')::jsonb ->> 'seconds'
+$$;
+SELECT timed, samples, config, test.grown(:w, timed::jsonb, samples, config::jsonb)
+FROM (VALUES ('360', 360, '{}'), ('360', 3600, '{}'), ('360', 180, '{}'), ('360', NULL, '{}'),
+			 ('360', 360, '{"local_steps": 10}'), ('360', 3600, '{"local_steps": 10}'),
+			 ('0', 3600, '{}'), ('1e-300', 3600, '{}'), ('"many"', 3600, '{}')) v (timed, samples, config);
+-- A group has timed all its members together.
+UPDATE federated.islands SET group_name = 'island-a' WHERE host_id IN ('island-b', 'island-c');
+UPDATE federated.consents SET num_samples = 540 WHERE workload_id = :w;
+SELECT test.grown(:w, '360', NULL, '{}');
+UPDATE federated.islands SET group_name = NULL WHERE host_id IN ('island-b', 'island-c');

@@ -48,7 +48,7 @@ TERMS = {
     r".*\.terms\.evaluations_left": "evaluations",
 }
 SUMMARY = {
-    r"accept_workload\.num_samples": "number of examples used",
+    r"accept_workload\.num_samples|.*\.capabilities\..*\.samples": "number of examples used",
     r".*\.capabilities\..*\.(examples|left_out)": "numbers of examples and left-out rows",
     r".*\.capabilities\..*\.labels\..*": "count of each label",
     r".*\.capabilities\..*\.missing\..*": "missing cells",

@@ -1,14 +1,17 @@
 """A creator sees the expected end of a session, and a site knows when it is too slow."""
 
 # ruff: noqa: F811 - the tests take imported fixtures
+import json
 import re
+from dataclasses import replace
 
 import pytest
 from sites import saved_site, settings_with
-from support.site import clinic, sites  # noqa: F401 - fixtures
+from support.site import clinic, joined, patients, sites  # noqa: F401 - fixtures
 
 from federated._client.display import Screen, picture
-from federated._site.deadline import deadline_warning
+from federated._site.data import SiteData
+from federated._site.deadline import deadline_warning, round_seconds
 from federated._site.report import SiteReport
 from federated._site.runner import Lateness
 from federated._tables import Table
@@ -20,6 +23,12 @@ from federated._island.worker import Worker
 from federated._site.consent import dry_run
 dry_run.time_round = lambda *arguments, real=dry_run.time_round: (real(*arguments)[0], 18000, 1)
 Worker.do = lambda *_: print("working", flush=True) or time.sleep(3600)
+"""
+# A site that measures 100 seconds for each round.
+TIMED = """
+from federated._site.consent.dry_run import DryRun
+from federated._site.data import SiteData
+SiteData.dry_run = lambda _: DryRun(100, 1, {}, [])
 """
 
 
@@ -68,8 +77,64 @@ def test_a_site_scales_its_times_to_the_session(config, rounds, advice):
     times = {"summary": {"examples": 1000, "seconds_a_round": 2000}, "startup_seconds": 600}
     settings = settings_with(training={"recipe": "table", "config": {"local_epochs": 2}}, **times)
     session = {"name": "s", "total_rounds": rounds, "config": {"round_timeout": 3600, **config}}
-    warning = deadline_warning(settings, session)
+    warning = deadline_warning(settings, session, growth=1)
     assert (warning and int(warning.split()[-1])) == advice
+
+
+@pytest.mark.parametrize(
+    ("timed", "config", "growth", "seconds"),
+    [
+        ({}, None, 10, 1000),
+        ({}, None, 0.5, 50),
+        ({"local_steps": 5}, None, 10, 100),
+        ({}, {"local_steps": 5, "batch_size": 20}, 10, 10),
+        ({"local_steps": 5, "batch_size": 20}, {"local_epochs": 1}, 10, 10000),
+    ],
+)
+def test_epochs_take_longer_with_more_rows_but_steps_do_not(timed, config, growth, seconds):
+    summary = {"examples": 1000, "seconds_a_round": 100}
+    settings = settings_with(training={"recipe": "table", "config": timed}, summary=summary)
+    assert round_seconds(settings, growth, config) == pytest.approx(seconds)
+
+
+def test_a_site_that_hides_its_size_checks_the_deadline_with_its_present_rows():
+    settings = settings_with(summary={"examples": 1000, "seconds_a_round": 300}, startup_seconds=120)
+    session = {"name": "s", "total_rounds": 1, "config": {"round_timeout": 3600}}
+    assert not deadline_warning(settings, session, growth=8) and deadline_warning(settings, session, growth=9)
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_the_forecast_follows_a_file_unless_its_size_is_hidden(sites):
+    def restart(name):
+        (process := sites.processes.pop()).terminate()
+        process.wait()
+        sites.log(name).unlink()
+        sites.launch(name, "join", "--resume", name)
+
+    def expected(name):
+        plan = "SELECT federated_plan_session(id, 1, %s) FROM federated.workloads WHERE name = %s"
+        config = json.dumps({"islands": [name], "min_participants": 1})
+        return sites.owner.sql(plan, config, sites.workload)["expected_duration"]["seconds"]
+
+    sites.program = TIMED + sites.program
+    for name, rules, seconds in (("grows", {}, 1000), ("grows-hidden", {"secagg_weights": "hidden"}, 100)):
+        patients(sites.owner.file, 200)
+        summary = sites.summary(sites.join(name, **rules))
+        assert expected(name) == 100 and ("samples" in summary) == (not rules)
+        patients(sites.owner.file, 2000, labeled=2000)
+        restart(name)
+        assert expected(name) == pytest.approx(seconds, rel=0.1)
+        assert {**sites.summary(name), "terms": None} == {**summary, "terms": None}
+
+
+@pytest.mark.parametrize("rows", [200, 800])
+def test_a_site_of_an_earlier_release_learns_how_many_samples_were_timed(joined, rows):
+    site = joined.site
+    timed, site.settings = site.settings.timed_samples, replace(site.settings, timed_samples=0)
+    patients(joined.file, rows)
+    (data := SiteData(site)).read()
+    data.store_timed_samples()
+    assert joined.site.settings.timed_samples == (timed if rows == 200 else 180)
 
 
 @pytest.mark.filterwarnings("ignore:a round of 3 Islands", "ignore:the slowest site needs")

@@ -59,7 +59,7 @@ def test_terms_hold_with_and_without_secure_aggregation(sites):
     assert not sites.received(run) and not journalled(hidden, run)
 
     assert {"examples", "labels"} <= sites.summary(control).keys() and sites.owner.sql(DECLARED, control)
-    assert sites.summary(unshared).keys() == {"examples", "left_out", "seconds_a_round"}
+    assert sites.summary(unshared).keys() == {"examples", "left_out", "samples", "seconds_a_round"}
     assert sites.summary(hidden).keys() == {"seconds_a_round", "terms"} and not sites.owner.sql(DECLARED, hidden)
     assert journalled(hidden).keys() == {"round_time", "reason"}
 

@@ -189,7 +189,7 @@ def test_a_site_reads_the_answers_first_and_sends_nothing_new(sites, llama, monk
     shown = "".join(data.recipe.show(talk) for talk in (*examples.trained, *examples.held_out))
     assert f"⟦{APPROVED}<|end|>⟧" in shown and "⟦Zanzibar keeps" not in shown
     run = sites.train(1, publish="last")
-    assert sites.summary(name).keys() == {"examples", "left_out", "seconds_a_round", "terms"}
+    assert sites.summary(name).keys() == {"examples", "left_out", "samples", "seconds_a_round", "terms"}
     assert journalled(name, sites.train(1, dp_mode="record", dp_sigma=2)).keys() == {"weights", "steps"}
 
     # The site would have the public examples without joining, so its own model starts from them too.

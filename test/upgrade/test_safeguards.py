@@ -194,7 +194,7 @@ def test_0_9_0_sends_the_summary_of_a_site_with_a_long_first_round(tmp_path, mon
     lifecycle.ask_consent(data, SimpleNamespace(options={}, dry_run=False, confirm=None, yes=True))
     site.save()
     summary, release = Gate(Site(site.folder).settings).summary(), RELEASES / "0.9.0"
-    assert summary.pop("startup_seconds") == 18000
+    assert summary.pop("startup_seconds") == 18000 and summary.pop("samples")
     env = {**os.environ, "PYTHONPATH": str(release / "python"), "FEDERATED_FED": str(release / "bin/fed")}
     command = [sys.executable, "-c", SUMMARY, env["PYTHONPATH"], site.folder.settings]
     done = subprocess.run(command, env=env, capture_output=True, text=True)

@@ -157,9 +157,11 @@ class Server(Aliased):
             workload: The name of the workload.
         """
         found = self._way.ask("site_data", workload_id=self._workload(workload))
+        # These keys serve only the coordinator's planning.
+        hidden = ("terms", "samples")
         return Table(
             [
-                {"host_id": row["host_id"], **{key: value for key, value in row["data"].items() if key != "terms"}}
+                {"host_id": row["host_id"], **{key: value for key, value in row["data"].items() if key not in hidden}}
                 for row in found
             ]
         )

@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from .shared_model import SharedModel
 
 MAX_WARNINGS = 10
+TRAINED_SHARE = 0.9
 
 
 class MissingFile(FederatedError):
@@ -192,6 +193,17 @@ class SiteData:
         """The number of conversations of which the newest rules for reading would learn more."""
         return sum(len(data.reading.sheet.withheld) for data in self.members.values())
 
+    @property
+    def samples(self) -> int:
+        """The number of training examples of all members."""
+        return sum(len(data.reading.examples) for data in self.members.values())
+
+    @property
+    def growth(self) -> float:
+        """The ratio of the usable examples to those in the site's summary, for which its times hold."""
+        now = sum(usable(data.reading.counts) for data in self.members.values())
+        return now / max(1, usable(self.site.settings.summary))
+
     def read(self, settle: Callable[[Question, dict[str, str]], None] | None = None, in_session: bool = False) -> None:
         """Read the file or run the query. `settle` adds the answer to a question that the data leave open.
 
@@ -229,9 +241,21 @@ class SiteData:
         """Make the last reading the one that later ones are compared with, in the unsaved settings."""
         reading = self.largest.reading
         facts: Any = {"columns": reading.columns, "missing": reading.missing, "summary": summary}
-        facts["startup_seconds"] = dataset.startup_of(self.startup_seconds)
+        facts |= {"startup_seconds": dataset.startup_of(self.startup_seconds), "timed_samples": self.samples}
         self.site.settings = replace(self.site.settings, connection=dataset.query_connection(reading.file), **facts)
         self.store_layout()
+
+    def store_timed_samples(self) -> None:
+        """Give a site of an earlier release the number of samples that it was timed with, as far as that is known."""
+        settings = self.site.settings
+        if settings.timed_samples or not (examples := usable(settings.summary)):
+            return
+        # The usual share is an estimate that tells the coordinator nothing about the rows that have changed.
+        samples = self.samples if self.growth == 1 else round(TRAINED_SHARE * examples)
+        self.site.settings = replace(settings, timed_samples=samples)
+        # An Island can restart on a full disk.
+        with contextlib.suppress(OSError):
+            self.site.save()
 
     def store_layout(self) -> None:
         """Fix the last reading's layout for all later ones, in the unsaved settings."""

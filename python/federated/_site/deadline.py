@@ -13,7 +13,7 @@ from .settings import Settings
 HOUR = 3600
 
 
-def round_epochs(config: Mapping[str, Any], examples: int) -> float:
+def round_epochs(config: Mapping[str, Any], examples: float) -> float:
     """Return the epochs of a round, as federated.round_epochs() does on the coordinator."""
     if plan := config.get("dp_record"):
         return float(plan["steps"] * plan["sampling_rate"])
@@ -22,17 +22,19 @@ def round_epochs(config: Mapping[str, Any], examples: int) -> float:
     return float(config.get("local_epochs", 1))
 
 
-def first_round_seconds(settings: Settings, config: Mapping[str, Any]) -> float:
-    """Scale the times of the last consent, which were measured with the workload's config, to a session's config."""
-    timed = config if settings.has_record_privacy else settings.training.get("config", {})
-    examples = usable(settings.summary)
-    ratio = round_epochs(config, examples) / round_epochs(timed, examples)
-    return float(settings.summary.get("seconds_a_round", 0) * ratio + settings.startup_seconds)
+def round_seconds(settings: Settings, growth: float, config: Mapping[str, Any] | None = None) -> float:
+    """Scale the stored time of a round to `growth` times the examples, and from the workload's config to another."""
+    timed, examples = settings.training.get("config", {}), usable(settings.summary)
+    # A workload's epsilon fixes the epochs of all its rounds.
+    if not settings.has_record_privacy:
+        growth *= round_epochs(config or timed, growth * examples) / round_epochs(timed, examples)
+    return float(growth * settings.summary.get("seconds_a_round", 0))
 
 
-def deadline_warning(settings: Settings, session: Mapping[str, Any]) -> str | None:
-    """Return a warning if the site expects to miss a session's first deadline."""
-    needed, allowed = first_round_seconds(settings, session["config"]), session["config"]["round_timeout"]
+def deadline_warning(settings: Settings, session: Mapping[str, Any], growth: float) -> str | None:
+    """Return a warning if the site expects to miss a session's first deadline with `growth` times its examples."""
+    needed = round_seconds(settings, growth, session["config"]) + growth * settings.startup_seconds
+    allowed = session["config"]["round_timeout"]
     if not session["total_rounds"] or needed <= allowed:
         return None
     # The owner passes this value on, so it is rounded like those of auto_settings.

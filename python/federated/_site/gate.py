@@ -202,6 +202,9 @@ class Gate:
         figures = {key: value for key, value in self.settings.summary.items() if key not in ("terms", "sum_slots")}
         if self.settings.startup_seconds:
             figures["startup_seconds"] = self.settings.startup_seconds
+        if self.settings.timed_samples:
+            # The coordinator scales the times by the samples that the site declares later.
+            figures["samples"] = self.settings.timed_samples
         terms = self.terms(evaluations_used)
         return self.release(figures, folder) | ({"terms": terms} if terms else {})
 

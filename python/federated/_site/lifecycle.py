@@ -20,8 +20,9 @@ from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, new_rows, runner, service
 from .budget import accounts, caps, describe, ledger
 from .consent import gaps, policy, screen, units
-from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
+from .consent.changes import is_replaced, sharing_changes, source_changes, workload_change
 from .data import SiteData
+from .deadline import round_seconds
 from .folder import write_file
 from .gate import (
     Gate,
@@ -159,9 +160,8 @@ def review_and_start(site: Site, request: Request) -> None:
         data.accept()
     elif request.options.get("FILE") or site.settings != saved or site.status.state is State.LEFT:
         # The owner has named the file or the option, which needs no consent screen.
-        growth = usable(data.summary(0)) / max(1, usable(saved.summary))
-        data.startup_seconds = saved.startup_seconds * growth
-        data.take_baseline(data.summary(saved.summary.get("seconds_a_round", 0) * growth))
+        data.startup_seconds = saved.startup_seconds * data.growth
+        data.take_baseline(data.summary(round_seconds(saved, data.growth)))
         save_consent(site)
     start(data, request)
 

@@ -65,6 +65,7 @@ def run(data: SiteData) -> None:
         if site.settings.columns is None:
             data.take_baseline(site.settings.summary)
             site.save()
+        data.store_timed_samples()
         data.record()
         data.journal(None, data.members.values())
         repair.repair_ledger(site)
@@ -344,7 +345,8 @@ class CheckedTasks(Conversation):
             return
         member = None if task["FED_HOST_ID"] == self.site.host_id else task["FED_HOST_ID"]
         with tolerating_outage(), coordinator.acting_as(member):
-            if warning := deadline_warning(self.site.settings, coordinator.ask("session", id=task["FED_SESSION"])):
+            session = coordinator.ask("session", id=task["FED_SESSION"])
+            if warning := deadline_warning(self.site.settings, session, self.data.growth):
                 say(f"Warning: {warning}.")
                 self.lateness.problem = one_line(warning)
                 self.save_lateness()

@@ -126,7 +126,7 @@ SAFEGUARDS = (
 )
 
 NO_SAFEGUARD = (
-    *("url", "workload", "file", "split_salt", "split_max_length", "system", "startup_seconds"),
+    *("url", "workload", "file", "split_salt", "split_max_length", "system", "startup_seconds", "timed_samples"),
     # A release that ignores them only redacts more.
     "public_answers",
     # These concern only what happens at the site.

@@ -101,6 +101,8 @@ class Settings(Baseline):
     split_max_length: int | None = None
     # The extra time of a first round. It is not in `summary`, because version 0.9.0 refuses unknown keys there.
     startup_seconds: int = 0
+    # The training examples for which both times hold, or 0 until this version has started the site.
+    timed_samples: int = 0
     policy: str | None = option("--policy")
     bounds: Bounds = Bounds()
     budget: Budget = Budget()

@@ -198,6 +198,6 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_site_data(bigint) IS
-	'Return the data summaries that sites reported in "fed join": examples, left_out, seconds_a_round,'
+	'Return the data summaries that sites reported in "fed join": examples, left_out, samples, seconds_a_round,'
 	' startup_seconds and labels. Only for the workload''s owner';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_site_data(bigint) TO federated_admin, federated_creator;

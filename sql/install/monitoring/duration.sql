@@ -35,6 +35,7 @@ COMMENT ON FUNCTION federated.round_ratio(numeric, numeric, numeric) IS
 
 -- A site has timed a round with the workload's config. A group reports one time for all its members, who take turns.
 -- A first round also loads the model and may embed all rows, however little it trains.
+-- The summary keeps the samples that were timed, whereas a site declares its samples again whenever its data change.
 CREATE OR REPLACE FUNCTION federated.round_times(session federated.sessions, workload federated.workloads,
 												 OUT seconds numeric, OUT first_seconds numeric)
 LANGUAGE plpgsql STABLE
@@ -49,13 +50,19 @@ DECLARE
 	-- A tenth of the rows is held out, and a forward pass takes half the time of training.
 	evaluation CONSTANT numeric := CASE WHEN federated.protects_records(session.config) THEN 0 ELSE 0.05 END;
 BEGIN
-	SELECT max(usual), max(usual + coalesce(federated.amount_of(summary -> 'startup_seconds'), 0))
+	SELECT max(usual), max(usual + growth * coalesce(federated.amount_of(summary -> 'startup_seconds'), 0))
 	INTO seconds, first_seconds
 	FROM federated.islands site, jsonb_extract_path(site.capabilities, 'data', workload.name) summary,
 		 LATERAL (SELECT federated.amount_of(summary -> 'examples')
 						 - coalesce(federated.amount_of(summary -> 'left_out'), 0)) examples (used),
-		 LATERAL (SELECT federated.amount_of(summary -> 'seconds_a_round') * federated.round_ratio(
-			 federated.round_epochs(session.config, used), nullif(federated.round_epochs(timed, used), 0),
+		 LATERAL (SELECT coalesce(sum(declared) / nullif(floor(federated.amount_of(summary -> 'samples')), 0), 1)
+				  FROM unnest(site.id || ARRAY(SELECT m.id FROM federated.islands m
+											   WHERE m.group_name = site.host_id)) member,
+					   LATERAL (SELECT c.num_samples FROM federated.consents c
+								WHERE c.island_id = member AND c.workload_id = workload.id OFFSET 0) c (declared)
+				  WHERE summary ? 'samples') change (growth),
+		 LATERAL (SELECT growth * federated.amount_of(summary -> 'seconds_a_round') * federated.round_ratio(
+			 federated.round_epochs(session.config, growth * used), nullif(federated.round_epochs(timed, used), 0),
 			 evaluation)) scaled (usual)
 	WHERE site.host_id = ANY (ARRAY(SELECT DISTINCT coalesce(i.group_name, i.host_id)
 									FROM federated.islands i WHERE i.id = ANY (among)));

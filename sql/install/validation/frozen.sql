@@ -33,7 +33,7 @@ BEGIN
 				 CAST(jsonb_path_query_first(s.summary, '$.examples - $.left_out', silent => true) AS numeric) usable
 		)
 		SELECT coalesce(jsonb_object_agg(c.site, jsonb_build_object(
-			'summary', c.summary - '{terms,seconds_a_round,startup_seconds}'::text[],
+			'summary', c.summary - '{terms,seconds_a_round,startup_seconds,samples}'::text[],
 			'fits', c.fits, 'samples', c.samples)), '{}')
 		FROM checked c WHERE jsonb_typeof(c.summary) = 'object'
 		  AND (c.summary ? 'labels' OR c.summary @> '{"terms": {"share": ["cohort"]}}'));

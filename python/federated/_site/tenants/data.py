@@ -192,9 +192,8 @@ class TenantData(SiteData):
 
         # A recipe of its own keeps the dry run's batches out of the tenant's caches.
         recipe = self.recipe_for(self.largest.member)
-        total = sum(len(data.reading.examples) for data in self.members.values())
         examples = dataset.examples_of(recipe, self.largest.reading.sheet)
-        return dry_run(recipe, examples, self.load_net(), total, self.site.settings)
+        return dry_run(recipe, examples, self.load_net(), self.samples, self.site.settings)
 
     def screen_header(self) -> Iterator[str]:
         examples = sum(usable(data.reading.counts) for data in self.members.values())
