@@ -26,15 +26,20 @@ each_file = pytest.mark.parametrize("file", ["pandas", "parquet"])
 
 
 @pytest.fixture(scope="module")
-def readings(tmp_path_factory):
-    """Return what each file's site learns after each step. The coordinator's port refuses connections."""
+def folder(tmp_path_factory):
     write_bases((folder := tmp_path_factory.mktemp("declared")) / "bases")
     (folder / "files").mkdir()
     pd.DataFrame(ROWS).to_csv(folder / "files/pandas.csv")
     pd.DataFrame(ROWS).to_parquet(folder / "files/parquet.parquet")
+    return folder
 
-    def start(tree, *steps):
-        env = {**os.environ, "PYTHONPATH": str(tree / "python"), "TRAINING": json.dumps(TRAINING)}
+
+@pytest.fixture(scope="module")
+def start(folder):
+    """Return a function that returns what each file's site learns after each step. The coordinator's port refuses."""
+
+    def run(tree, *steps, training=TRAINING):
+        env = {**os.environ, "PYTHONPATH": str(tree / "python"), "TRAINING": json.dumps(training)}
         env |= {"XDG_STATE_HOME": str(folder), "XDG_CONFIG_HOME": str(folder)}
         env |= {"COORDINATOR": f"http://127.0.0.1:{coordinator.getsockname()[1]}"}
         env |= {} if tree == TREE else {"FEDERATED_FED": str(tree / "bin/fed")}
@@ -45,10 +50,14 @@ def readings(tmp_path_factory):
 
     with socket.socket() as coordinator:
         coordinator.bind(("127.0.0.1", 0))
-        before = start(RELEASES / "0.9.0", "old:join")
-        shutil.copytree(folder / "old", folder / "agreed")
-        steps = ["old:--dry-run", "old:--yes", "agreed:--accept-changes", "agreed:--yes", "new:join"]
-        return before | start(TREE, *steps)
+        yield run
+
+
+@pytest.fixture(scope="module")
+def readings(folder, start):
+    before = start(RELEASES / "0.9.0", "old:join")
+    shutil.copytree(folder / "old", folder / "agreed")
+    return before | start(TREE, "old:--dry-run", "old:--yes", "agreed:--accept-changes", "agreed:--yes", "new:join")
 
 
 def numbers(talks):
@@ -68,3 +77,16 @@ def test_an_agreed_site_reads_as_a_new_one_with_its_old_split(readings, file):
     for side, talks in new.items():
         assert talks and numbers(talks) == numbers(old[side])
         assert [talk[1]["content"] for talk in talks] == [f'{{"town": "Köln", "n": {n}}}' for n in numbers(talks)]
+
+
+@pytest.mark.parametrize("release", ["0.9.0", "0.10.0"])
+def test_the_record_that_no_answer_repeats_changes_nothing_at_an_older_site(start, release):
+    if not (RELEASES / release).exists():
+        pytest.skip(f"needs the release {release}")
+
+    def learned(tree, step, **recorded):
+        return start(tree, step, training={**TRAINING, "answer": {"kind": "text", "keys": [], **recorded}})[step]
+
+    expected = learned(RELEASES / release, f"without-{release}:join")
+    assert learned(RELEASES / release, f"with-{release}:join", may_repeat=False) == expected
+    assert learned(TREE, f"with-{release}:--yes", may_repeat=False) == expected
