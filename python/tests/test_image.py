@@ -224,9 +224,11 @@ def test_the_contact_sheet_shows_the_crop(base, scans, tmp_path, monkeypatch):
         Image.fromarray(pixels).save(path, "PNG")
     monkeypatch.chdir(tmp_path)
     recipe = recipe_on(base)
+    (tmp_path / "north-contact-sheet.png").touch(0o644)
     (line,) = recipe.preview(dataset.load(recipe, scans, {})[1], "north")
     red, green, blue = np.asarray(Image.open(tmp_path / "north-contact-sheet.png")).T
     assert "north-contact-sheet.png shows" in line
+    assert (tmp_path / "north-contact-sheet.png").stat().st_mode & 0o777 == 0o600
     assert ((red >= 200) & (green == 0)).sum() == 8 * 128**2 and not ((green == 255) & (blue == 0)).any()
 
 

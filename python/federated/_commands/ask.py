@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 import warnings
 from contextlib import ExitStack
@@ -14,6 +15,8 @@ from .._bases.loading import choose_device, device_name
 from .._bases.memory import is_out_of_memory
 from .._client.recording import NOTICE, check_test, check_versions, record
 from .._data import Question, Sheet
+from .._data.copies import restrict_copy
+from .._data.file_sheet import FileSheet
 from .._data.lists import label_list
 from .._data.sheet import WARNING
 from .._results.answered_file import AnsweredFile, answer_file, scorecard_for
@@ -135,12 +138,18 @@ def ask_file(args: argparse.Namespace, models: Models, file: Path, options: Pred
         refuse_unwritable(out, file)
     if not file.exists():  # Loading a model can take minutes.
         raise FederatedError(f'there is no file "{file}"')
+    if out != STREAM and out.exists():
+        # This can fail, and the answers may take hours.
+        restrict_copy(out, [file])
     if args.record:
         check_versions(models.versions)
         print_wrapped(NOTICE, file=sys.stderr)
     with saving_answers(partial_path(STREAM if args.file == STREAM else file, out)) as partial_file:
         answered = answer_after_checks(args, models, file, out, replace(options, partial_file=partial_file))
         columns = columns_of(answered, has_fixed_names=bool(args.format))
+        if out != STREAM:
+            documents = answered.sheet.paths.values() if isinstance(answered.sheet, FileSheet) else ()
+            restrict_copy(out, [file, *filter(os.path.exists, documents)])
         write_answers(out, args.format, answered.sheet, columns, wants_tabs(out, args.format), models.spec)
         report(args, answered, out)
         if args.record:

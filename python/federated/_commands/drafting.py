@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._data import Question
+from .._data.copies import restrict_copy
 from .._data.mapping import parse_maps
 from .._text import one_line, print_wrapped, prompt, say, shell_words
 from .._training import Input, descriptor_named
@@ -292,6 +293,7 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
         raise FederatedError(
             f'--draft "{args.draft}" already exists and may contain your edits; choose a new file name'
         )
+    restrict_copy(args.draft, [args.like])
     args.draft.write_text(as_json(options["columns"]), "utf-8")
     settings = {**options, "columns": f"@{args.draft}"}
     settings |= {name: json.dumps(value) for name, value in settings.items() if isinstance(value, dict)}

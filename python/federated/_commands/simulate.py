@@ -19,6 +19,7 @@ from .._client.run import Run
 from .._client.versions import Version
 from .._data.conversations.misreading import lost_indentation
 from .._data.conversations.rules import NEW_SITE_RULES
+from .._data.copies import restrict_copy
 from .._data.mapping import as_answers, parse_maps
 from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
@@ -80,7 +81,7 @@ def command(arguments: list[str]) -> int:
         for number in (signal.SIGTERM, signal.SIGHUP):
             if signal.getsignal(number) != signal.SIG_IGN:
                 stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
-        out = claim_folder(args.out, stack)
+        out = claim_folder(args.out, [*args.data, *filter(None, [args.like])], stack)
         sites = read_sites(args)
         is_compared = simulate(args, sites, config, out, Consortium(stack, WORKLOAD))
     if args.descriptor.is_exact:
@@ -140,7 +141,7 @@ def changed(args: argparse.Namespace, **changes: Any) -> argparse.Namespace:
     return argparse.Namespace(**vars(args) | changes)
 
 
-def claim_folder(given: Path | None, stack: ExitStack) -> Path:
+def claim_folder(given: Path | None, sources: list[Path], stack: ExitStack) -> Path:
     """Create the folder before any work is done. It is removed again if it stays empty."""
 
     def remove_if_empty() -> None:
@@ -149,10 +150,13 @@ def claim_folder(given: Path | None, stack: ExitStack) -> Path:
 
     numbered = (Path(f"simulation-{number}" if number > 1 else "simulation") for number in itertools.count(1))
     out = given or next(path for path in numbered if not os.path.lexists(path))
-    if not out.exists():
-        out.mkdir(parents=True)
+    if out.exists():
+        refuse_used(out)
+    else:
         stack.callback(remove_if_empty)
-    refuse_used(out)
+    # The report, the draft and the model all have values from the rows.
+    restrict_copy(out, sources, is_folder=True)
+    out.mkdir(parents=True, exist_ok=True)
     return out
 
 

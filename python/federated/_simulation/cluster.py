@@ -199,6 +199,8 @@ class Cluster:
         server = [str(self.programs / "postgres"), "-D", str(self.data)]
         server += [f"--{name}={value}" for name, value in settings.items()]
         self.log.touch(0o600)
+        # An error may quote a value that was drafted from the rows.
+        self.log.touch(0o600)
         with self.log.open("ab") as log:
             self.log_start = log.tell()
             self.keeper = subprocess.Popen(

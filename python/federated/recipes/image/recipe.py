@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import json
 import math
-import os
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -21,6 +20,7 @@ from transformers import AutoModelForImageClassification
 from ..._bases.loading import load, load_image_processor
 from ..._data import Sheet
 from ..._data.cache import Cache
+from ..._data.copies import NO_FILE, restrict_copy
 from ..._data.image_sheet import COLUMNS, PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
 from ..._data.images import Unusable
 from ..._data.intensity import RANGE_OPTIONS, Scale, parse_range
@@ -188,8 +188,8 @@ class ImageClassifier(Classifier):
         sheet = contact_sheet(by_label, lambda picture: as_seen(self.preprocessor, opened(picture)))
         path = Path(f"{name}-contact-sheet.png").absolute()
         try:
-            with open(path, "wb", opener=lambda file, flags: os.open(file, flags, 0o600)) as file:
-                sheet.save(file, "PNG")
+            restrict_copy(path, [NO_FILE])
+            sheet.save(path, "PNG")
         except OSError as error:
             yield f"The contact sheet {path} cannot be written ({error.strerror}); run this in another folder."
         else:
