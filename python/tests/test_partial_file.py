@@ -11,6 +11,7 @@ from safetensors.torch import load_file, save_file
 from support.answering import completion, prescribe, save_model
 
 from federated._commands import run as fed
+from federated._data import read
 from federated._declaration import LABEL
 from federated._results.partial_file import PartialFile
 
@@ -75,6 +76,15 @@ def test_streams_continue_unless_no_file_is_involved(ask, capfd, options, saved)
     assert [path.name for path in Path().glob("*partial")] == saved
     assert ("no answers are saved" in capfd.readouterr().err) == (not saved)
     assert len(ask(*options)) == (4 if saved else 10) and not list(Path().glob("*partial"))
+
+
+@pytest.mark.parametrize(("out", "saved"), [("-", []), (os.devnull, []), ("a.csv", ["a.fed-partial"])])
+def test_the_answers_to_a_query_reach_the_disk_only_beside_a_file(ask, capfd, monkeypatch, out, saved):
+    Path("rows.sql").write_text("SELECT text FROM rows")
+    monkeypatch.setattr("federated._data.reader.query", lambda *_: read("rows.csv", ["text"]))
+    ask("--file=rows.sql", f"--out={out}", stop_at=6)
+    assert [path.name for path in Path().glob("*partial")] == saved
+    assert ("no answers are saved" in capfd.readouterr().err) == (not saved)
 
 
 def test_the_file_stays_until_the_last_of_two_commands_has_finished(ask):

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from .._data import Sheet
+from .._data.copies import is_on_disk
 from .._data.lists import label_list
 from .._data.numbers import currency_of, is_number
 from .._data.reader import WORKBOOKS
@@ -69,7 +70,8 @@ def default_output(file: Path, form: str | None) -> Path:
 def partial_path(file: Path, out: Path) -> Path | None:
     """Return where to save answers until all are there: beside the output, or for a stream beside the input."""
     if out == STREAM or (out.exists() and not out.is_file()):
-        if file == STREAM or not (file.is_file() or file.is_dir()):
+        # Answers may quote rows, and those of a query or a stream must not reach the disk unasked.
+        if file == STREAM or not is_on_disk(file):
             return None
         out = default_output(file, None)
     # The link may be /dev/stdout.
