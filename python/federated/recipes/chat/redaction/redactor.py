@@ -73,19 +73,21 @@ class Redactor:
 
     def count_phrases(self, recipe: ChatEncoding, sheet: Sheet, examples: Examples, lines: Sequence[int]) -> list[str]:
         """Give the examples the counts of their training rows, and return the consent screen's lines on them."""
-        context, talks = self.context, examples.trained
+        context, talks, task = self.context, examples.trained, recipe._spec.declaration
         if not self.drops_rare_phrases:
             return ["Names and rare phrases are learned too. Only the noise protects them."] if context.redacts else []
         sources, column = sources_of(sheet, examples, lines)
         are_documents = all(talk[0]["role"] == "text" for talk in talks)
         authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), context.tidies)
-        if authors and (task := recipe._spec.declaration):
+        if authors and task:
             # A declared column of answers may be called "agent".
             authors.pop(sheet.found[answer_key(task.target)], None)
         # A site's own model may sign with the site's names.
         names = set[str]().union(*authors.values()) if authors and not context.is_tuning else set[str]()
         spares_values = context.rules.reads_newest
-        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public, spares_values)
+        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public, spares_values, task)
+        for warning in redaction.name_warnings:
+            sheet.warn(warning)
         if not spares_values:
             pairs = zip(lines, talks, strict=True)
             sheet.withheld.update(line for line, talk in pairs if self.withholds(talk, redaction))

@@ -11,9 +11,11 @@ from random import Random
 from ...._data.birth_dates import FIRST_RECENT_YEAR
 from ...._data.conversations.messages import Message, learned
 from ...._data.sheet import WARNING
+from ...._declaration import Declaration
 from ..mask import IGNORED, Encoder, Tokens
 from .authors import name_pattern
 from .copies import shared_lengths
+from .inputs import name_warnings, possible_names
 from .masking import MaskedTalk
 from .names import WORDS, NameFinder, caseless_scripts
 from .phrases import MIN_SOURCES, Sources, Speller, frequent, phrases
@@ -47,8 +49,9 @@ class Redaction:
         keep: Sequence[str],
         public: PublicAnswers = NO_PUBLIC_ANSWERS,
         spares_values: bool = True,
+        task: Declaration | None = None,
     ) -> None:
-        self.encoder, self.keep, self.public = encoder, keep, public
+        self.encoder, self.keep, self.public, self.task = encoder, keep, public, task
         self.speller, lexicon = readers_of(encoder)
         shared = list(shared_lengths([talk.original for talk in talks]))
         spellings, words = counted_words(talks, shared, sources)
@@ -66,7 +69,7 @@ class Redaction:
         )
         random, hashes, sample = Random(0), [], list[tuple[MaskedTalk, list[Tokens]]]()
         for talk, start in zip(talks, shared, strict=True):
-            sequences = self.encode(drawn := self.substitution.apply(talk, random))
+            sequences = self.encode(drawn := self.substituted(talk, random))
             answers = list(self.speller.answers(sequences))[len(learned(talk[:start])) :]
             hashes.append(array("q", {one for text in answers for _, one in self.phrases(text, drawn)}))
             if len(sample) < SAMPLE:
@@ -75,6 +78,7 @@ class Redaction:
         kept = sum(label_count(self.without_rare(*one)) for one in sample)
         self.learned_share = kept / sum(label_count(sequences) for _, sequences in sample)
         self.replaced_share = replaced_share([drawn for drawn, _ in sample])
+        self.name_warnings = list(name_warnings(task, [drawn for drawn, _ in sample])) if task else []
 
     def notes(self) -> Iterator[str]:
         """Say what the surrogates replace, and what they leave."""
@@ -101,6 +105,9 @@ class Redaction:
             yield f"Redaction changes {min(shares):.1%} to {max(shares):.1%} of the words of a tenant's questions."
         yield from script_warnings({script for one in tenants for script in one.caseless_scripts})
 
+    def substituted(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
+        return self.substitution.apply(talk, random, possible_names(self.task, talk.original) if self.task else ())
+
     def encode(self, talk: MaskedTalk) -> list[Tokens]:
         return self.encoder.sequences(talk, self.encoder.prompt)
 
@@ -120,7 +127,7 @@ class Redaction:
 
     def apply(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
         """Return a conversation with new surrogates, and with tokens whose labels follow the rule."""
-        drawn = self.substitution.apply(talk, random)
+        drawn = self.substituted(talk, random)
         drawn.tokens = self.without_rare(drawn, self.encode(drawn))
         return drawn
 

@@ -203,14 +203,16 @@ class Substitution:
             return set(words)
         return set() if compound_key(run[1:]) in self.frequent_compounds else set(words[1:])
 
-    def rare_words(self, talk: MaskedTalk, texts: Texts, spares_values: bool) -> RareWords:
+    def rare_words(
+        self, talk: MaskedTalk, texts: Texts, spares_values: bool, possible_names: Collection[str] = ()
+    ) -> RareWords:
         found, prompted, answered = self.rare_compounds(texts), set[str](), set[str]()
         public, searched = self.public.indexes(talk), texts.without_values if spares_values else texts.whole
         for part in (part for index, part in enumerate(talk) if index not in public):
             for text in (searched[one] for one in texts_of([part])):
                 rare = [word for word in WORDS.finditer(text) if self.is_rare(word, found.name_parts)]
                 keys = {word[0].casefold() for word in rare}
-                names = [word[0] for word in rare if self.could_be_name(word)]
+                names = [word[0] for word in rare if self.could_be_name(word) or word[0] in possible_names]
                 if part["role"] in ANSWERING:
                     found.copied |= prompted & keys
                     answered |= keys - prompted
@@ -230,9 +232,11 @@ class Substitution:
             return False
         return self.rare_words(talk, texts, spares_values=True) != self.rare_words(talk, texts, spares_values=False)
 
-    def apply(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
+    def apply(self, talk: MaskedTalk, random: Random, possible_names: Collection[str] = ()) -> MaskedTalk:
+        """Replace the rare words. Those in `possible_names` are taken for names wherever they stand."""
         texts = self.texts(talk)
-        return Rewriter(self, talk, texts, random, self.rare_words(talk, texts, self.spares_values)).rewritten()
+        rare = self.rare_words(talk, texts, self.spares_values, possible_names)
+        return Rewriter(self, talk, texts, random, rare).rewritten()
 
     def without_own_names(self, talk: MaskedTalk) -> MaskedTalk:
         """Replace only the site's own names, with fixed surrogates."""
