@@ -29,7 +29,7 @@ from .._text import one_line, say
 from ..errors import FederatedError
 from ..recipes import recipe_in
 from ..recipes.context import rebind
-from . import checkpoints, dataset, new_rows
+from . import checkpoints, dataset, guesses, new_rows
 from .budget import accounts, readiness
 from .consent import units
 from .consent.changes import data_changes, usable
@@ -39,7 +39,7 @@ from .members import Member
 from .memorised import MASKED, strings_of
 from .settings import Settings
 from .site import Site
-from .status import Readiness, State, read_status, update_status
+from .status import CostlyGuess, Readiness, State, read_status, update_status
 from .validation import Turn
 
 if TYPE_CHECKING:
@@ -149,6 +149,8 @@ class SiteData:
         self.deferred_warnings: list[str] = []
         # By host id and digest, so that only changed data are tried again.
         self.readiness: dict[tuple[str, str], Readiness] = {}
+        self.guesses: dict[tuple[str, str], CostlyGuess | None] = {}
+        self.last_guess: CostlyGuess | None = None
         # The state of the file and the answers at the last reading.
         self.last_source: object = None
         self.declared_samples: int | None = None
@@ -322,6 +324,7 @@ class SiteData:
             self.announce_warnings()
         self.last_announced = identity
         self.record_readiness()
+        self.record_guesses()
         self.record_new_rows()
 
     def record_readiness(self) -> None:
@@ -336,6 +339,20 @@ class SiteData:
                     update_status(data.member.folder, readiness=found)
         said = list(readiness.warnings(self.site, list(known.values())))
         say(*(line for line in readiness.warnings(self.site, list(self.readiness.values())) if line not in said))
+
+    def record_guesses(self) -> None:
+        """Record whether a guess of who the persons are costs much, and tell the owner of any change."""
+        known, self.guesses = self.guesses, {}
+        for host_id, data in self.members.items():
+            key = host_id, data.reading.digest
+            self.guesses[key] = known[key] if key in known else guesses.measure(self.site, data)
+        guess = guesses.combined(list(filter(None, self.guesses.values())), self.members.values())
+        if guess != self.site.status.costly_guess:
+            with contextlib.suppress(OSError):
+                self.site.update_status(costly_guess=guess)
+        if guess != self.last_guess:
+            say(*guesses.describe(self.site, guess))
+        self.last_guess = guess
 
     def announce_warnings(self) -> None:
         """Print the last reading's warnings. Those about the unit of privacy wait until the site expects noise."""

@@ -446,7 +446,7 @@ def save_consent(site: Site, changes: Sequence[str] = ()) -> None:
     caps.save_and_tell(site)
     settings = site.settings
     site.save()
-    site.update_status(state=State.JOINED, leave_pending=None, problem=None, withheld=None)
+    site.update_status(state=State.JOINED, leave_pending=None, problem=None, withheld=None, costly_guess=None)
     facts = {"told": Gate(settings).summary(), **({"changes": changes} if changes else {})}
     site.journal.record("agreed", workload=settings.workload, file=settings.file, **facts)
     service.stop_repeating_leave(site)

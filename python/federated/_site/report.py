@@ -13,7 +13,7 @@ from .._client.display import basis_words, lost, metric_words
 from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
-from . import keys, lifecycle, memorised, new_rows
+from . import guesses, keys, lifecycle, memorised, new_rows
 from .budget import accounts, describe, readiness, repair
 from .consent import gaps, guarantees, wording
 from .consent.changes import workload_change
@@ -65,6 +65,7 @@ class SiteReport:
             if self.model and self.outdated and not self.news and not self.alerts:
                 self.alert(self.staleness)
             self.alerts += new_rows.last_findings(site.folder).alerts
+            self.alerts += map(one_line, guesses.describe(site, self.status.costly_guess))
             # A site that misses only some of these sessions, or only with some tenants, gets a mere warning.
             if readiness.is_unable(found := readiness.last_found(site)):
                 self.alert(next(readiness.warnings(site, found)))
@@ -247,6 +248,8 @@ class SiteReport:
         if self.status.warnings and self.status.state is not State.LEFT:
             yield from self.status.warnings
             yield f"To add an option, run fed join --resume {site.name} with it."
+        if self.status.state is not State.LEFT:
+            yield from guesses.describe(site, self.status.costly_guess)
         if self.status.withheld and self.status.state is not State.LEFT:
             yield lifecycle.reading_offer(site, self.status.withheld)
         yield from repair.stale_ledger(site)

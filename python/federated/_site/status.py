@@ -34,6 +34,17 @@ class Readiness:
 
 
 @dataclass(frozen=True)
+class CostlyGuess:
+    """Records the columns that redaction takes for persons unasked, and the share of the answers that this costs."""
+
+    columns: Sequence[str]
+    share: float
+    # The further columns that it takes for persons, and the number of members that lose much.
+    others: Sequence[str] = ()
+    members: int = 1
+
+
+@dataclass(frozen=True)
 class Status:
     state: State = State.JOINED
     # The change that needs consent.
@@ -60,6 +71,7 @@ class Status:
     withheld: int | None = None
     # None unless the site has opted into record-level privacy.
     readiness: Readiness | None = None
+    costly_guess: CostlyGuess | None = None
 
 
 def read_status(folder: Folder) -> Status:

@@ -37,6 +37,9 @@ class RowSources:
     conversations: Mapping[int, Hashable] = field(default_factory=dict)
     # The values of each further column by which redaction counts.
     counted: Sequence[Mapping[int, Hashable]] = ()
+    # The columns among them that were taken for persons without an answer, and those of these that are in doubt.
+    inferred_persons: Sequence[str] = ()
+    guessed_persons: Sequence[str] = ()
     customer_columns: Sequence[str] = ()
     # The most rows of one value, for each repeating column or field that may identify people.
     rows_per_person: Mapping[str, int] = field(default_factory=dict)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import csv
+import io
+from collections.abc import Mapping, Sequence
 
 from .decisions import DECIDED
 from .layout import NONE
@@ -22,6 +24,19 @@ GROUP_JOINS = f"{DECIDED}group-joins"
 
 EACH_ROW = "If each row is a whole conversation, add --answer conversation=none."
 NO_UNIT_NOTE = f"No column identifies a conversation, so any epsilon is for one row. {EACH_ROW}"
+
+
+def person_answer(columns: Sequence[str]) -> str:
+    """Return the answer that names these columns as persons. Several are written as a line of CSV."""
+    if len(columns) < 2:
+        return columns[0] if columns else NONE
+    csv.writer(line := io.StringIO()).writerow(columns)
+    return line.getvalue().removesuffix("\r\n")
+
+
+def persons_in(answer: str) -> list[str]:
+    """Return the names in an answer that lists several columns."""
+    return next(csv.reader(io.StringIO(answer, newline="")), [])
 
 
 def fit_key(unit: str) -> str:

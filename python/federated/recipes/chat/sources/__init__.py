@@ -12,7 +12,7 @@ from ...._data.conversations.units import PERSON, stored_unit
 from ...examples import RowSources
 from ...recipe import Recipe
 from .conversations import ConversationFinder
-from .customers import counted_columns, rows_per_person, split_by_person
+from .customers import rows_per_person, split_by_person, with_counted_columns
 
 
 def find_sources(recipe: Recipe, sheet: Sheet, talks: Mapping[int, Talk]) -> RowSources:
@@ -46,9 +46,10 @@ def with_customers(
     if context.rules.splits_by_origin and recipe.group_column(sheet) is None:
         split_by_person(sheet, talks, columns, context.layout)
     others = [one for one in unused if one.name != sources.conversation_key]
+    if context.redacts:
+        sources = with_counted_columns(sources, sheet, columns, others, context.layout)
     return replace(
         sources,
-        counted=counted_columns(sheet, columns, others, context.layout) if context.redacts else [],
         customer_columns=[one.name for one in others if one.names_customers and one.repeats],
         rows_per_person=rows_per_person(sheet, columns, others),
     )

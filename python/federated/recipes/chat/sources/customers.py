@@ -4,20 +4,31 @@ from __future__ import annotations
 
 import json
 from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import replace
 
 from ...._data import Question, Sheet
 from ...._data.conversations.formats import Talk
 from ...._data.conversations.id_columns import CATEGORY_ROWS, IdColumn, answered_column, column_named
 from ...._data.conversations.layout import NONE
 from ...._data.conversations.origins import MIN_IDS
-from ...._data.conversations.units import COUNTED, PERSON, PERSON_SPLIT
+from ...._data.conversations.units import COUNTED, PERSON, PERSON_SPLIT, persons_in
 from ...._data.sheet import FILTER, GROUP
 from ...._text import shell_words, short_list
+from ...examples import RowSources
 from ...persons import person_key
 
 
-def named_column(sheet: Sheet, columns: Mapping[str, IdColumn]) -> IdColumn | None:
-    return None if sheet.answers.get(PERSON, NONE) == NONE else answered_column(sheet, columns, PERSON)
+def listed_columns(sheet: Sheet, columns: Mapping[str, IdColumn]) -> list[IdColumn]:
+    """Return the columns of an answer that lists several, or else none."""
+    names = [] if sheet.answers[PERSON] in columns else persons_in(sheet.answers[PERSON])
+    found = [column for name in names if (column := column_named(sheet, columns, name))]
+    return found if len(found) == len(names) > 1 else []
+
+
+def named_columns(sheet: Sheet, columns: Mapping[str, IdColumn]) -> list[IdColumn]:
+    if sheet.answers.get(PERSON, NONE) == NONE:
+        return []
+    return listed_columns(sheet, columns) or [answered_column(sheet, columns, PERSON)]
 
 
 def split_by_person(
@@ -25,7 +36,7 @@ def split_by_person(
 ) -> None:
     """Hold out whole customers, if the site has named their column when it joined."""
     if stored is None:
-        column = named_column(sheet, columns)
+        column = next(iter(named_columns(sheet, columns)), None)
     else:
         column = column_named(sheet, columns, stored[PERSON_SPLIT]) if PERSON_SPLIT in stored else None
     if column is None:
@@ -36,29 +47,38 @@ def split_by_person(
             talk.origin = [PERSON, key]
 
 
-def counted_columns(
-    sheet: Sheet, columns: Mapping[str, IdColumn], unused: Sequence[IdColumn], stored: Mapping[str, str] | None
-) -> list[Mapping[int, Hashable]]:
-    """Return each row's value in the columns of which a frequent phrase needs several values."""
-    named = [one for one in (named_column(sheet, columns), columns.get(sheet.found.get(GROUP, ""))) if one]
+def with_counted_columns(
+    sources: RowSources,
+    sheet: Sheet,
+    columns: Mapping[str, IdColumn],
+    unused: Sequence[IdColumn],
+    stored: Mapping[str, str] | None,
+) -> RowSources:
+    """Add each row's value in the columns of which a frequent phrase needs several values."""
+    named = [one for one in (*named_columns(sheet, columns), columns.get(sheet.found.get(GROUP, ""))) if one]
+    earlier = json.loads((stored or {}).get(COUNTED, "[]"))
     if named or PERSON in sheet.answers:
         inferred = [one for one in unused if one.names_tickets and one.repeats_like_ids]
     else:
         # Later rows can add a column, but must not take one away.
-        earlier = json.loads((stored or {}).get(COUNTED, "[]"))
         inferred = [one for one in unused if one.repeats_like_ids or one.name in earlier]
     if sheet.answers.get("conversation") == NONE:
         inferred = [one for one in inferred if not one.names_tickets]
     if not named and PERSON not in sheet.answers:
         report(sheet, inferred, unused)
     sheet.found.update({f"{FILTER}{one.name}": one.name for one in (*named, *inferred)})
-    return [values_of(one, one in named or one.is_filled or one.names_customers) for one in (*named, *inferred)]
+    counted = [values_of(one, one in named or one.is_filled or one.names_customers) for one in (*named, *inferred)]
+    persons = [one for one in inferred if not one.names_tickets]
+    # A restart with any option stores the columns too, so that alone does not show that the owner has seen them.
+    certain = [one for one in persons if one.names_customers and (stored is None or one.name in earlier)]
+    guessed = [one.name for one in persons if one not in certain]
+    return replace(sources, counted=counted, inferred_persons=[one.name for one in persons], guessed_persons=guessed)
 
 
 def rows_per_person(sheet: Sheet, columns: Mapping[str, IdColumn], unused: Sequence[IdColumn]) -> dict[str, int]:
     """Return the most rows of one value in the column that the site has named, or else in each likely one."""
     if PERSON in sheet.answers:
-        likely = [column_named(sheet, columns, sheet.answers[PERSON])]
+        likely = [*listed_columns(sheet, columns), column_named(sheet, columns, sheet.answers[PERSON])]
     else:
         likely = [one for one in unused if one.repeats_like_ids and not one.names_tickets]
     return {one.name: max(one.counts.values()) for one in likely if one and one.repeats}
