@@ -47,6 +47,7 @@ my @requests = (
 	(map { "GET /rpc/$_" } qw(base?workload=a base_slice?file_id=7&slice=3)),
 	(map { "GET /rpc/$_?file_id=7" } qw(base_data base_data/refresh)),
 	(map { ("POST $_/rpc/cancel_upload", "GET $_/rpc/departures?workload_id=7") } $api, ''),
+	(map { "POST $_/rpc/set_options" } $api, ''),
 	(map { "GET /rpc/$_" } qw(model_slice?version_id=7&slice=3 model_data?version_id=7 members member_tasks)));
 
 my @running;

@@ -38,6 +38,7 @@ sub play
 	gate();
 	$documents{expected_duration} = expected_duration();
 	%documents = (%documents, retraining(), public_examples(), guarantees(), recorded_test(), slow_session());
+	%documents = (%documents, json_task(), changed_options(), continuation());
 	my %exits = exits();
 	$http->stop;
 	return {
@@ -310,6 +311,53 @@ sub slow_session
 	$found{expected_end} = document("federated_session('$session') #> '{expected_duration,end}'");
 	$found{deadline_notice} = document("federated_session('$session') #> '{notice_details,0}'");
 	return %found;
+}
+
+# Returns the documents of a task with JSON answers, whose trained version has clearly won a test with thresholds.
+sub json_task
+{
+	my ($training, $test) = (Study::json_task(), Study::threshold_test());
+
+	fed(qw(model import orders), "$base/model", '--create');
+	$fed->sql("SELECT federated_set_training('orders', '$training')");
+	$_->sql("SELECT federated_accept_workload('orders', 100)") for $fed->islands;
+	my $session = $fed->start_session("'orders'", 1, make_current => 'always');
+	$fed->play($session, $fed->islands);
+	$fed->sql("SELECT federated_set_held_out(federated_find_version('orders'), '$test')");
+	return (
+		answer => document("training -> 'answer' FROM federated_api.workloads WHERE name = 'orders'"),
+		test_thresholds => document("federated_statement(federated_find_version('orders')) -> 'test_thresholds'"),
+		test_verdict => document("judgement FROM federated.versions WHERE workload = 'orders' AND version = 2"),
+		result_evaluation => document("federated_session('$session') #> '{participants,0,result_evaluation}'"));
+}
+
+# Returns the documents of a change of that task's options, which needs new consent at each site.
+sub changed_options
+{
+	my $workload = $fed->sql("SELECT federated_find_workload('orders')");
+	my $admin = $http->bearer($http->token('operator', 'admin'));
+	my $changed = $admin->post('set_options', { workload_id => $workload, options => { max_length => 256 } });
+	my %found = (set_options => shape($changed->{json}));
+	my $session = $fed->start_session($workload, 1);
+
+	for my $code (qw(needs_consent other_options))
+	{
+		$found{$code} = document("notice FROM json_array_elements(federated_session('$session') -> 'notice_details')
+			notice WHERE notice ->> 'code' = '$code'");
+	}
+	$found{earlier_trainings} = document("earlier_trainings FROM federated_api.workloads WHERE id = $workload");
+	return %found;
+}
+
+# Returns the shape of the command that continues a cancelled session.
+sub continuation
+{
+	my $session = $fed->start_session($fed->new_workload, 3);
+
+	$fed->play_round($session, 1);
+	$fed->wait_for_round($session, 2);
+	$fed->sql("SELECT federated_cancel_session('$session')");
+	return (continuation => document("federated_session('$session') #> '{ending,next_steps,-1}'"));
 }
 
 # The commands with which a creator lists and controls workloads and sessions.

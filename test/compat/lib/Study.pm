@@ -43,6 +43,24 @@ sub creator_test
 	return encode_json({ creator_test_rows => 100, %figures, %difference });
 }
 
+# Returns the metrics of a test of JSON answers, which say how many answers reach each probability and are right.
+sub threshold_test
+{
+	my %figures = (creator_test_rows => 100, valid_json => 1);
+	my %shares = (exact_match => 0.6, exact_match_difference => 0.3, map { ("threshold_${_}_right" => 0.8) } 50, 90);
+
+	@figures{ $_, "${_}_low", "${_}_high" } = ($shares{$_}, $shares{$_} - 0.1, $shares{$_} + 0.1) for keys %shares;
+	return encode_json({ %figures, compared_version => 1, threshold_50_rows => 70, threshold_90_rows => 40 });
+}
+
+# Returns the training of a chat workload whose declared answers are JSON.
+sub json_task
+{
+	my $options = { inputs => [qw(text given)], target => 'order', system => 'Be brief.', max_length => 128 };
+	my $answer = { kind => 'json', keys => [qw(town day)], json_inputs => ['given'] };
+	return encode_json({ recipe => 'chat', recipe_revision => 2, options => $options, answer => $answer });
+}
+
 # Returns a site's update. The first round fills the first row. The second clears it, and has the converged fit.
 sub update
 {
