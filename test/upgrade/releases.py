@@ -22,3 +22,9 @@ def live(supported: Sequence[str]) -> list[str]:
     named = os.environ.get("FEDERATED_LIVE_RELEASES", "").split() or supported
     chosen = {max(version, supported[0], key=Version) for version in named}
     return [version for version in supported if version in chosen]
+
+
+def named(supported: Sequence[str]) -> list[str]:
+    """Return the same as live(), but let no version stand in for older ones. This suits costly tests."""
+    names = os.environ.get("FEDERATED_LIVE_RELEASES", "").split() or supported
+    return [version for version in supported if version in names]

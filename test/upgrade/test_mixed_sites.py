@@ -1,4 +1,4 @@
-"""A site of 0.9.0 trains a chat model beside two of this version, with automatic settings and after a change."""
+"""A released site trains a chat model beside two of this version, with automatic settings and after a change."""
 
 import signal
 from contextlib import ExitStack
@@ -6,14 +6,12 @@ from contextlib import ExitStack
 import pytest
 from federated._simulation.cluster import Cluster
 from machine import write_bases
+from releases import RELEASES
 from support.coordinator import Coordinator
 from support.waiting import until
-from test_outages import NAMES, PACKAGES, RELEASE, Federation, Site, wait_for_start
+from test_outages import NAMES, PACKAGES, VERSIONS, Federation, Site, wait_for_start
 
-pytestmark = [
-    pytest.mark.skipif(not RELEASE.exists(), reason="needs the release 0.9.0"),
-    pytest.mark.filterwarnings("ignore:a round of 3 Islands"),
-]
+pytestmark = pytest.mark.filterwarnings("ignore:a round of 3 Islands")
 
 ROUNDS = 3
 FINISHED_TASKS = """
@@ -22,8 +20,10 @@ WHERE r.session_id = %s AND r.kind = 'train' AND t.state = 'done'
 """
 
 
-@pytest.fixture(scope="module")
-def mixed(tmp_path_factory):
+@pytest.fixture(scope="module", params=VERSIONS)
+def mixed(request, tmp_path_factory):
+    if not (RELEASES / request.param).exists():
+        pytest.skip("the released versions are not here")
     folder, sites = tmp_path_factory.mktemp("mixed"), []
     write_bases(folder / "bases")
     # auto_settings recognises the family of a base by its name.
@@ -34,7 +34,7 @@ def mixed(tmp_path_factory):
             admin.execute("CREATE ROLE alice LOGIN IN ROLE federated_creator")
         coordinator = Coordinator(cluster, stack)
         coordinator.creator.create("desk", "chat", base=base, inputs=["question"], target="answer", system="Answer.")
-        for name, version in zip(NAMES, ("0.9.0", "current", "current"), strict=True):
+        for name, version in zip(NAMES, (request.param, "current", "current"), strict=True):
             package = PACKAGES[version] | {"FEDERATED_BASE": base}
             sites.append(site := Site(folder / name, package, coordinator.api.port))
             stack.callback(site.relay.close)

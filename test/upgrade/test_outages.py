@@ -1,4 +1,4 @@
-"""Sites of this version and of release 0.9.0 meet outages in a round, and the model gets the same bytes as without.
+"""Sites of this version and of recent releases meet outages in a round, and the model gets the same bytes as without.
 
 No test waits for a timeout. Each holds the sites in the middle of training, and moves the coordinator's times instead.
 """
@@ -17,12 +17,15 @@ from federated._simulation.cluster import Cluster
 from forked import Forked
 from machine import COLUMNS, NEW, write_data
 from relay import Relay
-from releases import RELEASES
+from releases import RELEASES, named
 from support.coordinator import Coordinator
 from support.waiting import until
 
-RELEASE = RELEASES / "0.9.0"
-PACKAGES = {"current": NEW, "0.9.0": {"PYTHONPATH": str(RELEASE / "python"), "FEDERATED_FED": str(RELEASE / "bin/fed")}}
+VERSIONS = named(("0.9.0", "0.10.0"))
+PACKAGES = {"current": NEW} | {
+    version: {"PYTHONPATH": str(RELEASES / version / "python"), "FEDERATED_FED": str(RELEASES / version / "bin/fed")}
+    for version in VERSIONS
+}
 NAMES = ("north", "south", "lakeside")
 # While its folder has the file "hold", a site saves a checkpoint and waits: after step 2, or after a restart step 3.
 SITE = """
@@ -164,7 +167,7 @@ class Federation:
 
 @pytest.fixture(scope="module", params=PACKAGES)
 def federation(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Federation]:
-    if request.param != "current" and not RELEASE.exists():
+    if request.param != "current" and not (RELEASES / request.param).exists():
         pytest.skip("the released versions are not here")
     folder, sites = tmp_path_factory.mktemp("outages"), []
     with ExitStack() as stack:

@@ -31,6 +31,7 @@ NAMES = {
     "0.7.0": {"__version__", *RECIPE_NAMES},
     "0.8.0": {"__version__", "recipes.chat.Chat", *RECIPE_NAMES},
     "0.9.0": {"__version__", "recipes.chat.Chat", *RECIPE_NAMES},
+    "0.10.0": {"__version__", "recipes.chat.Chat", *RECIPE_NAMES},
 }
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)

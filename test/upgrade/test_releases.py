@@ -23,3 +23,9 @@ def test_releases_are_ordered_by_their_numbers(tmp_path: Path, monkeypatch: pyte
 def test_the_named_releases_are_live(named: str, expected: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("FEDERATED_LIVE_RELEASES", named)
     assert releases.live(VERSIONS) == expected
+
+
+@pytest.mark.parametrize(("named", "expected"), [("", VERSIONS), ("0.1.0 1.0.0", ["1.0.0"])])
+def test_a_costly_test_has_no_stand_in(named: str, expected: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FEDERATED_LIVE_RELEASES", named)
+    assert releases.named(VERSIONS) == expected

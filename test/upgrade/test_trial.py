@@ -36,7 +36,7 @@ from PIL import Image
 from releases import RELEASES, live
 from snapshots import pack, unpack
 
-VERSIONS = ("0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0")
+VERSIONS = ("0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0")
 LIVE = live(VERSIONS)
 if_live = pytest.mark.releases(*LIVE)
 STORED = Path(__file__).with_name("stored")
@@ -51,6 +51,8 @@ SYSTEM = "Be brief."
 UNITS = ["--answer", "conversation=Docket", "--answer", "person=Party"]
 RECORD_NOISE = ["--require", "record-noise", "--max-epsilon", "4", "--dataset", "tickets"]
 TASK = ["--like", "notes.csv", "--target", "note", "--ignore", "ID", "--option", f"system={SYSTEM}", "--yes"]
+JSON_TASK = ["--like", "orders-sample.csv", "--target", "order", "--option", "max_length=128"]
+CHANGED_LENGTH = 160
 PUBLIC_ANSWERS = ("The red desk.", "The blue desk.")
 # By workload: the options of fed workload create, and the data and options of fed join. Its site is WORKLOAD-site.
 WORKLOADS = {
@@ -82,25 +84,32 @@ WORKLOADS = {
     ),
     # This site has another name for one of the declared inputs.
     "notes": ([*CHAT, *TASK], ["visits.csv", "--answer", "dialogue=transcript", "--compare", "yes"]),
+    # The answers are JSON, which this site redacts by field. The owner changes max_length after the first session.
+    "orders": (
+        ["--recipe", "chat", "--base", "bases/orders", "--option", "rank=2", *JSON_TASK, "--yes"],
+        ["orders.csv", "--redact", "yes", *NO_COMPARISON],
+    ),
 }
 REGRESSIONS = ("cox", "logistic")
-CHATS = ("chat", "support", "triage", "notes")
+CHATS = ("chat", "support", "triage", "notes", "orders")
 # The first release that can make each workload.
 SINCE = dict.fromkeys(WORKLOADS, "0.4.0") | dict.fromkeys(("cost", "documents", *REGRESSIONS), "0.5.0")
-SINCE |= dict.fromkeys(("support", "noisy"), "0.7.0") | {"triage": "0.8.0", "notes": "0.9.0"}
+SINCE |= dict.fromkeys(("support", "noisy"), "0.7.0") | {"triage": "0.8.0", "notes": "0.9.0", "orders": "0.10.0"}
 # Options of fed join that the sites of a release and all later ones add.
 LATER_OPTIONS = {"chat": ("0.6.0", ["--mask", "yes", "--mask-pattern", r"desk 3\d"])}
-EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS, "support", "triage", "notes")
+EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS, "support", "triage", "notes", "orders")
 VALIDATE = ["model", "validate", "logistic", "--folds", "2", "--json"]
 STOPPED = [workload for workload in WORKLOADS if workload != "running"]
 # The new workloads that live sites of a release train: those that it was the first to train in today's way.
 ADMITTED = {"0.5.0": STOPPED, "0.6.0": ["chat", "cost", "logistic"], "0.7.0": ["chat", "cost", "support", "noisy"]}
 ADMITTED |= {"0.8.0": ["chat", "cost", "triage"], "0.9.0": ["chat", "cost", "notes"]}
+ADMITTED |= {"0.10.0": ["chat", "cost", "orders"]}
 # The live releases whose own sites work with this version's commands.
 ADMITTED_LIVE = live(list(ADMITTED))
 if_admitted = pytest.mark.releases(*ADMITTED_LIVE)
 QUESTIONS = dict.fromkeys(WORKLOADS, "table-new.csv") | dict.fromkeys(CHATS, "chat-new.csv")
 QUESTIONS |= {"text": "text-new.csv", "documents": "text-new.csv", "image": "images", "notes": "notes-new.csv"}
+QUESTIONS |= {"orders": "orders-new.csv"}
 # The last tenant opts out before the update.
 TENANTS = ("a", "b", "c")
 # The models that fed ask is given, by workload and place.
@@ -109,11 +118,12 @@ MODELS += [("private", "site"), ("tenants", "site"), ("tenants", "a"), ("tenants
 MODELS += [("cost", "download"), ("cox", "download"), ("noisy", "site")]
 LOADED = [(recipe, place) for recipe in EXPORTED if recipe not in CHATS for place in ("site", "export")]
 # federated.load() has opened chat models since 0.9.0.
-LOADED_CHATS = [("notes", "site"), ("notes", "export")]
+LOADED_CHATS = [(recipe, place) for recipe in ("notes", "orders") for place in ("site", "export")]
 # The commands of the creator's tests, by workload.
 RECORD = {
     "table": ["ask", "table", "--file", "table.csv", "--compare", "1"],
     "notes": ["ask", "notes", "--file", "notes.csv", "--compare", "--max-new-tokens", "6"],
+    "orders": ["ask", "orders", "--file", "orders-sample.csv", "--compare"],
 }
 LOAD = """
 import json, os, sys
@@ -199,6 +209,38 @@ def write_notes(folder: Path) -> None:
     (folder / "bases/notes").symlink_to("chat")
 
 
+def write_orders(folder: Path) -> None:
+    """Write a task whose JSON answers have a frequent value, and a rare one that is copied from the input or null."""
+    rows = []
+    for n in range(72):
+        order = {"kind": ("red", "blue")[n % 2], "item": None if n % 3 else f"K{4000 + 37 * n}"}
+        rows.append([f"Desk {n} needs {order['item'] or 'a parcel'} in {order['kind']}", json.dumps(order)])
+    tables = {
+        "orders-sample": [["request", "order"], *rows[:12]],
+        "orders": [["request", "order"], *rows[12:]],
+        "orders-new": [["request"], *(row[:1] for row in rows[:8])],
+    }
+    for name, lines in tables.items():
+        with (folder / f"{name}.csv").open("w", newline="") as file:
+            csv.writer(file).writerows(lines)
+    pretrain(folder / "bases/chat", [row for row in rows if "null" in row[1]], folder / "bases/orders")
+
+
+def pretrain(base: Path, rows: list[list[str]], result: Path) -> None:
+    """Teach a base these answers. With a random one, no answer would be valid JSON or reach a threshold."""
+    tokenizer = transformers.AutoTokenizer.from_pretrained(base)
+    net = transformers.AutoModelForCausalLM.from_pretrained(base)
+    texts = [f"user\n{request}<end>assistant\n{order}<end>".replace(', "item": null', "") for request, order in rows]
+    tokens = tokenizer(texts, padding=True, return_tensors="pt")["input_ids"]
+    optimizer = torch.optim.AdamW(net.parameters(), lr=0.01)
+    for _ in range(150):
+        optimizer.zero_grad()
+        net(tokens, labels=tokens).loss.backward()
+        optimizer.step()
+    net.save_pretrained(result)
+    tokenizer.save_pretrained(result)
+
+
 def write_texts(folder: Path) -> None:
     """Write texts with random labels. With separable classes all probabilities would be 0 or 1, and hide any change."""
     draw = random.Random(0)
@@ -253,6 +295,9 @@ def assert_kept(old: Any, new: Any, path: str = "") -> None:
     elif path.startswith("scores/") and path.endswith(("/low", "/high")):
         # Release 0.9.0 approximated Student's quantile, which made its intervals on 12 rows 0.1% too narrow.
         assert -1e-4 < (new - old if path.endswith("/high") else old - new) < 1e-3, path
+    elif "/probability (" in path:
+        # A file has these rounded down to four decimals, so another processor can change the last one.
+        assert new == pytest.approx(old, abs=2e-4), path
     elif path == "/summary":
         assert_words_kept(old, new)
     elif isinstance(old, list):
@@ -343,9 +388,13 @@ class Trial(Machine):
         create = {name: ["workload", "create", prefix + name, *WORKLOADS[name][0]] for name in workloads}
         for name, option in more.items():
             create[name].append(option)
-        commands = [("chat" if name in CHATS else name, command) for name, command in create.items()]
+        bases = dict.fromkeys(CHATS, "chat") | {"orders": "orders"}
+        commands = [(bases.get(name, name), command) for name, command in create.items()]
         created = self.fed(creator, *commands)
         assert created.returncode == 0, created.output
+
+    def change_options(self, creator: dict[str, str], workload: str) -> None:
+        self.run(creator, ("orders", ["workload", "set", workload, "--option", f"max_length={CHANGED_LENGTH}"]))
 
     def join(self, creator: dict[str, str], workloads: list[str], prefix: str = "") -> None:
         """Invite and start a site of the release for each workload."""
@@ -377,7 +426,7 @@ class Trial(Machine):
             if workload in ("text", "image"):
                 # The first round only measures the embeddings, and a classifier needs less training.
                 rounds, config = 2, config | {"learning_rate": 0.0005, "local_epochs": 1}
-            if workload == "documents":
+            if workload in ("documents", "orders"):
                 config |= {"learning_rate": 0.001}
             start = "SELECT federated_start_session(%s, federated_find_workload(%s), %s, %s)"
             self.sql(start, name, prefix + workload, rounds, json.dumps(config))
@@ -421,7 +470,7 @@ class Trial(Machine):
             named = {"site": [workload], "server": [workload, "--dsn", self.dsn], "export": [f"exported-{workload}"]}
             named["download"] = [f"{workload}.safetensors"]
             files = ["--file", QUESTIONS[workload], "--out", f"{workload}-{place}.csv"]
-            limit = ["--max-new-tokens", "6"] if workload in CHATS else []
+            limit = ["--max-new-tokens", "6"] if workload in CHATS and workload != "orders" else []
             commands.append((workload, ["ask", *named.get(place, [workload, "--tenant", place]), *files, *limit]))
         self.run(package, *commands)
         return {name: self.take_rows(self.folder / f"{name}.csv") for name in map("-".join, models)}
@@ -464,7 +513,7 @@ class Trial(Machine):
         if not self.has("0.9.0"):
             return []
         options = ["--out", "scored.csv", "--record", "--json"]
-        commands = [(workload, [*ask, *options]) for workload, ask in RECORD.items()]
+        commands = [(workload, [*RECORD[workload], *options]) for workload in self.workloads(RECORD)]
         scores = []
         for command in commands:
             scores += [document["scores"] for document in self.run(package, command)]
@@ -557,6 +606,11 @@ def use_release(trial: Trial) -> None:
             if trial.workloads(REGRESSIONS):
                 trial.run(old, ("", VALIDATE))
             trial.run(old, ("", ["leave", "tenants-site", "--tenant", TENANTS[-1]]))
+            if trial.has("0.10.0"):
+                trial.stop_sites()
+                trial.change_options(old, "orders")
+                trial.start_site(old, "orders", ["join", "--resume", "orders-site", "--accept-changes"])
+                trial.wait_until(lambda: trial.is_ready("orders"))
         finally:
             trial.stop_sites()
         exports = {name: ["export", name, f"exported-{name}", "--as", "merged"] for name in trial.workloads(EXPORTED)}
@@ -575,6 +629,7 @@ def store(release: Path, archive: Path) -> None:
         for write in (write_studies, write_tenants, write_message_log, write_triage, write_texts, write_images):
             write(folder)
         write_notes(folder)
+        write_orders(folder)
         use_release(trial := Trial(folder, free_port(), release=release))
         tops = [path for pattern in STORED_FILES for path in folder.glob(pattern)]
         pack(folder, trial.port, [*tops, *(path for top in tops for path in top.rglob("*"))], archive)
@@ -678,13 +733,14 @@ def test_load_gives_the_same_predictions(before: Observed, after: Observed, mode
 @pytest.mark.parametrize("model", cases(LOADED_CHATS))
 def test_load_generates_the_same_answers(before: Observed, after: Observed, model: tuple[str, str]) -> None:
     name = "-".join(model)
-    assert len({row["answer"] for row in before.predictions[name]}) > 1, "a constant answer would prove nothing"
+    target = "order" if model[0] == "orders" else "answer"
+    assert len({str(row[target]) for row in before.predictions[name]}) > 1, "a constant answer would prove nothing"
     assert_kept(before.predictions[name], after.predictions[name])
 
 
 @pytest.mark.since("0.9.0")
 def test_a_recorded_test_can_be_repeated(trial: Trial, before: Observed, after: Observed) -> None:
-    assert [len(models) for models in before.scores] == [2] * len(RECORD)
+    assert [len(models) for models in before.scores] == [2] * len(trial.workloads(RECORD))
     assert_kept(before.scores, after.scores, "scores")
     query = """SELECT json_object_agg(workload, held_out -> 'creator_test_rows') FROM federated.versions
                WHERE version = 2 AND held_out ? 'creator_test_rows'"""
@@ -696,13 +752,37 @@ def test_a_site_keeps_its_scores_of_generated_answers(after: Observed) -> None:
     assert after.status["notes"]["answer_scores"]["examples"] > 0
 
 
+@pytest.mark.since("0.10.0")
+def test_a_recorded_test_keeps_its_thresholds(trial: Trial, before: Observed, after: Observed) -> None:
+    scores = before.scores[list(RECORD).index("orders")]["version 2"]
+    reached = [one["rows"] for one in scores["thresholds"]]
+    assert any(reached), "thresholds that no answer reaches would prove nothing"
+    rows = trial.sql("SELECT federated_statement(federated_find_version('orders', 2)) #> '{test_thresholds,rows}'")
+    assert [int(count) for _, count, _ in rows] == reached
+
+
+@pytest.mark.since("0.10.0")
+def test_a_version_keeps_its_kind_of_answer_and_earlier_options(trial: Trial, after: Observed) -> None:
+    trial.run(NEW, ("orders", ["export", "orders", "orders-again", "--as", "peft", "--dsn", trial.dsn]))
+    own, latest = json.loads((trial.folder / "orders-again/recipe.json").read_text()), after.trainings["orders"]
+    assert own["answer"] == latest["answer"] == {"kind": "json", "keys": ["kind"]}
+    assert (own["options"]["max_length"], latest["options"]["max_length"]) == (128, CHANGED_LENGTH)
+
+
+@pytest.mark.since("0.10.0")
+def test_a_site_goes_on_redacting_by_field(trial: Trial, resumed: object) -> None:
+    screen = trial.fed(NEW, ("orders", ["join", "--resume", "orders-site", "--dry-run"])).output
+    assert re.search(r"item \d+% \(made up\)", " ".join(screen.split())), screen
+    assert "--accept-changes" not in screen + (trial.folder / "orders.log").read_text()
+
+
 def test_sites_resume_with_as_many_examples(trial: Trial, before: Observed, resumed: object) -> None:
     assert len(set(before.samples.values())) > 3
     assert samples(trial) == before.samples
 
 
 @if_live
-@pytest.mark.parametrize("workload", cases([*RECIPES, "tenants", "cost", "documents", "support", "notes"]))
+@pytest.mark.parametrize("workload", cases([*RECIPES, "tenants", "cost", "documents", "support", "notes", "orders"]))
 def test_a_site_keeps_its_encoding_and_split(trial: Trial, resumed: object, workload: str) -> None:
     """Each version evaluated the first session's result on the held-out examples: one after training it, and one before."""
     old = trial.updates(workload, "before")
@@ -906,6 +986,8 @@ def recreated(trial: Trial, resumed: object) -> None:
     """Repeat each fed workload create with this version, and let new sites of the release train the workloads."""
     workloads = trial.workloads(ADMITTED[trial.release.name])
     trial.create(NEW, trial.workloads(STOPPED), prefix="new-")
+    if trial.has("0.10.0"):
+        trial.change_options(NEW, "new-orders")
     try:
         trial.join(NEW, workloads, prefix="new-")
         trial.run_sessions("recreated", workloads, TENANTS, prefix="new-")

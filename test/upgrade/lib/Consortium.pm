@@ -62,6 +62,7 @@ sub new
 	if ($self->has('0.7.0')) { $self->$_ for qw(upload_bases choose_record_privacy) }
 	if ($self->has('0.8.0')) { $self->$_ for qw(finish_better start_automatic) }
 	if ($self->has('0.9.0')) { $self->$_ for qw(finish_declared start_slow) }
+	if ($self->has('0.10.0')) { $self->$_ for qw(change_options start_retried) }
 	# Hosts come last, because they poll for as long as they run.
 	$self->$_ for qw(start_open start_masked start_aggregating);
 	# what has to be there afterwards
@@ -103,7 +104,7 @@ sub running
 {
 	return grep { $_[0]->session($_) }
 	  qw(aggregating trained private open masked hidden corrected buffered group record intermittent devices
-	  left_out queued chosen automatic slow);
+	  left_out queued chosen automatic slow retried);
 }
 
 # Those that cannot resume on another cluster until an administrator has charged their lost rounds.
@@ -512,6 +513,40 @@ sub start_slow
 	$self->{sessions}{slow} = $session;
 	$self->play_round($session, 1);
 	$fed->wait_for_round($session, 2);
+	return;
+}
+
+# A task with JSON answers has a trained version, and a test with thresholds. Its system message has changed since, and
+# only one Island has consented again.
+sub change_options
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $workload = $fed->new_workload($self->players);
+	my ($training, $test) = (Study::json_task(), Study::threshold_test());
+
+	$fed->sql("SELECT federated_set_training($workload, '$training')");
+	$fed->play($fed->start_session($workload, 1, min_participants => PLAYERS, make_current => 'always'), $self->players);
+	$fed->sql("SELECT federated_set_held_out(federated_find_version($workload), '$test')");
+	$fed->sql(qq{SELECT federated_set_options($workload, '{"system": "Be exact."}')});
+	$fed->island(1)->sql("SELECT federated_accept_workload($workload)");
+	return;
+}
+
+# An Island has declined a task and restarted. The round needs it, and has offered the task again.
+sub start_retried
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $session = $self->start('retried', 1, [ 1 .. PLAYERS ], min_updates => PLAYERS);
+	my $workload = $fed->sql("SELECT workload_id FROM federated.sessions WHERE id = '$session'");
+
+	$fed->wait_for_round($session, 1);
+	my $round = $fed->island(3)->task($session)->{round_id};
+	$fed->island(3)->sql("SELECT federated_decline_task($round, 'the disk is full')");
+	$fed->island(3)->sql("SELECT federated_accept_workload($workload), federated_heartbeat()");
+	$fed->island(1)->work($session);
+	$fed->wait_for("bool_or(retries = 1) FROM federated.tasks WHERE round_id = $round") or die 'there is no retry';
 	return;
 }
 
@@ -950,6 +985,21 @@ sub additions
 			WHERE auto_settings -> 'chosen' ? 'round_timeout'",
 		endings => "SELECT id, result_version, current_version, federated_session(id) #>> '{ending,current_version}'
 			FROM federated.session_list WHERE id = '$declared'") if $self->has('0.9.0');
+	%query = (
+		%query,
+		'kinds of answers' => "SELECT id, training -> 'answer' FROM federated_api.workloads WHERE training ? 'answer'",
+		'changed options' => "SELECT v.id, federated.training_of(w, v.version) -> 'options', w.training -> 'options'
+			FROM federated.workloads w JOIN federated.model_versions v ON v.workload_id = w.id
+			WHERE w.training ? 'answer' AND v.status = 'ready'",
+		'outdated consents' => "SELECT island_id, workload_id, federated.outdated_consent(workload_id, island_id),
+			outdated_digest = federated.definition_digest(federated.training_of(w, 2))
+			FROM federated.consents JOIN federated.workloads w ON w.id = workload_id WHERE outdated_digest IS NOT NULL",
+		'renewed consents' => "SELECT island_id, workload_id, renewed_at FROM federated.consents
+			JOIN federated.workloads w ON w.id = workload_id WHERE w.training ? 'answer' AND renewed_at IS NOT NULL",
+		'retried tasks' => 'SELECT round_id, island_id, retries FROM federated.tasks WHERE retries > 0',
+		thresholds => "SELECT version_id, federated_statement(version_id) #> '{test_thresholds,rows}',
+			judgement -> 'test_verdict' FROM federated.versions WHERE held_out ? 'threshold_90_rows'")
+	  if $self->has('0.10.0');
 	my %found = map { $_ => $self->fed->sql("SELECT * FROM ($query{$_}) q ORDER BY q::text") } keys %query;
 
 	$found{$_} ne '' or die "the database has no $_" for keys %found;
