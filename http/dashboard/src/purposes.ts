@@ -1,4 +1,5 @@
 // Settings to begin with, by what a session is for. They are filled in as if somebody had typed them.
+// A typed value overrides the workload's own and the automatic one, so no purpose sets how the Islands train.
 import { startsOfGroup } from './config-groups';
 import type { Texts } from './start-request';
 
@@ -32,10 +33,10 @@ export const PURPOSES: Purpose[] = [
   {
     id: 'language',
     title: 'Large language model',
-    text: 'Uses typical LoRA settings and halves network traffic.',
+    text: 'Halves network traffic, and keeps the workload’s training settings.',
     fields: ['learning_rate', 'batch_size', 'local_epochs'],
     on: ['traffic'],
-    texts: { ...startsOfGroup('traffic'), learning_rate: '0.0002', batch_size: '4' },
+    texts: startsOfGroup('traffic'),
   },
 ];
 

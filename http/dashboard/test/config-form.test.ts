@@ -165,6 +165,11 @@ test('a purpose fills in its settings, and takes them away again unless they wer
   assert.deepEqual([...second.on], ['stop', 'mask']);
 });
 
+test('no purpose overrides the training settings of a workload', () => {
+  const filled = PURPOSES.flatMap(({ texts }) => Object.keys(texts));
+  assert.deepEqual(filled.filter((key) => /learning_rate|batch_size|^local_|^warmup_/.test(key)), []);
+});
+
 test('the search finds boxes, parts of keys, and the choice that puts a key to use', () => {
   const rules = rulesFor('aggregation', 'krum_f', 'secure_aggregation', 'price');
   const { choices } = groupKeys(rules, stages);

@@ -204,7 +204,7 @@ test('a purpose fills in settings, and any can be found by its name', async ({ p
   await page.getByLabel('Custom hyperparameters').fill('{"layers": 2}');
   await page.getByLabel('Find a setting').fill('');
   await expect(want(page, 'Advanced local training')).toBeChecked();
-  expect(await submitSession(page)).toEqual({ learning_rate: 0.0002, batch_size: 4, download_encoding: 'bf16', update_encoding: 'bf16', hyperparameters: { layers: 2 } });
+  expect(await submitSession(page)).toEqual({ download_encoding: 'bf16', update_encoding: 'bf16', hyperparameters: { layers: 2 } });
   await expect(phase(page)).toBeVisible();
   await cancelSession(request, openedSession(page));
 });
