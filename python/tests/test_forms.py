@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import shutil
 import socket
 import subprocess
@@ -27,6 +28,7 @@ from federated._bases import Base, describe
 from federated._commands import run as fed
 from federated._models import adapt
 from federated._results.answers import Answerer
+from federated._results.forms import FORMS
 from federated._results.layout import with_older_names
 from federated._results.ollama import models
 from federated._results.origins import write_origin
@@ -190,6 +192,28 @@ def test_with_its_libraries(trained: Any, tokenizer: Any, tmp_path: Path, monkey
         names: dict[str, Any] = {}
         exec(lines, names)
         assert torch.allclose(logits(names["model"], tokenizer), expected, atol=1e-4)
+
+
+@one_family
+@pytest.mark.parametrize("format", [None, *FORMS])
+def test_the_cards_script_prints_the_digest(
+    trained: Any,
+    format: str | None,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    version, _ = trained
+    monkeypatch.chdir(version.save(tmp_path / "export", format=format))
+    files = {path: path.read_bytes() for path in Path().glob("*.safetensors")}
+    command, script = re.findall(r"```\w+\n(.*?)```", Path("README.md").read_text().partition("## Use")[2], re.DOTALL)[
+        :2
+    ]
+    version._way.fed(*shlex.split(command)[1:])
+    capsys.readouterr()
+    exec(script, {})
+    assert capsys.readouterr().out.strip() == version.facts["digest"]
+    assert files and all(path.read_bytes() == content for path, content in files.items())
 
 
 @one_family

@@ -266,20 +266,22 @@ $$;
 COMMENT ON FUNCTION federated.card_privacy(jsonb) IS
 	'The part of a model card on privacy: what was spent, or that nothing was done';
 
--- A name that could end the code block or mean something to a shell is left out.
+-- A name that could end the code block or mean something to a shell is left out. The card is also the README of each
+-- export, whose model.safetensors the command must not replace, and the script must not read.
 CREATE OR REPLACE FUNCTION federated.card_use(version federated.model_versions) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format(E'## Use\n\n```sh\nfed model export %s model.safetensors --version %s\n```\n',
+	SELECT format(E'## Use\n\n```sh\nfed model export %s version-%2$s.safetensors --version %2$s\n```\n',
 				  CASE WHEN w.name ~ '^[A-Za-z0-9][A-Za-z0-9 ._-]*$' THEN quote_literal(w.name) ELSE 'WORKLOAD' END, version.version)
 		|| E'\nThe digest is the SHA-256 over the SHA-256 of every slice of 1,048,320 bytes of the trainable tensors as float32, '
-		|| 'little-endian, in bytewise order of name.'
+		|| 'little-endian, in bytewise order of name. It describes the file that this command writes. Other export '
+		|| 'formats, such as a merged model, only record it: `fed trace FOLDER` looks up their version.'
 		|| CASE WHEN NOT EXISTS (SELECT FROM federated.tensors t WHERE t.workload_id = w.id AND t.trainable <> (t.dtype = 'F32'))
-			THEN E' This prints it:\n' || $python$
+			THEN E' This prints the digest:\n' || format($python$
 ```python
 import hashlib, json
-with open("model.safetensors", "rb") as file:
+with open("version-%s.safetensors", "rb") as file:
     header = json.loads(file.read(int.from_bytes(file.read(8), "little")))
     data = file.read()
 header.pop("__metadata__", None)
@@ -287,8 +289,8 @@ names = sorted((name for name in header if header[name]["dtype"] == "F32"), key=
 vector = b"".join(data[slice(*header[name]["data_offsets"])] for name in names)
 slices = [vector[at:at + 1048320] for at in range(0, len(vector), 1048320)]
 print(hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in slices)).hexdigest())
-```$python$
-			ELSE ' It cannot be recomputed from the exported file, which also has other dtypes.' END
+```$python$, version.version)
+			ELSE ' The digest cannot be recomputed from this file, which also has other dtypes.' END
 	FROM federated.workloads w WHERE w.id = version.workload_id
 $$;
 COMMENT ON FUNCTION federated.card_use(federated.model_versions) IS 'The part of a model card on how to get and verify the weights';
