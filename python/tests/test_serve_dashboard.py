@@ -197,6 +197,23 @@ def test_tokens_and_logins_across_restarts(serve, mirror):
     run(f"fed session list && fed session list --url {second.https}")
 
 
+def test_the_advice_names_all_that_the_option_needs(serve, mirror, capsys, monkeypatch):
+    Path("share/dashboard").rename("dashboard")
+    (server := serve()).stop()
+    assert "To get them, add" not in server.output and "make dashboard && " in server.output
+    with monkeypatch.context() as patch:
+        patch.setattr(http, "find", lambda name: None)
+        patch.setattr(os, "geteuid", lambda: 1000)
+        advice = http.dashboard_advice(Path())
+    assert "sudo apt-get install nginx" in advice
+    assert advice.endswith("sudo apt-get install npm && make dashboard && sudo make install")
+    shutil.rmtree("trial")
+    assert "lacks the dashboard. Build the dashboard in a checkout" in refusal(capsys)
+    # PostgREST has now been downloaded. If the API is still not served, the option cannot help.
+    Path("dashboard").rename("share/dashboard")
+    assert http.dashboard_advice(Path()) == ""
+
+
 def test_the_plain_listener(serve):
     server = serve("--dashboard")
     port = server.url.removeprefix("http://127.0.0.1:")

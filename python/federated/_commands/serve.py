@@ -153,14 +153,15 @@ def is_elsewhere(file: Path, trial: TrialCoordinator) -> bool:
 def serve_http(trial: TrialCoordinator, stack: ExitStack) -> str:
     """Start the API and the dashboard, and say where they are. The trial goes on without them if that fails."""
     if not trial.url:
-        return f"The API and the dashboard are not available: {trial.no_http}. To get them, add --dashboard."
+        advice = http.dashboard_advice(trial.programs)
+        return f"The API and the dashboard are not available: {trial.no_http}. {advice}".rstrip()
     try:
         stack.enter_context(http.serving(trial, trial.tls, trial.listen, trial.port + 1))
     except FederatedError as error:
         return f"The API and the dashboard are not available: {error}."
     api = api_line(trial)
     if not (http.shared(trial.programs) / "dashboard").is_dir():
-        return f"{api} This installation was built without the dashboard."
+        return f"{api} This installation was built without the dashboard. {http.dashboard_advice(trial.programs)}"
     # The link has a token, and standard output may be a log.
     tokens.write_secret(file := trial.directory / LINK, f"{trial.url}/training/#token={tokens.lasting_token(trial)}")
     return f"{api} Your link to the dashboard is in {file}. With --dashboard, the browser shows no warning."

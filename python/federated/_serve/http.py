@@ -19,10 +19,11 @@ from ..errors import FederatedError
 from .network import host_and_port, require_free
 from .postgrest import PinnedRelease, ReleaseUnavailable, WrongChecksum
 
-NO_NGINX = (
-    "nginx is not installed. Install it with apt-get install nginx, or without root:\n"
+GET_NGINX = (
+    "Install nginx with {sudo}apt-get install nginx, or without root:\n"
     '  micromamba create -y -p ~/nginx -c conda-forge nginx && export PATH="$PATH:$HOME/nginx/bin"'
 )
+GET_DASHBOARD = "Build the dashboard in a checkout of federated:\n  {get_npm}make dashboard && {sudo}make install"
 LONGEST_PAUSE = 60.0
 
 
@@ -48,11 +49,28 @@ def has_postgrest(programs: Path) -> bool:
     return False
 
 
+def missing_parts(programs: Path) -> dict[str, str]:
+    """Return the problems that --dashboard cannot solve by itself, each with its remedy."""
+    sudo = "" if os.geteuid() == 0 else "sudo "
+    remedies = {}
+    if not find("nginx"):
+        remedies["nginx is not installed"] = GET_NGINX.format(sudo=sudo)
+    if not (shared(programs) / "dashboard").is_dir():
+        get_npm = "" if find("npm") else f"{sudo}apt-get install npm && "
+        remedies["this installation lacks the dashboard"] = GET_DASHBOARD.format(sudo=sudo, get_npm=get_npm)
+    return remedies
+
+
+def dashboard_advice(programs: Path) -> str:
+    """Say how to get the dashboard. Return "" if nothing is missing, because --dashboard then changes nothing."""
+    if remedies := missing_parts(programs):
+        return "\n".join(["To get the dashboard, do the following and add --dashboard.", *remedies.values()])
+    return "" if has_postgrest(programs) else "To get them, add --dashboard."
+
+
 def prepare_dashboard(programs: Path) -> None:
     """Download PostgREST if it is missing. Raise with the remedies for all else that the dashboard lacks."""
-    problems = [] if find("nginx") else [NO_NGINX]
-    if not (shared(programs) / "dashboard").is_dir():
-        problems.append("this installation lacks the dashboard. Use the wheel, or run: make dashboard && make install")
+    problems = [f"{problem}. {remedy}" for problem, remedy in missing_parts(programs).items()]
     try:
         if not find("postgrest") and (shared(programs) / "http").is_dir():
             (release := pinned_release(programs)).download()
