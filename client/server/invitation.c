@@ -75,7 +75,9 @@ fed_print_invitation(FILE *out, const FedInvitation *invitation)
 		fprintf(out, "%d. Install fed:\ncurl -fsS %s%s/get/install | sh%s\nexport PATH=\"$HOME/.local/bin:$PATH\"\n\n", step++,
 				invitation->ca != NULL ? "--cacert " CA_FILE " " : "", url, invitation->ca != NULL ? " -s -- --ca-file " CA_FILE : "");
 	else
-		fprintf(out, "%d. If you do not have fed yet, ask me for its wheel; \"federated\" on PyPI is another project. In the wheel's folder, run:\n"
+		fprintf(out, "%d. If you do not have fed yet, ask me for its source code or its wheel;"
+				" \"federated\" on PyPI is another project. With the source code, follow its docs/install.md."
+				" With the wheel, run this in its folder:\n"
 				"python3 -m venv ~/fed && . ~/fed/bin/activate\n"
 				"%spip install torch --index-url https://download.pytorch.org/whl/cpu\npip install \"$(ls federated-*.whl)[%s]\"\n\n",
 				step++, is_table ? "" : UNLESS_GPU, is_table ? "table" : "recipes");

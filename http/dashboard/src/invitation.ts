@@ -46,9 +46,14 @@ function dataWords(training: Training): string {
   }
 }
 
+const ASK_FOR_FED =
+  'If you do not have fed yet, ask me for its source code or its wheel; “federated” on PyPI is another project. ' +
+  'With the source code, follow its docs/install.md. With the wheel, run this in its folder:';
+
 function installSteps(reach: Reach, needsCa: boolean, isTable: boolean): Step[] {
   const ca: Step[] = reach.ca && needsCa ? [['Save the certificate of the coordinator’s CA:', saveCaCommand(reach.ca)]] : [];
-  return [...ca, reach.hasInstaller ? ['Install fed:', installCommand(reach)] : ['If you do not have fed yet, ask me for its wheel; “federated” on PyPI is another project. In the wheel’s folder, run:', installWheelCommand(isTable)]];
+  if (reach.hasInstaller) return [...ca, ['Install fed:', installCommand(reach)]];
+  return [...ca, [ASK_FOR_FED, installWheelCommand(isTable)]];
 }
 
 // The code of `fed join` proves the CA, so only the installer needs the certificate.

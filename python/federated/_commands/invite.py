@@ -20,7 +20,8 @@ CA_FILE = "federated-ca.pem"
 PROBE_SECONDS = 3
 NO_ADDRESS = "The setting federated.public_url is empty. Replace ADDRESS with the coordinator's address.\n"
 INSTALL_WHEEL = """\
-If you do not have fed yet, ask me for its wheel; "federated" on PyPI is another project. In the wheel's folder, run:
+If you do not have fed yet, ask me for its source code or its wheel; "federated" on PyPI is another project. \
+With the source code, follow its docs/install.md. With the wheel, run this in its folder:
 python3 -m venv ~/fed && . ~/fed/bin/activate
 {condition}pip install torch --index-url https://download.pytorch.org/whl/cpu
 pip install "$(ls federated-*.whl)[{extra}]\""""
