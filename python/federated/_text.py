@@ -117,3 +117,8 @@ def duration(seconds: float) -> str:
 def short_list(items: Sequence[str], separator: str = ", ", limit: int = 60) -> str:
     """Join the first items, and count the others."""
     return separator.join(items[:limit]) + f" and {len(items) - limit:,} more" * (len(items) > limit)
+
+
+def shortened(text: str, limit: int) -> str:
+    """Cut the middle out of a longer text, because similar names may differ at either end."""
+    return text if len(text) <= limit else f"{text[: (limit - 1) // 2]}…{text[-(limit // 2) :]}"

@@ -108,6 +108,21 @@ def test_the_screen_tells_real_values_from_made_up_ones(read):
     assert "codes are learned as they are: E11.9." in note and "values are learned as they are: marmalade." in note
 
 
+def test_the_screen_names_each_field_by_its_path(read):
+    random = Random(0)
+    rows = visits({"items": [{"name": "tea"}] * 3, "tags": [["hot"]], "notes": []}, 40)
+    rows = [{**row, "out": row["out"] | {"seller": {"name": word(random)}}} for row in rows]
+    note = read(rows).note
+    assert "items[].name 100%, empty notes 100%, seller.name 0%, tags[][] 100%." in note
+    assert "out of the training: seller.name. " in note
+
+
+def test_the_screen_shows_no_path_with_a_rare_key(read):
+    random = Random(0)
+    note = read([{**row, "out": {word(random): {"room": "twin"}}} for row in visits(None)]).note
+    assert "is learned: other fields 100%." in note
+
+
 def test_a_memorised_code_loses_its_loss(read):
     site = read([row for code in CODES for row in visits({"icd_code": code})])
     site.recipe._redactor.hide([CODES[0]])

@@ -7,10 +7,11 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from ....._data.field_paths import path_of
 from ....._data.identifiers import KINDS
 from ....._data.sheet import WARNING
 from ....._notes import NoteCode, coded
-from ....._text import short_list
+from ....._text import short_list, shortened
 from ..phrases import MIN_SOURCES
 from ..rule import LOW_SHARE
 from .rule import Draw
@@ -35,13 +36,20 @@ class FieldShare:
         return f"{self.learned / self.total:.0%}{' (made up)' if self.learned and not self.has_real else ''}"
 
 
+def name_of(scalar: Scalar) -> str:
+    """Name a value by its path, and a label by its column. An empty list must not pass for the list's items."""
+    path = path_of(scalar.steps) or scalar.field
+    return f"empty {path}" if scalar.is_literal and scalar.text in ("[]", "{}") else path
+
+
 def field_shares(rows: Iterable[Sequence[Draw]], is_known: Callable[[Scalar], bool]) -> dict[str, FieldShare]:
     """Count the values of each field that get a loss in some draw. The largest field comes first."""
     shares = defaultdict[str, FieldShare](FieldShare)
     for draws in rows:
+        # A rare key may be a person's name, so no path with one is shown.
         unknown = {one.text for one in draws[0].is_learned if one.is_key and not is_known(one)}
         for scalar in (one for one in draws[0].is_learned if not one.is_key):
-            share = shares[RARE_KEYS if scalar.field in unknown else scalar.field[:MAX_LENGTH]]
+            share = shares[name_of(scalar) if unknown.isdisjoint(scalar.steps) else RARE_KEYS]
             learning = [draw for draw in draws if draw.is_learned[scalar]]
             share.total += 1
             share.learned += bool(learning)
@@ -51,12 +59,11 @@ def field_shares(rows: Iterable[Sequence[Draw]], is_known: Callable[[Scalar], bo
 
 def share_notes(shares: dict[str, FieldShare], remedy: str) -> Iterator[str]:
     """List the learned share of each field, and warn of those that lose most of their values."""
-    if parts := [f"{name} {share}" for name, share in shares.items()]:
+    if parts := [f"{shortened(name, MAX_LENGTH)} {share}" for name, share in shares.items()]:
         yield f"{SHARES} {short_list(parts, limit=MAX_FIELDS)}."
-    if lost := [
-        name for name, one in shares.items() if one.total >= MIN_SOURCES and one.learned < LOW_SHARE * one.total
-    ]:
-        yield f"{LOST} {short_list(lost, limit=MAX_FIELDS)}. {remedy}"
+    lost = [name for name, one in shares.items() if one.total >= MIN_SOURCES and one.learned < LOW_SHARE * one.total]
+    if names := [shortened(name, MAX_LENGTH) for name in lost]:
+        yield f"{LOST} {short_list(names, limit=MAX_FIELDS)}. {remedy}"
 
 
 def value_notes(values: Iterable[str], freed_codes: Iterable[str]) -> Iterator[str]:

@@ -8,6 +8,7 @@ import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from ....._data.field_paths import Steps
 from ....._data.lists import parsed
 from ....._declaration import LABEL, TEXT, Declaration
 
@@ -32,6 +33,8 @@ class Scalar(NamedTuple):
     path: tuple[str, ...]
     is_key: bool = False
     is_item: bool = False
+    # The steps by which reports name a value. Every item of a list has the index 0.
+    steps: Steps = ()
 
     @property
     def field(self) -> str:
@@ -58,19 +61,22 @@ def scalars_of(answer: str, task: Declaration) -> list[Scalar] | None:
         return None
     found: list[Scalar] = []
     fields, is_after_opening = [task.target], False
+    steps: list[str | int] = []
     for token in tokens:
         if token["opening"]:
             fields.append(fields[-1])
+            steps.append(0)
             is_after_opening = True
         elif token["closing"]:
             fields.pop()
+            steps.pop()
         elif spelled := token["scalar"]:
             text, quote = (unquoted(spelled), spelled[0]) if spelled[0] in "\"'" else (spelled, "")
             if token["colon"]:
-                fields[-1] = text
+                fields[-1] = steps[-1] = text
             place = range(token.start() + len(quote), token.end("scalar") - len(quote))
             is_item = not token["colon"] and not (found and found[-1].is_key and not is_after_opening)
-            found.append(Scalar(text, place, quote, tuple(fields), bool(token["colon"]), is_item))
+            found.append(Scalar(text, place, quote, tuple(fields), bool(token["colon"]), is_item, tuple(steps)))
             is_after_opening = False
     return found
 
