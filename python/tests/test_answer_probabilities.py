@@ -98,7 +98,7 @@ def test_every_format_ends_with_the_probability_and_the_mark(ask, suffix):
     ]
     notes = "\n".join(document["notes"])
     assert "  0.50      3        0.750 (0.301 to 0.954)  2      0.667 (0.208 to 0.939)" in notes
-    assert "holds only for the version that was tested" in notes
+    assert "These thresholds hold only for m:" in notes
     assert ask(JSON, f"--file=out.{suffix}")["scores"] == document["scores"]
 
 

@@ -2,6 +2,7 @@
 
 import json
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 import torch
@@ -10,8 +11,9 @@ from chat_bases import TOOLS, write_base
 from tickets import exchange, read, said, site_recipe, write_tickets
 
 from federated._commands import ask
-from federated._results.answer_scores import answer_scores, scores_line
+from federated._results.answer_scores import answer_scores
 from federated._results.answers import Answerer, Completion
+from federated._site.model import tune
 from federated._site.model.answers import AnswerSample
 from federated.recipes import Examples
 
@@ -116,6 +118,15 @@ def test_questions_alone_with_a_system_message(asked, tmp_path, layout, options)
     assert asked("Q0", "--system", "New") == expected
 
 
+@pytest.mark.parametrize(("marks", "base"), [({}, "new"), ({"scoring_rules": 11}, "kept")])
+def test_an_interrupted_comparison_keeps_only_the_scores_of_the_same_rules(monkeypatch, tmp_path, marks, base):
+    monkeypatch.setattr(tune, "AnswerSample", Mock(**{"return_value.summary.return_value": {}}))
+    state = {"answer_scores": {**marks, "models": {"base": "kept"}}}
+    work = Mock(state=state, folder=tmp_path, save=state.update, **{"model.measure.return_value": "new"})
+    tune.MemberTraining.score_answers(work)
+    assert state["answer_scores"] == {"scoring_rules": 11, "models": {"base": base, "joint": "new"}}
+
+
 def test_json_is_scored_by_field():
     answers = ['```json\n{"b": {"c": true}, "a": 1}\n```', '{"a": 1, "b": {"c": 1}}', "Sorry"]
     scores = answer_scores([(answer, '{"a": 1, "b": {"c": true}}') for answer in answers])
@@ -126,8 +137,8 @@ def test_json_is_scored_by_field():
 
 def test_invented_fields_are_named_although_the_expected_ones_are_right():
     pairs = [('{"a": 1, "b": 2}', '{"a": 1}'), ('{"b": 2, "c": 3, "d": null}', "{}"), ('{"b": 2}', '{"b": 2}')]
-    assert scores_line("version 2", answer_scores(pairs)) == (
-        "version 2: 1 of 3 answers match exactly; right by field: a 1 of 1, b 1 of 1. Invented most often: b 2, c 1."
-    )
+    scores = answer_scores(pairs)
+    assert scores["fields"] == {"a": {"right": 1, "expected": 1}, "b": {"right": 1, "expected": 1}}
+    assert list(scores["invented_fields"].items()) == [("b", 2), ("c", 1)]
     # A wrong value is no invention, and an expected text has no fields.
     assert not answer_scores([('{"a": 2}', '{"a": 1}'), ('{"a": 1}', "Hello")])["invented_fields"]

@@ -134,9 +134,7 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
     (compare,) = consortium.blocks("use.md")
     assert re.match("base: .*\njoint: ", bash(compare), re.DOTALL)
 
-    read, change, resume_north, *later = consortium.blocks("improve.md")
-    wrong = json.loads(bash(read).splitlines()[-1])
-    assert wrong["prediction"] != wrong["booking"] and {"request", "note"} <= wrong.keys()
+    change, resume_north, *later = consortium.blocks("improve.md")
     assert "  fed join --resume north@bookings\n  fed join --resume south@bookings\n" in bash(change)
     for site in sites:
         site.wait_for_exit()
@@ -158,7 +156,7 @@ def train_and_test(consortium, start, test, ask_and_export, predict):
     assert consortium.current_version() == 11
     scores = bash(test)
     # The tiny model may give no valid field, and then has no precision.
-    assert all(words in scores for words in ("minus base", "exact match", "valid JSON")), scores
+    assert all(words in scores for words in ("minus base", "valid JSON", "The worst fields", "Next: ")), scores
     assert len(read_rows("test-answers.csv")) == 10
     shown = bash(ask_and_export)
     exec(predict, names := {})
@@ -167,7 +165,7 @@ def train_and_test(consortium, start, test, ask_and_export, predict):
 
 def retrain_and_compare(consortium, start, compare, roll_back, export, predict):
     bash(f"{start.strip()} --config local_steps=1")
-    assert "version 21 minus version 11" in bash(compare)
+    assert "version 21 minus 11" in bash(compare)
     # The sites' random held-out rows decide whether the result becomes current by itself.
     if consortium.current_version() != 21:
         bash("fed model rollback bookings 21")
@@ -209,6 +207,15 @@ def test_sites_with_three_formats_learn_the_same_json(consortium, monkeypatch):
         assert "Answers must be JSON, with the keys town, n, paid" in screen
     bash("fed session start --workload orders --rounds 1 --watch")
     assert sql(consortium.trial, "SELECT array_agg(rounds_completed) FROM federated.participants") == [1, 1, 1]
+
+    # The sites' random held-out rows decide whether the result becomes current by itself.
+    if consortium.current_version() != 2:
+        bash("fed model rollback orders 2")
+    pd.DataFrame(rows[:2]).to_csv("test.csv")
+    *_, advice, command = bash("fed ask orders --file test.csv --max-new-tokens 4").splitlines()
+    assert re.match(r"Next: Training took \d+ steps", advice), advice
+    bash(command)
+    assert len(consortium.creator.runs()) == 2
 
 
 def test_a_chat_model_is_trained_and_asked(consortium):

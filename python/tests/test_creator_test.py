@@ -1,6 +1,7 @@
 """Checks the scores of fed ask --file against scikit-learn, and what --record stores."""
 
 import json
+import re
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -233,6 +234,7 @@ def test_a_chat_model_is_compared_with_its_base_and_no_text_is_stored(ask, serve
     assert (result["scores"]["version 1"]["exact_matches"], result["scores"]["version 1"]["expected"]) == (3, 5)
     kept = stored(version)
     assert (kept["creator_test_rows"], kept["exact_match"], kept["valid_json_difference"]) == (4, 0.75, 1)
+    assert result["next_step"]["code"] == "untrained" and "scoring_rules" not in kept
     assert "secret" not in json.dumps(kept) and "from the base model" in version.card
 
 
@@ -327,6 +329,41 @@ def test_repeating_a_chat_test_with_long_prompts_or_loops_keeps_its_figures(ask,
     # Release 0.10.0 stopped such a loop, which now runs on.
     answers[1] = completion("No " * 60, cut_after=180)
     assert "an earlier release" in ask(version, rows, "--record")["said"] and stored(version) == released
+
+
+@pytest.mark.parametrize(
+    ("answer", "expected", "figures"),
+    [
+        ('{"a": [], "b": []}', '{"a": [], "b": [1]}', (0, 0.5, 0.5)),
+        ('{"a": []}', '{"a": []}', (1, 1, 1)),
+        (r'{"a": "{\"b\":1}", "z": 1}', r'{"a": "{\"b\": 1}", "z": 1}', (0, 0.5, 0.5)),
+        # Only 0.9.0 counted null as a field.
+        ('{"a": null, "b": 1}', '{"a": null, "b": 2}', (0, 0.5, 0.5)),
+    ],
+)
+def test_repeating_a_test_of_json_keeps_its_figures(ask, server, tmp_path, monkeypatch, answer, expected, figures):
+    version, rows = declared(server, tmp_path, "turns"), {"section_header": "A", "dialogue": ["Q0"], "text": expected}
+    prescribe(monkeypatch, lambda _: completion(answer))
+    released = dict(zip(("exact_match", "field_precision", "field_recall"), figures, strict=True))
+    released |= {"creator_test_rows": 1, "valid_json": 1}
+    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=released)
+    said = ask(version, rows, "--record", "--compare")["said"]
+    assert "rules of an earlier release" in said and "are recorded" not in said and stored(version) == released
+    assert "figures of another test" in ask(version, rows | {"text": '{"c": 1}'}, "--record", status=1)
+
+
+def test_figures_of_the_new_rules_are_marked_and_no_key_or_label_is_stored(ask, server, tmp_path, monkeypatch):
+    first = declared(server, tmp_path, "turns")
+    released = {"creator_test_rows": 2, "exact_match": 0, "valid_json": 1, "field_recall": 0.5}
+    first._way.call("set_held_out", version_id=first.facts["version_id"], metrics=released)
+    version = server.publish(first.workload, recipe_of(first.training).build())
+    prescribe(monkeypatch, lambda _: completion('{"a": [], "Okafor": "twin"}'))
+    rows = {"section_header": "A", "dialogue": ["Q0", "Q1"], "text": '{"a": [], "Okafor": "single"}'}
+    result = ask(version, rows, "--record")
+    assert "recorded tests of these versions: 1." in result["said"] and result["scores"]["version 2"]["confusions"]
+    kept = stored(version)
+    assert (kept["scoring_rules"], kept["field_recall"]) == (11, 0) and not re.search("Okafor|twin|single", str(kept))
+    assert "are recorded" in ask(version, rows, "--record")["said"] and stored(version) == kept
 
 
 def test_a_comparison_continues_and_only_the_owner_may_start_it(ask, server, cluster, tmp_path, monkeypatch):

@@ -74,6 +74,10 @@ def test_tokens_in_any_script(text, tokens):
         ('{"a.b": 1}', '{"a": {"b": 1}}', False),
         ("[0.10000000000000000001]", "[0.1]", False),
         ("[]", "{}", False),
+        (r'{"arguments": "{\"b\":2.0,\"a\":\"\\u00f6\"}"}', r'{"arguments": "{\"a\": \"ö\", \"b\": 2}"}', True),
+        (r'{"arguments": "{\"a\": 1}"}', r'{"arguments": "{\"a\": 2}"}', False),
+        ('["{a}"]', '["{a}"]', True),
+        (r'"{\"a\": 1}"', '{"a": 1}', False),
         ("Sorry", "null", False),
         ("5.0", "5", True),
         ("[" * 500 + "]" * 500, "[]", False),
@@ -91,6 +95,20 @@ def test_invented_missing_and_swapped_fields_count():
     assert field_counts("[1, 1, 1]", ["[3]", "[1, 2]"]) == (1, 3, 2)
     found = figures((SWAPPED, [DOSES]), ('{"a": NaN}', ['{"a": 1}']), ("{}", ["{}"]), ('{"a": 1, "b": 2}', ["{}"]))
     assert found == {"exact_match": 1 / 4, "valid_json": 3 / 4, "field_precision": 2 / 6, "field_recall": 2 / 5}
+
+
+def test_an_empty_list_is_no_field():
+    nothing, rash = '{"drugs": [], "effects": []}', '{"drugs": [], "effects": ["rash"]}'
+    assert figures((nothing, [rash])) == {"exact_match": 0, "valid_json": 1, "field_recall": 0}
+    assert [field_counts(rash, [nothing]), field_counts(rash, [rash])] == [(0, 1, 0), (1, 1, 1)]
+
+
+def test_the_released_fields_keep_empty_lists_and_strings_whole():
+    call = {"arguments": '{"a": 1, "b": [2]}', "tags": []}
+    answer = json.dumps(call | {"arguments": '{"b":[2],"a":1}'})
+    once = {"right": 1, "expected": 1}
+    assert answer_scores([(answer, json.dumps(call))])["fields"] == {"arguments": once, "tags": once}
+    assert answer_scores([(f"[{answer}]", json.dumps([call]))])["fields"] == {"*.arguments": once, "*.tags": once}
 
 
 def test_the_released_keys_see_lists_operators_and_characters():

@@ -8,8 +8,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from .._connections.web import Web
+from .._results.scoring.json_values import RULES, ScoringRules
 from .._results.scoring.scorecard import Scorecard
-from .._text import print_wrapped, shell_words, warn
+from .._text import print_wrapped, shell_words, short_list, warn
 from ..errors import NO_CONNECTION, FederatedError
 from .versions import TEST_ROWS, Version, find_version
 
@@ -22,6 +23,8 @@ NOTICE = (
 THRESHOLD, UNANSWERED = "threshold_", "unanswered_rows"
 OTHER_TEST = "the figures of another test or comparison"
 OLD_RULES = "figures that this test may have had under the scoring rules of an earlier release"
+# This key marks the figures that the rules of 0.10.0 would not have given.
+SCORING_RULES = "scoring_rules"
 
 
 def metrics_of(scores: Mapping[str, Any], rival: Version | None) -> dict[str, float]:
@@ -50,7 +53,7 @@ def estimates(metrics: Mapping[str, float]) -> dict[str, float]:
     return {
         name: value
         for name, value in metrics.items()
-        if not name.endswith(("_low", "_high")) and not name.startswith((THRESHOLD, UNANSWERED))
+        if not name.endswith(("_low", "_high")) and not name.startswith((THRESHOLD, UNANSWERED, SCORING_RULES))
     }
 
 
@@ -165,25 +168,65 @@ def follows_old_rules(stored: Mapping[str, float], metrics: Mapping[str, float],
     return bool(shares) and includes(stored, shares)
 
 
+def are_same(metrics: Mapping[str, float], others: Mapping[str, float]) -> bool:
+    return includes(metrics, estimates(others)) and includes(others, estimates(metrics))
+
+
+def conflict_of(
+    stored: Mapping[str, float], by_rules: Mapping[ScoringRules, dict[str, float]], scorecard: Scorecard
+) -> str | None:
+    """Describe the stored metrics if this test cannot extend them. `by_rules` has its metrics by each release."""
+    if reason := other_metrics(stored):
+        return reason
+    metrics, may_be_old = by_rules[RULES], SCORING_RULES not in stored
+    # This comes first, because the present rules may leave out a metric of which all others stay the same.
+    fits_old_rules = any(extended(stored, one) for one in by_rules.values() if not are_same(one, metrics))
+    if may_be_old and fits_old_rules and not includes(metrics, estimates(stored)):
+        return OLD_RULES
+    if extended(stored, metrics):
+        return None
+    is_old = may_be_old and any(follows_old_rules(stored, one, scorecard) for one in by_rules.values())
+    return OLD_RULES if is_old else OTHER_TEST
+
+
+def warn_of_old_rules(versions: Mapping[str, Version]) -> None:
+    """Name the workload's other versions whose figures will appear beside these, but may not be comparable."""
+    asked, tested = next(iter(versions.values())), {one.number for one in versions.values()}
+    numbers = []
+    for row in asked._way.rows("versions", workload_id=asked.facts["workload_id"]):
+        stored = row.get("held_out") or {}
+        if row["version"] not in tested and "valid_json" in stored and SCORING_RULES not in stored:
+            numbers.append(row["version"])
+    if numbers:
+        warn(
+            "the rules of 0.10.0 would score this test differently, and may have scored the recorded tests of these"
+            f" versions: {short_list([*map(str, sorted(numbers))])}. To compare one with this version, use --compare"
+        )
+
+
 def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
     """Store the scores with each version that has no other test. The first version is the one that is asked."""
     scores = scorecard.scores
     scored = min((one["examples"] for one in scores.values()), default=0)
     refuse_incomplete(scored, scorecard.unscored, scorecard.target)
     pending, conflicts = {}, {}
+    scores_by = {rules: scorecard.scores_by(rules) for rules in ScoringRules}
     for name, version in versions.items():
         # Generating the answers may have taken hours.
         stored = stored_metrics(find_version(version.server, version.facts["workload_id"], version.number))
-        metrics = metrics_of(scores[name], versions.get(scores[name].get("compared_with", "")))
-        if reason := other_metrics(stored):
+        rival = versions.get(scores[name].get("compared_with", ""))
+        by_rules = {rules: metrics_of(own[name], rival) for rules, own in scores_by.items()}
+        if not are_same(by_rules[RULES], by_rules[ScoringRules.V0_10]):
+            by_rules[RULES][SCORING_RULES] = RULES.value
+        if reason := conflict_of(stored, by_rules, scorecard):
             conflicts[name] = reason
-        elif (merged := extended(stored, metrics)) is None:
-            conflicts[name] = OLD_RULES if follows_old_rules(stored, metrics, scorecard) else OTHER_TEST
-        elif not includes(stored, merged):
+        elif (merged := extended(stored, by_rules[RULES])) and not includes(stored, merged):
             pending[name] = merged
     asked = next(iter(versions))
     if asked in conflicts and conflicts[asked] != OLD_RULES and not pending:
         raise refusal(versions[asked], conflicts[asked])
+    if any(SCORING_RULES in one for one in pending.values()):
+        warn_of_old_rules(versions)
     store(versions, pending)
     warn_of_conflicts(versions, conflicts)
     if recorded := " and ".join(name for name in versions if name not in conflicts):

@@ -13,6 +13,7 @@ from typing import Any
 
 from .._bases.loading import choose_device, device_name
 from .._bases.memory import is_out_of_memory
+from .._client.history import history_of
 from .._client.recording import NOTICE, check_test, check_versions, record
 from .._data import Question, Sheet
 from .._data.copies import restrict_copy
@@ -25,6 +26,8 @@ from .._results.forms import MEMORY_ADVICE
 from .._results.predict_options import PredictOptions
 from .._results.predictions import sheet_of_records
 from .._results.predictor import Predictor
+from .._results.scoring.answer_scorecard import AnswerScorecard
+from .._results.scoring.next_step import Advisor, NextStep
 from .._results.scoring.scorecard import BASE, Scorecard
 from .._text import one_line, print_wrapped, warn
 from .._training import Input
@@ -151,7 +154,7 @@ def ask_file(args: argparse.Namespace, models: Models, file: Path, options: Pred
             documents = answered.sheet.paths.values() if isinstance(answered.sheet, FileSheet) else ()
             restrict_copy(out, [file, *filter(os.path.exists, documents)])
         write_answers(out, args.format, answered.sheet, columns, wants_tabs(out, args.format), models.spec)
-        report(args, answered, out)
+        report(args, answered, out, next_step(models, answered.scorecard))
         if args.record:
             sys.stdout.flush()
             record(models.versions, answered.scorecard)
@@ -176,12 +179,25 @@ def answer_after_checks(
             settle(question, options.answers)
 
 
-def report(args: argparse.Namespace, answered: AnsweredFile, out: Path) -> None:
+def next_step(models: Models, scorecard: Scorecard) -> NextStep | None:
+    """Return the next step if generated answers have been scored."""
+    if not (isinstance(scorecard, AnswerScorecard) and scorecard.scores):
+        return None
+    version = models.versions.get(scorecard.asked)
+    return Advisor(scorecard.evidence(), models.spec, history_of(version) if version else None).next_step()
+
+
+def report(args: argparse.Namespace, answered: AnsweredFile, out: Path, step: NextStep | None) -> None:
     sheet, scores = answered.sheet, answered.scorecard.scores
     if args.json and out != STREAM:
-        rows = sheet.row_count + len(sheet.rejected)
-        print_json(out=str(out), rows=rows, notes=sheet.notes, **({"scores": scores} if scores else {}))
+        results: dict[str, Any] = {"scores": scores} if scores else {}
+        if step:
+            results["next_step"] = step._asdict()
+        print_json(out=str(out), rows=sheet.row_count + len(sheet.rejected), notes=sheet.notes, **results)
         return
-    print_wrapped(*map(one_line, sheet.notes), file=sys.stderr if out == STREAM else sys.stdout)
+    stream = sys.stderr if out == STREAM else sys.stdout
+    print_wrapped(*map(one_line, sheet.notes), file=stream)
     if out != STREAM:
         print_wrapped(f"the answers are in {out}")
+    if step:
+        print_wrapped(*map(one_line, step.lines()), file=stream)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import unicodedata
+from array import array
 from collections.abc import Iterable, Iterator
 
 # A field is copied if the inputs contain this share of its values, and it has enough of them to tell.
@@ -24,7 +25,7 @@ class SearchedText:
         pieces = [folded(character) for character in text]
         self._folded = "".join(pieces)
         # The position in the text of each folded character.
-        self._origins = [position for position, piece in enumerate(pieces) for _ in piece]
+        self._origins = array("I", (position for position, piece in enumerate(pieces) for _ in piece))
 
     def find(self, value: str) -> list[range]:
         """Return the best places of a value, from left to right: whole words first, then its exact spelling."""

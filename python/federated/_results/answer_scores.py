@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from statistics import fmean
 from typing import Any
 
@@ -13,42 +13,41 @@ import numpy as np
 from .._comparison.scores import Array
 from .._data.conversations.prompts import Prompt
 from .._declaration import JSON, LABEL, TEXT
-from .scoring.json_values import fields_in, is_structure, parse, rewritten, right_fields
+from .scoring.json_values import RULES, Embedded, FieldPair, ScoringRules, field_pairs, is_structure, parse, rewritten
 from .scoring.measures import Measure, defined, mean_score, share
 from .scoring.texts import chrf, composed, f1, is_same_text, rouge_l, word_f1
 
 # An answer or None, and all references for its input. A row that cannot be read has neither.
 Case = tuple[str | None, Sequence[str]]
-MAX_LISTED_FIELDS = 5
 
 
-def expected_value(text: str, kind: str | None) -> Any:
+def expected_value(text: str, kind: str | None, rules: ScoringRules = RULES) -> Any:
     """Return an expected answer as a JSON value, or None if it is compared as text."""
     if kind == LABEL:
         return None
-    value = parse(text) or parse(rewritten(text))
+    value = parse(text, rules) or parse(rewritten(text), rules)
     # As text, the code 250.10 is not 250.1.
     return None if kind == TEXT and not is_structure(value) else value
 
 
-def given_value(text: str, kind: str | None) -> Any:
+def given_value(text: str, kind: str | None, rules: ScoringRules = RULES) -> Any:
     """Return an answer as a JSON value, or None. Unless JSON is declared, a file may have taught Python's notation."""
-    return parse(text) if kind == JSON else expected_value(text, kind)
+    return parse(text, rules) if kind == JSON else expected_value(text, kind, rules)
 
 
 def holds_structure(text: str, kind: str | None = None) -> bool:
     return is_structure(expected_value(text, kind))
 
 
-def is_exact(answer: str | None, expected: str, kind: str | None = None) -> bool:
+def is_exact(answer: str | None, expected: str, kind: str | None = None, rules: ScoringRules = RULES) -> bool:
     if answer is None:
         return False
-    wanted = expected_value(expected, kind)
-    return is_same_text(answer, expected) if wanted is None else bool(given_value(answer, kind) == wanted)
+    wanted = expected_value(expected, kind, rules)
+    return is_same_text(answer, expected) if wanted is None else bool(given_value(answer, kind, rules) == wanted)
 
 
-def exact_matches(cases: Sequence[Case], kind: str | None = None) -> Array:
-    return np.array([any(is_exact(answer, one, kind) for one in references) for answer, references in cases])
+def exact_matches(cases: Sequence[Case], kind: str | None = None, rules: ScoringRules = RULES) -> Array:
+    return np.array([any(is_exact(answer, one, kind, rules) for one in references) for answer, references in cases])
 
 
 def references_of(prompts: Mapping[int, Prompt], kind: str | None = None) -> dict[int, list[str]]:
@@ -68,19 +67,32 @@ def majority(labels: Sequence[str]) -> tuple[str, float]:
     return label, count / len(labels)
 
 
-def field_counts(answer: str, references: Sequence[str], kind: str | None = None) -> tuple[int, int, int]:
-    """Count the right, the given and the expected fields, against the closest reference."""
-    given = given_value(answer, kind)
-    counts = [
-        (right_fields(given, wanted).total(), fields_in(given).total(), fields_in(wanted).total())
-        for wanted in (expected_value(one, kind) for one in references)
-    ]
-    return max(counts, key=lambda count: (f1(*count), -count[2]), default=(0, 0, 0))
+def counts_of(pairs: Sequence[FieldPair]) -> tuple[int, int, int]:
+    """Count the right, the given and the expected fields."""
+    given, wanted = sum(one.given is not None for one in pairs), sum(one.wanted is not None for one in pairs)
+    return sum(one.is_right for one in pairs), given, wanted
 
 
-def answer_measures(cases: Sequence[Case], groups: Array, kind: str | None = None) -> dict[str, Measure]:
+def closest_fields(
+    answer: str, references: Sequence[str], kind: str | None, rules: ScoringRules = RULES
+) -> list[FieldPair]:
+    """Pair the fields of an answer with those of its closest reference."""
+    given = given_value(answer, kind, rules)
+    candidates = [field_pairs(given, expected_value(one, kind, rules)) for one in references]
+    return max(candidates, key=lambda pairs: (f1(*counts_of(pairs)), -counts_of(pairs)[2]), default=[])
+
+
+def field_counts(
+    answer: str, references: Sequence[str], kind: str | None = None, rules: ScoringRules = RULES
+) -> tuple[int, int, int]:
+    return counts_of(closest_fields(answer, references, kind, rules))
+
+
+def answer_measures(
+    cases: Sequence[Case], groups: Array, kind: str | None = None, rules: ScoringRules = RULES
+) -> dict[str, Measure]:
     """Measure each answer against its best reference. Structures are scored by field, and other answers as text."""
-    measures = defined(exact_match=share(exact_matches(cases, kind), np.ones(len(cases)), groups))
+    measures = defined(exact_match=share(exact_matches(cases, kind, rules), np.ones(len(cases)), groups))
     if kind == LABEL:
         # Programs rely on the keys of text, so labels keep them.
         measures = defined(accuracy=measures.get("exact_match")) | measures
@@ -91,7 +103,7 @@ def answer_measures(cases: Sequence[Case], groups: Array, kind: str | None = Non
     is_json[~is_read] = 2 * is_json.sum() > is_read.sum()
     if is_json.any():
         is_valid = np.array([is_structure(parse(answer)) for answer, _ in pairs])
-        right, given, wanted = np.array([field_counts(*pair, kind) for pair in pairs], float).T
+        right, given, wanted = np.array([field_counts(*pair, kind, rules) for pair in pairs], float).T
         wanted[is_json & ~is_read] = wanted[is_json & is_read].mean()
         measures |= defined(
             valid_json=share(is_valid & is_json, is_json, groups),
@@ -105,6 +117,19 @@ def answer_measures(cases: Sequence[Case], groups: Array, kind: str | None = Non
     return measures
 
 
+def as_released(value: Any, opens_lists: bool) -> Any:
+    """Make one field of each part that the key "fields" counts as one: a string, an empty list, or any list."""
+    if isinstance(value, Embedded) or (isinstance(value, list) and not (value and opens_lists)):
+        return object, value
+    if isinstance(value, dict):
+        return {name: as_released(part, opens_lists) for name, part in value.items()}
+    return [as_released(part, opens_lists) for part in value] if isinstance(value, list) else value
+
+
+def released_names(pairs: Iterable[FieldPair]) -> Counter[str]:
+    return Counter(".".join("*" if isinstance(step, int) else step for step in one.steps) for one in pairs)
+
+
 def answer_scores(pairs: Sequence[tuple[str | None, str]], kind: str | None = None) -> dict[str, Any]:
     """Count the matches of each answer with the expected one of its own row. Programs rely on these keys."""
     right, wanted, invented, overlaps = Counter[str](), Counter[str](), Counter[str](), []
@@ -112,13 +137,15 @@ def answer_scores(pairs: Sequence[tuple[str | None, str]], kind: str | None = No
         answer = given or ""
         # A list within an object is one field here.
         is_list = isinstance(value := expected_value(expected, kind), list)
-        wanted += fields_in(value, is_list)
-        right += right_fields(given_value(answer, kind), value, is_list)
+        fields = field_pairs(as_released(given_value(answer, kind), is_list), as_released(value, is_list))
+        expected_names = released_names(one for one in fields if one.wanted)
+        wanted += expected_names
+        right += released_names(one for one in fields if one.is_right)
         if is_structure(value):
-            invented += fields_in(given_value(answer, kind), is_list) - fields_in(value, is_list)
+            invented += released_names(one for one in fields if one.given) - expected_names
         if is_list:
             # Words alone cannot tell which item of a list has which value.
-            overlaps.append(f1(*field_counts(answer, [expected], kind)))
+            overlaps.append(f1(*counts_of(fields)))
         elif is_structure(value):
             overlaps.append(word_f1(rewritten(answer), rewritten(expected)))
         else:
@@ -133,9 +160,5 @@ def answer_scores(pairs: Sequence[tuple[str | None, str]], kind: str | None = No
 
 
 def scores_line(model: str, scores: Mapping[str, Any]) -> str:
-    fields = ", ".join(f"{name} {one['right']:,} of {one['expected']:,}" for name, one in scores["fields"].items())
-    rest = f"right by field: {fields}" if fields else f"word overlap (F1) {scores['word_f1']:.2f}"
-    line = f"{model}: {scores['exact_matches']:,} of {scores['expected']:,} answers match exactly; {rest}."
-    if invented := [f"{name} {count:,}" for name, count in scores["invented_fields"].items()]:
-        line += f" Invented most often: {', '.join(invented[:MAX_LISTED_FIELDS])}."
-    return line
+    overlap = "" if scores["fields"] else f"; word overlap (F1) {scores['word_f1']:.2f}"
+    return f"{model}: {scores['exact_matches']:,} of {scores['expected']:,} answers match exactly{overlap}."

@@ -194,8 +194,10 @@ class ChatPredictor:
         """Leave out the probability of free text, which falls with its length and has many right wordings."""
         is_value = self._kind in (JSON, LABEL) if self._kind else holds_structure(answer)
         probability = answer.probability if is_value else None
-        text, note = str(answer), cut_note(answer, option)
-        return Prediction(text, text, note=note, probability=probability, has_looped=self._has_loop(answer))
+        text, note, has_looped = str(answer), cut_note(answer, option), self._has_loop(answer)
+        return Prediction(
+            text, text, note=note, probability=probability, has_looped=has_looped, cut_after=answer.cut_after
+        )
 
     def _has_loop(self, answer: Completion) -> bool:
         """Tell whether a declared task's text repeats itself, whether or not it was stopped."""
@@ -232,13 +234,6 @@ class ChatPredictor:
         texts: dict[int, Any] = {line: text_of_cell(row.get(column)) for line, row in sheet.rows}
         reasons = {row.line: reason for row, reason in sheet.rejected}
         return {line: Prompt(text, None) for line, text in texts.items()}, reasons
-
-    def _can_answer(self, prompt: Prompt, options: PredictOptions) -> bool:
-        try:
-            self._answerer.encode(with_system(prompt.messages, options.system))
-        except FederatedError:
-            return False
-        return True
 
     def _predict_file(self, sheet: Sheet, options: PredictOptions, name: str) -> dict[int, Prediction]:
         """Answer a file that this or another version has read, and show the progress under `name`."""

@@ -39,6 +39,8 @@ class Prediction:
     probability: float | None = None
     # Whether a generated text repeats itself. Releases differ in whether they stop it, and thus in its scores.
     has_looped: bool = False
+    # The number of tokens after which an unfinished answer was stopped.
+    cut_after: int | None = None
 
 
 def sheet_of_records(records: Sequence[Any], answers: Mapping[str, str]) -> Sheet:

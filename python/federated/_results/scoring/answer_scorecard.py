@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from ..._comparison.scores import Array
 from ..._data import Sheet
+from ..._data.conversations.messages import text_of
+from ..._data.conversations.prompts import Prompt
 from ..._declaration import JSON, LABEL
+from ..._terminal import DEFAULT_SIZE
+from ..._text import fitted
+from ...errors import FederatedError
 from ..answer_scores import (
     answer_measures,
     answer_scores,
     exact_matches,
+    given_value,
     holds_structure,
     is_exact,
     majority,
@@ -20,8 +27,18 @@ from ..answer_scores import (
 )
 from ..predict_options import PredictOptions
 from ..predictions import Prediction
+from ..prompts import with_system
+from .field_errors import ExpectedFields, confused_labels, confusion_notes, field_table
+from .json_values import ScoringRules, is_structure
+from .measures import differences, figures_of
+from .next_step import Evidence, Example
 from .scorecard import BASE, COUNTED, MISSING, ByModel, Scorecard, majority_notes
-from .thresholds import CAVEAT, threshold_scores, threshold_table
+from .thresholds import threshold_scores, threshold_table
+
+# The table of fields takes the lines that a screen has left, within these limits.
+MIN_SHOWN_FIELDS, MAX_SHOWN_FIELDS = 3, 10
+# These lines are kept for the table's title and header, the answers' file, a next step and the shell's prompt.
+RESERVED_LINES = 6
 
 
 class AnswerScorecard(Scorecard):
@@ -31,6 +48,13 @@ class AnswerScorecard(Scorecard):
     expected: dict[int, str]
     references: dict[int, list[str]]
     without_answer: list[int]
+    # The input of each example, and for one that fits the model the tokens of its prompt and its expected answer.
+    inputs: dict[int, str]
+    lengths: dict[int, tuple[int, int]]
+    context_length: float
+    # Each model's answer to each example, and each example's group.
+    answers: dict[str, list[Prediction]]
+    groups: Array
 
     def prepare(self, sheet: Sheet, predictor: Any, options: PredictOptions) -> None:
         if self.examples is not None:
@@ -38,7 +62,9 @@ class AnswerScorecard(Scorecard):
         prompts, reasons = predictor._prompts(sheet, options)
         self.expected = {line: one.expected for line, one in prompts.items() if one.expected}
         self.references = references_of(prompts, self.kind)
-        self.answered = sum(predictor._can_answer(prompts[line], options) for line in self.references)
+        self.inputs = {line: input_of(prompts[line]) for line in self.references}
+        self.lengths = token_counts(predictor, {line: prompts[line] for line in self.references}, options.system)
+        self.answered, self.context_length = len(self.lengths), predictor._answerer.context_length
         self.without_answer = [line for line in prompts if line not in self.expected]
         if self.expected:
             unasked = predictor._reader.unasked_examples(sheet, reasons)
@@ -54,19 +80,38 @@ class AnswerScorecard(Scorecard):
         self.leave_out(sheet, dict.fromkeys(self.without_answer, "no expected answer"))
         if len(self.references) < len(self.expected):
             sheet.notes.append("Rows with the same input are one example below, and its best reference counts.")
-        groups = self.groups_of(sheet, self.references)
-        answers = {name: [own.get(line, MISSING) for line in self.references] for name, own in models.items()}
-        self.has_loops = any(one.has_looped for own in answers.values() for one in own)
-        measures = {name: answer_measures(self.cases(own), groups, self.kind) for name, own in answers.items()}
-        self.add(sheet, measures, dict.fromkeys(models, groups), measures)
-        for name, predictions in answers.items():
+        self.groups = self.groups_of(sheet, self.references)
+        self.answers = {name: [own.get(line, MISSING) for line in self.references] for name, own in models.items()}
+        self.has_loops = any(one.has_looped for own in self.answers.values() for one in own)
+        measures = {name: answer_measures(self.cases(name), self.groups, self.kind) for name in models}
+        start, is_narrow = len(sheet.notes), bool(self.marks) and len(models) == 2
+        self.add(sheet, measures, dict.fromkeys(models, self.groups), measures, is_narrow)
+        for name, predictions in self.answers.items():
             self.add_unanswered(sheet, name, predictions, COUNTED)
         if self.kind == LABEL:
             self.add_majority(sheet)
-        self.add_thresholds(sheet, answers, groups)
+        if self.marks:
+            self.add_errors()
+            self.add_thresholds()
+            sheet.notes += self.detail_notes(sheet.notes[start:])
 
-    def cases(self, predictions: Sequence[Prediction]) -> list[tuple[str | None, list[str]]]:
-        return [(one.value, texts) for one, texts in zip(predictions, self.references.values(), strict=True)]
+    @property
+    def asked(self) -> str:
+        """The model that the test is about. A folder's base answers before it."""
+        return next((name for name in self.answers if name != BASE), BASE)
+
+    def cases(self, name: str) -> list[tuple[str | None, list[str]]]:
+        return [(one.value, texts) for one, texts in zip(self.answers[name], self.references.values(), strict=True)]
+
+    def scores_by(self, rules: ScoringRules) -> dict[str, dict[str, Any]]:
+        if not self.marks:
+            return self.scores
+        measures = {name: answer_measures(self.cases(name), self.groups, self.kind, rules) for name in self.scores}
+        scores = {name: own | {"figures": figures_of(measures[name])} for name, own in self.scores.items()}
+        for name, own in scores.items():
+            if rival := self.scores[name].get("compared_with"):
+                own["differences"] = differences(measures[name], measures[rival])
+        return scores
 
     def score_rows(self, sheet: Sheet, name: str, predictions: Mapping[int, Prediction]) -> None:
         """Compare each row with its own expected answer."""
@@ -86,15 +131,61 @@ class AnswerScorecard(Scorecard):
         for scores in self.scores.values():
             scores["majority_accuracy"] = accuracy
 
-    def add_thresholds(self, sheet: Sheet, models: Mapping[str, Sequence[Prediction]], groups: Array) -> None:
-        tables = []
-        for name, predictions in models.items():
+    def add_errors(self) -> None:
+        fields = ExpectedFields(
+            [self.inputs.get(line, "") for line in self.references], self.references.values(), self.kind
+        )
+        for name, scores in self.scores.items():
+            cases = self.cases(name)
+            scores |= {"confusions": confused_labels(cases)} if self.kind == LABEL else fields.errors(cases)
+
+    def add_thresholds(self) -> None:
+        for name, predictions in self.answers.items():
             probabilities = [one.probability for one in predictions]
-            # A test of free text has no marks, even if an answer happens to be JSON.
-            if name in self.marks and any(probability is not None for probability in probabilities):
-                scores = threshold_scores(probabilities, exact_matches(self.cases(predictions), self.kind), groups)
-                self.scores[name]["thresholds"] = scores
-                if name != BASE:
-                    tables += threshold_table(name, scores)
-        if tables:
-            sheet.notes += [*tables, CAVEAT]
+            if any(probability is not None for probability in probabilities):
+                is_right = exact_matches(self.cases(name), self.kind)
+                self.scores[name]["thresholds"] = threshold_scores(probabilities, is_right, self.groups)
+
+    def detail_notes(self, above: Sequence[str]) -> list[str]:
+        """Show the asked model's errors, and the thresholds of all but a rival, on one screen with the notes above."""
+        scores = self.scores[self.asked]
+        below = confusion_notes(scores["confusions"])
+        for name, own in self.scores.items():
+            if "thresholds" in own and name != scores.get("compared_with"):
+                below += threshold_table(name, own["thresholds"])
+        room = DEFAULT_SIZE.lines - RESERVED_LINES - len(list(fitted([*above, *below], DEFAULT_SIZE.columns)))
+        limit = min(MAX_SHOWN_FIELDS, max(MIN_SHOWN_FIELDS, room))
+        return field_table(scores.get("paths", {}), limit, self.asked) + below
+
+    def evidence(self) -> Evidence:
+        """Collect what the choice of a next step needs to know about the asked model's answers."""
+        examples = []
+        for (line, references), answer in zip(self.references.items(), self.answers[self.asked], strict=True):
+            expects_json = any(holds_structure(one, self.kind) for one in references)
+            is_answered = answer.value is not None
+            example = Example(
+                is_right=any(is_exact(answer.value, one, self.kind) for one in references),
+                is_answered=is_answered,
+                is_malformed=expects_json and is_answered and not is_structure(given_value(answer.value, self.kind)),
+                cut_after=None if answer.has_looped else answer.cut_after,
+            )
+            example.prompt_tokens, example.answer_tokens = self.lengths.get(line, (0, 0))
+            examples.append(example)
+        return Evidence(self.scores[self.asked], examples, bool(self.marks), self.context_length)
+
+
+def input_of(prompt: Prompt) -> str:
+    """Return the text from which an answer can copy. A system message is the same for all rows, and may list labels."""
+    return "\n".join(text_of(one.get("content")) for one in prompt.messages if one["role"] != "system")
+
+
+def token_counts(predictor: Any, prompts: Mapping[int, Prompt], system: str | None) -> dict[int, tuple[int, int]]:
+    """Count the tokens of each prompt that fits the model, and of its expected answer with the end token."""
+    counts = {}
+    for line, (messages, expected) in prompts.items():
+        with suppress(FederatedError):
+            prompt = predictor._answerer.encode(with_system(messages, system))
+            # A tokenizer refuses half of a surrogate pair.
+            text = (expected or "").encode(errors="replace").decode()
+            counts[line] = len(prompt), len(predictor.tokenizer.encode(text, add_special_tokens=False)) + 1
+    return counts

@@ -4,25 +4,66 @@ from __future__ import annotations
 
 import json
 import re
-from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
 from decimal import Decimal
+from enum import IntEnum
 from itertools import product
-from typing import Any
+from typing import Any, NamedTuple
 
+from ..._data.field_paths import Steps, walk
 from ..._data.values import cell_text, decoded
 from .texts import composed
 
 FENCE = re.compile(r"\A```(?:json)?|```\Z", re.IGNORECASE)
 # A model that repeats an opening bracket must not exhaust the stack.
 MAX_DEPTH = 64
+NOT_JSON = (ValueError, ArithmeticError, RecursionError)
+
+# A field's value, with its type.
+Typed = tuple[type, Any]
 
 
-def parse(text: str) -> Any:
+class ScoringRules(IntEnum):
+    """Names the release by whose rules JSON is compared. The earlier ones serve to recognise a recorded test."""
+
+    # A null, an empty object and an empty list are fields.
+    V0_9 = 9
+    # An empty list is a field.
+    V0_10 = 10
+    # None of these is a field, and a string that holds an object is that object.
+    V0_11 = 11
+
+
+RULES = ScoringRules.V0_11
+
+
+class Embedded(dict[str, Any]):
+    """Holds an object that a string spells, as the arguments of a logged function call do."""
+
+
+class FieldPair(NamedTuple):
+    """Holds a field of an answer and the expected one that corresponds to it. One of them can be None."""
+
+    steps: Steps
+    given: Typed | None
+    wanted: Typed | None
+
+    @property
+    def is_right(self) -> bool:
+        return self.given == self.wanted
+
+
+def parse(text: str, rules: ScoringRules = RULES) -> Any:
     """Return a JSON text as a value that can be compared, or None for any other text. A code fence is allowed."""
     try:
-        return comparable(json.loads(FENCE.sub("", text.strip()), parse_float=Decimal, parse_int=Decimal))
-    except (ValueError, ArithmeticError, RecursionError):
+        return comparable(loads(FENCE.sub("", text.strip())), rules)
+    except NOT_JSON:
         return None
+
+
+def loads(text: str) -> Any:
+    return json.loads(text, parse_float=Decimal, parse_int=Decimal)
 
 
 def rewritten(text: str) -> str:
@@ -31,15 +72,21 @@ def rewritten(text: str) -> str:
     return cell_text(value) if is_structure(value) else text
 
 
-def comparable(value: Any, depth: int = 0) -> Any:
-    """Pair each scalar with its type, because true equals 1 in Python. A null field counts as absent."""
+def comparable(value: Any, rules: ScoringRules, depth: int = 0) -> Any:
+    """Pair each field's value with its type, because true equals 1 in Python. A null field counts as absent."""
     # Only NaN and Infinity are parsed as floats.
     if isinstance(value, float) or depth > MAX_DEPTH:
         raise ValueError("not valid JSON")
+    if depth and ((value == [] and rules <= ScoringRules.V0_10) or (value == {} and rules == ScoringRules.V0_9)):
+        return type(value), value
     if isinstance(value, dict):
-        return {composed(name): comparable(part, depth + 1) for name, part in value.items() if part is not None}
+        parts = {name: part for name, part in value.items() if part is not None or rules == ScoringRules.V0_9}
+        return {composed(name): comparable(part, rules, depth + 1) for name, part in parts.items()}
     if isinstance(value, list):
-        return [comparable(part, depth + 1) for part in value]
+        return [comparable(part, rules, depth + 1) for part in value]
+    if depth and rules >= ScoringRules.V0_11 and isinstance(value, str) and value.lstrip().startswith("{"):
+        with suppress(*NOT_JSON):
+            return Embedded(comparable(loads(value), rules, depth))
     return type(value), composed(value) if isinstance(value, str) else value
 
 
@@ -47,34 +94,49 @@ def is_structure(value: Any) -> bool:
     return isinstance(value, (dict, list))
 
 
-def fields_in(value: Any, opens_lists: bool = True, path: tuple[str, ...] = ()) -> Counter[str]:
-    """Count a structure's fields by their paths. The items of a list share its path."""
-    # An object whose fields are all null is empty here, and must not count as a value.
-    if isinstance(value, dict):
-        return sum((fields_in(part, opens_lists, (*path, name)) for name, part in value.items()), Counter())
-    if isinstance(value, list) and value and opens_lists:
-        return sum((fields_in(part, opens_lists, (*path, "*")) for part in value), Counter())
-    return Counter([".".join(path)] if path else [])
+def fields_in(value: Any, steps: Steps = ()) -> Iterator[tuple[Steps, Typed]]:
+    """Yield the single values of a structure. An answer that is no structure has none."""
+    return ((place, part) for place, part in walk(value, steps) if place and isinstance(part, tuple))
 
 
-def right_fields(given: Any, wanted: Any, opens_lists: bool = True, path: tuple[str, ...] = ()) -> Counter[str]:
-    """Count the fields that have the same value in both structures."""
+def field_pairs(given: Any, wanted: Any, steps: Steps = ()) -> list[FieldPair]:
+    """Put each field of two values into exactly one pair."""
     if given == wanted:
-        return fields_in(wanted, opens_lists, path)
+        return [FieldPair(place, value, value) for place, value in fields_in(wanted, steps)]
     if isinstance(given, dict) and isinstance(wanted, dict):
-        names = given.keys() & wanted.keys()
-        return sum((right_fields(given[name], wanted[name], opens_lists, (*path, name)) for name in names), Counter())
-    if isinstance(given, list) and isinstance(wanted, list) and opens_lists:
-        return right_items(given, wanted, (*path, "*"))
-    return Counter()
+        parts = (field_pairs(given.get(name), wanted.get(name), (*steps, name)) for name in wanted | given)
+        return [pair for part in parts for pair in part]
+    if isinstance(given, list) and isinstance(wanted, list):
+        return item_pairs(given, wanted, (*steps, 0))
+    if steps and isinstance(given, tuple) and isinstance(wanted, tuple):
+        return [FieldPair(steps, given, wanted)]
+    missing = [FieldPair(place, None, value) for place, value in fields_in(wanted, steps)]
+    return missing + [FieldPair(place, value, None) for place, value in fields_in(given, steps)]
 
 
-def right_items(given: list[Any], wanted: list[Any], path: tuple[str, ...]) -> Counter[str]:
+def item_pairs(given: list[Any], wanted: list[Any], steps: Steps) -> list[FieldPair]:
     """Pair the most similar items first, so that a missing item does not make all later ones wrong."""
     places = product(range(len(given)), range(len(wanted)))
-    shared = {(own, other): right_fields(given[own], wanted[other], path=path) for own, other in places}
-    partners: dict[int, int] = {}
-    for own, other in sorted(shared, key=lambda pair: -shared[pair].total()):
-        if own not in partners and other not in partners.values():
-            partners[own] = other
-    return sum((shared[pair] for pair in partners.items()), Counter())
+    candidates = {(own, other): field_pairs(given[own], wanted[other], steps) for own, other in places}
+    own_letters, other_letters = [*map(bigrams, given)], [*map(bigrams, wanted)]
+
+    def similarity(place: tuple[int, int]) -> float:
+        """Count the right fields. Without any, the spelling decides, which changes no score."""
+        own, other = own_letters[place[0]], other_letters[place[1]]
+        return sum(pair.is_right for pair in candidates[place]) or len(own & other) / (len(own | other) + 1)
+
+    pairs, extra, missing = [], dict(enumerate(given)), dict(enumerate(wanted))
+    for own, other in sorted(candidates, key=similarity, reverse=True):
+        if own in extra and other in missing:
+            pairs += candidates[own, other]
+            del extra[own], missing[other]
+    for item in missing.values():
+        pairs += field_pairs(None, item, steps)
+    for item in extra.values():
+        pairs += field_pairs(item, None, steps)
+    return pairs
+
+
+def bigrams(item: Any) -> set[str]:
+    texts = [str(value).casefold() for _, (_, value) in fields_in([item])]
+    return {text[start : start + 2] for text in texts for start in range(len(text))}

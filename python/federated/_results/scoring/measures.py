@@ -134,15 +134,16 @@ def figure_text(found: Figure | None) -> str:
     return f"{found['value']:{form}} ({interval})"
 
 
-def figure_table(columns: Mapping[str, Mapping[str, Figure]]) -> list[str]:
-    """Lay out a row for each metric, and a column for each model or difference."""
+def figure_table(columns: Mapping[str, Mapping[str, Figure]], brief: str | None = None) -> list[str]:
+    """Lay out a row for each metric, and a column for each model or difference. The column `brief` has no intervals."""
     rows = [["", *columns]]
     shown = {metric for figures in columns.values() for metric in figures}
     if "accuracy" in shown:
         shown -= set(TEXT_METRICS)
     for metric, label in LABELS.items():
         if metric in shown:
-            rows.append([label, *(figure_text(figures.get(metric)) for figures in columns.values())])
+            cells = {name: figure_text(figures.get(metric)) for name, figures in columns.items()}
+            rows.append([label, *(text.split()[0] if name == brief else text for name, text in cells.items())])
     return aligned(rows)
 
 

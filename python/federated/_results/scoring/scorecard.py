@@ -16,6 +16,7 @@ from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause
 from ..predict_options import PredictOptions
 from ..predictions import Prediction
+from .json_values import ScoringRules
 from .measures import Measure, differences, figure_table, figures_of
 
 BASE = "base"
@@ -59,6 +60,10 @@ class Scorecard(ABC):
     def score(self, sheet: Sheet, models: ByModel) -> None:
         """Score the predictions of all models."""
 
+    def scores_by(self, rules: ScoringRules) -> dict[str, dict[str, Any]]:
+        """Return the scores that result if JSON is compared by these rules."""
+        return self.scores
+
     def leave_out(self, sheet: Sheet, reasons: Mapping[int, str]) -> None:
         self.unscored = len(reasons)
         sheet.notes += [f"Not scored: {cause}" for cause in by_cause(reasons.items())]
@@ -71,8 +76,13 @@ class Scorecard(ABC):
             names = dict(zip(sheet.lines.tolist(), cells, strict=True))
         return numbered([names.get(line) or line for line in lines])
 
-    def add(self, sheet: Sheet, models: Measures, groups: Mapping[str, Array], paired: Measures) -> None:
-        """Compare the models with the base, or else with the last one. `paired` measures all on the same rows."""
+    def add(
+        self, sheet: Sheet, models: Measures, groups: Mapping[str, Array], paired: Measures, is_narrow: bool = False
+    ) -> None:
+        """Compare the models with the base, or else with the last one. `paired` measures all on the same rows.
+
+        A narrow table fits a comparison into 80 columns, for which it leaves out the rival's intervals.
+        """
         rival = BASE if BASE in models else list(models)[-1]
         columns = {name: figures_of(measures) for name, measures in models.items()}
         for name in models:
@@ -80,11 +90,15 @@ class Scorecard(ABC):
             own |= {"examples": len(groups[name]), "figures": columns[name]}
             if name != rival:
                 own |= {"compared_with": rival, "differences": differences(paired[name], paired[rival])}
-                columns[f"{name} minus {rival}"] = own["differences"]
+                columns[f"{name} minus {rival.removeprefix('version ') if is_narrow else rival}"] = own["differences"]
         first = next(iter(groups.values()))
         examples = "1 example" if len(first) == 1 else f"{len(first):,} examples"
         if (count := len(np.unique(first))) < len(first):
             examples += f" ({count:,} by {self.group})"
+        if is_narrow:
+            title = f"Scores on {examples}. A difference is clear if its 95% interval excludes 0:"
+            sheet.notes += [title, *figure_table(columns, brief=rival)]
+            return
         sheet.notes += [f"Scores on {examples}, with 95% intervals:", *figure_table(columns)]
         if len(models) > 1:
             sheet.notes.append("A difference is clear if its interval excludes 0.")

@@ -11,7 +11,6 @@ from ..._comparison.scores import Array
 from .measures import aligned, figure_text, share
 
 THRESHOLDS = (0.5, 0.8, 0.9, 0.95, 0.99)
-CAVEAT = "A probability only ranks the answers. A threshold holds only for the version that was tested."
 
 
 def threshold_scores(
@@ -49,4 +48,6 @@ def threshold_table(model: str, scores: Sequence[Mapping[str, Any]]) -> list[str
     for one in scores:
         right = [f"{one['right_rows']:,}", figure_text(one["right"])] if one["rows"] else ["", ""]
         rows.append([f"{one['threshold']:.2f}", f"{one['rows']:,}", figure_text(one["reached"]), *right])
-    return [f"The answers of {model} by their probability, with 95% intervals:", *aligned(rows)]
+        if not one["rows"]:
+            break
+    return [f"A probability only ranks answers. These thresholds hold only for {model}:", *aligned(rows)]

@@ -36,6 +36,7 @@ from ..._connections.coordinator import Coordinator
 from ..._models.adapters import module_model
 from ..._models.model import Arrays
 from ..._results.origins import write_origin
+from ..._results.scoring.json_values import RULES
 from ..._text import one_line, say
 from ...errors import FederatedError
 from ...recipes.context import rebind
@@ -235,12 +236,14 @@ class MemberTraining:
         alone = Alone.load(self.folder / "alone.npz", self.key)
         models = {"base": self.local.base, "alone": alone.best_weights if alone else {}, "joint": self.local.joint}
         sample = AnswerSample(self.data.recipe, self.model.target, self.data.reading.examples)
-        scored = self.state.get("answer_scores", {}).get("models", {})
+        earlier = self.state.get("answer_scores", {})
+        # An upgrade may have interrupted the comparison, and one table must not mix two releases' rules.
+        scored = earlier["models"] if earlier.get("scoring_rules") == RULES else {}
         for name, weights in models.items():
             if weights and sample.prompts and name not in scored:
                 self.model.load(weights)
                 scored[name] = self.model.measure(lambda _: sample.figures())
-                self.save(answer_scores={**sample.summary(), "models": scored})
+                self.save(answer_scores={**sample.summary(), "scoring_rules": RULES.value, "models": scored})
 
     def tune(self) -> Arrays:
         """Return the tuned weights, and have them installed if the site uses them and they do no harm."""
