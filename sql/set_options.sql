@@ -119,3 +119,10 @@ FROM federated.workloads w JOIN federated.consents c ON c.workload_id = w.id WHE
 
 -- A session's config names the command
 SELECT test.refusal('regress_creator', 'SELECT federated_plan_session(''attempts'', 1, ''{"max_length": 256}'')');
+
+-- A schema is stored as a text, and keeps out the sites that cannot apply it
+SELECT test.workload('with-schema', 0) AS with_schema \gset
+SELECT federated_set_training(:with_schema, '{"recipe": "chat", "requires_fed": "0.9.0", "options": {"target": "out"}}');
+SELECT test.refusal('regress_creator', format('SELECT federated_set_options(%s, %L)', :with_schema, '{"schema": {}}'));
+SELECT federated_set_options(:with_schema, '{"schema": "{\"enum\": [1]}"}');
+SELECT w.training ->> 'requires_fed' AS requires_fed FROM federated.workloads w WHERE w.id = :with_schema;

@@ -10,7 +10,7 @@ from typing import Any
 from .errors import FederatedError
 
 RELEASE = "0.9.0"
-OPTIONS = ("inputs", "target", "system")
+OPTIONS = ("inputs", "target", "system", "schema")
 DEFAULT_MAX_LENGTH = 512
 # The kinds of answer.
 JSON, LABEL, TEXT = "json", "label", "text"
@@ -19,6 +19,8 @@ KIND_NAMES = {JSON: "JSON", LABEL: "labels", TEXT: "text"}
 KIND_RELEASE = "0.10.0"
 # The first release whose coordinator stores "may_repeat". Older sites ignore it.
 REPEAT_RELEASE = "0.11.0"
+# The first release whose sites apply a schema.
+SCHEMA_RELEASE = "0.11.0"
 # Every warning about a guessed task ends with this.
 ADVICE = "A workload that declares its task (--like FILE --target COLUMN) needs no guesses."
 
@@ -39,6 +41,8 @@ class Declaration:
     json_inputs: tuple[str, ...] = ()
     # False if a sample has shown that no answer repeats itself. Only then is a generated one stopped in a loop.
     may_repeat: bool = True
+    # The text of the answers' JSON Schema, or "". It decides the order of keys instead of `keys`.
+    schema: str = ""
 
     @classmethod
     def parse(cls, options: Mapping[str, Any], answer: Mapping[str, Any] | None = None) -> Declaration | None:
@@ -55,11 +59,14 @@ class Declaration:
             raise FederatedError(f'option "target" is {target!r:.80}, but must name a column that is not an input')
         if not isinstance(system, str):
             raise FederatedError(f'option "system" is {system!r:.80}, but must be a text')
+        if not isinstance(schema := options.get("schema", ""), str):
+            raise FederatedError('option "schema" must be stored as a text, which keeps the order of its keys')
         answer, max_length = answer or {}, options.get("max_length", DEFAULT_MAX_LENGTH)
         if (kind := answer.get("kind")) not in (None, *KIND_NAMES):
             raise FederatedError(f"the kind of answer is {kind!r:.80}, which this version does not know; update fed")
         keys, json_inputs = (tuple(answer.get(name, ())) for name in ("keys", "json_inputs"))
-        return cls(inputs, target, system, max_length, kind, keys, json_inputs, answer.get("may_repeat") is not False)
+        may_repeat = answer.get("may_repeat") is not False
+        return cls(inputs, target, system, max_length, kind, keys, json_inputs, may_repeat, schema)
 
     @property
     def answer(self) -> dict[str, Any]:

@@ -17,6 +17,7 @@ class NoteCode(Enum):
     MESSAGES_STRIPPED = auto()
     NO_TENANT = auto()
     PRIVACY_UNIT = auto()
+    SCHEMA_VIOLATION = auto()
     SUGGESTED_GROUP = auto()
     TEXT_COLUMN = auto()
     UNREADABLE_CELLS = auto()

@@ -98,7 +98,7 @@ def test_new_values_are_checked_and_nothing_else_changes(server, cluster, base, 
         ({"max_length": 8}, "even the shortest example"),
         ({"system": "z" * 600}, "even the shortest example"),
         ({"system": 3}, "must be a text"),
-        ({"rank": 2}, "only max_length and system"),
+        ({"rank": 2}, "only max_length, system and schema"),
         ({"max_lenght": 64}, 'Did you mean "max_length"'),
     ]:
         with pytest.raises(FederatedError, match=message):

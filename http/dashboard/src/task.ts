@@ -38,12 +38,13 @@ function maxLengthWords({ recipe, base, options }: Training): string {
 }
 
 export function taskFacts(training: Training): [name: string, value: string][] {
-  const { target, labels, system } = training.options ?? {};
+  const { target, labels, system, schema } = training.options ?? {};
   const isChat = training.recipe === 'chat';
   const facts: [string, string][] = [
     ['Input columns', inputsOf(training).join(', ') || (isChat ? 'not declared' : '')],
     [isChat ? 'Answer column' : 'Target', typeof target === 'string' ? target : ''],
     ['Kind of answer', ANSWER_KINDS[training.answer?.kind ?? ''] ?? ''],
+    ['Schema', isChat && typeof schema === 'string' ? schema : ''],
     ['Labels', Array.isArray(labels) ? labels.join(', ') : ''],
     ['max_length', maxLengthWords(training)],
     ['System message', isChat && target ? String(system || 'none') : ''],

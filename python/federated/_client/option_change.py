@@ -1,4 +1,4 @@
-"""Changes those options of a workload that keep its tensors and what they mean: max_length and the system message."""
+"""Changes those options of a workload that keep its tensors and what they mean: max_length, system and schema."""
 
 from __future__ import annotations
 
@@ -9,12 +9,14 @@ from typing import Any
 
 from .._base_transfer.download import download_base, is_missing
 from .._connections.coordinator import Coordinator
+from .._data.schema import stored_text
+from .._declaration import SCHEMA_RELEASE
 from .._training import Input, TrainingSpec
 from ..errors import FederatedError
 
 RELEASE = "0.10.0"
 LENGTH_OPTIONS = ("max_length", "longest")
-CHANGEABLE_OPTIONS = (*LENGTH_OPTIONS, "system")
+CHANGEABLE_OPTIONS = (*LENGTH_OPTIONS, "system", "schema")
 
 
 class OptionChange:
@@ -32,11 +34,17 @@ class OptionChange:
         for name in options:
             if reason := why_fixed(TrainingSpec.parse(training), name):
                 raise FederatedError(f'option "{name}" of workload "{workload["name"]}" cannot be changed: {reason}')
+        if "schema" in options:
+            coordinator.require(SCHEMA_RELEASE, "a task with a schema")
+            options = {**options, "schema": stored_text(options["schema"])}
         # This refuses another user or an active session before the base is downloaded.
         self.outdated_sites = self.store({})
         present = recipe_of(training)
         # Revision 1 keeps the name "longest", because its sites know no other.
         options = renamed(options, present.options)
+        if "schema" in options:
+            # The coordinator raises it too.
+            training = {**training, "requires_fed": SCHEMA_RELEASE}
         self.recipe = recipe_of({**training, "options": {**renamed(present._spec.options, present.options), **options}})
         self.old_values = {name: present.given[name] for name in options if options[name] != present.given[name]}
         self.new_values = {name: options[name] for name in self.old_values}
@@ -65,12 +73,15 @@ def why_fixed(spec: TrainingSpec, name: str) -> str | None:
         if similar := difflib.get_close_matches(name, CHANGEABLE_OPTIONS, 1, cutoff=0.8):
             return f'there is no such option. Did you mean "{similar[0]}"?'
         return (
-            "only max_length and system can, because the other options determine the model's tensors, their meaning, or"
-            " how the sites' rows are protected. Create a new workload"
+            "only max_length, system and schema can, because the other options determine the model's tensors, their"
+            " meaning, or how the sites' rows are protected. Create a new workload"
         )
+    if name == "schema" and spec.descriptor.generates_text:
+        has_kind = spec.declaration and spec.declaration.kind
+        return None if has_kind else "the workload records no kind of answer. Create a new one with --like and --target"
     if name == "system" and spec.descriptor.generates_text and not spec.declaration:
         return "the workload declares no task, so each site has its own system message (fed join --system)"
     has_limit = spec.descriptor.input in (Input.CONVERSATIONS, Input.TEXTS) and spec.base
-    if not has_limit or (name == "system" and not spec.declaration):
+    if not has_limit or (name in ("system", "schema") and not spec.declaration):
         return f'its recipe "{spec.recipe}" does not use that option'
     return None

@@ -219,7 +219,7 @@ class Server(Aliased):
             public_examples: For "chat" and "text", a file of examples on which the first version is trained. They get
                 no protection, so everybody must be allowed to see them.
             **options: Options of the recipe, such as `max_length=512`. For "chat", `inputs`, `target` and `system`
-                declare the task.
+                declare the task, and `schema` takes the JSON Schema of its answers, as a dict.
         """
         from ..recipes import add_evaluation, describe, public, recipe_class, recipe_of, with_privacy
         from ..recipes.creation import (
@@ -229,6 +229,7 @@ class Server(Aliased):
             settle_adapter,
             settle_adjustment,
             settle_repetition,
+            settle_schema,
             stores_kind,
             tried_model,
         )
@@ -267,10 +268,13 @@ class Server(Aliased):
                 raise FederatedError(f"{reason}, which does not support record-level privacy")
             training = with_privacy(training, plain(epsilon), plain(privacy or {}))
         settle_adjustment(training, existing, release)
+        settle_schema(training)
         repetition_notes = settle_repetition(training, existing, release)
         ready = recipe_of(training)
         if task := ready._spec.declaration:
-            training["requires_fed"] = _declaration.RELEASE
+            if task.schema:
+                self._way.require(_declaration.SCHEMA_RELEASE, "a task with a schema")
+            training["requires_fed"] = _declaration.SCHEMA_RELEASE if task.schema else _declaration.RELEASE
             training["options"]["inputs"] = list(task.inputs)
         elif start:
             training["requires_fed"] = public.RELEASE

@@ -16,12 +16,15 @@ from .._training import descriptor_of
 from .answer_files import Columns, cell_for
 
 
-def columns_of(file: AnsweredFile, has_fixed_names: bool) -> Columns:
+def columns_of(file: AnsweredFile, has_fixed_names: bool, has_positions: bool = False) -> Columns:
     """Return the added columns: for a program with fixed names, and otherwise with the name of each model."""
     columns = answer_columns(file, has_fixed_names)
     if allows_more_columns(file.predictor, has_fixed_names):
         for title, cells in review_columns(file, has_fixed_names).items():
             columns[free_title(title, file)] = cells
+    for name, own in file.predictions.items() if has_positions else ():
+        title = "positions" if has_fixed_names else f"positions ({name})"
+        columns[free_title(title, file)] = {line: one.positions for line, one in own.items()}
     return columns
 
 

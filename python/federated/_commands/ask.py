@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import json
 import os
 import sys
 import warnings
@@ -88,14 +89,19 @@ def show_answer(
     args: argparse.Namespace, name: str, predictor: ChatPredictor, question: str, options: PredictOptions
 ) -> None:
     completion = predictor._answer_question(question, options)
-    answer, details = predictor._prediction(completion), dict[str, Any]()
+    answer, details = predictor._checked_answer(question, completion), dict[str, Any]()
+    is_at_limit = completion.cut_after and not completion.has_looped
     if answer.note:
         details["note"] = answer.note
     if answer.probability is not None:
         details["probability"] = answer.probability
+    if args.positions:
+        details["positions"] = answer.positions
     print_answer(args, name, answer.value, **details)
+    if args.positions and not args.json:
+        print(json.dumps(answer.positions, ensure_ascii=False))
     if answer.note:
-        warn(answer.note if completion.has_looped else f"{answer.note}; --max-new-tokens sets the limit")
+        warn(f"{answer.note}; --max-new-tokens sets the limit" if is_at_limit else answer.note)
     elif answer.probability is not None and not args.json and sys.stderr.isatty():
         print(f"probability: {rounded_down(answer.probability)}", file=sys.stderr)
 
@@ -149,7 +155,7 @@ def ask_file(args: argparse.Namespace, models: Models, file: Path, options: Pred
         print_wrapped(NOTICE, file=sys.stderr)
     with saving_answers(partial_path(STREAM if args.file == STREAM else file, out)) as partial_file:
         answered = answer_after_checks(args, models, file, out, replace(options, partial_file=partial_file))
-        columns = columns_of(answered, has_fixed_names=bool(args.format))
+        columns = columns_of(answered, has_fixed_names=bool(args.format), has_positions=args.positions)
         if out != STREAM:
             documents = answered.sheet.paths.values() if isinstance(answered.sheet, FileSheet) else ()
             restrict_copy(out, [file, *filter(os.path.exists, documents)])

@@ -9,6 +9,7 @@ from .._bases.loading import DEVICES
 from .._results.predictions import ALLOWANCES
 from .._results.predictor import RECIPE
 from .._results.prompts import MAX_NEW_TOKENS
+from .._results.schema_checks import require_positions
 from .._results.scoring.scorecard import BASE
 from .._text import warn
 from ..errors import FederatedError
@@ -53,6 +54,7 @@ def ask_parser() -> Parser:
         help="also ask the base model, or version N; at a site, the base, joint and tuned models",
     )
     add("--record", action="store_true", help="store the scores of --file with the versions on the coordinator")
+    add("--positions", action="store_true", help="also give the place of each verbatim value in the input")
     add("--system", metavar="TEXT", help="system message of a chat model; it replaces those in the file")
     add("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
     add(
@@ -130,6 +132,8 @@ def check_options(args: argparse.Namespace, models: Models, has_file: bool) -> N
     """Refuse the options that do not fit the model's recipe, and warn about those without an effect."""
     spec, folder = models.spec, models.folder
     recipe, is_table = spec.descriptor, spec.descriptor.is_tabular
+    if args.positions:
+        require_positions(spec.declaration, "--positions")
     if not has_file:
         unused = () if args.coefficients else ("--out", "--format")
         warn_ignored(args, "without --file", *unused, "--answer", "--allow")

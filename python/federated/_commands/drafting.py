@@ -19,6 +19,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from .._data import Question
 from .._data.copies import restrict_copy
 from .._data.mapping import parse_maps
+from .._data.schema import schema_summary
+from .._data.schema.stored import indented, stored_text
 from .._text import one_line, print_wrapped, prompt, say, shell_words
 from .._training import Input, descriptor_named
 from ..errors import FederatedError
@@ -34,6 +36,7 @@ T = TypeVar("T")
 VISIBLE = (
     "Invited sites will see this description, including its ranges, means and class names, but not the sample file."
 )
+NO_YES = "--yes cannot be used with --draft, which creates no workload"
 UNPROTECTED = (
     "Warning: epsilon does not protect the sample, and everybody who gets the model can read what was drafted from it."
     " Use public or made-up data."
@@ -83,8 +86,12 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
             else None
         )
     if descriptor_named(args.recipe).generates_text:
-        if unused := given_options(args, "--columns", "--map", "--missing", "--draft"):
+        if unused := given_options(args, "--columns", "--map", "--missing"):
             return f'{unused[0]} works only with the recipe "table"'
+        if args.draft and "schema" in options:
+            return "--draft cannot be used with --option schema, because it writes a new schema"
+        if args.draft and args.yes:
+            return NO_YES
         return None if "target" in options else "--like needs the column with the answers: add --target COLUMN"
     if not descriptor_named(args.recipe).is_tabular:
         return f'--like works only with the built-in recipes, not with "{args.recipe}"'
@@ -95,7 +102,7 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
     if unused := given_options(args, "--base", "--revision"):
         return f'{unused[0]} cannot be used with --like: the recipe "{args.recipe}" has no base model'
     if args.draft and args.yes:
-        return "--yes cannot be used with --draft, which creates no workload"
+        return NO_YES
     return None
 
 
@@ -202,7 +209,8 @@ def draft_task(args: argparse.Namespace, options: Mapping[str, Any]) -> TaskDraf
 
     if args.base is None:
         raise FederatedError('recipe "chat" needs a base model: add --base MODEL')
-    return answering(args, partial(draft, args.like, options, args.ignore, describe(args.base, args.revision)))
+    base = describe(args.base, args.revision)
+    return answering(args, partial(draft, args.like, options, args.ignore, base, drafts_schema=bool(args.draft)))
 
 
 def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -213,7 +221,10 @@ def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str,
     stored = "the kind of answer with its keys" if draft.answer["keys"] else "the kind of answer"
     if "may_repeat" in draft.answer:
         stored += ", and that no answer repeats itself"
-    say(f"Invited sites will see the column names, the system message, max_length and {stored}, but no value.")
+    if "schema" in options:
+        say("Invited sites will see the column names, the system message, max_length, and the schema with its values.")
+    else:
+        say(f"Invited sites will see the column names, the system message, max_length and {stored}, but no value.")
     args.shown_notes, args.drafted_answer = draft.costs, draft.answer
     return draft.options if is_confirmed(args) else None
 
@@ -288,16 +299,13 @@ def as_json(columns: Sequence[Any]) -> str:
 
 
 def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> dict[str, str]:
-    options = drafted(args, recipe_options)
+    """Write the columns or the schema to a file, and print the command that creates the workload from it."""
     if args.draft.exists():
         raise FederatedError(
             f'--draft "{args.draft}" already exists and may contain your edits; choose a new file name'
         )
-    restrict_copy(args.draft, [args.like])
-    args.draft.write_text(as_json(options["columns"]), "utf-8")
-    settings = {**options, "columns": f"@{args.draft}"}
-    settings |= {name: json.dumps(value) for name, value in settings.items() if isinstance(value, dict)}
-    words = [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
+    write = write_schema if descriptor_named(args.recipe).generates_text else write_columns
+    words = write(args, recipe_options)
     words += [word for setting in args.config for word in ("--config", setting)]
     words += [] if args.epsilon is None else ["--epsilon", f"{args.epsilon:g}"]
     words += [] if args.recipe_revision is None else ["--recipe-revision", str(args.recipe_revision)]
@@ -307,6 +315,40 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
     )
     print_wrapped(f"Edit {args.draft}, then run:\n    {command}")
     return {"draft": str(args.draft), "command": command}
+
+
+def save_draft(args: argparse.Namespace, text: str) -> None:
+    try:
+        restrict_copy(args.draft, [args.like])
+        args.draft.write_text(text, "utf-8")
+    except OSError as error:
+        raise FederatedError(f'--draft "{args.draft}" cannot be written: {error.strerror}') from None
+
+
+def write_schema(args: argparse.Namespace, options: Mapping[str, Any]) -> list[str]:
+    """Write the schema of a chat task's answers, and return the arguments that declare the task with it."""
+    draft = draft_task(args, options)
+    text = stored_text(draft.schema)
+    notes = [f"{schema_summary(text)}.", *draft.schema_notes]
+    say(f"Schema, drafted from {args.like}:", *(one_line(f"  {note}") for note in notes))
+    save_draft(args, indented(text))
+    words = []
+    for name in ("base", "revision", "like", "target", "group", "public_examples"):
+        words += [f"--{name.replace('_', '-')}", str(getattr(args, name))] if getattr(args, name) else []
+    for name in ("ignore", "answer", "option"):
+        # write_draft() repeats the terms of privacy.
+        values = (one for one in getattr(args, name) if name != "option" or not one.startswith("privacy="))
+        words += [word for value in values for word in (f"--{name}", value)]
+    return [*words, "--option", f"schema=@{args.draft}", *(["--upload-base"] if args.upload_base else [])]
+
+
+def write_columns(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> list[str]:
+    """Write a table's columns, and return the arguments that give the recipe its options."""
+    options = drafted(args, recipe_options)
+    save_draft(args, as_json(options["columns"]))
+    settings = {**options, "columns": f"@{args.draft}"}
+    settings |= {name: json.dumps(value) for name, value in settings.items() if isinstance(value, dict)}
+    return [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
 
 
 def reviewed(recipe: str, options: dict[str, Any]) -> dict[str, Any] | None:

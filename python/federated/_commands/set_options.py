@@ -1,4 +1,4 @@
-"""fed workload set: changes a workload's max_length or system message."""
+"""fed workload set: changes a workload's max_length, system message or schema."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from contextlib import redirect_stdout
 from typing import Any
 
 from .._client.option_change import OptionChange
+from .._data.schema import schema_caveats, schema_summary
 from .._site.folder import full_name
 from .._text import one_line, say, shell_words
 from .config import pairs
@@ -21,13 +22,12 @@ MAX_LISTED_SITES = 20
 def command(arguments: list[str]) -> int:
     cli = Parser(
         "workload set",
-        "Changes a workload's max_length or system message while it has no active session. Its sites must then consent"
-        " again. Existing model versions keep their options.",
+        "Changes a workload's max_length, system message or schema while it has no active session. Its sites must then"
+        " consent again. Existing model versions keep their options.",
     )
     cli.add_argument("name", metavar="NAME")
-    cli.add_argument(
-        "--option", action="append", required=True, metavar="KEY=VALUE", help="max_length=N or system=TEXT. Repeatable"
-    )
+    purpose = "max_length=N, system=TEXT or schema=@FILE. Repeatable"
+    cli.add_argument("--option", action="append", required=True, metavar="KEY=VALUE", help=purpose)
     add_server(cli)
     args = cli.parse_args(arguments)
     options = system_as_text(pairs("--option", args.option), args.option)
@@ -48,9 +48,11 @@ def report_change(workload: str, change: OptionChange) -> None:
     if not change.new_values:
         return say(f'Workload "{workload}" already has these options. Nothing was changed.')
     say(f'Workload "{workload}" has changed:')
-    say(
-        *(f"  {name}: from {shown(change.old_values[name])} to {shown(new)}" for name, new in change.new_values.items())
-    )
+    for name, new in change.new_values.items():
+        if name == "schema":
+            say(one_line(f"  schema: now {schema_summary(new)}"), *schema_caveats(new))
+        else:
+            say(f"  {name}: from {shown(change.old_values[name])} to {shown(new)}")
     say(*creation_notes(change.recipe))
     say("Existing model versions keep their options. The next session uses the new ones.")
 

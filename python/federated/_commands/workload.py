@@ -36,7 +36,7 @@ def parser() -> Parser:
     # Version 0.6.0 took this prefix for --url.
     add("--u", dest="url", help=argparse.SUPPRESS)
     add = drafting.add_options(cli).add_argument
-    add("--draft", type=Path, metavar="FILE", help="write a table's draft to a file, and create no workload")
+    add("--draft", type=Path, metavar="FILE", help="write the columns or the schema to a file, and create no workload")
     add("--yes", action="store_true", help="accept the draft or the public examples without being asked")
     add_server(cli)
     cli.set_defaults(shown_notes=(), drafted_answer=None)

@@ -16,14 +16,14 @@ from .._text import short_list
 from .classes import plain_class
 from .declared import columns_found, declared_prompts, exact_text, written_cells
 from .encodings import has_half_pair
+from .field_paths import is_frequent_key, nearest_key, path_of
+from .schema import parsed_schema, schema_summary
 from .sheet import Row, Sheet
 from .summary import lines_of
 from .values import cell_text, decoded, normalised
 
 # A column is JSON if this share of its cells are objects or lists.
 JSON_SHARE = 0.9
-# A rarer key may be a value, such as a name, so the workload does not store it.
-MIN_KEY_ROWS, MIN_KEY_SHARE = 5, 0.1
 MAX_LABEL_WORDS, MAX_LABEL_LENGTH = 8, 80
 # The share of labels that may occur only once.
 MAX_SINGLE_SHARE = 1 / 3
@@ -44,6 +44,8 @@ def with_kind(sheet: Sheet, task: Declaration, lines: Collection[int], group: st
     rows = [row for row in sheet.rows if row.line in lines]
     names = tuple(name for name, column in zip(task.inputs, inputs, strict=True) if is_json(cells_of(rows, column)))
     kind = kind_of(cells_of(rows, target))
+    if task.schema:
+        return replace(task, kind=parsed_schema(task.schema).kind or kind, json_inputs=names)
     answers = [(plain_class(row.get(group)) if group else line, row.get(target)) for line, row in rows]
     return replace(task, kind=kind, keys=frequent_keys(answers) if kind == JSON else (), json_inputs=names)
 
@@ -87,7 +89,11 @@ def frequent_keys(answers: Sequence[tuple[Hashable, Any]]) -> tuple[str, ...]:
             rows.update(keys)
             for key in keys:
                 persons[key].add(person)
-    frequent = {key for key in rows if len(persons[key]) >= MIN_KEY_ROWS and rows[key] >= MIN_KEY_SHARE * len(answers)}
+    return merged_order(orders, {key for key in rows if is_frequent_key(rows[key], len(answers), len(persons[key]))})
+
+
+def merged_order(orders: Counter[tuple[str, ...]], frequent: set[str]) -> tuple[str, ...]:
+    """Return the frequent keys in one order, from the orders that objects have."""
     merged: list[str] = []
     # The fullest answers decide. A key that they lack goes after the one that precedes it elsewhere.
     for keys in sorted(orders, key=lambda keys: (-len(frequent.intersection(keys)), -orders[keys])):
@@ -101,7 +107,9 @@ def frequent_keys(answers: Sequence[tuple[Hashable, Any]]) -> tuple[str, ...]:
 
 def kind_description(task: Declaration) -> Iterator[str]:
     """Yield all that a workload stores about its values, for the draft and the consent screen."""
-    if task.keys:
+    if task.schema:
+        yield f"Answers must follow a schema: {schema_summary(task.schema)}."
+    elif task.keys:
         yield f"Answers must be JSON, with the keys {', '.join(task.keys)} in this order. Other keys are sorted."
     elif task.kind:
         yield f"Answers must be {KIND_NAMES[task.kind]}{', with sorted keys' if task.kind == JSON else ''}."
@@ -120,7 +128,9 @@ def warn_of_spelling(sheet: Sheet, task: Declaration, lines: Collection[int]) ->
         sheet.warn(old_reading(sheet, with_kind(sheet, task, lines), rows))
         return
     *inputs, target = columns = columns_found(sheet, task)
-    sheet.warn(other_kind(task, target, rows))
+    if not task.schema:
+        sheet.warn(other_kind(task, target, rows))
+        sheet.warn(unknown_keys(task, target, rows))
     for name, column in zip(task.inputs, inputs, strict=True):
         sheet.warn(not_json(column, rows) if name in task.json_inputs else None)
     sheet.notes += [note for note in padded_numbers(columns, rows) if note not in sheet.notes]
@@ -188,6 +198,23 @@ def other_keys(task: Declaration, column: str, cells: Sequence[Any]) -> str | No
     if not task.keys or any(isinstance(value, Mapping) and value.keys() & task.keys for value in values):
         return None
     return f'no answer in "{column}" has any of the workload\'s keys ({short_list(task.keys)}); check their names.'
+
+
+def unknown_keys(task: Declaration, column: str, rows: Sequence[Row]) -> str | None:
+    """Name the frequent keys that the workload lacks, such as a field that only this site calls by another name."""
+    values = [json.loads(cell_text(cell, True) or "null") for cell in cells_of(rows, column)] if task.keys else []
+    counts = Counter(key for value in values if isinstance(value, Mapping) for key in value)
+    own = [key for key, count in counts.most_common() if is_frequent_key(count, len(values))]
+    found = []
+    for key in (key for key in own if key not in task.keys):
+        hint = nearest_key(key, task.keys, own)
+        found.append(f"{path_of([key])} in {counts[key]:,} rows" + (f" ({hint})" if hint else ""))
+    if not found:
+        return None
+    return (
+        f'the answers in "{column}" have frequent keys that the workload lacks: {short_list(found, limit=10)}. They are'
+        " learned, so rename or remove them if other sites do not have them."
+    )
 
 
 def padded_numbers(columns: Sequence[str], rows: Sequence[Row]) -> Iterator[str]:

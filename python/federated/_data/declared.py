@@ -12,12 +12,14 @@ from .._text import short_list
 from ..errors import FederatedError
 from .conversations.messages import text_of
 from .conversations.prompts import Prompt
+from .field_paths import path_of, walk
 from .lists import parsed
 from .reader import read
+from .schema import parsed_schema
 from .sheet import FILE_ANSWERS, Question, Row, Sheet
 from .summary import lines_of
 from .values import NULLS, cell_text, decoded
-from .white_space import untrimmed
+from .white_space import as_written, untrimmed
 
 # These keys of --answer have another meaning.
 RESERVED = (*FILE_ANSWERS, "conversation", "person", "author", "role")
@@ -99,6 +101,8 @@ def columns_found(sheet: Sheet, task: Declaration) -> list[str]:
 
 def written(cell: Any, name: str, task: Declaration) -> str:
     """Write the cell of an input or of the answer, by its declared name, as the task's model reads and writes it."""
+    if name == task.target and task.schema:
+        return parsed_schema(task.schema).written(cell)
     if task.kind is None:
         return exact_text(cell)
     if name == task.target:
@@ -110,6 +114,20 @@ def written_cells(row: Mapping[str, Any], columns: Sequence[str | None], task: D
     """Write a row's inputs and its answer. `columns` has the file's names for them."""
     cells = (None if column is None else row.get(column) for column in columns)
     return [written(cell, name, task) for cell, name in zip(cells, task.columns, strict=True)]
+
+
+def input_texts(row: Mapping[str, Any], columns: Sequence[str], task: Declaration) -> dict[str, str]:
+    """Return the texts from which an answer can copy, by input. A string is as its owner has it, for positions."""
+    texts: dict[str, str] = {}
+    for name, column in zip(task.inputs, columns, strict=True):
+        cell, text = as_written(row.get(column)), written(row.get(column), name, task)
+        if name in task.json_inputs:
+            # The input's JSON escapes the quotes and line breaks of its strings.
+            parts = ((steps, part) for steps, part in walk(decoded(text)) if not isinstance(part, (dict, list)))
+            texts |= {path_of((name, *steps), has_indexes=True): str(part) for steps, part in parts if part is not None}
+        else:
+            texts[name] = cell if isinstance(cell, str) else text
+    return texts
 
 
 def declared_prompts(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[dict[int, Prompt], dict[int, str]]:

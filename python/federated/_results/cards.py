@@ -10,10 +10,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from .._data.schema.stored import indented
 from .._declaration import Declaration
 from .._metrics import NON_METRICS
 from .forms import CLASSES
-from .training_file import RECIPE, declaration_of
+from .training_file import RECIPE, SCHEMA, declaration_of
 
 # These keys of an evaluation describe its rows or its method.
 
@@ -79,6 +80,15 @@ def prompt_section(task: Declaration) -> str:
     return "\n" + "\n\n".join(parts) + "\n"
 
 
+def schema_section(task: Declaration) -> str:
+    checks = (
+        "`fed ask` and `predict()` note an answer that violates it, and check each `verbatim` value against the input."
+        " Ollama and other runtimes do neither, so the application must."
+    )
+    parts = ["## Schema", f"The answers in training followed this JSON Schema, which is also in `{SCHEMA}`. {checks}"]
+    return "\n" + "\n\n".join([*parts, textwrap.indent(indented(task.schema), "    ")])
+
+
 def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
     """Build a card from the coordinator's `text` and provenance (`statement`), which may list training `libraries`."""
     library, kind, name = about_folder(folder)
@@ -94,7 +104,7 @@ def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
         used = ", ".join(f"{module} {version}" for module, version in statement["libraries"].items())
         text += f"\n## Libraries\n\nTrained with {used}.\n"
     if task := declaration_of(folder):
-        text += prompt_section(task)
+        text += prompt_section(task) + (schema_section(task) if task.schema else "")
     if library:
         loading = f'from {library} import {name}\n\nmodel = {name}.from_pretrained(".")'
         text += f"\n## Load this folder\n\n```python\n{loading}\n```\n"

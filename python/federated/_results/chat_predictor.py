@@ -13,6 +13,7 @@ from .._bases.contents import json_object
 from .._data.conversations.prompts import Prompt
 from .._data.file_sheet import FileSheet
 from .._data.loops import has_loop
+from .._data.schema import parsed_schema
 from .._data.sheet import WARNING, Question, Sheet, text_of_cell
 from .._data.summary import by_cause
 from .._declaration import JSON, LABEL, TEXT
@@ -25,6 +26,7 @@ from .partial_file import PartialFile
 from .predict_options import PredictOptions
 from .predictions import Prediction, result_for, sheet_of_records
 from .prompts import PromptReader, with_system
+from .schema_checks import Inputs, check_summary, checked, require_positions
 from .unmerged import UNMERGED
 
 # The names of the limit on an answer's length, in fed ask and in predict().
@@ -113,6 +115,7 @@ class ChatPredictor:
         self._reader = reader or PromptReader(task)
         self.net, self.tokenizer = self._answerer.net, tokenizer
         self._kind = task.kind if task else None
+        self._schema = parsed_schema(task.schema) if task and task.schema else None
         # Each result has a "note" of its own.
         self.target = task.target if task and task.target != "note" else "answer"
         self.class_names: list[str] = []
@@ -124,6 +127,7 @@ class ChatPredictor:
         answers: Mapping[str, str] | None = None,
         max_new_tokens: int | None = None,
         probability: bool = False,
+        positions: bool = False,
     ) -> Any:
         """Answer each text or row.
 
@@ -133,17 +137,22 @@ class ChatPredictor:
             max_new_tokens: The longest answer. Defaults to the `max_length` of a declared task, and otherwise to 200.
                 Without it, a text is also stopped when it loops, if no answer of the task's sample repeats itself.
             probability: Also return the probability of every answer, whatever its kind.
+            positions: Also return `positions`, which locates each value that the schema marks as verbatim: a list of
+                dicts with its `path` and `value`, the name of its `input`, and `start` and `end` in that text.
 
         Returns:
-            A row for each input, with the answer and a `note` that says if it is unfinished or why it is None. If
-            the workload records that its answers are JSON or labels, they always have a `probability`, or a
-            `model_probability` if the target has that name. For a DataFrame the result is a DataFrame with the same
-            index, whose columns never depend on the rows. Otherwise it is a list of dicts.
+            A row for each input, with the answer and a `note` that says if it is unfinished, violates the task's
+            schema, or why it is None. If the workload records that its answers are JSON or labels, they always have a
+            `probability`, or a `model_probability` if the target has that name. It is 0 if the input lacks a verbatim
+            value. For a DataFrame the result is a DataFrame with the same index, whose columns never depend on the
+            rows. Otherwise it is a list of dicts.
         """
         if max_new_tokens is not None and (not isinstance(max_new_tokens, int) or max_new_tokens < 1):
             raise FederatedError(f"max_new_tokens must be an integer of at least 1, but is {max_new_tokens!r:.40}")
+        if positions:
+            require_positions(self._reader.task, "positions=True")
         is_frame = is_a(rows, "pandas", "DataFrame")
-        questions, reasons = self._questions(records_of(rows) if is_frame else rows, answers or {})
+        questions, reasons, inputs = self._questions(records_of(rows) if is_frame else rows, answers or {})
         result = answer_all(self._answerer, questions, *self._limits(max_new_tokens))
         for problem in result.summary(KEYWORD):
             warnings.warn(problem, stacklevel=2)
@@ -151,6 +160,7 @@ class ChatPredictor:
         if probability:
             for line, answer in result.completions.items():
                 predictions[line].probability = answer.probability
+        predictions = self._checked(predictions, inputs)
         columns: dict[str, list[Any]] = {
             self.target: [one.value for one in predictions.values()],
             "note": [one.note for one in predictions.values()],
@@ -159,9 +169,13 @@ class ChatPredictor:
         if probability or self._has_probabilities(() if is_frame else predictions.values()):
             title = "model_probability" if self.target == "probability" else "probability"
             columns[title] = [one.probability for one in predictions.values()]
+        if positions:
+            title = "model_positions" if self.target == "positions" else "positions"
+            columns[title] = [one.positions for one in predictions.values()]
         return result_for(rows, columns)
 
-    def _questions(self, rows: Any, answers: Mapping[str, str]) -> tuple[dict[int, Any], dict[int, str]]:
+    def _questions(self, rows: Any, answers: Mapping[str, str]) -> tuple[dict[int, Any], dict[int, str], Inputs]:
+        """Return each row's prompt, the reason for each row without one, and the texts that answers can copy."""
         if isinstance(rows, Mapping) or (isinstance(rows, str) and not exists(rows)):
             raise FederatedError(f"{rows!r:.60} is no file; to answer one text or row, pass it in a list")
         task, rows = self._reader.task, rows if isinstance(rows, (str, Path)) else list(rows)
@@ -172,7 +186,8 @@ class ChatPredictor:
         elif rows and task and len(task.inputs) == 1:
             sheet = sheet_of_records([{task.inputs[0]: text} for text in rows], answers)
         else:
-            return dict(enumerate(map(self._reader.question, rows))), {}
+            questions = dict(enumerate(map(self._reader.question, rows)))
+            return questions, {}, dict(enumerate(map(self._reader.question_inputs, rows)))
         try:
             prompts, reasons = self._reader.prompts(sheet)
         except Question as question:
@@ -181,7 +196,7 @@ class ChatPredictor:
             warnings.warn(note.removeprefix(WARNING), stacklevel=3)
         if not self._answerer.chats:
             raise FederatedError("the model has no chat template, so it takes only a list of texts")
-        return {line: prompt.messages for line, prompt in prompts.items()}, reasons
+        return {line: prompt.messages for line, prompt in prompts.items()}, reasons, self._reader.inputs(sheet)
 
     def _limits(self, max_new_tokens: int | None) -> tuple[int, bool]:
         """Return the most tokens of an answer, and whether a loop ends it earlier."""
@@ -211,6 +226,12 @@ class ChatPredictor:
         predictions |= {line: self._prediction(answer, option) for line, answer in answers.completions.items()}
         return dict(sorted(predictions.items()))
 
+    def _checked(self, predictions: dict[int, Prediction], inputs: Inputs) -> dict[int, Prediction]:
+        if not (schema := self._schema):
+            return predictions
+        answered = {line: one for line, one in predictions.items() if one.value is not None}
+        return predictions | {line: checked(one, inputs[line], schema) for line, one in answered.items()}
+
     def _has_probabilities(self, predictions: Iterable[Prediction]) -> bool:
         """Return whether the results get this column. Without a recorded kind, only the answers can tell."""
         return self._kind in (JSON, LABEL) or any(one.probability is not None for one in predictions)
@@ -218,6 +239,10 @@ class ChatPredictor:
     def _answer_question(self, text: str, options: PredictOptions) -> Completion:
         question = with_system(self._reader.question(text), options.system)
         return self._answerer.answer(question, *self._limits(options.max_new_tokens))
+
+    def _checked_answer(self, text: str, answer: Completion) -> Prediction:
+        prediction = self._prediction(answer)
+        return checked(prediction, self._reader.question_inputs(text), self._schema) if self._schema else prediction
 
     def _read_file(self, path: Path, options: PredictOptions) -> Sheet:
         return self._reader.read(path, options.answers)
@@ -246,7 +271,9 @@ class ChatPredictor:
             # A file for spreadsheets has no column for these notes.
             notes = ((line, cut_note(one, FLAG)) for line, one in result.completions.items() if one.cut_after)
             sheet.notes += [f"{name}: {cause}" for cause in by_cause(notes)]
-        return self._predictions(result, reasons, FLAG)
+        predictions = self._checked(self._predictions(result, reasons, FLAG), self._reader.inputs(sheet))
+        sheet.notes += [f"{name}: {problem}" for problem in check_summary(predictions.values())]
+        return predictions
 
     def _unload(self) -> None:
         """Free the model's memory. The predictor cannot answer afterwards."""

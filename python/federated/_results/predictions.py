@@ -41,6 +41,10 @@ class Prediction:
     has_looped: bool = False
     # The number of tokens after which an unfinished answer was stopped.
     cut_after: int | None = None
+    # The results of the checks of a task with a schema. A position locates a copied value in the input.
+    violates_schema: bool = False
+    has_absent_value: bool = False
+    positions: list[dict[str, Any]] | None = None
 
 
 def sheet_of_records(records: Sequence[Any], answers: Mapping[str, str]) -> Sheet:

@@ -10,12 +10,15 @@ from typing import Any
 
 from .._data import Row, Sheet
 from .._data.conversations.prompts import NO_QUESTION, Prompt, prompts_of
-from .._data.declared import answer_key, declared_prompts, read_declared, written
+from .._data.declared import answer_key, declared_prompts, find_columns, input_texts, read_declared, written
 from .._data.documents.formats import DOCUMENT_SUFFIXES, PLAIN_SUFFIXES
 from .._data.file_sheet import FileSheet
 from .._data.folders import is_parquet_folder
 from .._data.lists import parsed
 from .._data.questions import TITLES, with_header
+from .._data.schema import parsed_schema
+from .._data.schema.copies import checked_copies
+from .._data.schema.rows import violating_rows
 from .._data.sheet import INTERNAL, MAP, ONLY_NOTES
 from .._data.text_files import CONTENT, texts_to_classify
 from .._declaration import Declaration
@@ -57,12 +60,8 @@ class PromptReader:
         """Return the prompt for one text. For a task with several inputs, it must be a JSON object with all."""
         if self.task is None:
             return text
-        row = parsed(text)
-        if len(self.task.inputs) == 1 and not self.names_only_input(row):
-            row = {self.task.inputs[0]: text}
-        sheet = Sheet(list(row), [Row(1, row)]) if isinstance(row, dict) else Sheet([], [])
         try:
-            prompts, reasons = declared_prompts(sheet, self.task, needs_target=False)
+            prompts, reasons = declared_prompts(self.sheet_of(text, self.task), self.task, needs_target=False)
         except FederatedError:
             form = json.dumps(dict.fromkeys(self.task.inputs, "TEXT"), ensure_ascii=False)
             raise FederatedError(
@@ -72,6 +71,37 @@ class PromptReader:
         if reasons:
             raise FederatedError(reasons[1])
         return prompts[1].messages
+
+    def sheet_of(self, text: str, task: Declaration) -> Sheet:
+        row = parsed(text)
+        if len(task.inputs) == 1 and not self.names_only_input(row):
+            row = {task.inputs[0]: text}
+        return Sheet(list(row), [Row(1, row)]) if isinstance(row, dict) else Sheet([], [])
+
+    def question_inputs(self, text: str) -> dict[str, str]:
+        """Return the texts from which the answer to one question can copy. Only a schema needs them."""
+        return self.inputs(self.sheet_of(text, self.task))[1] if self.task and self.task.schema else {}
+
+    def inputs(self, sheet: Sheet) -> dict[int, dict[str, str]]:
+        """Return the texts from which each line's answer can copy. Only a schema needs them."""
+        if not (self.task and self.task.schema):
+            return {}
+        if isinstance(sheet, FileSheet):
+            return {line: self.question_inputs(row[CONTENT]) for line, row in sheet.rows}
+        view = replace(sheet, answers={**self.answers_for(sheet), **sheet.answers})
+        columns, _ = find_columns(view, self.task, needs_target=False)
+        return {line: input_texts(row, columns, self.task) for line, row in view.rows}
+
+    def with_checked_answers(self, sheet: Sheet, prompts: dict[int, Prompt]) -> dict[int, Prompt]:
+        """Spell the expected values as checked ones are, so that the check cannot make a right answer wrong."""
+        answers = {line: prompt.expected for line, prompt in prompts.items() if prompt.expected}
+        if not (self.task and self.task.schema and answers):
+            return prompts
+        schema, inputs = parsed_schema(self.task.schema), self.inputs(sheet)
+        for violation in violating_rows(answers, schema)[1]:
+            sheet.warn(f"expected answers violate the schema, so no valid answer can match them: {violation}.")
+        spelled = {line: checked_copies(answer, inputs[line], schema).text for line, answer in answers.items()}
+        return {line: prompt._replace(expected=spelled.get(line)) for line, prompt in prompts.items()}
 
     def names_only_input(self, row: Any) -> bool:
         """Tell a row such as {"text": "hello"} from an input that is itself JSON."""
@@ -87,6 +117,7 @@ class PromptReader:
         view = replace(sheet, answers={**self.answers_for(sheet), **sheet.answers})
         if self.task:
             prompts, reasons = declared_prompts(view, self.task, needs_target=False)
+            prompts = self.with_checked_answers(view, prompts)
         else:
             # Columns that have been found once are not guessed again, so each reading needs its own record of them.
             view = replace(view, found=dict(sheet.found), layout=dict(sheet.layout))

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from .._data.schema.stored import indented
 from .._declaration import Declaration
 from .._training import TrainingSpec
 from ..errors import FederatedError
@@ -15,6 +16,8 @@ from ..errors import FederatedError
 RECIPE = "recipe.json"
 # Beside a simulation's chat model without a declaration, this file names its columns, in the form of answers.
 COLUMNS = "columns.json"
+# A copy of the task's schema, for other programs. This package reads the one in RECIPE.
+SCHEMA = "schema.json"
 
 
 def training_of(folder: Path) -> dict[str, Any]:
@@ -33,6 +36,8 @@ def write_training(folder: Path, training: Mapping[str, Any] | None) -> None:
     spec = TrainingSpec.parse(training)
     if spec.descriptor.has_predictor or spec.declaration:
         (folder / RECIPE).write_text(json.dumps(training, indent=2) + "\n")
+    if spec.declaration and spec.declaration.schema:
+        (folder / SCHEMA).write_text(indented(spec.declaration.schema), "utf-8")
 
 
 def declaration_of(folder: Path) -> Declaration | None:

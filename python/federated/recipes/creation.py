@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import Any, cast
 
 import torch
 
 from .._bases.layers import ALL_LINEAR
 from .._bases.memory import is_out_of_memory
-from .._declaration import KIND_RELEASE, REPEAT_RELEASE
+from .._data.schema import parsed_schema
+from .._declaration import KIND_RELEASE, REPEAT_RELEASE, TEXT
 from .._progress import progress
 from .._text import one_line, warn
 from .._training import TrainingSpec, descriptor_of
@@ -58,8 +60,14 @@ def settle_adjustment(training: dict[str, Any], existing: Mapping[str, Any], coo
 def stores_kind(training: Mapping[str, Any], existing: Mapping[str, Any], coordinator: str) -> bool:
     """Return whether a new workload can record its kind of answer. An existing task keeps its reading."""
     earlier = TrainingSpec.parse(existing.get("training"))
-    predates = "target" in earlier.options and not earlier.answer
+    predates = "target" in earlier.options and not earlier.answer and "schema" not in training["options"]
     return bool(TrainingSpec.parse(training).declaration) and not predates and not is_older(coordinator, KIND_RELEASE)
+
+
+def settle_schema(training: dict[str, Any]) -> None:
+    """Take the kind of answer from the schema, if no sample has shown it."""
+    if (task := TrainingSpec.parse(training).declaration) and task.schema and not task.kind:
+        training["answer"] = replace(task, kind=parsed_schema(task.schema).kind or TEXT).answer
 
 
 def settle_repetition(training: dict[str, Any], existing: Mapping[str, Any], coordinator: str) -> list[str]:
@@ -80,7 +88,7 @@ def settle_repetition(training: dict[str, Any], existing: Mapping[str, Any], coo
 
 def kind_notes(recipe: Recipe, existing: Mapping[str, Any], coordinator: str) -> Iterator[str]:
     """Tell the creator which sites will learn their cells as their file's format spells them."""
-    if not (task := recipe._spec.declaration):
+    if not (task := recipe._spec.declaration) or task.schema:
         return
     effect = "as their file's format spells them, so the same rows can teach different answers"
     if task.kind:

@@ -167,6 +167,11 @@ BEGIN
 	END IF;
 	training := jsonb_set(workload.training, '{options}', (coalesce(workload.training -> 'options', '{}') || options)
 		- ARRAY(SELECT o.key FROM jsonb_each(options) o WHERE o.value = 'null'));
+	-- Older sites cannot apply a schema, and are told to update.
+	IF training ->> 'recipe' = 'chat' AND training -> 'options' ? 'schema'
+		AND federated.version_parts(coalesce(training ->> 'requires_fed', '0.3.0')) < '{0,11,0}' THEN
+		training := training || '{"requires_fed": "0.11.0"}';
+	END IF;
 	IF federated.consented_parts(training) <> federated.consented_parts(workload.training) THEN
 		consenting := ARRAY(SELECT c.island_id FROM federated.consents c
 							WHERE c.workload_id = workload.id AND c.outdated_digest IS NULL);

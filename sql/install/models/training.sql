@@ -76,6 +76,8 @@ DECLARE
 			format('"requires_fed" must be a version such as "0.4.0", but is %s.', left((training -> 'requires_fed')::text, 100))
 		WHEN training ? 'base' AND federated.base_problem(training -> 'base') IS NOT NULL THEN federated.base_problem(training -> 'base')
 		WHEN jsonb_typeof(training -> 'options') <> 'object' THEN '"options" must be an object.'
+		WHEN training ->> 'recipe' = 'chat' AND jsonb_typeof(training #> '{options,schema}') <> 'string' THEN
+			'The option "schema" must be a string with the JSON text, because jsonb does not keep the order of keys.'
 		WHEN jsonb_typeof(training -> 'adapter') <> 'object' THEN '"adapter" must be an object.'
 		WHEN jsonb_typeof(training -> 'adjusted') <> 'boolean' THEN '"adjusted" must be true or false.'
 		WHEN jsonb_typeof(training -> 'config') <> 'object' THEN '"config" must be an object.'

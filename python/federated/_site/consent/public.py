@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -68,7 +69,9 @@ def words_in(text: str) -> set[str]:
 
 
 def listing(settings: Settings) -> Iterator[str]:
-    """Yield each public answer on a line. Runs of spaces could make a creator's text wrap into a line like ours."""
+    """Yield the schema and each public answer. Runs of spaces could make such a text wrap into a line like ours."""
+    if (task := settings.spec.declaration) and task.schema:
+        yield from ("", "Schema:", f"    {screen_line(json.dumps(json.loads(task.schema), ensure_ascii=False))}")
     if settings.public_answers:
         yield from ("", "Public answers:" if settings.spec.descriptor.generates_text else "Public labels:")
         yield from (f"    {screen_line(text)}" for text in settings.public_answers)

@@ -14,9 +14,13 @@ from ..._data.conversations.id_columns import IdColumn
 from ..._data.conversations.layout import NONE
 from ..._data.conversations.messages import with_system
 from ..._data.conversations.units import PERSON
-from ..._data.declared import columns_found, declared_prompts, earlier_cell, exact_text, unnest
+from ..._data.declared import columns_found, declared_prompts, earlier_cell, exact_text, input_texts, unnest
 from ..._data.encodings import HALF_PAIR, has_half_pair
+from ..._data.schema import parsed_schema
+from ..._data.schema.rows import VIOLATION, doubtful_rows, violating_rows
 from ..._declaration import Declaration
+from ..._notes import WARNING, NoteCode, coded, has_code
+from ..._text import warn
 from ...errors import FederatedError
 from ..examples import Examples, RowSources
 from .encoding import ChatEncoding, TooLong
@@ -45,8 +49,32 @@ def declared_talks(sheet: Sheet, task: Declaration) -> tuple[dict[int, Talk], di
         talks[line] = Talk(messages, earlier)
         # The several answers to one input stay on one side of the split.
         talks[line].origin = ["input", *earlier[-2]["content"].split()]
+    left_out |= dict.fromkeys(check_schema(sheet, task, talks), VIOLATION)
+    talks = {line: talk for line, talk in talks.items() if line not in left_out}
     warn_of_spelling(sheet, task, talks)
     return talks, left_out
+
+
+def check_schema(sheet: Sheet, task: Declaration, talks: dict[int, Talk]) -> set[int]:
+    """Return the lines whose answers violate the task's schema, and warn of each kind of problem."""
+    if not task.schema:
+        return set()
+    schema, answers = parsed_schema(task.schema), {line: talk[-1]["content"] for line, talk in talks.items()}
+    lines, violations = violating_rows(answers, schema)
+    for violation in violations:
+        sheet.warn(coded(NoteCode.SCHEMA_VIOLATION, f"left out by the schema: {violation}."))
+    valid, columns = {line: answers[line] for line in answers if line not in lines}, columns_found(sheet, task)[:-1]
+    inputs = {line: input_texts(row, columns, task) for line, row in sheet.rows if line in valid}
+    for doubt in doubtful_rows(valid, inputs, schema):
+        sheet.warn(doubt)
+    return lines
+
+
+def print_violations(sheet: Sheet) -> None:
+    """Print why too few rows are left. The error must not say it, because a site's policy can share errors."""
+    for note in sheet.warnings:
+        if has_code(note, NoteCode.SCHEMA_VIOLATION):
+            warn(note.removeprefix(WARNING))
 
 
 class DeclaredExampleMaker(ExampleMaker):
@@ -61,6 +89,8 @@ class DeclaredExampleMaker(ExampleMaker):
         try:
             return super().from_conversations(sheet)
         except FederatedError as error:
+            if not isinstance(error, Question):
+                print_violations(sheet)
             if not isinstance(error, Question) and 2 * len(self.excess_lengths) > sheet.row_count:
                 raise FederatedError(f"{error}. {self.length_advice()}") from None
             raise

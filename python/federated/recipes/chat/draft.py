@@ -1,4 +1,4 @@
-"""Drafts the declaration of a chat workload from a sample, of which it keeps no value."""
+"""Drafts the declaration of a chat workload from a sample, of which it stores no value."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from ..._data.conversations.formats import Talk
 from ..._data.conversations.helpdesk import field_name
 from ..._data.conversations.id_columns import fields_of
 from ..._data.declared import EARLIER, exact_text, read_declared, unnest
+from ..._data.schema import schema_caveats
 from ..._data.sheet import WARNING
 from ..._data.summary import by_cause
 from ..._data.values import cell_text
@@ -25,10 +26,11 @@ from ...errors import FederatedError
 from .. import new_training, recipe_of
 from ..table.column_names import hints_of
 from ..table.people import identifier_kind
-from .declared import declared_talks
+from .declared import declared_talks, print_violations
 from .loops import drafted_loops
 from .mask import Unlearnable
 from .redaction.trial import draft_notes
+from .schema_draft import drafted_schema, null_notes
 
 # The drafted max_length is the smallest power of two that fits this share of the sample.
 COVERAGE = 0.99
@@ -53,6 +55,9 @@ class TaskDraft:
     costs: list[str]
     # The part "answer" of the workload's `training`. It is no option, because version 0.9.0 would refuse it.
     answer: dict[str, Any]
+    # If it was asked for, a schema that fits the sample, and what the creator must know about it.
+    schema: dict[str, Any] | None = None
+    schema_notes: Sequence[str] = ()
 
 
 def draft(
@@ -61,6 +66,7 @@ def draft(
     ignored: Sequence[str],
     base: Mapping[str, Any],
     answers: Mapping[str, str],
+    drafts_schema: bool = False,
 ) -> TaskDraft:
     """Complete the options of a workload with its inputs and max_length, and find the kind of its answers."""
 
@@ -80,6 +86,7 @@ def draft(
             left_out[line] = str(reason)
     causes = by_cause([*left_out.items(), *((row.line, reason) for row, reason in sheet.rejected)])[:5]
     if not lengths:
+        print_violations(sheet)
         raise FederatedError(f'no row of "{sample}" can be used: {causes[0]}')
     task, loop_notes = drafted_loops(recipe, task, talks)
     lines = sorted(lengths, key=lengths.__getitem__)
@@ -93,6 +100,8 @@ def draft(
     notes = [
         f"Inputs: {', '.join(task.inputs)}. Answer: {task.target}.",
         *kind_description(task),
+        *schema_caveats(task.schema),
+        *null_notes(sheet, task, lines),
         *loop_notes,
         f"Columns not used: {short_list([name for name in sheet.columns if name not in task.columns]) or 'none'}.",
         f"max_length {limit} fits {fitting:,} of {len(lines):,} rows. The longest has {lengths[lines[-1]]:,} tokens.",
@@ -103,7 +112,10 @@ def draft(
     ]
     # A rather short row shows the form best.
     example = "\n".join(recipe.shown_lines(talks[lines[len(lines) // 4]]))
-    return TaskDraft(options, notes, example, list(recipe._creation_notes()), task.answer)
+    result = TaskDraft(options, notes, example, list(recipe._creation_notes()), task.answer)
+    if drafts_schema:
+        result.schema, result.schema_notes = drafted_schema(recipe, sheet, task, sorted(lines))
+    return result
 
 
 def earlier_length(recipe: Any, talk: Talk) -> int:

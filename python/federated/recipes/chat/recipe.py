@@ -33,6 +33,7 @@ from ..._data.conversations.messages import learned
 from ..._data.declared import read_declared
 from ..._data.file_sheet import FileSheet
 from ..._data.identifiers import Detector
+from ..._data.schema import check_kind, stored_text
 from ..._data.text_files import read_texts, without_copies
 from ..._declaration import DEFAULT_MAX_LENGTH
 from ..._declaration import OPTIONS as DECLARATION_OPTIONS
@@ -287,6 +288,7 @@ class ChatRevision2(Chat):
         "inputs": (),
         "target": "",
         "system": "",
+        "schema": "",
     }
     # With more local epochs each site overfits its own data before the updates are averaged.
     config = {"local_epochs": 1, "learning_rate": 5e-4, "batch_size": 4}
@@ -295,12 +297,15 @@ class ChatRevision2(Chat):
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
         """Leave out mask=false and redact=false, which older sites would refuse."""
         stored = super().stored_options(options)
+        if "schema" in stored and cls.options is ChatRevision2.options:
+            stored["schema"] = stored_text(stored["schema"])
         return {name: one for name, one in stored.items() if name not in ("mask", "redact") or one is not False}
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
         if task := self._spec.declaration:
             self.columns = task.columns
+            check_kind(task)
         elif self.options is ChatRevision2.options and self._spec.options.keys() & DECLARATION_OPTIONS:
             raise FederatedError("a custom recipe reads its own rows, so it cannot declare a task")
         for name in ("mask", "redact") if self.options is ChatRevision2.options else ():

@@ -1,0 +1,47 @@
+"""The JSON Schema of a declared task's answers. Only a task that has one needs the library jsonschema."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import TYPE_CHECKING
+
+from ..._declaration import JSON, KIND_NAMES, Declaration
+from ...errors import NEEDED, FederatedError
+from .stored import stored_text as stored_text
+
+if TYPE_CHECKING:
+    from .schema import AnswerSchema
+
+
+@lru_cache(maxsize=16)
+def parsed_schema(text: str) -> AnswerSchema:
+    """Return the schema that a workload stores as this text. Raise FederatedError if it cannot be used."""
+    try:
+        from .schema import AnswerSchema
+    except ModuleNotFoundError as error:
+        raise FederatedError(f'a task with a schema needs the library "{error.name}". {NEEDED}') from None
+    return AnswerSchema(text)
+
+
+def schema_summary(text: str) -> str:
+    schema = parsed_schema(text)
+    from .summary import summary_of
+
+    return summary_of(schema)
+
+
+def schema_caveats(text: str) -> list[str]:
+    """Tell a creator which parts of a schema have no effect."""
+    if text and parsed_schema(text).has_patterns:
+        return ["The schema's patterns are not checked, because a regular expression could hang a site."]
+    return []
+
+
+def check_kind(task: Declaration) -> None:
+    """Refuse a task whose schema cannot be used, or describes another kind of answer than the task has."""
+    if not task.schema:
+        return
+    kind = parsed_schema(task.schema).kind
+    if task.kind and (kind == JSON) != (task.kind == JSON):
+        described = "objects or lists" if kind == JSON else "single values, such as labels"
+        raise FederatedError(f"the schema describes {described}, but the task's answers are {KIND_NAMES[task.kind]}")

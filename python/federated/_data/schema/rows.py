@@ -1,0 +1,66 @@
+"""Checks the answers of a file against the task's schema. Only local warnings have their paths and values."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from ..field_paths import is_frequent_key
+from .copies import checked_copies
+
+if TYPE_CHECKING:
+    from .schema import AnswerSchema
+
+# The reason for leaving out a row. It can be part of an error that a site shares, so it names nothing.
+VIOLATION = "the answer violates the schema"
+MAX_KINDS = 12
+
+
+class RowProblems:
+    """Collects the rows that have each kind of problem, with the detail that each row has."""
+
+    def __init__(self) -> None:
+        self.kinds = defaultdict[str, dict[int, str]](dict)
+
+    def add(self, kind: str, line: int, detail: str) -> None:
+        self.kinds[kind].setdefault(line, detail)
+
+    def describe(self) -> Iterator[str]:
+        """Yield a line for each kind, the most frequent first. Its example is a row with the commonest detail."""
+        kinds = sorted(self.kinds.items(), key=lambda pair: -len(pair[1]))
+        for kind, details in kinds[:MAX_KINDS]:
+            ((detail, _),) = Counter(details.values()).most_common(1)
+            line = min(line for line in details if details[line] == detail)
+            rows = f"{len(details):,} rows, such as line {line}" if len(details) > 1 else f"line {line}"
+            yield f"{kind} in {rows}" + (f" ({detail})" if detail else "")
+        if len(kinds) > MAX_KINDS:
+            yield f"there are {len(kinds) - MAX_KINDS:,} rarer kinds of this problem"
+
+
+def violating_rows(answers: Mapping[int, str], schema: AnswerSchema) -> tuple[set[int], list[str]]:
+    """Return the lines whose answers violate the schema, and a description of each kind of violation."""
+    problems, lines = RowProblems(), set()
+    for line, answer in answers.items():
+        for path, problem, detail in schema.violations(answer):
+            problems.add(f"{path or 'the answer'} {problem}", line, detail)
+            lines.add(line)
+    return lines, list(problems.describe())
+
+
+def doubtful_rows(
+    answers: Mapping[int, str], inputs: Mapping[int, Mapping[str, str]], schema: AnswerSchema
+) -> Iterator[str]:
+    """Warn of valid answers that teach something else than the schema's author expects."""
+    unknown, absent = RowProblems(), RowProblems()
+    for line, answer in answers.items():
+        for path, hint in schema.unknown_keys(schema.value_of(answer)):
+            unknown.add(f"the schema lacks the key {path}, which is", line, hint)
+        for path, _ in checked_copies(answer, inputs[line], schema).absent:
+            absent.add(f"{path or 'the answer'} must be copied from the input, but is not there", line, "")
+    for kind in [kind for kind, rows in unknown.kinds.items() if not is_frequent_key(len(rows), len(answers))]:
+        del unknown.kinds[kind]
+    for text in unknown.describe():
+        yield f"{text}. It is learned, so rename or remove it if other sites do not have it."
+    for text in absent.describe():
+        yield f"{text}. Such a row is learned, and teaches the model to invent values."

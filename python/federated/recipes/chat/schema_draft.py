@@ -1,0 +1,173 @@
+"""Drafts the JSON Schema of a task's answers from a sample, for the creator to edit."""
+
+from __future__ import annotations
+
+import unicodedata
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from ..._data import Sheet
+from ..._data.answer_kinds import merged_order
+from ..._data.classes import plain_class
+from ..._data.declared import columns_found, input_texts, written
+from ..._data.field_paths import Steps, is_frequent_key, path_of, walk
+from ..._data.values import Pairs, decoded, normalised
+from ..._data.verbatim import COPIED_SHARE, SearchedText, is_copied
+from ..._declaration import JSON, LABEL, Declaration
+from ..._text import short_list
+from ...errors import FederatedError
+from ..examples import reading_test_set
+from .redaction.fields.rule import identity
+from .redaction.trial import redacted
+
+MAX_DEPTH = 12
+TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "integer", float: "number"}
+
+
+class Sampled(NamedTuple):
+    """Holds one value of a field, with the person and the inputs of its row."""
+
+    value: Any
+    person: Hashable
+    inputs: Mapping[str, str]
+
+
+def drafted_schema(
+    recipe: Any, sheet: Sheet, task: Declaration, lines: Sequence[int]
+) -> tuple[dict[str, Any], list[str]]:
+    """Return a schema that the answers in these lines follow, and the notes on it."""
+    if task.kind not in (JSON, LABEL):
+        raise FederatedError(f'--draft writes a schema of JSON answers or labels, but "{task.target}" has free text')
+    draft = SchemaDraft(task, shareable_values(recipe, sheet))
+    return draft.schema(sampled_answers(sheet, task, lines, recipe.given["group"])), list(draft.notes())
+
+
+def null_notes(sheet: Sheet, task: Declaration, lines: Sequence[int]) -> Iterator[str]:
+    """Name the fields that an application will find missing, because only a schema can keep a null."""
+    answers = sampled_answers(sheet, task, lines) if task.kind == JSON and not task.schema else ()
+    nulls = (steps for one in answers for steps, part in walk(one.value) if part is None and isinstance(steps[-1], str))
+    if paths := list(dict.fromkeys(map(path_of, nulls))):
+        yield (
+            f"The model learns to omit these fields when they are null: {short_list(paths, limit=10)}. To keep them,"
+            " give a schema that requires them with --option schema=@FILE. --draft FILE writes one."
+        )
+
+
+def sampled_answers(sheet: Sheet, task: Declaration, lines: Sequence[int], group: str = "") -> list[Sampled]:
+    *inputs, target = columns_found(sheet, task)
+    rows, answers = {line: row for line, row in sheet.rows}, []
+    for line, row in ((line, rows[line]) for line in lines):
+        cell = row.get(target)
+        value = with_nulls(decoded(cell)) if task.kind == JSON else written(cell, task.target, task).strip()
+        if task.kind != JSON or isinstance(value, (dict, list)):
+            person = plain_class(row.get(sheet.matches(group)[0])) if group else line
+            answers.append(Sampled(value, person, input_texts(row, inputs, task)))
+    return answers
+
+
+def with_nulls(value: Any, depth: int = 0) -> Any:
+    """Convert a value to JSON's types. Unlike normalised(), keep its null fields and the order of its keys."""
+    if isinstance(value, (Mapping, Pairs)):
+        fields = dict(value).items() if depth < MAX_DEPTH else ()
+        return {str(normalised(key)): with_nulls(part, depth + 1) for key, part in fields}
+    if isinstance(value, (list, tuple, np.ndarray)):
+        return [with_nulls(part, depth + 1) for part in value if depth < MAX_DEPTH]
+    return normalised(value)
+
+
+def shareable_values(recipe: Any, sheet: Sheet) -> set[tuple[str, str]]:
+    """Return the values that five persons have and that are no secret, each with its key. Redaction decides that."""
+    with reading_test_set():
+        examples = redacted(recipe, sheet)
+    allowed, refused = set[tuple[str, str]](), set[tuple[str, str]]()
+    for talk in (talk for talk in (examples.trained if examples else ()) if talk.field_rule):
+        rule = talk.field_rule
+        row = rule.row_of(talk.original)
+        for scalar in (one for one in row.scalars if not one.is_key):
+            is_shareable = identity(scalar) in rule.frequent and not rule.is_secret(row, scalar)
+            (allowed if is_shareable else refused).add((scalar.field, scalar.text))
+    return allowed - refused
+
+
+@dataclass
+class SchemaDraft:
+    """Infers a schema, and collects the paths about which the creator must be told."""
+
+    task: Declaration
+    shareable: set[tuple[str, str]]
+    enums: list[str] = field(default_factory=list)
+    copied: list[str] = field(default_factory=list)
+    with_rare_keys: list[str] = field(default_factory=list)
+
+    def schema(self, values: Sequence[Sampled], steps: Steps = ()) -> dict[str, Any]:
+        present = [one for one in values if one.value is not None]
+        types = list(dict.fromkeys(TYPES[type(one.value)] for one in present))
+        if "number" in types and "integer" in types:
+            types.remove("integer")
+        if not types:
+            return {}
+        is_nullable = len(present) < len(values)
+        names = [*types, "null"] if is_nullable else types
+        schema: dict[str, Any] = {"type": names[0] if len(names) == 1 else names}
+        if objects := [one for one in present if isinstance(one.value, dict)]:
+            schema |= self.properties(objects, steps)
+        lists = [one for one in present if isinstance(one.value, list)]
+        if items := [one._replace(value=item) for one in lists for item in one.value]:
+            schema["items"] = self.schema(items, (*steps, 0))
+        return schema | (self.string_rule(present, steps, is_nullable) if types == ["string"] else {})
+
+    def properties(self, objects: Sequence[Sampled], steps: Steps) -> dict[str, Any]:
+        """Name only the frequent keys, because a rare one may be a name."""
+        fields = defaultdict[str, list[Sampled]](list)
+        for one in objects:
+            for key, value in one.value.items():
+                fields[key].append(one._replace(value=value))
+        persons = {key: len({one.person for one in values}) for key, values in fields.items()}
+        frequent = {key for key in fields if is_frequent_key(len(fields[key]), len(objects), persons[key])}
+        if len(frequent) < len(fields):
+            self.with_rare_keys.append(path_of(steps) or "the answer")
+        keys = merged_order(Counter(tuple(one.value) for one in objects), frequent)
+        required = [key for key in keys if len(fields[key]) == len(objects)]
+        return {"properties": {key: self.schema(fields[key], (*steps, key)) for key in keys}, "required": required}
+
+    def string_rule(self, strings: Sequence[Sampled], steps: Steps, is_nullable: bool) -> dict[str, Any]:
+        key = next((step for step in reversed(steps) if isinstance(step, str)), self.task.target)
+        values = sorted({one.value for one in strings})
+        if all((key, value) in self.shareable for value in values):
+            self.enums.append(path_of(steps) or "the answer")
+            return {"enum": [*values, None] if is_nullable else values}
+        if are_verbatim(strings):
+            self.copied.append(path_of(steps) or "the answer")
+            return {"format": "verbatim"}
+        return {}
+
+    def notes(self) -> Iterator[str]:
+        if self.enums:
+            yield (
+                f"The schema lists the sample's values of {short_list(self.enums)}. Every site will see these values,"
+                " and no epsilon protects them. Add any that the sample lacks, or rows that have one are left out."
+            )
+        elif self.task.kind == LABEL:
+            yield (
+                "The schema lists no labels, because some have fewer than five persons or look like secrets. List"
+                ' those that every site may see under "enum".'
+            )
+        if self.copied:
+            yield f'These are marked "verbatim", and are checked against the input: {short_list(self.copied)}.'
+        if self.with_rare_keys:
+            yield f"Rare keys are not named, because they may be personal: see {short_list(self.with_rare_keys)}."
+
+
+def are_verbatim(strings: Sequence[Sampled]) -> bool:
+    """Return whether the inputs contain nearly all strings. A field with a case of its own would lose that."""
+    pairs = [(one.value, "\0".join(one.inputs.values())) for one in strings if one.value.strip()]
+    same_case = sum(letters_of(value) in letters_of(text) for value, text in pairs)
+    return same_case >= COPIED_SHARE * len(pairs) and is_copied((value, SearchedText(text)) for value, text in pairs)
+
+
+def letters_of(text: str) -> str:
+    return "".join(unicodedata.normalize("NFC", text).split())

@@ -1,0 +1,302 @@
+"""A schema of Pydantic or Zod is taken unchanged, orders an answer's keys, and says how an answer violates it."""
+
+import json
+import random
+from datetime import date
+from enum import Enum
+from typing import Annotated, Literal
+
+import jsonschema
+import pytest
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+
+from federated._data.schema import parsed_schema, schema_caveats, schema_summary, stored_text
+from federated._data.schema.copies import checked_copies
+from federated.errors import FederatedError
+
+Verbatim = Annotated[str, Field(json_schema_extra={"format": "verbatim"})]
+
+
+class Room(str, Enum):
+    single = "single"
+    double = "double"
+
+
+class Item(BaseModel):
+    model_config = ConfigDict(extra="forbid")
+    name: Verbatim
+    count: int = Field(ge=1)
+    room: Room | None = None
+
+
+class Card(BaseModel):
+    kind: Literal["card"]
+    last: str | None
+
+
+class Cash(BaseModel):
+    kind: Literal["cash"]
+    amount: float
+
+
+class Booking(BaseModel):
+    town: str
+    day: date | None
+    items: list[Item]
+    payment: Annotated[Card | Cash, Field(discriminator="kind")] | None = None
+    parts: list["Booking"] = []
+
+
+# What zod-to-json-schema writes for an object with a tuple, a reused type, a union of literals and a record.
+ZOD = {
+    "$schema": "http://json-schema.org/draft-07/schema#",
+    "$ref": "#/definitions/Order",
+    "definitions": {
+        "Order": {
+            "type": "object",
+            "properties": {
+                "to": {"type": "object", "properties": {"z": {"type": ["string", "null"]}}, "required": ["z"]},
+                "from": {"$ref": "#/definitions/Order/properties/to"},
+                "place": {"type": "array", "items": [{"type": "number"}, {"type": "string"}], "maxItems": 2},
+                "state": {"anyOf": [{"type": "string", "const": "open"}, {"type": "string", "const": "paid"}]},
+                "price": {"type": "number", "multipleOf": 0.01, "minimum": 0, "exclusiveMinimum": True},
+                "note": {"anyOf": [{"not": {}}, {"type": "string", "pattern": "^(\\p{L}+)+$"}]},
+                "stock": {"type": "object", "additionalProperties": {"type": "integer", "nullable": True}},
+            },
+            "required": ["to"],
+            "additionalProperties": False,
+        }
+    },
+}
+BOOKING = {"town": "Avon", "day": None, "items": []}
+
+
+def schema_of(given):
+    return parsed_schema(stored_text(given))
+
+
+def problems(schema, value):
+    return list(map(str, schema.violations(schema.written(value))))
+
+
+def test_keys_follow_the_schema_at_every_level_and_only_required_nulls_stay():
+    row = {"zeta": 1, "payment": {"kind": "card"}, "items": [{"room": None, "count": 2.0, "name": "Tea"}], "town": "A"}
+    assert schema_of(Booking.model_json_schema()).written({"alpha": None, "parts": [dict(BOOKING)], **row}) == (
+        '{"town": "A", "day": null, "items": [{"name": "Tea", "count": 2}], "payment": {"kind": "card", "last": null},'
+        ' "parts": [{"town": "Avon", "day": null, "items": []}], "zeta": 1}'
+    )
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ({}, []),
+        ({"town": None}, ["town is missing"]),
+        ({"town": None, "Towns": "Avon"}, ['town is missing (the row has "Towns")']),
+        ({"town": 3}, ["town must be a string (it is 3)"]),
+        ({"day": "13.03.2024"}, ['day is not a date such as 2024-03-01 ("13.03.2024")']),
+        ({"day": 3}, ["day must be a string or null (it is 3)"]),
+        ({"items": [{"name": "a", "count": 0}]}, ["items[].count violates minimum 1 (0)"]),
+        (
+            {"items": [{"name": "a", "count": 1, "room": "Doubel"}]},
+            [
+                'items[].room has a value that the schema does not list ("Doubel"; the nearest allowed value is'
+                ' "double")'
+            ],
+        ),
+        (
+            {"items": [{"name": "a", "count": 1, "rooms": "double"}]},
+            ["items[].rooms is not in the schema (the nearest allowed key is room)"],
+        ),
+        ({"payment": {"kind": "cash"}}, ["payment.amount is missing"]),
+        ({"payment": "cash"}, ['payment must be an object or null (it is "cash")']),
+        ({"payment": '{"amount": 3, "kind": "cash"}'}, []),
+        ({"parts": [{"items": []}]}, ["parts[].town is missing"]),
+    ],
+)
+def test_a_violation_is_named_by_its_path(change, expected):
+    assert problems(schema_of(Booking.model_json_schema()), BOOKING | change) == expected
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ({"from": {}, "place": [1.5, "N"], "state": "paid", "price": 19.99, "note": "1!", "stock": {"a": 1}}, []),
+        ({"place": ["N"]}, ['place[] must be a number (it is "N")']),
+        ({"price": 0}, ["price violates exclusiveMinimum 0 (0)"]),
+        ({"price": 0.001}, ["price violates multipleOf 0.01 (0.001)"]),
+        ({"stock": {"a": "x"}}, ['stock.a must be an integer or null (it is "x")']),
+        (
+            {"state": "x"},
+            ['state has a value that the schema does not list ("x"; the allowed values are "open", "paid")'],
+        ),
+    ],
+)
+def test_the_dialects_of_zod_and_openapi_work(change, expected):
+    assert problems(schema_of(ZOD), {"to": {}} | change) == expected
+    assert "patterns are not checked" in schema_caveats(stored_text(ZOD))[0]
+
+
+def drawn_booking(draw, depth=0):
+    def one_of(right, *wrong):
+        return draw.choice(wrong) if draw.random() < 0.06 else right
+
+    items = [
+        {"name": one_of("Tea", 3, None), "count": one_of(2, 0, "two"), "room": one_of("single", None, "suite")}
+        | one_of({}, {"other": 1})
+        for _ in range(draw.randrange(3))
+    ]
+    payment = one_of(draw.choice([None, {"kind": "card"}, {"kind": "cash", "amount": 1.5}]), {"kind": "cash"}, {}, 3)
+    parts = [drawn_booking(draw, depth + 1) for _ in range(draw.randrange(2 - depth))] if depth < 2 else []
+    fields = {"town": one_of("Avon", None, []), "day": one_of("2024-03-01", None, "2024-13-01"), "items": items}
+    fields |= {"payment": payment, "parts": parts, "extra": one_of(None, "x")}
+    return dict(draw.sample(sorted(fields.items()), len(fields)))
+
+
+def test_a_row_is_kept_exactly_if_pydantic_accepts_what_is_learned():
+    schema, draw, verdicts = schema_of(Booking.model_json_schema()), random.Random(0), []
+    for _ in range(200):
+        text = schema.written(drawn_booking(draw))
+        try:
+            verdicts.append(bool(Booking.model_validate_json(text, strict=True)))
+        except ValidationError:
+            verdicts.append(False)
+        assert (not schema.violations(text)) == verdicts[-1], text
+        assert schema.written(text) == text
+    assert 50 < sum(verdicts) < 150
+
+
+@pytest.mark.parametrize(
+    "wrapped",
+    [
+        {"type": "json_schema", "json_schema": {"name": "order", "strict": True, "schema": ZOD}},
+        {"type": "function", "function": {"name": "order", "parameters": ZOD}},
+        {"name": "order", "input_schema": ZOD},
+        json.dumps(ZOD, indent=2),
+    ],
+)
+def test_the_file_for_a_hosted_model_is_taken(wrapped):
+    assert stored_text(wrapped) == stored_text(ZOD)
+
+
+def test_labels_are_an_enum():
+    schema = schema_of(["billing", "Ko\u0308ln", 3])
+    assert schema.kind == "label" and [schema.written(one) for one in (" billing ", 3.0)] == ["billing", "3"]
+    assert not problems(schema, "Köln") and not problems(schema, "3")
+    assert 'the nearest allowed value is "billing"' in problems(schema, "Billing")[0]
+
+
+def nested(depth):
+    return {"type": "array", "items": nested(depth - 1)} if depth else {"type": "string"}
+
+
+def doubling(count):
+    """Return a small schema whose unions multiply to 2 ** count shapes."""
+    return {"type": "object", "allOf": [{"anyOf": [{"required": ["a"]}, {"required": ["b"]}]}] * count}
+
+
+@pytest.mark.parametrize(
+    ("given", "message"),
+    [
+        ("schema.json", "write --option schema=@FILE"),
+        ({"name": "order"}, "the answer needs a type"),
+        ({"type": "text"}, '"type" is invalid'),
+        ({"type": "object", "required": "town"}, '"required" is invalid'),
+        ({"properties": {"town": "string"}}, 'at "#/properties/town", a schema must be an object, but is "string"'),
+        ({"properties": []}, '"properties" must be an object'),
+        ({"enum": []}, "at least one value"),
+        ({"anyOf": {}}, "must be a list"),
+        ({"$ref": "http://127.0.0.1:1/schema.json"}, "No reference is fetched"),
+        ({"$ref": "other.json#/a"}, "No reference is fetched"),
+        ({"$ref": "#/$defs/Gone"}, "which the file does not have"),
+        ({"anyOf": [{"$ref": "#"}]}, "references lead in a circle"),
+        ({"type": "object", "if": {}}, 'the keyword "if" is not supported'),
+        ({"type": "string", "not": {"pattern": "a"}}, 'the keyword "not" is not supported'),
+        ({"type": "string", "description": "x" * 64_000}, "the limit is 64,000"),
+        ({"type": "number", "minimum": float("nan")}, "not valid JSON"),
+        ({"enum": ["\ud800"]}, "half of a surrogate pair"),
+        (nested(32), "33 levels of objects and lists, but the limit is 32"),
+        (doubling(40), "more than 2,000 shapes"),
+    ],
+    ids=lambda value: str(value)[:30].encode("ascii", "replace").decode(),
+)
+def test_a_bad_schema_gets_a_clear_error(given, message):
+    with pytest.raises(FederatedError, match=message.replace("$", r"\$")):
+        schema_of(given)
+
+
+def test_a_recursive_union_cannot_hang_a_site(monkeypatch):
+    monkeypatch.setattr("federated._data.schema.validation.MAX_STEPS", 1000)
+    branch = {"type": "object", "properties": {"a": {"$ref": "#"}}, "required": ["b"]}
+    schema, answer = schema_of({"anyOf": [branch] * 9}), '{"a":' * 20 + "{}" + "}" * 20
+    for apply in (schema.written, schema.violations):
+        with pytest.raises(FederatedError, match="more than 1,000 steps"):
+            apply(answer)
+
+
+def damaged(value, draw):
+    """Return a schema in which one part is replaced by something else."""
+    if isinstance(value, dict) and value and draw.random() < 0.85:
+        key = draw.choice(sorted(value))
+        return value | {key: damaged(value[key], draw)}
+    if isinstance(value, list) and value and draw.random() < 0.85:
+        index = draw.randrange(len(value))
+        return [*value[:index], damaged(value[index], draw), *value[index + 1 :]]
+    return draw.choice([None, True, False, 0, -1.5, "", "#", "object", [], {}, [{}], [[]], {"$ref": "#"}, {"not": {}}])
+
+
+def test_a_damaged_schema_is_refused_or_works():
+    draw, originals, outcomes = random.Random(0), [ZOD, Booking.model_json_schema()], []
+    for _ in range(150):
+        try:
+            schema = parsed_schema(text := stored_text(damaged(draw.choice(originals), draw)))
+        except FederatedError:
+            outcomes.append(False)
+            continue
+        outcomes.append(bool(schema_summary(text)))
+        for value in (drawn_booking(draw), {"to": {}, "place": [1, 2], "state": 1, "price": 1, "stock": {"a": []}}):
+            schema.violations(answer := schema.written(value))
+            checked_copies(answer, {"text": "tea"}, schema)
+    assert 30 < sum(outcomes) < 120
+
+
+@pytest.mark.parametrize("answer", ['{"town": NaN}', '{"town": 1e999}', "[" * 5000, "```json\n{}\n```", ""])
+def test_what_an_application_cannot_parse_is_a_violation(answer):
+    assert list(map(str, schema_of(ZOD).violations(answer))) == ["the answer is not valid JSON"]
+
+
+def test_a_generated_answer_is_checked_as_it_is():
+    """An application validates the model's text, so a null that it has left out is not added."""
+    answer = json.dumps({"town": "Avon", "items": []})
+    assert list(map(str, schema_of(Booking.model_json_schema()).violations(answer))) == ["day is missing"]
+    assert not jsonschema.Draft202012Validator(Booking.model_json_schema()).is_valid(json.loads(answer))
+
+
+def test_the_summary_names_each_field_once():
+    assert schema_summary(stored_text(Item.model_json_schema())) == (
+        'name (string; copied from the input), count (integer), room ("single", "double" or null; optional)'
+    )
+    assert schema_summary(stored_text(Booking.model_json_schema())).endswith("parts[] (object; optional)")
+
+
+@pytest.mark.parametrize(
+    ("text", "given", "expected", "sources"),
+    [
+        ("Serotonin syndrome", ["serotoninsyndrome"], ["Serotonin syndrome"], ["Serotonin syndrome"]),
+        ("at 12 High\r\nStreet", ["12 high street"], ["12 High Street"], ["12 High\r\nStreet"]),
+        ("总价\n1011元", ["总价1011"], ["总价1011"], ["总价\n1011"]),
+        ("hypertension", ["hypotension", "", "Hypertension"], ["hypotension", "", "hypertension"], ["hypertension"]),
+    ],
+)
+def test_a_copied_value_gets_the_letters_of_the_input(text, given, expected, sources):
+    schema = schema_of({"type": "array", "items": {"type": "string", "format": "verbatim"}})
+    answer, positions, absent = checked_copies(json.dumps(given), {"id": "7", "text": text}, schema)
+    assert json.loads(answer) == expected
+    assert [text[one.start : one.end] for one in positions] == sources and {one.input for one in positions} == {"text"}
+    assert absent == ([("[]", "hypotension")] if "hypotension" in given else [])
+
+
+def test_a_repeated_value_gets_its_next_position():
+    schema = schema_of({"type": "array", "items": {"type": "string", "format": "verbatim"}})
+    positions = checked_copies('["rash", "rash", "rash"]', {"text": "a rash, then a rash"}, schema).positions
+    assert [one.start for one in positions] == [2, 15, 15]
