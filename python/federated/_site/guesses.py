@@ -44,7 +44,9 @@ def describe(site: Site, guess: CostlyGuess | None) -> list[str]:
 
     def command(names: Sequence[str]) -> str:
         words = ["fed", "join", "--resume", site.name, "--answer", f"{PERSON}={person_answer(names)}"]
-        return f"run {shell_words(*words, '--background')}" if is_service else f"stop it and run {shell_words(*words)}"
+        if is_service:
+            return f"run {shell_words(*words, '--background')}"
+        return f"stop {site.name} and run {shell_words(*words)}"
 
     names = " and ".join(f'"{name}"' for name in guess.columns)
     extent = f"For {guess.members:,} of its tenants, up to" if site.settings.tenants else "As a result,"
