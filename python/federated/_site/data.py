@@ -345,8 +345,9 @@ class SiteData:
         known, self.guesses = self.guesses, {}
         for host_id, data in self.members.items():
             key = host_id, data.reading.digest
-            self.guesses[key] = known[key] if key in known else guesses.measure(self.site, data)
-        guess = guesses.combined(list(filter(None, self.guesses.values())), self.members.values())
+            self.guesses[key] = known[key] if key in known else guesses.measure(self.site, data.recipe, data.reading)
+        readings = (data.reading for data in self.members.values())
+        guess = guesses.combined(list(filter(None, self.guesses.values())), readings)
         if guess != self.site.status.costly_guess:
             with contextlib.suppress(OSError):
                 self.site.update_status(costly_guess=guess)

@@ -2,36 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from .._data.conversations.units import PERSON, person_answer
 from .._text import shell_words
 from . import service
+from .dataset import Reading
 from .site import Site
 from .status import CostlyGuess
 
 if TYPE_CHECKING:
-    from .data import MemberData
+    from ..recipes import Recipe
 
 
-def measure(site: Site, data: MemberData) -> CostlyGuess | None:
+def measure(site: Site, recipe: Recipe, reading: Reading) -> CostlyGuess | None:
     """Redact a member's rows again without the guessed columns. A site that never applies the counts loses nothing."""
-    reading, settings = data.reading, site.settings
+    settings = site.settings
     if not reading.examples.sources.guessed_persons or settings.is_always_noisy or settings.validate_only:
         return None
     from ..recipes.chat.redaction.guesses import costly_guesses
 
-    columns, share = costly_guesses(data.recipe, reading.sheet, reading.examples)
+    columns, share = costly_guesses(recipe, reading.sheet, reading.examples)
     return CostlyGuess(columns, share) if columns else None
 
 
-def combined(found: Sequence[CostlyGuess], members: Collection[MemberData]) -> CostlyGuess | None:
+def combined(found: Sequence[CostlyGuess], readings: Iterable[Reading]) -> CostlyGuess | None:
     """Merge the members' findings, because one answer applies to all of them."""
     if not found:
         return None
     columns = tuple(dict.fromkeys(name for one in found for name in one.columns))
-    inferred = dict.fromkeys(name for data in members for name in data.reading.examples.sources.inferred_persons)
+    inferred = dict.fromkeys(name for reading in readings for name in reading.examples.sources.inferred_persons)
     others = tuple(name for name in inferred if name not in columns)
     return CostlyGuess(columns, max(one.share for one in found), others, len(found))
 
