@@ -14,6 +14,7 @@ class NoteCode(Enum):
     TABLE_ROW = auto()
 
     IDENTIFIERS_REPLACED = auto()
+    LOST_FIELDS = auto()
     MESSAGES_STRIPPED = auto()
     NO_TENANT = auto()
     PRIVACY_UNIT = auto()

@@ -272,6 +272,67 @@ def test_a_generated_answer_is_checked_as_it_is():
     assert not jsonschema.Draft202012Validator(Booking.model_json_schema()).is_valid(json.loads(answer))
 
 
+NOT_PERSONAL, PERSONAL = (Field(json_schema_extra={"x-personal": mark}) for mark in (False, True))
+FREE, TEXT = {"type": "string", "x-personal": False}, {"type": "string"}
+
+
+class Dose(BaseModel):
+    drug: Annotated[str, NOT_PERSONAL]
+    amount: float | None
+    is_daily: bool
+    room: Room
+    prescriber: Annotated[str, PERSONAL]
+
+
+class Report(BaseModel):
+    patient: str
+    effects: Annotated[list[str] | None, NOT_PERSONAL]
+    given: Annotated[list[Dose], NOT_PERSONAL]
+    planned: Dose
+    own: Annotated[Dose, PERSONAL]
+    stock: Annotated[dict[str, str], NOT_PERSONAL]
+    earlier: list["Report"]
+
+
+def with_field(field, **definitions):
+    return {"properties": {"a": field}, "$defs": definitions}
+
+
+@pytest.mark.parametrize(
+    ("given", "paths"),
+    [
+        (Report.model_json_schema(), ("effects[]", "given[].drug", "given[].amount", "planned.drug")),
+        (Booking.model_json_schema(), ()),
+        ({"type": "array", "x-personal": False}, ("[]",)),
+        ({"properties": {"a.b": FREE | {"nullable": True}}}, ('"a.b"',)),
+        (with_field({"anyOf": [FREE, {"type": "null"}, {"const": "none"}]}), ("a",)),
+        (with_field({"anyOf": [FREE, {"type": "integer"}]}), ()),
+        ({"anyOf": [with_field(FREE), {"properties": {"a": TEXT, "b": FREE}}]}, ("b",)),
+        (with_field({"prefixItems": [FREE, TEXT]}), ()),
+        (with_field({"$ref": "#/$defs/name", "x-personal": False}, name=TEXT | {"x-personal": True}), ()),
+        (with_field({"$ref": "#/$defs/names", "items": FREE}, names={"items": {"x-personal": True}}), ()),
+        (FREE, ()),
+    ],
+)
+def test_a_field_is_proposed_if_every_way_to_it_says_false_and_none_says_true(given, paths):
+    assert schema_of(given).non_personal_paths == paths
+
+
+def test_a_creator_is_told_what_is_proposed():
+    text = stored_text(with_field(FREE))
+    assert schema_summary(text) == "a (string; optional). Proposed as free of personal details: a"
+    assert "until it confirms" in schema_caveats(text)[0]
+    assert "proposes no field" in schema_caveats(stored_text(FREE))[0]
+    with pytest.raises(FederatedError, match='at "#/properties/a", "x-personal" must be true or false, but is "no"'):
+        schema_of(with_field({"x-personal": "no"}))
+
+
+def test_shared_definitions_cannot_hang_the_search_for_proposals():
+    levels = {str(n): {"properties": {key: {"$ref": f"#/$defs/{n + 1}"} for key in "ab"}} for n in range(30)}
+    with pytest.raises(FederatedError, match="more than 5,000 fields"):
+        schema_of(with_field({"$ref": "#/$defs/0"}, **levels, **{"30": FREE}))
+
+
 def test_the_summary_names_each_field_once():
     assert schema_summary(stored_text(Item.model_json_schema())) == (
         'name (string; copied from the input), count (integer), room ("single", "double" or null; optional)'

@@ -34,6 +34,8 @@ class SiteContext:
     redacts: bool = False
     # Whether declared JSON answers and labels are redacted by field. A site from before version 0.10.0 must accept it.
     redacts_fields: bool = True
+    # The paths, such as drugs[], that the schema proposes and the site has confirmed to be free of personal details.
+    freed_fields: frozenset[str] = frozenset()
     mask_patterns: Sequence[str] = ()
     keep: Sequence[str] = ()
     public_answers: Sequence[str] = ()

@@ -31,10 +31,20 @@ def schema_summary(text: str) -> str:
 
 
 def schema_caveats(text: str) -> list[str]:
-    """Tell a creator which parts of a schema have no effect."""
-    if text and parsed_schema(text).has_patterns:
-        return ["The schema's patterns are not checked, because a regular expression could hang a site."]
-    return []
+    """Tell a creator which parts of a schema have no effect, or none without the sites' consent."""
+    if not text:
+        return []
+    schema, caveats = parsed_schema(text), []
+    if schema.has_patterns:
+        caveats.append("The schema's patterns are not checked, because a regular expression could hang a site.")
+    if schema.non_personal_paths:
+        caveats.append("A site that redacts protects a proposed field until it confirms that field by name.")
+    elif schema.has_proposals:
+        caveats.append(
+            '"x-personal": false proposes no field. It needs a named field or list item with strings or numbers that'
+            " the schema does not list, and must hold in every branch of a union."
+        )
+    return caveats
 
 
 def check_kind(task: Declaration) -> None:

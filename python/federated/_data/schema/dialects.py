@@ -28,6 +28,7 @@ UNSUPPORTED = (
     *("if", "contains", "dependencies", "dependentRequired", "dependentSchemas", "unevaluatedItems"),
     *("unevaluatedProperties", "$dynamicRef", "$recursiveRef"),
 )
+PERSONAL = "x-personal"
 METASCHEMA = Draft7Validator(Draft7Validator.META_SCHEMA)
 
 Node = dict[str, Any]
@@ -91,7 +92,7 @@ class Translation:
             raise invalid(place, f'the keyword "{unsupported[0]}" is not supported; remove it')
         self.has_patterns |= "pattern" in given or "patternProperties" in given
         node = assertions(given, place) | self.object_parts(given, place) | self.list_parts(given, place)
-        node |= self.combinations(given, place)
+        node |= self.combinations(given, place) | personal_mark(given, place)
         # OpenAPI marks a nullable value with this keyword.
         return {"anyOf": [node, {"type": "null"}]} if given.get("nullable") is True else node
 
@@ -158,3 +159,11 @@ def assertions(given: Node, place: str) -> Node:
     if node.get("enum") == []:
         raise invalid(place, '"enum" must list at least one value')
     return node
+
+
+def personal_mark(given: Node, place: str) -> Node:
+    if PERSONAL not in given:
+        return {}
+    if not isinstance(mark := given[PERSONAL], bool):
+        raise invalid(place, f'"{PERSONAL}" must be true or false, but is {json.dumps(mark, ensure_ascii=False):.80}')
+    return {PERSONAL: mark}

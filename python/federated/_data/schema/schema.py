@@ -3,23 +3,34 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import product
-from typing import Any
+from itertools import islice, product
+from typing import Any, NamedTuple
 
 from ..._declaration import JSON, LABEL
 from ..field_paths import Steps, nearest_key, path_of
 from ..values import cell_text, decoded, normalised
-from .dialects import Node, Translation, depth_of, invalid
+from .dialects import MAX_DEPTH, PERSONAL, Node, Translation, depth_of, invalid
 from .validation import STEP_COUNTER, Validator, Violation, violations_of
 
 VERBATIM = "verbatim"
 MAX_BRANCHES, MAX_CHAINED_REFERENCES = 2_000, 32
 # A model that repeats an opening bracket must not exhaust the stack.
 MAX_ANSWER_DEPTH = 32
+# Shared definitions can multiply the paths of a small schema.
+MAX_PATHS = 5_000
 STRUCTURES = {"object", "array"}
 ANYTHING: Node = {}
+
+
+class MarkedNode(NamedTuple):
+    """Holds a node with the values of "x-personal" on the way to it, and the IDs of the nodes around it."""
+
+    node: Node
+    marks: frozenset[bool] = frozenset()
+    outer: frozenset[int] = frozenset()
 
 
 class AnswerSchema:
@@ -43,6 +54,32 @@ class AnswerSchema:
         elif all(map(listed_values, roots)):
             self.kind = LABEL
         self._labels = {cell_text(value): value for branch in roots for value in listed_values(branch)}
+        self.has_proposals = any(node.get(PERSONAL) is False for node in translation.nodes.values())
+        # The paths of the values that "x-personal": false proposes to learn as they are, in the schema's order.
+        self.non_personal_paths = self._proposed_paths() if self.has_proposals else ()
+
+    def _proposed_paths(self) -> tuple[str, ...]:
+        paths = list(islice(self._judged_paths([MarkedNode(self.root)], ()), MAX_PATHS + 1))
+        if len(paths) > MAX_PATHS:
+            raise invalid("#", f'"{PERSONAL}" cannot be used with more than {MAX_PATHS:,} fields')
+        return tuple(path for path, is_proposed in paths if path and is_proposed)
+
+    def _judged_paths(self, nodes: Sequence[MarkedNode], steps: Steps) -> Iterator[tuple[str, bool]]:
+        """Yield each path, and whether every shape that has a value there is marked false and nowhere true."""
+        verdicts, inner = list[bool](), defaultdict[str | int, dict[Any, MarkedNode]](dict)
+        for node, outer_marks, outer in nodes:
+            for branch in self.branches(node):
+                marks = outer_marks | {branch[PERSONAL]} if PERSONAL in branch else outer_marks
+                if takes_unlisted_values(branch):
+                    verdicts.append(marks == {False})
+                for step, part in named_parts(branch):
+                    inner[step].setdefault((id(part), marks), MarkedNode(part, marks, outer | {id(node)}))
+        yield path_of(steps), bool(verdicts) and all(verdicts)
+        # A recursive schema has endless paths, so only its outermost level can be proposed.
+        is_repeated = any(id(one.node) in one.outer for parts in inner.values() for one in parts.values())
+        if not is_repeated and len(steps) < MAX_DEPTH:
+            for step, parts in inner.items():
+                yield from self._judged_paths(list(parts.values()), (*steps, step))
 
     def branches(self, node: Node, place: str = "#", depth: int = 0) -> list[Node]:
         if id(node) not in self._branches:
@@ -153,6 +190,10 @@ def merged(first: Node, second: Node) -> Node:
         both["properties"] = first["properties"] | second["properties"]
         for key in first["properties"].keys() & second["properties"].keys():
             both["properties"][key] = {"allOf": [first["properties"][key], second["properties"][key]]}
+    if first.get("items") and second.get("items"):
+        both["items"] = {"allOf": [first["items"], second["items"]]}
+    if second.get(PERSONAL):
+        both[PERSONAL] = True
     if "required" in both:
         both["required"] = [*dict.fromkeys([*first.get("required", ()), *second.get("required", ())])]
     return both
@@ -166,6 +207,23 @@ def child(branch: Node, step: str | int) -> Node:
         first = branch.get("prefixItems", ())
         found = first[step] if step < len(first) else branch.get("items")
     return found or ANYTHING
+
+
+def named_parts(branch: Node) -> Iterator[tuple[str | int, Node]]:
+    """Yield the fields and items that have a path. The keys of a map have none, because the rows choose them."""
+    yield from branch.get("properties", {}).items()
+    if "array" in types_of(branch):
+        first = branch.get("prefixItems", ())
+        yield from ((0, part) for part in first)
+        if rest := branch.get("items"):
+            yield 0, rest
+        elif not first:
+            yield 0, ANYTHING
+
+
+def takes_unlisted_values(branch: Node) -> bool:
+    """Return whether a branch takes strings or numbers that the schema does not list."""
+    return not listed_values(branch) and any(takes_type(branch, value) for value in ("", 0))
 
 
 def listed_values(branch: Node) -> list[Any]:

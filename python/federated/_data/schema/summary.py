@@ -17,7 +17,10 @@ MAX_FIELDS, MAX_VALUES, MAX_LEVELS = 24, 6, 8
 def summary_of(schema: AnswerSchema) -> str:
     """Name each field in its order, with what the schema says about its values."""
     described = list(dict.fromkeys(islice(fields_of(schema, schema.root, (), ()), 10 * MAX_FIELDS)))
-    return ", ".join(described[:MAX_FIELDS]) + (" and more" if len(described) > MAX_FIELDS else "")
+    summary = ", ".join(described[:MAX_FIELDS]) + (" and more" if len(described) > MAX_FIELDS else "")
+    if proposed := schema.non_personal_paths:
+        return f"{summary}. Proposed as free of personal details: {short_list(proposed, limit=MAX_FIELDS)}"
+    return summary
 
 
 def fields_of(
