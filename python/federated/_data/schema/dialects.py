@@ -94,7 +94,10 @@ class Translation:
         node = assertions(given, place) | self.object_parts(given, place) | self.list_parts(given, place)
         node |= self.combinations(given, place) | personal_mark(given, place)
         # OpenAPI marks a nullable value with this keyword.
-        return {"anyOf": [node, {"type": "null"}]} if given.get("nullable") is True else node
+        if given.get("nullable") is True:
+            self.nodes[f"{place} (unless null)"] = node
+            return {"anyOf": [node, {"type": "null"}]}
+        return node
 
     def children(self, given: Node, keyword: str, place: str) -> list[Node]:
         if not isinstance(parts := given[keyword], list) or not parts:
