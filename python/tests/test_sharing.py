@@ -94,7 +94,7 @@ def test_only_cohort_adds_labels_and_missing_cells_to_the_summary(tmp_path, reci
         # A site that joined before --share existed has agreed to send its label counts.
         if share is None or "cohort" in share:
             assert sent.pop("labels") == summary["labels"]
-        assert sent.keys() - {"terms"} == {"examples", "left_out", "samples", "seconds_a_round"}, share
+        assert sent.keys() - {"terms"} == {"examples", "left_out", "seconds_a_round"}, share
         assert Gate(settings_with(**terms, training={"privacy": {"epsilon": 3}})).summary() == {}
 
 
