@@ -11,6 +11,7 @@ from federated._commands import simulate
 from federated._study.baselines import Baselines, concatenated
 from federated._study.consortium import Consortium
 
+pytestmark = pytest.mark.slow
 SESSIONS = {
     "default": (10, {}),
     "30 rounds": (30, {}),
@@ -21,7 +22,6 @@ SESSIONS = {
 TABLES = {"iris": ["ab", "b", "c"], "wine": ["a", "ab", "c"], "digits": [*"aaabbbcccc"]}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", TABLES)
 def test_the_remedy_for_missing_classes(name):
     rows = getattr(datasets, f"load_{name}")(as_frame=True).frame[:600]

@@ -46,3 +46,6 @@ find_tests() {
 	similar=$(similar_names "$1")
 	die "no test '$1'; ${similar:+similar names: $similar; }scripts/test --list has the parts"
 }
+
+# slow_test_files: prints the Python files of which CI runs no test.
+slow_test_files() { (cd "$top" && grep -lE '^pytestmark = .*mark\.slow' python/tests/test_*.py); }

@@ -60,7 +60,7 @@ part_inputs() {
 		http                   | examples README.md http dashboard
 		chaos slow-chaos       | chaos secagg algorithms examples http
 		tap slow-tap citus hook | tap regress secagg algorithms examples http docs
-		versions               | regress specs docs/reference/installation.md
+		versions versions-long | regress specs docs/reference/installation.md
 		upgrade compat         | releases regress secagg examples http python javascript
 		sites                  | releases examples http python pytest
 		quality slow-quality   | bench examples python

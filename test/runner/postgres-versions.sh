@@ -17,9 +17,11 @@ install_version() (
 # for TAP tests; those of this machine's version do as well.
 with_version() (
 	test_modules=$(pgxs_tests "$PG_CONFIG")/perl
-	install_version "$1" "$2" || exit
+	# The parts share one installation of each version, which takes longer than most of their tests.
+	once "postgres-$2" install_version "$1" "$2" || exit
 	cd "$1/tree" || exit
-	top=$1/tree work=$1 bindir=$1/federated/bin
+	top=$1/tree work=$(mktemp -d "$1/XXX") bindir=$1/federated/bin
+	chmod 755 "$work"
 	export PG_CONFIG=$bindir/pg_config
 	shift 2
 	"$@"
@@ -33,11 +35,10 @@ with_versions() {
 			skip "PostgreSQL $version needs micromamba (mamba.readthedocs.io)"
 			continue
 		fi
-		dir=$(mktemp -d "$work/postgres-$version-XXX")
-		chmod 755 "$dir"
+		dir=$work/postgres/$version
+		install -d -m 755 "$work/postgres" "$dir"
 		with_version "$dir" "$version" "$@" || failed=1
 		printf '# figure: %s\n' "$("$dir/federated/bin/postgres" --version)"
-		rm -rf "$dir"
 	done
 	return "$failed"
 }

@@ -4,7 +4,7 @@
 # These run whole in every rotation: the linters, the manual, and the cheap parts. So do the quick unit tests.
 always_parts="build layers lint dashboard regress hook docs trainer algorithms"
 # These are selected by file. Any other part is selected as a whole, because much of its time goes into its setup.
-divided_parts="python tap secagg browser sites"
+divided_parts="python tap secagg browser sites client"
 recent_hours=12
 
 # The quick tests should take at most 400 CPU seconds after the build. Each of these takes more than 5. A new
@@ -37,14 +37,21 @@ tree_git() { git -C "$top" -c safe.directory='*' "$@" 2>/dev/null; }
 
 count_commits() { tree_git rev-list --count HEAD || say 0; }
 
-# recent_files: prints the uncommitted files, then those of the hours before the last commit, the newest first.
+# committed_files LOG_ARGUMENT...: prints "COMMIT  PATH" for each file of those commits, the newest first.
+committed_files() {
+	tree_git log --format=/%h --name-only "$@" | awk '/^\// { commit = substr($0, 2); next } NF { print commit "  " $0 }'
+}
+
+# recent_files: prints such lines for the uncommitted files, and then for the hours before the last commit.
 recent_files() {
 	local time
 	time=$(tree_git log -1 --format=%ct) || return 0
-	tree_git diff --name-only HEAD
-	tree_git ls-files --others --exclude-standard
-	tree_git log --since="@$((time - recent_hours * 3600))" --format= --name-only
+	{ tree_git diff --name-only HEAD && tree_git ls-files --others --exclude-standard; } | sed 's/^/uncommitted  /'
+	committed_files --since="@$((time - recent_hours * 3600))"
 }
+
+# describe_changes < LINES: turns each "COMMIT  PATH" into a line for test/selection/choose.py.
+describe_changes() { add_groups | awk '{ print "changed", $NF, $1, $2 }'; }
 
 # describe_tests: prints the input of test/selection/choose.py.
 describe_tests() {
@@ -54,11 +61,11 @@ describe_tests() {
 		if [[ " $divided_parts " == *" $part "* ]]; then say "divided $part"; fi
 		say "always $(quick_arguments "$part" | xargs)"
 	done
-	list_tests | sed 's/^/test /'
+	list_tests | grep -vFf <(slow_test_files) | sed 's/^/test /'
 	say "always $always_parts python/tests/test_chat_guides.py"
 	guarantee_rows "$top/docs/reference/guarantees.md" | cut -d '|' -f 4 | linked_tests | sed 's/^/always /'
 	example_comments "$top/README.md" | commented_tests | sed 's/^/always /'
-	recent_files | sed 's/^/changed  /' | add_groups | cut -d ' ' -f 1,2 | sed 's/^/changed /'
+	recent_files | describe_changes
 }
 
 # live_releases COMMITS: prints the oldest release, the newest, and one other in turn.

@@ -88,10 +88,23 @@ check_version() {
 	with_default_server versions installcheck_without_trace REGRESS="$(after_setup "${tests[@]}")"
 }
 
-# Only the newest version. The part postgres has all of them.
-part_versions() { conda_versions=${conda_versions##* } with_versions check_version; }
+# with_newest_version COMMAND...: the part postgres has all versions.
+with_newest_version() { conda_versions=${conda_versions##* } with_versions "$@"; }
 
-part_hook() { conda_versions=${conda_versions##* } with_versions run_tap t test/t/018_other_statements.pl; }
+# shellcheck disable=SC2046 # a list of words
+check_quick_tests() { part_regress $(quick_arguments regress); }
+
+part_versions() { with_newest_version check_quick_tests; }
+
+# Its results have a folder of their own, because the part versions can run in the same tree at the same time.
+check_long_tests() {
+	with_default_server versions installcheck_without_trace ISOLATION= EXTRA_REGRESS_OPTS="--outputdir=$work" \
+		REGRESS="setup ${long_regression_tests//|/ }"
+}
+
+part_versions-long() { with_newest_version check_long_tests; }
+
+part_hook() { with_newest_version run_tap t test/t/018_other_statements.pl; }
 
 part_postgres() {
 	with_versions check_version
