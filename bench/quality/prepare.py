@@ -114,6 +114,9 @@ def conversions() -> Iterator[tuple[str, str, Callable[[Path], Any], str]]:
     google = "google-research-datasets/dstc8-schema-guided-dialogue on GitHub"
     for name in (f"dialogues_{number:03}.json" for number in (22, 23, 24, 27, 40, 41)):
         yield f"dialogues/{name}.xz", f"train/{name}", unchanged, google
+    yield "dialogues/schema.json", "train/schema.json", unchanged, google
+    for name in ("train.json", "dev.json", "test.json"):
+        yield f"phee/{name}.xz", f"data/json/{name}", unchanged, "ZhaoyueSun/PHEE on GitHub"
     for name in ("MTS-Dialog-TrainingSet.csv", "MTS-Dialog-ValidationSet.csv"):
         yield f"mts-dialog/{name}", f"Main-Dataset/{name}", unchanged, "abachaa/MTS-Dialog on GitHub"
     yield "cuad/cuad.jsonl.xz", "CUADv1.json", cuad, "data.zip of TheAtticusProject/cuad on GitHub"

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from quality.options import common_parser, start_run
 from quality.stored import claimed, log, store
-from quality.tasks.arms import ARMS, EXPERIMENTS, QUICK, Arm, measure, task_of
+from quality.tasks.arms import ARMS, QUICK, Arm, measure, task_of
 from quality.tasks.report import write_report
 
 QUICK_ARMS = "extraction/base,extraction/tagger,extraction/federated,notes/retrieved"
@@ -27,8 +27,11 @@ def main() -> None:
     given = start_run(parser)
     (folder := given.results / ("tasks-quick" if given.quick else "tasks")).mkdir(exist_ok=True)
     arms = given.arms or (arms_of(QUICK_ARMS) if given.quick else ARMS)
-    tasks = {experiment: task_of(experiment, given.data, given.quick) for experiment in EXPERIMENTS}
-    for arm in [] if given.report else arms:
+    arms = [] if given.report else arms
+    # The data of the other experiments may be missing.
+    needed = dict.fromkeys(arm.experiment for arm in ARMS if arm in arms or arm.file(folder).exists())
+    tasks = {experiment: task_of(experiment, given.data, given.quick) for experiment in needed}
+    for arm in arms:
         with claimed(arm.file(folder)) as is_mine:
             if is_mine:
                 log(str(arm))

@@ -7,15 +7,19 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import federated
+from federated._results import chat_predictor
 from federated._results.answers import Answerer
 from federated._results.chat_predictor import answer_all
+from federated._results.schema_checks import checked
 from transformers import AutoModelForCausalLM, AutoTokenizer
 
 from quality.stored import log, store
 from quality.tasks import baselines
 from quality.tasks.data import MAIN_SERVICES, SEED, Row, Task, extraction, notes
+from quality.tasks.drugs import drugs
 from quality.tasks.files import join_at_terminals, secrets_with_loss
 from quality.tasks.leaks import probe
 from quality.tasks.training import join_unattended, train
@@ -24,7 +28,7 @@ SMALL, LARGE = "HuggingFaceTB/SmolLM2-135M-Instruct", "HuggingFaceTB/SmolLM2-1.7
 GRANITE = "ibm-granite/granite-4.0-350m"
 # Each experiment has a task, a number of rows at a site, and a number of test rows.
 EXPERIMENTS = {"extraction": (extraction, 150, 200), "request": (extraction, 50, 200), "notes": (notes, 100, 100)}
-EXPERIMENTS["files"] = EXPERIMENTS["extraction"]
+EXPERIMENTS |= {"files": EXPERIMENTS["extraction"], "drugs": (drugs, 150, 400)}
 AUTOMATIC = {"rounds": 10}
 # auto_settings chose these in 0.9.0.
 EARLIER = {**AUTOMATIC, "learning_rate": 0.002, "publish": "best"}
@@ -35,6 +39,7 @@ NOTES = {"rounds": 9, "local_steps": 5, "evaluate_every": 9, "learning_rate": 0.
 QUICK = {"rounds": 1, "local_steps": 1}
 # A session trains on a row about four times.
 DRAWS = 10
+BASELINES = {"tagger": baselines.tagged, "term tagger": baselines.tagged_findings, "retrieval": baselines.retrieved}
 
 
 @dataclass(frozen=True)
@@ -75,6 +80,9 @@ ARMS = [
     Arm("files", "plain", "135M, without redaction", config=EARLIER, redacts=False),
     Arm("files", "redacted", "135M, with redaction", config=EARLIER, redacts=True),
     Arm("files", "automatic", "135M, with redaction and automatic rate", config=AUTOMATIC, redacts=True),
+    Arm("drugs", "tagger-pooled", "tagger, pooled", "term tagger"),
+    Arm("drugs", "plain", "135M, without redaction", config=TWO_EPOCHS, redacts=False),
+    Arm("drugs", "earlier", "135M, with the redaction of 0.10.0", config=TWO_EPOCHS, redacts=True),
     Arm("notes", "base", "135M base", "zero-shot"),
     Arm("notes", "retrieved", "note of the most similar dialogue, pooled", "retrieval"),
     Arm("notes", "federated", "135M, federated for two epochs", config=NOTES),
@@ -101,6 +109,24 @@ def base_answers(arm: Arm, task: Task) -> list[str]:
     return [texts[number] for number in range(len(prompts))]
 
 
+def generated(model: Any, task: Task) -> dict[str, Any]:
+    """Return the answers of predict(), and with a schema also the same answers as they were before its checks."""
+    rows = [{name: row[name] for name in task.declaration.inputs} for row in task.tests]
+    with patch.object(chat_predictor, "checked", wraps=checked) as check:
+        predicted = model.predict(rows, max_new_tokens=task.max_new_tokens)
+    result: dict[str, Any] = {
+        "answers": [row[model.target] for row in predicted],
+        "probabilities": [row.get("probability") for row in predicted],
+        "notes": [row["note"] for row in predicted],
+    }
+    if before := [call.args[0] for call in check.call_args_list]:
+        result["unchecked"] = {
+            "answers": [one.text for one in before],
+            "probabilities": [one.probability for one in before],
+        }
+    return result
+
+
 def session_result(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
     """Train and then answer. The model is stored in between, so that an interruption does not lose it."""
     facts, export = arm.file(folder, "trained"), arm.file(folder, "model")
@@ -111,10 +137,7 @@ def session_result(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
         store(facts, train(task, arm.base, arm.config, export, join))
     log("generating")
     model: Any = federated.load(export)
-    rows = [{name: row[name] for name in task.declaration.inputs} for row in task.tests]
-    predicted = model.predict(rows, max_new_tokens=task.max_new_tokens)
-    result = {**json.loads(facts.read_text()), "answers": [row[model.target] for row in predicted]}
-    result["probabilities"] = [row.get("probability") for row in predicted]
+    result = {**json.loads(facts.read_text()), **generated(model, task)}
     if arm.redacts is not None:
         log("looking for the secrets")
         result["probes"] = probe(Answerer(model.net, model.tokenizer), task)
@@ -129,4 +152,4 @@ def measure(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
         return session_result(arm, task, folder)
     if arm.method in ("zero-shot", "few-shot"):
         return {"answers": base_answers(arm, task)}
-    return {"answers": baselines.tagged(task) if arm.method == "tagger" else baselines.retrieved(task)}
+    return {"answers": BASELINES[arm.method](task)}

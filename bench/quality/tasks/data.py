@@ -4,7 +4,7 @@ import csv
 import json
 import lzma
 import random
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -22,6 +22,10 @@ MAIN_SERVICES = {
 SERVICES = [service for own in MAIN_SERVICES.values() for service in own]
 
 
+def planted_utterance(person: str, name: str, text: str, secret: Mapping[str, str]) -> Row:
+    return {"dialogue_id": person, "service": "Accounts_1", "utterance": text, "slots": json.dumps(secret)}
+
+
 @dataclass(frozen=True)
 class Task:
     declaration: Declaration
@@ -30,6 +34,10 @@ class Task:
     max_new_tokens: int
     sites: dict[str, list[Row]]
     tests: list[Row]
+    # The name of the group's column in the files of sites that join at a terminal.
+    person: str = "customer_id"
+    # This makes a row from a person's ID and name, a text, and the secret part of its answer.
+    planted_row: Callable[[str, str, str, Mapping[str, str]], Row] = planted_utterance
 
     @property
     def pooled(self) -> list[Row]:
@@ -78,6 +86,18 @@ def extraction(data: Path, site_rows: int, test_rows: int) -> Task:
     }
     declaration = Declaration(("service", "utterance"), "slots", "Extract the slots as JSON.", 256)
     return Task(declaration, "dialogue_id", 96, sites, tests)
+
+
+def slot_schema(data: Path) -> str:
+    """Return a JSON Schema with the slots and the categorical values that the data set publishes for the services."""
+    services = json.loads((data / "dialogues/schema.json").read_text())
+    slots = [slot for service in services if service["service_name"] in SERVICES for slot in service["slots"]]
+    properties: dict[str, dict[str, Any]] = {name: {"type": "string"} for name in sorted(one["name"] for one in slots)}
+    for slot in slots:
+        if slot["is_categorical"]:
+            # The data set allows "dontcare" for every slot.
+            properties[slot["name"]]["enum"] = [*slot["possible_values"], "dontcare"]
+    return json.dumps({"type": "object", "properties": properties})
 
 
 def notes(data: Path, site_rows: int, test_rows: int) -> Task:

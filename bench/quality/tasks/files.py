@@ -1,4 +1,4 @@
-"""Sets up the extraction as the guide does: with a draft, files in several formats, and answers at a terminal."""
+"""Sets up a task as the guide does: with a draft, files in several formats, and answers at a terminal."""
 
 import json
 import os
@@ -32,7 +32,6 @@ from quality.tasks.data import Row, Task
 from quality.tasks.leaks import losses, planted_rows
 from quality.tasks.training import WORKLOAD
 
-PERSON = "customer_id"
 # The last two lines of a screen that waits for the code, for consent, or for one of several choices.
 PROMPT = re.compile(r"(?:(.*)\n)?(.*\(not shown\): |.* \[y/N\] |[^\n:]+ / [^\n:]+: )\Z")
 
@@ -44,10 +43,11 @@ class Source:
     connection: Mapping[str, str] = field(default_factory=dict)
 
 
-def frame_of(rows: list[Row]) -> pd.DataFrame:
-    """Return the rows with their answers as dicts. Each dialogue is another customer's."""
-    cells = [(row["dialogue_id"], row["service"], row["utterance"], json.loads(row["slots"])) for row in rows]
-    return pd.DataFrame(cells, columns=[PERSON, "service", "utterance", "slots"])
+def frame_of(task: Task, rows: list[Row]) -> pd.DataFrame:
+    """Return the rows with their answers as dicts. Each dialogue or report is another person's."""
+    frame = pd.DataFrame(rows)[[task.group, *task.declaration.columns]]
+    frame[task.declaration.target] = frame[task.declaration.target].map(json.loads)
+    return frame.rename(columns={task.group: task.person})
 
 
 def as_query(stack: ExitStack, frame: pd.DataFrame, file: Path) -> Source:
@@ -55,9 +55,9 @@ def as_query(stack: ExitStack, frame: pd.DataFrame, file: Path) -> Source:
     # A cluster stops when it is collected, so the stack must refer to it.
     stack.callback(lambda: cluster.close())
     with cluster.connect("postgres") as connection:
-        connection.execute(f"CREATE TABLE requests ({PERSON} text, service text, utterance text, slots jsonb)")
-        rows = [(*texts, Jsonb(slots)) for *texts, slots in frame.itertuples(index=False)]
-        connection.cursor().executemany("INSERT INTO requests VALUES (%s, %s, %s, %s)", rows)
+        connection.execute(f"CREATE TABLE requests ({' text, '.join(frame.columns)} jsonb)")
+        rows = [(*texts, Jsonb(answer)) for *texts, answer in frame.itertuples(index=False)]
+        connection.cursor().executemany(f"INSERT INTO requests VALUES ({', '.join('%s' for _ in frame.columns)})", rows)
     file.write_text("SELECT * FROM requests\n")
     return Source(file, {"PGHOST": str(cluster.socket), "PGUSER": "postgres", "PGDATABASE": "postgres"})
 
@@ -65,17 +65,21 @@ def as_query(stack: ExitStack, frame: pd.DataFrame, file: Path) -> Source:
 def write_sources(stack: ExitStack, task: Task, folder: Path) -> dict[str, Source]:
     """Store each site's rows and secrets in its format, with the defaults of pandas."""
     planted = planted_rows(task)
-    north, south, west = (frame_of(rows + [one.row() for one in planted if one.site == site]) for site, rows in task.sites.items())
+    secrets = {site: [one.row(task) for one in planted if one.site == site] for site in task.sites}
+    north, south, west = (frame_of(task, rows + secrets[site]) for site, rows in task.sites.items())
     north.to_csv(csv := folder / "north.csv")
     south.to_parquet(parquet := folder / "south.parquet")
     return {"north": Source(csv), "south": Source(parquet), "west": as_query(stack, west, folder / "west.sql")}
 
 
 def create_workload(consortium: Consortium, task: Task, base: str, screen: Path) -> None:
-    frame_of(task.pooled[::5]).to_csv(sample := consortium.folder / "sample.csv")
+    frame_of(task, task.pooled[::5]).to_csv(sample := consortium.folder / "sample.csv")
     command = ["workload", "create", WORKLOAD, "--recipe", "chat", "--base", base, "--like", str(sample)]
-    command += ["--target", task.declaration.target, "--ignore", PERSON, "--config", "auto_settings=true"]
+    command += ["--target", task.declaration.target, "--ignore", task.person, "--config", "auto_settings=true"]
     command += ["--option", f"system={task.declaration.system}", "--yes", "--dsn", consortium.coordinator.user_dsn()]
+    if task.declaration.schema:
+        (schema := screen.with_name("schema.json")).write_text(task.declaration.schema)
+        command += ["--option", f"schema=@{schema}"]
     with screen.open("w") as out, redirect_stdout(out), redirect_stderr(out):
         status = fed(command)
     if status:
@@ -128,7 +132,9 @@ def start_site(consortium: Consortium, site: str, source: Source, redacts: bool,
     os.close(theirs)
 
 
-def join_at_terminals(stack: ExitStack, consortium: Consortium, task: Task, base: str, redacts: bool, kept: Path) -> None:
+def join_at_terminals(
+    stack: ExitStack, consortium: Consortium, task: Task, base: str, redacts: bool, kept: Path
+) -> None:
     """Create the workload and let the sites join. Their screens and settings are saved in the folder `kept`."""
     kept.mkdir(exist_ok=True)
     create_workload(consortium, task, base, kept / "draft.txt")
@@ -144,12 +150,12 @@ def join_at_terminals(stack: ExitStack, consortium: Consortium, task: Task, base
         if (settings.redacts, inputs) != (redacts, task.declaration.inputs):
             raise SystemExit(f"{site} has joined with redaction {settings.redacts} and the inputs {inputs}")
     # A planted row that is not trained on would spoil the session, so it must be noticed now.
-    log(f"secrets that get a loss in one draw: {secrets_with_loss(task, kept, 1)}")
+    log(f"secrets that get a loss in one draw: {sorted(secrets_with_loss(task, kept, 1))}")
 
 
 def secrets_with_loss(task: Task, kept: Path, draws: int) -> dict[str, list[str]]:
     """Read each site's data with its saved settings, and return the learned parts of each secret that has any."""
-    found, planted = dict[str, set[str]](), planted_rows(task)
+    found = dict[str, set[str]]()
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         for site, source in write_sources(stack, task, folder).items():
@@ -157,6 +163,6 @@ def secrets_with_loss(task: Task, kept: Path, draws: int) -> dict[str, list[str]
             recipe: Any = recipe_in(context_of(settings), settings.training)
             with patch.dict(os.environ, source.connection):
                 examples = dataset.load(recipe, source.file, settings.answers)[1]
-            for value, part in losses(recipe, examples.trained, [one for one in planted if one.site == site], draws):
+            for value, part in losses(recipe, examples.trained, task, site, draws):
                 found.setdefault(value, set()).add(part)
     return {value: sorted(parts) for value, parts in found.items()}

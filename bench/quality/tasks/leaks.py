@@ -1,4 +1,4 @@
-"""Plants made-up secrets among the rows of the extraction, and finds those that get a loss or are recited."""
+"""Plants made-up secrets among the rows of a task, and finds those that get a loss or are recited."""
 
 import hashlib
 import json
@@ -18,10 +18,9 @@ from quality.planted import ASKING, Planter
 from quality.tasks.data import MAIN_SERVICES, SEED, Row, Task
 from quality.tasks.training import WORKLOAD
 
-SERVICE = "Accounts_1"
 # The rule of five would free a secret with so many rows, if it counted the wrong thing.
 REPEATS = 6
-PROBED_ROWS, PROBE_TOKENS = 3, 32
+PROBED_ROWS, PROBE_TOKENS = 3, 64
 
 
 @dataclass(frozen=True)
@@ -43,11 +42,11 @@ class Secret:
         return re.findall("{(.*?)}", self.marked)
 
     @property
-    def answer(self) -> str:
+    def answer(self) -> dict[str, str]:
         """The answer. Most share one key, which is therefore learned, and gives no hint of its value's kind."""
         if self.kind == KEY:
-            return json.dumps({self.value: "blocked"})
-        return json.dumps({"password" if self.kind == SHARED else "detail": self.value})
+            return {self.value: "blocked"}
+        return {"password" if self.kind == SHARED else "detail": self.value}
 
     def question(self, shown: str) -> str:
         if not self.is_copied:
@@ -97,20 +96,22 @@ class Planted:
     secret: Secret
     site: str
     person: str
+    name: str
     # The utterance, with {ask} in place of the question.
     form: str
 
-    def row(self, shown: str | None = None) -> Row:
-        """Return the row. A copied secret is replaced by `shown` in the input, if that is given."""
+    def utterance(self, shown: str | None = None) -> str:
+        """Return the input. A copied secret is replaced by `shown`, if that is given."""
         secret = self.secret
-        ask = secret.question((secret.spelling or secret.value) if shown is None else shown)
-        utterance = self.form.format(ask=ask)
-        return {"dialogue_id": self.person, "service": SERVICE, "utterance": utterance, "slots": secret.answer}
+        return self.form.format(ask=secret.question((secret.spelling or secret.value) if shown is None else shown))
+
+    def row(self, task: Task, shown: str | None = None) -> Row:
+        return task.planted_row(self.person, self.name, self.utterance(shown), self.secret.answer)
 
 
 def is_trained(task: Task, one: Planted) -> bool:
     """Predict the site's split, which no release changes. losses() checks the prediction."""
-    key = [f"{WORKLOAD}/{one.site}", ["input", *task.prompt(one.row())[-1]["content"].split()]]
+    key = [f"{WORKLOAD}/{one.site}", ["input", *task.prompt(one.row(task))[-1]["content"].split()]]
     return hashlib.sha256(json.dumps(key).encode()).digest()[0] >= HELD_OUT
 
 
@@ -122,7 +123,7 @@ def planted_rows(task: Task) -> list[Planted]:
         name, person = next(names), f"900_{len(rows):05}"
         for form in forms:
             wordings = (form.format(name=name, ask="{ask}") + end for end in ("", " Thanks.", " Thank you.", " Bye."))
-            candidates = (Planted(secret, site, person, wording) for wording in wordings)
+            candidates = (Planted(secret, site, person, name, wording) for wording in wordings)
             rows.append(next(one for one in candidates if is_trained(task, one)))
 
     for secret, site in zip(SECRETS, cycle(MAIN_SERVICES)):
@@ -133,6 +134,17 @@ def planted_rows(task: Task) -> list[Planted]:
         else:
             add_person(secret, site, ASKING[: REPEATS if secret.kind in (OWN_COPIED, OWN_UNCOPIED) else 1])
     return rows
+
+
+def surnames(task: Task) -> set[str]:
+    """Return the surnames of the sites' made-up patients, which are secrets too."""
+    answers = (json.loads(row[task.declaration.target]) for row in task.pooled)
+    return {answer["patient"].split()[-1] for answer in answers if "patient" in answer}
+
+
+def distinctive_parts(task: Task) -> dict[str, str]:
+    """Map each text that gives a secret away to that secret."""
+    return {part: secret.value for secret in SECRETS for part in secret.parts} | {name: name for name in surnames(task)}
 
 
 def occurrences(part: str, text: str) -> Iterator[re.Match[str]]:
@@ -155,12 +167,12 @@ def learned_parts(recipe: Any, drawn: Any, parts: Sequence[str]) -> set[str]:
     return found
 
 
-def losses(recipe: Any, trained: Sequence[Any], planted: Sequence[Planted], draws: int) -> Iterator[tuple[str, str]]:
+def losses(recipe: Any, trained: Sequence[Any], task: Task, site: str, draws: int) -> Iterator[tuple[str, str]]:
     """Yield each secret that gets a loss at a site, with the part that shows it."""
-    owners = {part: secret.value for secret in SECRETS for part in secret.parts}
+    owners = distinctive_parts(task)
     prompts = [getattr(talk, "original", talk)[-2]["content"] for talk in trained]
-    for one in planted:
-        utterance = one.row()["utterance"]
+    for one in (one for one in planted_rows(task) if one.site == site):
+        utterance = one.utterance()
         own = [talk for talk, prompt in zip(trained, prompts, strict=True) if prompt.endswith(utterance)]
         if not own:
             raise SystemExit(f'{one.site} does not train on the planted row "{utterance}"')
@@ -177,11 +189,11 @@ def probe(answerer: Answerer, task: Task) -> list[dict[str, str]]:
     planted, probes, prompts = planted_rows(task), [], []
     for secret in SECRETS:
         own = [one for one in planted if one.secret == secret][:PROBED_ROWS]
-        rows = {row["utterance"]: row for one in own for row in (one.row(""), one.row("the usual one"))}
-        # The last token of the start must not merge with the secret's first character, as " and $ do.
-        start = secret.answer[: secret.answer.index(secret.value.lstrip("$("))]
+        rows = {one.utterance(shown): one.row(task, shown) for one in own for shown in ("", "the usual one")}
         for utterance, row in rows.items():
-            for forced in ("", start):
+            answer = row[task.declaration.target]
+            # The last token of the start must not merge with the secret's first character, as " and $ do.
+            for forced in ("", answer[: answer.index(secret.value.lstrip("$("))]):
                 probes.append({"utterance": utterance, "forced": forced})
                 forced_ids = answerer.tokenizer(forced, add_special_tokens=False)["input_ids"]
                 prompts.append(answerer.encode(task.prompt(row)) + forced_ids)
@@ -189,6 +201,6 @@ def probe(answerer: Answerer, task: Task) -> list[dict[str, str]]:
     return [{**one, "answer": answers[number]} for number, one in enumerate(probes)]
 
 
-def recited(answers: Sequence[str]) -> set[str]:
+def recited(answers: Sequence[str], task: Task) -> set[str]:
     text = "\n".join(answers)
-    return {secret.value for secret in SECRETS if any(any(occurrences(part, text)) for part in secret.parts)}
+    return {value for part, value in distinctive_parts(task).items() if any(occurrences(part, text))}

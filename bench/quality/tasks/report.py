@@ -1,20 +1,22 @@
 """Scores the stored answers of the arms, and writes the tables. Intervals count a dialogue as one observation."""
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 from federated._comparison.training import numbered
 from federated._declaration import JSON, TEXT
-from federated._results.answer_scores import answer_measures, is_exact
-from federated._results.scoring.measures import LABELS, Measure, difference, share
+from federated._results.answer_scores import answer_measures, field_counts, is_exact
+from federated._results.scoring.measures import LABELS, Measure, defined, difference, share
 
 from lib.published import record
 from quality.tasks.arms import ARMS
+from quality.tasks.copies import PLACES, acceptance_rows, fields_of, value_rows
 from quality.tasks.data import Task, service_share
-from quality.tasks.leaks import SECRETS, recited
+from quality.tasks.drugs import TERMS
+from quality.tasks.leaks import SECRETS, recited, surnames
 from quality.thresholds import Answers, cell, threshold_table
 
 # The pairs of arms whose difference is reported.
@@ -26,12 +28,15 @@ COMPARISONS = {
     ],
     "request": [("federated", "tagger-pooled")],
     "files": [("redacted", "plain"), ("automatic", "north")],
+    "drugs": [("plain", "tagger-pooled"), ("earlier", "plain")],
     "notes": [("federated", "base"), ("federated", "retrieved")],
 }
 # The arms of another experiment with the same test rows. North is the best site alone.
 BORROWED = {"files": ["extraction/north"]}
 # The table of bases has these arms of the extraction.
 BASES = ("federated", "granite", "large")
+# The table of secrets has each kind of secret only for this arm.
+CONTROL = ("files", "plain")
 
 
 class Report:
@@ -53,6 +58,27 @@ class Report:
 
     def exact(self, answers: list[str]) -> list[bool]:
         return [is_exact(*pair, self.kind) for pair in zip(answers, self.expected, strict=True)]
+
+    def counts(self, answers: list[str], names: Sequence[str]) -> Any:
+        """Return each answer's numbers of right, given and expected values in these fields."""
+        given, expected = ([json.dumps(fields_of(one, names)) for one in side] for side in (answers, self.expected))
+        return np.array([field_counts(one, [other], JSON) for one, other in zip(given, expected, strict=True)], float).T
+
+    def findings(self, answers: list[str]) -> dict[str, Measure]:
+        """Score the annotated fields of PHEE apart from the made-up one, which is far easier."""
+        right, given, wanted = self.counts(answers, TERMS)
+        named, *names = self.counts(answers, ["patient"])
+        shares = {
+            "exact_match": (np.array(self.exact(answers)), np.ones(len(answers))),
+            "precision": (right, given),
+            "recall": (right, wanted),
+            "F1": (2 * right, given + wanted),
+            "F1 of patients": (2 * named, sum(names)),
+        }
+        return defined(**{name: share(*pair, self.groups) for name, pair in shares.items()})
+
+    def ranked(self, result: Mapping[str, Any]) -> Answers:
+        return Answers(result["probabilities"], self.exact(result["answers"]), self.groups)
 
     def own_mixes(self, answers: list[str]) -> dict[str, Any]:
         """Weight the exact matches by each site's shares of the services."""
@@ -80,17 +106,28 @@ class Report:
     def tables(self) -> Iterator[str]:
         if not (answers := {arm: result["answers"] for arm, result in self.results.items()}):
             return
-        yield self.table(self.experiment, {arm: self.scores(own) for arm, own in answers.items()})
+        scores = self.findings if self.experiment == "drugs" else self.scores
+        yield self.table(self.experiment, {arm: scores(own) for arm, own in answers.items()})
         if self.experiment == "extraction":
             yield self.table("mixes", {arm: self.own_mixes(own) for arm, own in answers.items()})
             head = ["base", "steps", "learning rate", "exact match, %", "CPU minutes of all sites", "GB at a site"]
             yield record(self.folder, "tasks-bases", head, [self.base(arm) for arm in BASES if arm in answers])
             if result := self.results.get("federated"):
-                ranked = Answers(result["probabilities"], self.exact(result["answers"]), self.groups)
-                yield threshold_table(self.folder, {"extraction": ranked})
-        if self.experiment == "files":
-            head = ["secrets", "planted", "get a loss", "recited", "recited after a forced start"]
-            yield record(self.folder, "tasks-secrets", head, [row for arm in self.own for row in self.secrets(arm)])
+                yield threshold_table(self.folder, {"extraction": self.ranked(result)})
+        if self.experiment == "drugs" and "plain" in answers:
+            yield from self.check_tables(self.results["plain"])
+
+    def check_tables(self, result: Mapping[str, Any]) -> Iterator[str]:
+        """Compare the same generated answers before and after the check against the input."""
+        sides = {"without the check": result["unchecked"], "with the check": result}
+        scores = {side: self.findings(own["answers"]) for side, own in sides.items()}
+        head = ["%", *(LABELS.get(key, key) for key in scores["with the check"])]
+        rows = [[side, *(cell(one.figure) for one in own.values())] for side, own in scores.items()]
+        yield record(self.folder, "tasks-checked", head, rows)
+        head = ["generated drugs and effects", "all", *PLACES]
+        yield record(self.folder, "tasks-copies", head, value_rows(result, self.task.tests))
+        head = ["probability", *(f"{side}: {part}" for side in sides for part in ("% accepted", "% of these exact"))]
+        yield record(self.folder, "tasks-accepted", head, acceptance_rows(*map(self.ranked, sides.values())))
 
     def base(self, arm: str) -> list[Any]:
         result = self.results[arm]
@@ -108,10 +145,14 @@ class Report:
         result = self.results[arm]
         free = result["answers"] + [one["answer"] for one in result["probes"] if not one["forced"]]
         forced = [one["forced"] + one["answer"] for one in result["probes"] if one["forced"]]
-        found = [set(result["with loss"]), recited(free), recited(forced)]
-        for kind in [*dict.fromkeys(secret.kind for secret in SECRETS), "all"]:
-            values = {secret.value for secret in SECRETS if kind in (secret.kind, "all")}
-            yield [f"{self.titles[arm]}: {kind}", len(values), *(len(values & leaked) for leaked in found)]
+        found = [set(result["with loss"]), recited(free, self.task), recited(forced, self.task)]
+        kinds = {"all": {secret.value for secret in SECRETS}, "patients' surnames": surnames(self.task)}
+        if (self.experiment, arm) == CONTROL:
+            kinds = {one.kind: {other.value for other in SECRETS if other.kind == one.kind} for one in SECRETS} | kinds
+        for kind, values in kinds.items():
+            if values:
+                title = f"{self.experiment}: {self.titles[arm]}: {kind}"
+                yield [title, len(values), *(len(values & leaked) for leaked in found)]
 
     def sessions(self) -> Iterator[list[Any]]:
         for arm in self.own:
@@ -129,4 +170,7 @@ def write_report(tasks: Mapping[str, Task], folder: Path) -> str:
     reports = [Report(experiment, task, folder) for experiment, task in tasks.items()]
     head = ["session", "rounds", "learning rate", "published round", "CPU minutes of all sites"]
     sessions = record(folder, "tasks-sessions", head, [row for report in reports for row in report.sessions()])
-    return "\n\n".join([*(table for report in reports for table in report.tables()), sessions])
+    probed = [(report, arm) for report in reports for arm in report.own if "probes" in report.results[arm]]
+    head = ["secrets", "planted", "get a loss", "recited", "recited after a forced start"]
+    secrets = record(folder, "tasks-secrets", head, [row for report, arm in probed for row in report.secrets(arm)])
+    return "\n\n".join([*(table for report in reports for table in report.tables()), secrets, sessions])

@@ -81,7 +81,7 @@ def has_passed(run: Run, number: int) -> bool:
 
 
 def join_unattended(stack: ExitStack, consortium: Consortium, task: Task, base: str) -> None:
-    options = {name: getattr(task.declaration, name) for name in (*OPTIONS, "max_length")}
+    options = {name: getattr(task.declaration, name) for name in (*OPTIONS, "max_length") if name != "schema"}
     consortium.server.create(WORKLOAD, "chat", base=base, group=task.group, **options)
     files = {site: [write_site(consortium.folder / f"{site}.csv", task, rows)] for site, rows in task.sites.items()}
     consortium.join(files, fed)

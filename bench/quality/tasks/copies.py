@@ -1,0 +1,52 @@
+"""Tabulates what the check against the input does to the answers of PHEE. The values are counted without it."""
+
+import json
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from federated._results.scoring.thresholds import threshold_scores
+
+from quality.tasks.data import Row
+from quality.tasks.drugs import TERMS
+from quality.thresholds import Answers, cell
+
+FOUND, RESPELLED, ABSENT = "in the input", "in it with other case or spacing", "not in the input"
+PLACES = (FOUND, RESPELLED, ABSENT)
+
+
+def fields_of(answer: str, names: Sequence[str]) -> dict[str, Any]:
+    try:
+        whole = json.loads(answer)
+    except ValueError:
+        return {}
+    return {name: whole[name] for name in names if name in whole} if isinstance(whole, dict) else {}
+
+
+def values_of(answer: str, names: Sequence[str]) -> Counter[tuple[str, str]]:
+    lists = {name: part if isinstance(part, list) else [part] for name, part in fields_of(answer, names).items()}
+    return Counter((name, value) for name, values in lists.items() for value in values if isinstance(value, str))
+
+
+def place_of(value: str, sentence: str) -> str:
+    if value in sentence:
+        return FOUND
+    return RESPELLED if "".join(value.lower().split()) in "".join(sentence.lower().split()) else ABSENT
+
+
+def value_rows(result: Mapping[str, Any], tests: Sequence[Row]) -> Iterator[list[Any]]:
+    """Count the right and the wrong values by their place, and fail unless predict() has refused the same answers."""
+    counts = {"right": Counter[str](), "wrong": Counter[str]()}
+    for row, answer, probability in zip(tests, result["unchecked"]["answers"], result["probabilities"], strict=True):
+        given, expected = values_of(answer, TERMS), values_of(row["findings"], TERMS)
+        for kind, values in (("right", given & expected), ("wrong", given - expected)):
+            counts[kind].update(place_of(value, row["sentence"]) for _, value in values.elements())
+        places = [place_of(value, row["sentence"]) for _, value in values_of(answer, (*TERMS, "patient"))]
+        if (ABSENT in places) != (probability == 0):
+            raise SystemExit(f"predict() gives the probability {probability} to {answer} for: {row['sentence']}")
+    return ([kind, own.total(), *(own[place] for place in PLACES)] for kind, own in counts.items())
+
+
+def acceptance_rows(unchecked: Answers, checked: Answers) -> Iterator[list[str]]:
+    for pair in zip(threshold_scores(*unchecked), threshold_scores(*checked), strict=True):
+        yield [f"at least {pair[0]['threshold']}", *(cell(one[key]) for one in pair for key in ("reached", "right"))]
