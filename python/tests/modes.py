@@ -140,6 +140,7 @@ SITE_DATA = {
     **all_of("exit 1\n.*OPTION needs an invitation for many Islands", *DIVIDING),
     "--tenant 7": REFUSED,
     "--answer colour=red": '"colour" does not apply',
+    "--answer personal:age=no": '"personal:age" does not apply',
     "--map colour:a=b": REFUSED,
     "--group colour": "exit 1\n(?s:.*)colour",
     "--ca-file sample.csv": "has no certificates",

@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import signal
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
@@ -23,8 +24,10 @@ from .._data.copies import restrict_copy
 from .._data.mapping import as_answers, parse_maps
 from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
-from .._declaration import ADVICE, TEXT, Declaration
+from .._declaration import ADVICE, TEXT, Declaration, input_names
 from .._notes import NoteCode, coded
+from .._site.consent import fields
+from .._site.settings import Settings
 from .._study import checks, identifiers, notation, partition, reading
 from .._study.consortium import Consortium
 from .._study.forks import can_fork
@@ -71,6 +74,7 @@ def parser() -> Parser:
     workload.add_recipe_options(cli)
     drafting.add_options(cli)
     cli.set_defaults(name=WORKLOAD, draft=None, yes=False, notes=Notes(), public=None, drafted_answer=None)
+    cli.set_defaults(field_answers={})
     return cli
 
 
@@ -125,6 +129,8 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
     if recipe.generates_text and not args.declares:
         args.answer += [f"{key}={text}" for key, text in as_answers(parse_maps(args.map)).items()]
         args.map = []
+    if args.declares:
+        set_aside_field_answers(args)
     args.drafts = args.declares or (recipe.has_predictor and not args.options.keys() & {"columns", "labels"})
     # Here --answer and --columns describe the data, with or without a draft.
     own: dict[str, Any] = {"like": args.like or args.drafts or None, "answer": []}
@@ -135,6 +141,15 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         REGRESSION_ROUNDS if recipe.is_exact else CHAT_ROUNDS if recipe.generates_text else ROUNDS
     )
     return args
+
+
+def set_aside_field_answers(args: argparse.Namespace) -> None:
+    """Keep the answers about fields from the readers, and from the commands for real sites, which answer themselves."""
+    inputs = input_names(args.options["inputs"]) if "inputs" in args.options else ()
+    task = Declaration(inputs, args.options["target"])
+    own = [answer for answer in args.answer if fields.is_about_field(answer.partition("=")[0], task)]
+    args.field_answers = dict(answer.partition("=")[::2] for answer in own)
+    args.answer = [answer for answer in args.answer if answer not in own]
 
 
 def changed(args: argparse.Namespace, **changes: Any) -> argparse.Namespace:
@@ -294,6 +309,21 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
     return workload.create_version(consortium.server, args, options, {})
 
 
+def freed_fields(args: argparse.Namespace, sites: partition.Sites, training: dict[str, Any]) -> list[str]:
+    """Settle the proposed fields once, because one user has the rows of all sites."""
+    settings = Settings(url="", workload=WORKLOAD, training=training, reads_values=True)
+    if args.field_answers and not settings.redacts:
+        raise FederatedError(f'--answer "{min(args.field_answers)}" needs redaction: add --option redact=true')
+    settings = fields.with_answers(settings, args.field_answers)
+    if sys.stdin.isatty():
+        settings = fields.ask(settings, sites.values(), settle)
+    for path in fields.unanswered(settings):
+        say(f"The sites protect {path}. If it has no personal details, add {fields.freeing_option(path)}")
+    if settings.freed_fields:
+        say(f"The sites learn the copied values of these fields as they are: {', '.join(settings.freed_fields)}.")
+    return settings.freed_fields
+
+
 def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Consortium) -> Study:
     # PyTorch takes seconds to load, and --help does without it.
     from .._study.study import Study
@@ -305,8 +335,10 @@ def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Co
     first = create_workload(args, sites, consortium)
     training = first.training
     per_class, per_term = (3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term))
+    freed = freed_fields(args, sites, training)
     context = SiteContext(
         rules=NEW_SITE_RULES,
+        freed_fields=frozenset(freed),
         small_cells=(per_class, per_term),
         mask_patterns=args.mask_pattern or (),
         keep=args.keep or (),
@@ -327,7 +359,8 @@ def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Co
     if args.epsilon or not args.descriptor.is_tabular:
         # Otherwise each site's first optimizer would import it.
         importlib.import_module("torch._dynamo")
-    consortium.join(study.join_arguments(site_options(args)), run)
+    freeing = [f"--answer={fields.PREFIX}{path}=no" for path in freed]
+    consortium.join(study.join_arguments([*site_options(args), *freeing]), run)
     return study
 
 

@@ -25,6 +25,7 @@ def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContex
         masks=settings.masks,
         redacts=settings.redacts,
         redacts_fields=settings.reads_values,
+        freed_fields=frozenset(settings.freed_fields),
         mask_patterns=settings.mask_patterns,
         keep=settings.keep,
         public_answers=settings.public_answers or (),

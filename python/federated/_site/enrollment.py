@@ -63,9 +63,10 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
         )
     # The site keeps its choices, its tenants' pseudonyms and its split: with another one, its held-out rows would
     # include some that the model was trained on.
+    if saved.file != file:
+        saved = replace(saved, answers={}, personal={})
     kept = replace(
         saved.with_training(training),
-        answers=saved.answers if saved.file == file else {},
         bounds=replace(saved.bounds, max_local_epochs=saved.bounds.max_local_epochs or limit),
         tenants=replace(saved.tenants, max_islands=cap) if saved.tenants and cap else tenancy,
     )

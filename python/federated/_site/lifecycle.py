@@ -19,7 +19,7 @@ from .._text import WARNING_FILTER, one_line, print_wrapped, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, new_rows, runner, service
 from .budget import accounts, caps, describe, ledger
-from .consent import gaps, policy, screen, units
+from .consent import fields, gaps, policy, screen, units
 from .consent.changes import is_replaced, sharing_changes, source_changes, workload_change
 from .data import SiteData
 from .deadline import round_seconds
@@ -73,6 +73,7 @@ def join(url: str, code: str, request: Request) -> None:
     invitation = enrollment.find_invitation(url, code, ca)
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
     site.settings = apply_options(site.settings, request.options, request.answers)
+    site.settings = fields.with_answers(site.settings, request.answers)
     site.settings = caps.with_lowered_cap(site, request.options.get("--max-epsilon"), is_deliberate=True)
     site.settings = with_default_share(with_tenant_labels(site.settings))
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
@@ -145,6 +146,7 @@ def review_and_start(site: Site, request: Request) -> None:
     saved, data = site.settings, data_of(site)
     site.settings = apply_options(saved, request.options, request.answers)
     workload = adopt_workload(site, request)
+    site.settings = fields.with_answers(site.settings, request.answers)
     if site.settings.has_record_privacy != saved.has_record_privacy:
         # Each kind of workload stores --max-epsilon in its own field.
         budget = with_options(saved.budget, request.options)
@@ -405,8 +407,26 @@ def redaction_question(data: SiteData) -> str:
     )
 
 
+def ask_about_fields(data: SiteData, request: Request) -> None:
+    """Show examples of the proposed fields, and let an owner who is present answer for those that have no answer."""
+    site, before = data.site, data.site.settings
+    if not before.can_free_fields or not before.proposed_fields:
+        return
+    sheets = [one.reading.sheet for one in data.members.values()]
+    if request.dry_run:
+        return fields.show_examples(before, sheets, before.proposed_fields)
+    if not request.confirm or request.yes or request.accept_changes:
+        return
+    fields.show_examples(before, sheets, before.freed_fields)
+    site.settings = fields.ask(before, sheets, request.settle)
+    if site.settings.freed_fields != before.freed_fields:
+        data.apply_settings()
+        read(data, request)
+
+
 def ask_consent(data: SiteData, request: Request) -> bool:
     """Show the consent screen, and ask. The unsaved settings then describe what it showed."""
+    ask_about_fields(data, request)
     # The screen takes the unit of record-level privacy from the layout.
     data.store_layout()
     is_undecided = request.options.get("--compare") is None and not data.site.folder.settings.exists()
@@ -448,6 +468,7 @@ def save_consent(site: Site, changes: Sequence[str] = ()) -> None:
     site.save()
     site.update_status(state=State.JOINED, leave_pending=None, problem=None, withheld=None, costly_guess=None)
     facts = {"told": Gate(settings).summary(), **({"changes": changes} if changes else {})}
+    facts |= {"freed_fields": settings.freed_fields} if settings.personal else {}
     site.journal.record("agreed", workload=settings.workload, file=settings.file, **facts)
     service.stop_repeating_leave(site)
 
@@ -464,7 +485,7 @@ def ensure_not_running(site: Site, request: Request) -> None:
 
 def start(data: SiteData, request: Request) -> None:
     accounts.store_approval(data.site)
-    say(*describe.at_start(data.site))
+    say(*describe.at_start(data.site), *fields.reminders(data.site.name, data.site.settings))
     return service.install(data.site) if request.background else runner.run(data)
 
 

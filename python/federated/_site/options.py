@@ -10,6 +10,7 @@ from .._data.sheet import MAP
 from .._data.tenants import PLACEHOLDER
 from ..errors import FederatedError
 from .budget import accounts
+from .consent.fields import is_about_field
 from .dataset import is_query
 from .gate import Gate
 from .settings import SHARES, Budget, Settings, Tenancy, options_of, with_options
@@ -17,7 +18,9 @@ from .settings import SHARES, Budget, Settings, Tenancy, options_of, with_option
 
 def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mapping[str, str]) -> Settings:
     """Return the settings with the given options and answers. An empty answer removes a saved one."""
-    merged = {**settings.answers, **answers}
+    # The answers about fields wait for the workload's present schema.
+    about_file = {key: text for key, text in answers.items() if not is_about_field(key, settings.spec.declaration)}
+    merged = {**settings.answers, **about_file}
     merged = {key: text for key, text in merged.items() if text or key not in settings.answers or key.startswith(MAP)}
     new: Settings = replace(with_options(settings, options), answers=merged)
     new = replace(new, chose_share=new.chose_share or options.get("--share") is not None)

@@ -15,7 +15,7 @@ from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
 from . import guesses, keys, lifecycle, memorised, new_rows
 from .budget import accounts, describe, readiness, repair
-from .consent import gaps, guarantees, wording
+from .consent import fields, gaps, guarantees, wording
 from .consent.changes import workload_change
 from .gate import hides_labels, labels_notice, pairs_notice, sends_unnamed_pairs
 from .members import Member
@@ -250,6 +250,9 @@ class SiteReport:
             yield f"To add an option, run fed join --resume {site.name} with it."
         if self.status.state is not State.LEFT:
             yield from guesses.describe(site, self.status.costly_guess)
+            # The Island reports a schema that cannot be used here.
+            with contextlib.suppress(FederatedError):
+                yield from fields.reminders(site.name, site.settings)
         if self.status.withheld and self.status.state is not State.LEFT:
             yield lifecycle.reading_offer(site, self.status.withheld)
         yield from repair.stale_ledger(site)

@@ -128,7 +128,7 @@ SAFEGUARDS = (
 NO_SAFEGUARD = (
     *("url", "workload", "file", "split_salt", "split_max_length", "system", "startup_seconds", "timed_samples"),
     # A release that ignores them only redacts more.
-    "public_answers",
+    *("public_answers", "personal"),
     # These concern only what happens at the site.
     *("compare", "use", "on_version", "on_version_directory", "device", "merges_4bit", "yes_accepts_changes"),
     # A release that ignores one of these cannot do what it limits.

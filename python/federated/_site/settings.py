@@ -16,6 +16,7 @@ from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
 from .._data.conversations.rules import NEWEST
+from .._data.schema import parsed_schema
 from .._declaration import DEFAULT_MAX_LENGTH
 from .._results.unmerged import can_stay_unmerged
 from .._training import TrainingSpec
@@ -144,6 +145,8 @@ class Settings(Baseline):
     mask: bool | None = option("--mask")
     mask_patterns: Sequence[str] = option("--mask-pattern", ())
     keep: Sequence[str] = option("--keep", ())
+    # Whether each field that the schema proposes can contain personal details: "yes" or "no", by its path.
+    personal: Mapping[str, str] = field(default_factory=dict)
     system: str | None = option("--system")
     tenants: Tenancy | None = None
     # A random token that changes with each consent, and so outdates the members' own baselines.
@@ -162,6 +165,11 @@ class Settings(Baseline):
     def with_training(self, training: Mapping[str, Any]) -> Settings:
         """Adopt another definition. Conversations are still split at the first max_length, so none changes its side."""
         adopted = replace(self, training=training)
+        if self.personal:
+            # A field that is proposed again later, or whose values come from another column, needs a new answer.
+            is_same = adopted.spec.options.get("target") == self.spec.options.get("target")
+            kept = {path: self.personal[path] for path in adopted.proposed_fields if is_same and path in self.personal}
+            adopted = replace(adopted, personal=kept)
         before, after = max_length_of(self.spec), max_length_of(adopted.spec)
         if before != after and self.spec.descriptor.generates_text and not self.spec.declaration:
             return replace(adopted, split_max_length=self.split_max_length or before)
@@ -204,6 +212,24 @@ class Settings(Baseline):
         """Return whether identifiers are replaced, which redaction includes."""
         is_chosen = bool(self.mask or self.spec.options.get("mask"))
         return self.redacts or (self.spec.descriptor.generates_text and is_chosen)
+
+    @property
+    def proposed_fields(self) -> Sequence[str]:
+        """The paths that the workload's schema proposes as free of personal details."""
+        task = self.spec.declaration
+        return parsed_schema(task.schema).non_personal_paths if task and task.schema else ()
+
+    @property
+    def can_free_fields(self) -> bool:
+        """Return whether the site trains by the rule that keeps a field's rare values out."""
+        return self.redacts and self.reads_values and not self.is_always_noisy and not self.validate_only
+
+    @property
+    def freed_fields(self) -> list[str]:
+        """The proposed paths that the site has declared free of personal details."""
+        if "no" not in self.personal.values() or not self.can_free_fields:
+            return []
+        return [path for path in self.proposed_fields if self.personal.get(path) == "no"]
 
     @property
     def adjusts(self) -> bool:

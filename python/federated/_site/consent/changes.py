@@ -116,6 +116,8 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
         added.append(f"strings that it has {'redacted' if saved.redacts else 'masked'} so far")
     elif saved.redacts and not now.redacts:
         added.append("rare phrases")
+    if saved.redacts and (freed := [path for path in now.freed_fields if path not in saved.freed_fields]):
+        added.append(f"the rare values of {' and '.join(freed)}")
     if saved.requires_record_noise and not now.is_always_noisy:
         added.append("updates and figures without record-level noise")
     return ([f"it would share more ({', '.join(added)})"] if added else []) + epsilon_changes(saved, now)

@@ -26,7 +26,7 @@ from ..dataset import ALL_COLUMNS_USED, Reading, account, startup_of
 from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
-from . import gaps, policy, public, wording
+from . import fields, gaps, policy, public, wording
 from .forms import closing, detail, full_form, screen_line, short_form, sorted_lines, summary, terminal_form
 from .sent import Sent
 from .units import unit_word
@@ -169,7 +169,7 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
     for line in account(data.largest.reading.sheet, shown.reading.examples):
         is_needless = line == ALL_COLUMNS_USED or (line == NO_UNIT_NOTE and not has_epsilon)
         yield detail(line) if is_needless else line
-    yield from (*example(shown.recipe, shown.reading), *notes)
+    yield from (*fields.describe(settings), *example(shown.recipe, shown.reading), *notes)
 
 
 def example(recipe: Recipe, reading: Reading) -> Iterator[str]:

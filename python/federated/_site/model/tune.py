@@ -160,6 +160,8 @@ class MemberTraining:
         context = recipe._site_context
         if context.redacts or context.system:
             inputs += [context.redacts, context.redacts_tuning, context.keep, context.system]
+        if context.freed_fields:
+            inputs.append(sorted(context.freed_fields))
         if context.rules.reading != context.rules.split:
             inputs.append(context.rules.reading)
         if self.trainer.schedule:

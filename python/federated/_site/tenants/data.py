@@ -141,7 +141,7 @@ class TenantData(SiteData):
         digest = dataset.digest_of(sheet.rows)
         settings = self.site.settings
         rules = settings.reading_rules, settings.reads_values, (settings.layout or {}).get(UNIT)
-        source = digest, len(sheet.rejected), dict(sheet.answers), rules
+        source = digest, len(sheet.rejected), dict(sheet.answers), rules, settings.freed_fields
         if before and self.sources.get(member.host_id) == source:
             recipe, reading = before.recipe, before.reading
         else:
