@@ -763,7 +763,8 @@ def test_a_recorded_test_keeps_its_thresholds(trial: Trial, before: Observed, af
 
 @pytest.mark.since("0.10.0")
 def test_a_version_keeps_its_kind_of_answer_and_earlier_options(trial: Trial, after: Observed) -> None:
-    trial.run(NEW, ("orders", ["export", "orders", "orders-again", "--as", "peft", "--dsn", trial.dsn]))
+    export = ["export", "orders", "orders-again", "--as", "peft", "--version", "2", "--dsn", trial.dsn]
+    trial.run(NEW, ("orders", export))
     own, latest = json.loads((trial.folder / "orders-again/recipe.json").read_text()), after.trainings["orders"]
     assert own["answer"] == latest["answer"] == {"kind": "json", "keys": ["kind"]}
     assert (own["options"]["max_length"], latest["options"]["max_length"]) == (128, CHANGED_LENGTH)
