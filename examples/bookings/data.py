@@ -54,7 +54,7 @@ def write(name: str, count: int, phrases: tuple[str, ...]) -> None:
 
 def main() -> None:
     all_phrases = PHRASES["north"] + PHRASES["south"]
-    write("sample.csv", 50, all_phrases)
+    write("sample.csv", 100, all_phrases)
     write("test.csv", 100, all_phrases)
     for hotel, phrases in PHRASES.items():
         write(f"{hotel}/requests.csv", SITE_ROWS, phrases)

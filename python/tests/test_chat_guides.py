@@ -110,7 +110,7 @@ def write_files(write, sample, at_site):
 def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch):
     """North follows tasks.md and improve.md, and south follows join.md. The second session is shortened."""
     tasks, improve, join = readers = [consortium.reader(page) for page in ("tasks.md", "improve.md", "join.md")]
-    prepare, create, invite, join_north, *later = consortium.blocks("tasks.md")
+    prepare, draft, create, invite, join_north, *later = consortium.blocks("tasks.md")
     join_south, keys, status, resume_south, leave = consortium.blocks("join.md")
     # The comparison with training alone would triple the time of this test.
     join_south = f"{join_south.strip()} --compare no"
@@ -119,7 +119,8 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
     # Ten test rows are enough, and take far less time to answer.
     Path("test.csv").write_text("".join(Path("test.csv").read_text().splitlines(keepends=True)[:11]))
 
-    assert "Answers must be JSON" in tasks.run(create)
+    assert 'room ("double", "family", "single", "twin"; optional)' in " ".join(tasks.run(draft).split())
+    assert "Answers must follow a schema: guest (string; copied from the input)" in " ".join(tasks.run(create).split())
     north, south = re.findall(r"(?m)^(?:\w{4}-){3}\w{4}$", tasks.run(invite))
     sites = [tasks.start(join_north, "north", north), join.start(join_south, "south", south)]
     for site in sites:

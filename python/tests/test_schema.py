@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 import jsonschema
 import pytest
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from support.coordinator import TREE
 
 from federated._data.schema import parsed_schema, schema_caveats, schema_summary, stored_text
 from federated._data.schema.copies import checked_copies
@@ -177,6 +178,12 @@ def test_a_row_is_kept_exactly_if_pydantic_accepts_what_is_learned():
 )
 def test_the_file_for_a_hosted_model_is_taken(wrapped):
     assert stored_text(wrapped) == stored_text(ZOD)
+
+
+def test_the_example_of_the_manual():
+    code = (TREE / "docs/reference/schema.md").read_text().partition("```python\n")[2].partition("```")[0]
+    exec(code, names := {"__name__": "example"})
+    assert schema_summary(stored_text(names["schema"])).count("copied from the input") == 2
 
 
 def test_labels_are_an_enum():

@@ -337,7 +337,7 @@ class Server(Aliased):
 
         Args:
             workload: The name of the workload.
-            **options: `max_length`, and for a declared task `system`. An empty system message removes it.
+            **options: `max_length`, and for a declared task `system` and `schema`. An empty system message removes it.
         """
         return OptionChange(self._way, self._workload(workload), plain(options)).apply()
 
