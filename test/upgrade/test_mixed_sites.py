@@ -33,6 +33,7 @@ def mixed(request, tmp_path_factory):
         with cluster.connect() as admin:
             admin.execute("CREATE ROLE alice LOGIN IN ROLE federated_creator")
         coordinator = Coordinator(cluster, stack)
+        coordinator.creator._drafted_answer = {"kind": "text", "keys": []}
         coordinator.creator.create("desk", "chat", base=base, inputs=["question"], target="answer", system="Answer.")
         for name, version in zip(NAMES, (request.param, "current", "current"), strict=True):
             package = PACKAGES[version] | {"FEDERATED_BASE": base}
@@ -80,3 +81,11 @@ def test_an_old_site_and_a_killed_one_need_new_consent(mixed):
     until(lambda: all(island["ready"] for island in creator.islands("desk")))
     version = train(mixed)["result_version"]
     assert creator.version("desk", version).training["options"]["system"] == "Answer briefly."
+
+    # Only the sites of this version can go on with a schema.
+    creator.set_options("desk", schema={"type": "string", "maxLength": 500})
+    for site in mixed.sites:
+        assert site.process.wait() == 1, site.process.log.read_text()
+        site.start("--resume", f"{site.name}@desk", "--accept-changes")
+    assert old.process.wait() == 1 and old.has_said('no option "schema"'), old.process.log.read_text()
+    until(lambda: {one["host_id"] for one in creator.islands("desk") if one["ready"]} == set(NAMES) - {old.name})
