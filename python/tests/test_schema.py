@@ -305,22 +305,26 @@ def with_field(field, **definitions):
     return {"properties": {"a": field}, "$defs": definitions}
 
 
-@pytest.mark.parametrize(
-    ("given", "paths"),
-    [
-        (Report.model_json_schema(), ("effects[]", "given[].drug", "given[].amount", "planned.drug")),
-        (Booking.model_json_schema(), ()),
-        ({"type": "array", "x-personal": False}, ("[]",)),
-        ({"properties": {"a.b": FREE | {"nullable": True}}}, ('"a.b"',)),
-        (with_field({"anyOf": [FREE, {"type": "null"}, {"const": "none"}]}), ("a",)),
-        (with_field({"anyOf": [FREE, {"type": "integer"}]}), ()),
-        ({"anyOf": [with_field(FREE), {"properties": {"a": TEXT, "b": FREE}}]}, ("b",)),
-        (with_field({"prefixItems": [FREE, TEXT]}), ()),
-        (with_field({"$ref": "#/$defs/name", "x-personal": False}, name=TEXT | {"x-personal": True}), ()),
-        (with_field({"$ref": "#/$defs/names", "items": FREE}, names={"items": {"x-personal": True}}), ()),
-        (FREE, ()),
-    ],
-)
+PROPOSALS = [
+    (Report.model_json_schema(), ("effects[]", "given[].drug", "given[].amount", "planned.drug")),
+    (Booking.model_json_schema(), ()),
+    ({"type": "array", "x-personal": False}, ("[]",)),
+    ({"properties": {"a.b": FREE | {"nullable": True}}}, ('"a.b"',)),
+    (with_field({"anyOf": [FREE, {"type": "null"}, {"const": "none"}]}), ("a",)),
+    (with_field({"anyOf": [FREE, {"type": "integer"}]}), ()),
+    ({"anyOf": [with_field(FREE), {"properties": {"a": TEXT, "b": FREE}}]}, ("b",)),
+    (with_field({"prefixItems": [FREE, TEXT]}), ()),
+    (with_field({"$ref": "#/$defs/name", "x-personal": False}, name=TEXT | {"x-personal": True}), ()),
+    (with_field({"$ref": "#/$defs/names", "items": FREE}, names={"items": {"x-personal": True}}), ()),
+    (FREE, ()),
+    ({"allOf": [{"properties": {"a": TEXT}}, {"x-personal": False}]}, ("a",)),
+    (with_field({"$ref": "#/$defs/b"}, b={"properties": {"b/": FREE}}) | {"$ref": "#/$defs/b"}, ("a.b/", "b/")),
+    ({"properties": {"a": FREE, "b": {"items": {"$ref": "#"}}}}, ("a",)),
+    (ZOD | {"x-personal": False}, ("to.z", "from.z", "place[]", "price", "note")),
+]
+
+
+@pytest.mark.parametrize(("given", "paths"), PROPOSALS)
 def test_a_field_is_proposed_if_every_way_to_it_says_false_and_none_says_true(given, paths):
     assert schema_of(given).non_personal_paths == paths
 
@@ -334,10 +338,14 @@ def test_a_creator_is_told_what_is_proposed():
         schema_of(with_field({"x-personal": "no"}))
 
 
+def doubling(depth):
+    levels = {str(n): {"properties": {key: {"$ref": f"#/$defs/{n + 1}"} for key in "ab"}} for n in range(depth)}
+    return with_field({"$ref": "#/$defs/0"}, **levels, **{str(depth): FREE})
+
+
 def test_shared_definitions_cannot_hang_the_search_for_proposals():
-    levels = {str(n): {"properties": {key: {"$ref": f"#/$defs/{n + 1}"} for key in "ab"}} for n in range(30)}
     with pytest.raises(FederatedError, match="more than 5,000 fields"):
-        schema_of(with_field({"$ref": "#/$defs/0"}, **levels, **{"30": FREE}))
+        schema_of(doubling(30))
 
 
 def test_the_summary_names_each_field_once():

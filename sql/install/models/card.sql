@@ -305,7 +305,7 @@ DECLARE
 		|| jsonb_strip_nulls(jsonb_build_object('fit', federated.card_fit(federated.fit_summary(version))));
 BEGIN
 	RETURN concat_ws(E'\n\n', federated.card_facts(facts), federated.card_lineage(facts), federated.card_training(facts), federated.card_evaluation(facts),
-		federated.card_privacy(facts),
+		federated.card_privacy(facts), federated.card_redaction(version),
 		CASE WHEN version.status = 'ready' AND NOT federated.is_simulation() THEN federated.card_use(version) END)
 		|| E'\n';
 END
