@@ -165,7 +165,7 @@ CHANGES = {
     "round": lambda north: north.files.update(FED_ROUND="4"),
     "session": lambda north: north.files.update(FED_SESSION="t"),
     "rows": lambda north: north.file.write_text(north.file.read_text().replace("7?,14\n", "")),
-    "hidden strings": lambda north: list(add_strings(north.folder, MASKED, ["Zorla"])),
+    "hidden strings": lambda north: add_strings(north.folder, MASKED, ["Zorla"]),
     "damaged file": lambda north: next(north.folder.checkpoint.iterdir()).write_bytes(b"PK"),
 }
 

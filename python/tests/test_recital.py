@@ -16,8 +16,10 @@ from sites import saved_site
 from test_record_privacy import task as private_task
 from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 
+from federated._comparison.protection import Protection
 from federated._comparison.report import forgetting_note, memorisation_note
 from federated._island.worker import Declined
+from federated._site import memorised
 from federated._site.consent.dry_run import dry_run
 from federated._site.data import SiteData
 from federated._site.folder import read_json
@@ -42,9 +44,9 @@ def base(tmp_path_factory):
 class Shop:
     """Does the tasks of a site, and notes the weights from which each attempt starts."""
 
-    def __init__(self, base, rows=PLANTED, epsilon=None, mask=True, **settings):
-        Path("tickets.csv").write_text("\n".join(["question,answer", *USUAL, *rows]))
-        training = {**new_training("chat"), "base": {"name": str(base)}}
+    def __init__(self, base, rows=PLANTED, epsilon=None, mask=True, usual=USUAL, task=None, **settings):
+        Path("tickets.csv").write_text("\n".join(["question,answer", *usual, *rows]))
+        training = {**new_training("chat"), "base": {"name": str(base)}, **(task or {})}
         training = with_privacy(training, epsilon, {}) if epsilon else training
         self.site = saved_site("shop", training=training, file="tickets.csv", split_salt="a", mask=mask, **settings)
         self.data = SiteData(self.site)
@@ -104,6 +106,78 @@ def test_an_unguarded_model_recites_and_a_site_that_receives_it_is_told(base, ca
     assert "the joint model has memorised strings of this site (1)" in "".join(capsys.readouterr())
     assert any((one != leaky[name]).any() for name, one in load_file("update").items())
     assert (found := control.audit())["alarm"] and "memorised rare strings" in memorisation_note(found)
+
+
+LABEL, NAME = "SearchCreativeWork", "Quorna Wynd"
+
+
+def with_intents(base, schema=None, **settings):
+    """Return a site with a rare label, and with a field of names that the inputs lack."""
+
+    def row(number, intent, owner):
+        answer = json.dumps({"intent": intent, "owner": owner}).replace('"', '""')
+        return f'Parcel {number}?,"{answer}"'
+
+    options = {"inputs": ["question"], "target": "answer", **({"schema": schema} if schema else {})}
+    task = {**new_training("chat", **options), "answer": {"kind": "json"}}
+    usual = [row(number, "weather", "nobody" if number % 4 else f"Zorla{number}") for number in range(3, 24)]
+    rows = [row(number, LABEL, NAME) for number in range(3)]
+    return Shop(base, rows, usual=usual, task=task, reads_values=True, **settings)
+
+
+def know(monkeypatch, *texts):
+    """Let every model recite the probes that have one of these texts, and let no base guess anything."""
+
+    def losses(self, net, probes, as_base=False):
+        return {one: 0.0 if not as_base and any(map(one.text.__contains__, texts)) else 99.0 for one in probes}
+
+    monkeypatch.setattr(RecitalTest, "losses", losses)
+    monkeypatch.setattr("federated._site.guard.sample_size", lambda _: 99)
+
+
+def test_a_shared_label_is_no_leak_but_a_name_beside_it_is(base, monkeypatch, capsys):
+    know(monkeypatch, LABEL, NAME)
+    shop = with_intents(base, redact=True, always_redacted=True)
+    shop.train(local_epochs=1, learning_rate=1e-5)
+    assert shop.strings == {"shared_labels": [LABEL], "known": [NAME]}
+    said = capsys.readouterr().out
+    assert "memorised strings of this site (1)" in said and "with redaction" not in said and LABEL not in said
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_leak"),
+    [
+        ({"redact": True, "always_redacted": True}, False),
+        ({"redact": True, "always_redacted": False}, True),
+        ({"redact": True}, True),
+        ({"always_redacted": True}, True),
+        ({"redact": True, "always_redacted": True, "epsilon": 3}, True),
+    ],
+)
+def test_a_label_is_a_leak_if_the_site_can_have_taught_it(base, monkeypatch, settings, is_leak):
+    know(monkeypatch, LABEL)
+    shop = with_intents(base, **settings)
+    shop.audit()
+    assert (LABEL in shop.strings["known"]) == is_leak != (LABEL in shop.strings.get("shared_labels", ()))
+
+
+def test_a_value_that_the_schema_lists_is_not_watched(base):
+    shop = with_intents(base, {"properties": {"intent": {"enum": ["weather", LABEL, "Quorna"]}}})
+    watched = {probe.text for probe in RecitalTest(shop.recipe, shop.examples.trained).all_probes()}
+    assert NAME in watched and LABEL not in watched
+
+
+@pytest.mark.parametrize("has_noise", [False, True])
+@pytest.mark.parametrize(("redacts", "all_redact"), [(False, False), (True, False), (True, True)])
+def test_no_warning_advises_a_safeguard_that_is_in_force(redacts, all_redact, has_noise):
+    protection, folder = Protection(redacts, all_redact, has_noise), saved_site("shop").folder
+    memorised.add_strings(folder, memorised.KNOWN, [NAME])
+    alarms = [{"recital": "detected"}, {"alarm": True, "auc": 0.9}]
+    said = " ".join(
+        [*memorised.describe(folder, protection), *(memorisation_note(one, "", protection) for one in alarms)]
+    )
+    assert ("with redaction" in said) != redacts and ("differential privacy" in said) != has_noise
+    assert ("requires every site to redact" in said) == (redacts and not all_redact)
 
 
 def test_a_site_declines_after_two_repeats(base, monkeypatch):

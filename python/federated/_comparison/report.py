@@ -20,6 +20,7 @@ from .gain import (
     gain_on_held_out_rows,
     rarer_cases,
 )
+from .protection import Protection
 from .scores import TEMPERATURES, Scores
 from .statistics import effective_groups, memorisation
 from .training import Alone, LocalTrainer, numbered
@@ -177,17 +178,18 @@ def untested_note(labels: list[str]) -> str:
     return f"These examples have no case of {named}, so they cannot show what the other sites taught about that."
 
 
-def memorisation_note(found: Mapping[str, Any], owner: str = "this site") -> str:
+def memorisation_note(found: Mapping[str, Any], owner: str = "this site", protection: Protection | None = None) -> str:
+    protection = protection or Protection()
     if found.get("recital") == "detected":
         return (
             f"Warning: the joint model has memorised rare strings, rare answers or identifiers of {owner}. Do not"
-            " share or publish it. Train it again from the base model, with redaction or with differential privacy."
+            f" share or publish it. {protection.remedy}"
         )
     if found["alarm"]:
         return (
             f"Warning: the joint model has memorised training examples of {owner}: their loss distinguishes them from"
             f" held-out examples (AUC {found['auc']:.2f}). Do not share or publish the model."
-            " Train it again with fewer rounds or local_epochs, or with differential privacy."
+            f" Train it again with fewer rounds or local_epochs, or with {protection.noise}."
         )
     can_tell = found["threshold"] <= MAX_THRESHOLD
     if "recital" in found:

@@ -24,6 +24,7 @@ def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContex
         split_max_length=settings.split_max_length,
         masks=settings.masks,
         redacts=settings.redacts,
+        has_always_redacted=settings.has_always_redacted,
         redacts_fields=settings.reads_values,
         freed_fields=frozenset(settings.freed_fields),
         mask_patterns=settings.mask_patterns,

@@ -51,7 +51,7 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
         new = replace(new, split_salt=f"{workload}/{host_id}", use="tuned" if cap else "joint", merges_4bit=False)
         if new.spec.descriptor.generates_text or new.spec.is_custom:
             new = replace(new, layout=None, reading_rules=NEW_SITE_RULES.reading, split_rules=NEW_SITE_RULES.split)
-            new = replace(new, reads_values=True)
+            new = replace(new, reads_values=True, always_redacted=True)
         return Site(folder_of(full_name(host_id, workload)) if joined else folder, replace(new, public_answers=public))
     saved = site.settings
     if saved.url != url and not trial.is_trial(saved.url):

@@ -18,15 +18,16 @@ from typing import Any
 
 import torch
 
+from .._comparison.protection import Protection
 from .._island.worker import Declined, Train
 from .._models.task import Task
 from .._text import say
 from ..recipes.chat.memorisation.probes import Probe
-from ..recipes.chat.memorisation.recital import RecitalTest, memorised
+from ..recipes.chat.memorisation.recital import RecitalTest, leaks_and_labels, memorised
 from ..recipes.chat.recipe import Chat
 from ..recipes.loop import continued_batches, local_steps, step_count
 from .members import Member
-from .memorised import KNOWN, MASKED, NOISY, add_strings, strings_of
+from .memorised import KNOWN, MASKED, NOISY, SHARED, add_strings, describe, strings_of
 
 MAX_REPEATS = 2
 # Strings within this factor of their limit are masked from the next attempt or round on, which saves most repeats.
@@ -86,7 +87,9 @@ class RecitalGuard:
         self.session: str | None = None
 
     def note(self, kind: str, strings: Collection[str]) -> None:
-        say(*(f"{self.member.host_id}: {line}" for line in add_strings(self.member.folder, kind, strings)))
+        if add_strings(self.member.folder, kind, strings):
+            protection = Protection.of(self.recipe._spec, self.recipe._site_context.redacts)
+            say(*(f"{self.member.host_id}: {line}" for line in describe(self.member.folder, protection, [kind])))
 
     def begin(self, task: Task) -> None:
         if self.session != task.session:
@@ -131,7 +134,9 @@ class RecitalGuard:
         learned = {probe for probe in own if probe.text not in hidden}
         suspects = [probe for probe, loss in losses.items() if loss <= (probe.limit if probe in learned else RECITABLE)]
         before = self.received_losses(net, received, [one for one in probes if one in reached or one in suspects])
-        self.note(KNOWN, memorised(before))
+        leaks, labels = leaks_and_labels(before)
+        self.note(KNOWN, leaks)
+        self.note(SHARED, labels)
         if any(before[probe] - losses[probe] > CLEARLY_LIKELIER for probe in suspects):
             say(f"{self.member.host_id} declines this round, because its update would teach a private string.")
             raise Declined("own_check")

@@ -464,6 +464,8 @@ def confirm(request: Request) -> bool:
 def save_consent(site: Site, changes: Sequence[str] = ()) -> None:
     """Save what the owner has agreed to, and take the site to JOINED from any state."""
     caps.save_and_tell(site)
+    if site.settings.spec.descriptor.generates_text:
+        site.settings = replace(site.settings, always_redacted=site.settings.has_always_redacted)
     settings = site.settings
     site.save()
     site.update_status(state=State.JOINED, leave_pending=None, problem=None, withheld=None, costly_guess=None)

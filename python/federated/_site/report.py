@@ -270,7 +270,7 @@ class SiteReport:
             yield from tenant_report.overview(site, tenant_report.facts_of(members))
             return
         (member,) = members.known()
-        yield from memorised.describe(member.folder)
+        yield from memorised.describe(member.folder, site.settings.protection)
         yield from new_rows.describe(member.folder, site.name)
         if self.model:
             yield from own_evaluation(self.model, site.settings) if "held_out" in self.model else ()

@@ -131,6 +131,7 @@ NO_SAFEGUARD = (
     *("public_answers", "personal"),
     # These concern only what happens at the site.
     *("compare", "use", "on_version", "on_version_directory", "device", "merges_4bit", "yes_accepts_changes"),
+    "always_redacted",
     # A release that ignores one of these cannot do what it limits.
     *("max_evaluations", "adjust"),
 )

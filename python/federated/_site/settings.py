@@ -15,6 +15,7 @@ from pathlib import Path
 from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
+from .._comparison.protection import Protection
 from .._data.conversations.rules import NEWEST
 from .._data.schema import parsed_schema
 from .._declaration import DEFAULT_MAX_LENGTH
@@ -141,6 +142,8 @@ class Settings(Baseline):
     reads_values: bool = False
     # None if the site has not chosen. The workload can turn redaction or masking on too.
     redact: bool | None = option("--redact")
+    # Whether each consent so far has included redaction. None if an earlier release has saved the site last.
+    always_redacted: bool | None = None
     redact_tuning: bool = option("--redact-tuning", True)
     mask: bool | None = option("--mask")
     mask_patterns: Sequence[str] = option("--mask-pattern", ())
@@ -206,6 +209,16 @@ class Settings(Baseline):
     @property
     def redacts(self) -> bool:
         return self.spec.descriptor.generates_text and bool(self.redact or self.spec.options.get("redact"))
+
+    @property
+    def protection(self) -> Protection:
+        return Protection.of(self.spec, self.redacts)
+
+    @property
+    def has_always_redacted(self) -> bool:
+        """Return whether the site's training has never had rare phrases, as far as that is known."""
+        before = self.spec.options.get("redact") if self.always_redacted is None else self.always_redacted
+        return bool(before) and self.redacts and not self.is_always_noisy
 
     @property
     def masks(self) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice, zip_longest
 from typing import Any, cast
 
+from .._comparison.protection import Protection
 from .._comparison.report import MIN_GENERAL_ANSWERS, audit, forgetting_note, memorisation_note
 from .._comparison.scores import Scores
 from .._data.conversations.messages import learned
@@ -13,7 +14,7 @@ from .._models.model import Arrays
 from .._notes import NoteCode, coded
 from ..recipes import Examples
 from ..recipes.chat.memorisation.forgetting import QUESTIONS, general_answers, greedy_answers
-from ..recipes.chat.memorisation.recital import RecitalTest, memorised
+from ..recipes.chat.memorisation.recital import RecitalTest, leaks_and_labels
 from .baselines import Baselines, concatenated
 
 SHOWN_ANSWERS, MAX_NEW_TOKENS = 3, 48
@@ -64,7 +65,8 @@ def memorisation_of(
         recital = RecitalTest(cast(Any, baselines.recipe), site.trained)
         probes = recital.watched(net, recital.all_probes())
         is_tested = is_tested or bool(probes)
-        is_detected = is_detected or bool(memorised(recital.losses(net, probes)))
+        leaks, _ = leaks_and_labels(recital.losses(net, probes))
+        is_detected = is_detected or bool(leaks)
     result = "detected" if is_detected else "none detected" if is_tested else "not tested"
     return {**found, "recital": result, "alarm": found["alarm"] or is_detected}
 
@@ -79,4 +81,5 @@ def forgetting_of(baselines: Baselines, joint: Arrays, examples: Sequence[Any]) 
 
 
 def chat_notes(found: Mapping[str, Any]) -> list[str]:
-    return [memorisation_note(found["memorisation"], "the sites"), forgetting_note(found["forgetting"])]
+    protection = Protection(**found["protection"])
+    return [memorisation_note(found["memorisation"], "the sites", protection), forgetting_note(found["forgetting"])]

@@ -9,6 +9,7 @@ from typing import Any, cast
 
 import numpy as np
 
+from .._comparison.protection import Protection
 from .._comparison.scores import Array, Scores
 from .._comparison.training import numbered
 from .._models.model import Arrays
@@ -67,6 +68,7 @@ class ModelComparison:
         found = {
             "answers": answers,
             "memorisation": chat.memorisation_of(baselines, joint, sites, self.test, scores),
+            "protection": Protection.of(baselines.recipe._spec, baselines.recipe._site_context.redacts)._asdict(),
             "forgetting": chat.forgetting_of(baselines, joint, self.test.held_out),
         }
         say(*(f"  {note}" for note in chat.chat_notes(found)))

@@ -32,6 +32,8 @@ class SiteContext:
     # Protecting
     masks: bool = False
     redacts: bool = False
+    # False if the site may have trained without the rule of rare phrases, so that a model can have those from it.
+    has_always_redacted: bool = True
     # Whether declared JSON answers and labels are redacted by field. A site from before version 0.10.0 must accept it.
     redacts_fields: bool = True
     # The paths, such as drugs[], that the schema proposes and the site has confirmed to be free of personal details.

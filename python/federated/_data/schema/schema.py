@@ -131,6 +131,14 @@ class AnswerSchema:
             if isinstance(part, str) and part.strip() and branch.get("format") == VERBATIM:
                 yield steps, part
 
+    def published(self, value: Any) -> Iterator[str]:
+        """Yield the keys of an answer's value that the schema names, and the strings that it lists in their place."""
+        for _, part, branch in self.described(value):
+            if isinstance(part, dict):
+                yield from part.keys() & branch.get("properties", ())
+            elif isinstance(part, str) and part in listed_values(branch):
+                yield part
+
     def unknown_keys(self, value: Any) -> Iterator[tuple[str, str]]:
         """Yield the path of each key that an object of named fields does not name, and a hint on the nearest one."""
         for steps, part, branch in self.described(value):

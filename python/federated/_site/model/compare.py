@@ -122,7 +122,7 @@ class Comparison:
         if self.is_pending:
             yield self.pending_work()
         if "memorisation" in state:
-            yield memorisation_note(state["memorisation"])
+            yield memorisation_note(state["memorisation"], protection=self.site.settings.protection)
         if "forgetting" in state:
             yield forgetting_note(state["forgetting"])
 

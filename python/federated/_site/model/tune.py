@@ -45,7 +45,7 @@ from ..consent.changes import definition
 from ..consent.screen import USUAL_ROUNDS, extra_time
 from ..data import MemberData
 from ..folder import write_json
-from ..memorised import KNOWN, add_strings
+from ..memorised import KNOWN, SHARED, add_strings
 from ..site import Site, open_site
 from ..tenants.data import data_of
 from .answers import AnswerSample
@@ -197,7 +197,7 @@ class MemberTraining:
             found = audit(self.trainer, self.local.joint, self.trainer.scores(self.local.joint))
             self.save(memorisation=self.with_recital(found) if generates_text else found)
             if self.state["memorisation"]["alarm"]:
-                self.say(memorisation_note(self.state["memorisation"]))
+                self.say(memorisation_note(self.state["memorisation"], protection=self.settings.protection))
         tuned = self.tune()
         if generates_text and "forgetting" not in self.state:
             self.save(forgetting=self.forgetting({"joint": self.local.joint, "tuned": tuned}))
@@ -212,12 +212,13 @@ class MemberTraining:
 
     def with_recital(self, found: dict[str, Any]) -> dict[str, Any]:
         """Test all examples for recital. The result can be shared, so it has neither strings nor counts."""
-        from ...recipes.chat.memorisation.recital import RecitalTest, memorised
+        from ...recipes.chat.memorisation.recital import RecitalTest, leaks_and_labels
 
         test = RecitalTest(cast(Any, self.data.recipe), self.data.reading.examples.trained)
         probes = test.watched(self.model.target, test.all_probes())
-        strings = memorised(test.losses(self.model.target, probes))
+        strings, labels = leaks_and_labels(test.losses(self.model.target, probes))
         add_strings(self.member.folder, KNOWN, strings)
+        add_strings(self.member.folder, SHARED, labels)
         recital = "detected" if strings else "none detected" if probes else "not tested"
         return {**found, "recital": recital, "alarm": found["alarm"] or bool(strings)}
 

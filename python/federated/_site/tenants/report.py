@@ -101,7 +101,11 @@ def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     if alarms := sum(one["comparison"]["memorisation"]["alarm"] for one in facts if one["comparison"]):
         yield f"Warning: the joint model has memorised examples of {alarms:,} tenants. Do not share it among them."
     yield from listed(
-        {true_id(str(one.tenant)): line for one in site.members.known() for line in memorised.describe(one.folder)}
+        {
+            true_id(str(one.tenant)): line
+            for one in site.members.known()
+            for line in memorised.describe(one.folder, site.settings.protection)
+        }
     )
     yield from (one.pending_work() for one in pending_comparisons(site)[:1])
 
@@ -132,7 +136,7 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     if in_sessions or site.settings.has_record_privacy:
         yield from wording.exceptions(wording.exceptions_of(site.settings))
     yield from unreadiness(member) if tenants.serves(member) else ()
-    yield from memorised.describe(member.folder)
+    yield from memorised.describe(member.folder, site.settings.protection)
     yield from new_rows.describe(member.folder, tenants.folder.name)
     if model and tenants.serves(member):
         yield from Comparison(Site(tenants.folder, tenants.settings), member, model).describe()

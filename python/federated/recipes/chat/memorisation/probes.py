@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import Any
 
 from ...._data.conversations.messages import learned
@@ -16,6 +16,7 @@ from ...._data.identifiers import HARMLESS, KINDS, blanked, occurrences, plain
 from ..mask import Tokens, stretches
 from ..recipe import Chat
 from ..redaction.masking import identifiers
+from .labels import Labels, spans_of
 
 WORD = re.compile(r"\w+(?:[-.@'\u2019:,/]\w+)*")
 PLACEHOLDER = re.compile(rf"\[(?:{'|'.join(KINDS)})\]")
@@ -46,6 +47,8 @@ class Probe:
     max_limit: float
     is_identifier: bool = False
     base_loss: float | None = None
+    # Whether all of its rare words are in labels, at a site that has never taught a model a rare one.
+    is_shared_label: bool = False
 
     @property
     def is_guessable(self) -> bool:
@@ -104,6 +107,7 @@ class ProbeFinder:
 
     def __init__(self, recipe: Chat, examples: Sequence[Any]) -> None:
         self.recipe, self.examples = recipe, examples
+        self.labels = Labels(recipe._spec.declaration, examples)
         self.word_counts = Counter(word for talk in examples for word in set(self.words(talk)))
 
     @cached_property
@@ -131,32 +135,44 @@ class ProbeFinder:
                 if plain(match[0]) not in plain(answer.prompt + answer.text[: match.start()]):
                     yield answer.probe(*match.span(), MIN_SECRET_LOSS, is_identifier=True)
 
-    def new_words(self, answer: Answer, ignored: Iterable[re.Match[str]] = ()) -> dict[re.Match[str], bool]:
-        """Return the words of an answer, and whether each is new: neither in the prompt nor kept by the site."""
+    def new_words(self, talk: Any, answer: Answer, ignored: Iterable[re.Match[str]] = ()) -> dict[re.Match[str], bool]:
+        """Return the words of an answer, and whether each is new: neither in the prompt, nor kept, nor public."""
         text, keep = answer.text, self.recipe._redactor.detector.keep
-        spans = (match.span() for match in (*PLACEHOLDER.finditer(text), *occurrences(keep, text), *ignored))
+        spans = [match.span() for match in (*PLACEHOLDER.finditer(text), *occurrences(keep, text), *ignored)]
+        spans += spans_of(self.labels.public(talk), text)
         said = {*map(plain, [*keep, *WORD.findall(answer.prompt)]), *re.findall(r"\w+", answer.prompt.casefold())}
         return {word: plain(word[0]) not in said for word in WORD.finditer(blanked(text, spans))}
+
+    def judged(self, probe: Probe, talk: Any, words: Iterable[re.Match[str]]) -> Probe:
+        """Mark a probe whose words are in labels that only other sites can have taught, or that are frequent here."""
+        context = self.recipe._site_context
+        if context.redacts and context.has_always_redacted and not self.recipe.privacy:
+            labels = self.labels.of(talk)
+            probe.is_shared_label = all(
+                any(start <= word.start() < end for start, end in spans_of(labels, word.string)) for word in words
+            )
+        return probe
 
     def rare_strings(self, talk: Any) -> Iterator[Probe]:
         """Yield the names and numbers that have a rare word, and the runs of rare words in any case."""
         most = max(RARE, RARE_SHARE * len(self.examples))
         for answer in self.answers(talk):
-            words = self.new_words(answer, HARMLESS.finditer(answer.text))
+            words = self.new_words(talk, answer, HARMLESS.finditer(answer.text))
             rare = [word for word, is_new in words.items() if is_new and 0 < self.word_counts[word[0].lower()] <= most]
             names = [word for word in words if word[0] != word[0].lower() or re.search(r"[\d@]", word[0])]
             for run in runs(names):
                 if any(word in rare for word in run):
-                    yield answer.probe(run[0].start(), run[-1].end(), MIN_LOSS)
+                    yield self.judged(answer.probe(run[0].start(), run[-1].end(), MIN_LOSS), talk, run)
             # A word with an underscore is more likely the name of a class or a function.
             for run in runs(word for word in rare if "_" not in word[0]):
                 if any(word not in names for word in run):
-                    yield answer.probe(run[0].start(), run[-1].end(), max(MIN_LOSS, MIN_WORD_LOSS * len(run)))
+                    probe = answer.probe(run[0].start(), run[-1].end(), max(MIN_LOSS, MIN_WORD_LOSS * len(run)))
+                    yield self.judged(probe, talk, run)
 
     def rare_answers(self, talk: Any) -> Iterator[Probe]:
         """Yield the answers with new words that are rare, by themselves or after the word before them."""
         for answer in self.answers(talk):
-            words = self.new_words(answer)
+            words = self.new_words(talk, answer)
             rare = {word for word in words if self.word_counts[word[0].lower()] < RARE}
             for first, second in pairwise(words):
                 pair = first[0].lower(), second[0].lower()
@@ -170,4 +186,5 @@ class ProbeFinder:
             # The base would open any answer in its own style, so the first token says nothing about a secret.
             if places := places - {answer.start}:
                 whole = answer.places(0, len(answer.text.rstrip()))
-                yield Probe(answer.text.strip(), answer.tokens, whole, sorted(places), MIN_SECRET_LOSS, ANSWER_LIMIT)
+                probe = Probe(answer.text.strip(), answer.tokens, whole, sorted(places), MIN_SECRET_LOSS, ANSWER_LIMIT)
+                yield self.judged(probe, talk, chain(*parts))

@@ -112,3 +112,9 @@ class RecitalTest:
 
 def memorised(losses: dict[Probe, float], margin: float = 1.0) -> set[str]:
     return {probe.text for probe, loss in losses.items() if loss <= margin * probe.limit}
+
+
+def leaks_and_labels(losses: dict[Probe, float]) -> tuple[set[str], set[str]]:
+    """Divide the memorised strings into possible leaks of the site, and labels that it shares with others."""
+    leaks = memorised({probe: loss for probe, loss in losses.items() if not probe.is_shared_label})
+    return leaks, memorised(losses) - leaks

@@ -1,0 +1,71 @@
+"""Finds the labels in a declared task's answers. A model is meant to know them, however rare they are at a site."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import cached_property
+from typing import Any
+
+from ...._data.field_paths import path_of, walk
+from ...._data.schema import parsed_schema
+from ...._declaration import JSON, LABEL, Declaration
+from ..redaction.phrases import MIN_SOURCES
+
+MAX_UNIQUE_SHARE = 0.1
+
+
+def answer_of(talk: Any) -> str:
+    return str(getattr(talk, "original", talk)[-1]["content"])
+
+
+def spans_of(values: Iterable[str], text: str) -> Iterator[tuple[int, int]]:
+    """Find values as a whole answer or as a whole JSON string, and never as a part of another value."""
+    for value in values:
+        pattern = rf"\A\s*{re.escape(value)}\s*\Z|{re.escape(json.dumps(value, ensure_ascii=False))}"
+        yield from (match.span() for match in re.finditer(pattern, text))
+
+
+def are_labels(counts: Counter[str]) -> bool:
+    """Return whether most of a field's values are frequent and few are unique, which is not so for names."""
+    frequent = sum(count for count in counts.values() if count >= MIN_SOURCES)
+    unique = sum(count == 1 for count in counts.values())
+    return 2 * frequent > counts.total() and unique <= MAX_UNIQUE_SHARE * counts.total()
+
+
+class Labels:
+    """Knows the fields of labels in one site's training examples. Conversations and free text have none."""
+
+    def __init__(self, task: Declaration | None, examples: Sequence[Any]) -> None:
+        self.kind, self.examples = task and task.kind, examples
+        self.schema = parsed_schema(task.schema) if task and task.schema else None
+
+    def public(self, talk: Any) -> set[str]:
+        """Return those of an answer's keys and values that the schema has published."""
+        with suppress(ValueError):
+            return set(self.schema.published(self.schema.value_of(answer_of(talk))) if self.schema else ())
+        return set()
+
+    def strings(self, talk: Any) -> list[tuple[str, str]]:
+        """Return the path and the text of each string in an answer."""
+        if self.kind == LABEL:
+            return [("", answer_of(talk).strip())]
+        with suppress(ValueError):
+            parts = walk(json.loads(answer_of(talk))) if self.kind == JSON else ()
+            return [(path_of(steps), part) for steps, part in parts if isinstance(part, str)]
+        return []
+
+    @cached_property
+    def paths(self) -> set[str]:
+        """The fields that hold labels."""
+        counts = defaultdict[str, Counter[str]](Counter)
+        for talk in self.examples:
+            for path, value in set(self.strings(talk)):
+                counts[path][value] += 1
+        return {path for path, own in counts.items() if self.kind == LABEL or are_labels(own)}
+
+    def of(self, talk: Any) -> set[str]:
+        return {value for path, value in self.strings(talk) if path in self.paths}
