@@ -11,6 +11,7 @@ import pytest
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from support.coordinator import TREE
 
+from federated._commands.config import pair
 from federated._data.schema import parsed_schema, schema_caveats, schema_summary, stored_text
 from federated._data.schema.copies import checked_copies
 from federated.errors import FederatedError
@@ -178,6 +179,12 @@ def test_a_row_is_kept_exactly_if_pydantic_accepts_what_is_learned():
 )
 def test_the_file_for_a_hosted_model_is_taken(wrapped):
     assert stored_text(wrapped) == stored_text(ZOD)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_the_file_can_have_any_unicode_encoding(tmp_path, encoding):
+    (file := tmp_path / "schema.json").write_bytes('{\r\n"enum": ["Köln"]}\r\n'.encode(encoding))
+    assert pair(f"schema=@{file}") == ("schema", {"enum": ["Köln"]})
 
 
 def test_the_example_of_the_manual():

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import codecs
+import io
 import json
 import subprocess
 import sys
@@ -100,7 +102,10 @@ def print_json(**document: Any) -> None:
 def text_of(option: str, path: str | Path) -> str:
     """Read the text file that an option names."""
     try:
-        return Path(path).read_text("utf-8-sig")
+        content = Path(path).read_bytes()
+        # PowerShell saves a program's output as UTF-16.
+        encoding = "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
+        return io.TextIOWrapper(io.BytesIO(content), encoding).read()
     except OSError as error:
         raise FederatedError(f'{option} "{path}" cannot be read: {error.strerror}') from None
     except UnicodeDecodeError:
