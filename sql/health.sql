@@ -44,3 +44,17 @@ SELECT "check", ok, detail ~ '^data: .* free, log: ' AS disks FROM federated.hea
 SELECT used > 0, used < most, federated.server_trouble() IS NULL AS well FROM federated.connections();
 SELECT free BETWEEN 1 AND size FROM federated.disk_space('/');
 SELECT * FROM federated.disk_space('/no such place');
+
+-- A read-only database is named, and neither the network nor the Islands are blamed. A read-only caller is no problem
+SELECT test.wake('ab');
+SELECT test.start('frozen', :workload, 1) AS sid \gset
+SELECT test.until_null(:'sid'), test.silence('ab', :'sid');
+UPDATE federated.sessions SET outage_time = '1 min';
+SET default_transaction_read_only = on;
+SELECT * FROM test.check('writable');
+RESET default_transaction_read_only;
+BEGIN;
+ALTER DATABASE :"DBNAME" SET default_transaction_read_only = on;
+SELECT "check", detail, replace(hint, current_database(), 'DB') AS hint FROM federated.health()
+WHERE "check" IN ('writable', 'islands', 'outage');
+ROLLBACK;

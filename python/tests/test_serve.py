@@ -606,3 +606,25 @@ def moves_to_a_lasting_coordinator(fed: Callable[..., str], versions: str) -> No
         assert "will move from the trial" in fed("join", url, "north/patients.csv", "--yes", "--code-file", "code")
         assert "This Island is using version 11, the current one" in fed("status", "north")
         assert folder_of("north").public_key.read_text() == key and not folder_of("north").login.exists()
+
+
+def test_a_read_only_database_is_named_and_ends_nothing(
+    common_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    arguments = common_path / "trial", "127.0.0.1", free_port(), "127.0.0.1"
+    with ExitStack() as stack:
+        stack.callback((trial := TrialCoordinator(*arguments)).close)
+        sql(trial, "ALTER DATABASE federated SET default_transaction_read_only = on")
+    with ExitStack() as stack:
+        stack.callback((trial := TrialCoordinator(*arguments)).close)
+        with monkeypatch.context() as patch, pytest.raises(FederatedError, match="PostgreSQL has stopped"):
+            patch.setattr(serve, "TIDY_SECONDS", 0)
+            patch.setattr(trial, "has_ended", iter([False, False, True]).__next__)
+            serve.run(trial)
+        assert capsys.readouterr().err.count("the database is read-only") == 1
+
+        hint = sql(trial, """SELECT hint FROM federated.health() WHERE "check" = 'writable' AND NOT ok""")
+        with trial.connect() as admin:
+            for statement in hint.removeprefix("Run ").split(";")[:2]:
+                admin.execute(statement)
+        assert trial.tidy() is None

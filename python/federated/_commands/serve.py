@@ -91,8 +91,12 @@ def endpoint(cli: Parser, options: argparse.Namespace) -> tuple[str, int, str]:
 
 
 def run(trial: TrialCoordinator) -> None:
+    reported = None
     while not trial.has_ended():
-        trial.tidy()
+        problem = trial.tidy()
+        if problem and problem != reported:
+            warn(problem)
+        reported = problem
         time.sleep(TIDY_SECONDS)
     raise FederatedError(f"PostgreSQL has stopped: {trial.last_words()}")
 

@@ -57,6 +57,7 @@ class TrialCoordinator(Cluster):
         self.user = user_name(os.geteuid())
         super().__init__(directory)
         with self.connect() as admin, admin.transaction():
+            admin.execute("SET TRANSACTION READ WRITE")
             install_logins(admin)
             if not admin.execute("SELECT FROM pg_roles WHERE rolname = %s", [self.user]).rowcount:
                 admin.execute(sql.SQL("CREATE ROLE {} LOGIN IN ROLE federated_admin").format(sql.Identifier(self.user)))
@@ -99,10 +100,19 @@ class TrialCoordinator(Cluster):
         """Return the user's DSN. requirepeer keeps other users from posing as a stopped server in a shared folder."""
         return make_conninfo(self.dsn(self.user), requirepeer=user_name(server_user().get("user", os.geteuid())))
 
-    def tidy(self) -> None:
-        # The server may be recovering from a crash, or a role may be locked. The next call tries again.
-        with suppress(psycopg.OperationalError), self.connect() as admin:
-            admin.execute("SELECT federated_trial.tidy()")
+    def tidy(self) -> str | None:
+        """Do the housekeeping, and return the problem if there is one that will not pass by itself."""
+        try:
+            with self.connect() as admin:
+                if problem := admin.execute("SELECT detail, hint FROM federated.check_writable()").fetchone():
+                    return ". ".join(problem)
+                admin.execute("SELECT federated_trial.tidy()")
+        except psycopg.OperationalError:
+            # The server may be recovering from a crash, or a role may be locked. The next call tries again.
+            pass
+        except psycopg.Error as error:
+            return f"could not remove unused logins: {error.diag.message_primary}"
+        return None
 
 
 def user_name(uid: int) -> str:

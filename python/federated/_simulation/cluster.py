@@ -259,6 +259,8 @@ class Cluster:
                 time.sleep(0.05)
         with self.connect() as connection:
             connection.execute("SET client_min_messages = error")
+            # A database that was made read-only must still start, or nobody could make it writable again.
+            connection.execute("SET default_transaction_read_only = off")
             connection.execute("CREATE EXTENSION IF NOT EXISTS federated CASCADE")
             try:
                 connection.execute("ALTER EXTENSION federated UPDATE")

@@ -51,7 +51,9 @@ BEGIN
 		CASE WHEN silent = '{}' THEN 'all Islands of active sessions are connected'
 			 ELSE format('%s unresponsive: %s%s',
 						 cardinality(silent), array_to_string(silent[1:10], ', '), CASE WHEN cardinality(silent) > 10 THEN ', ...' ELSE '' END) END,
-		CASE WHEN silent <> '{}' THEN format('Contact their owners. If one has left permanently: SELECT'
+		CASE WHEN silent <> '{}' AND federated.server_trouble() IS NOT NULL
+			 THEN format('They may be unable to work, because %s.', federated.server_trouble())
+			 WHEN silent <> '{}' THEN format('Contact their owners. If one has left permanently: SELECT'
 											 ' federated_suspend_island(%L, ''gone'');', silent[1]) END;
 END
 $$;
@@ -81,6 +83,20 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.check_room() IS 'Checks of federated.health(): disks, connections, and updates that found no room';
+
+CREATE OR REPLACE FUNCTION federated.check_writable() RETURNS TABLE ("check" text, ok boolean, detail text, hint text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY SELECT 'writable', false, 'the database is read-only, so Islands cannot send heartbeats or updates',
+		format('Run SET default_transaction_read_only = off; ALTER DATABASE %I SET default_transaction_read_only = off;'
+			   ' then end the read-only connections, or restart the server.', current_database())
+	WHERE federated.is_read_only() AND NOT pg_is_in_recovery();
+END
+$$;
+COMMENT ON FUNCTION federated.check_writable() IS
+	'Return the check of federated.health() on a read-only database; no row if it is writable';
 
 CREATE OR REPLACE FUNCTION federated.check_standby() RETURNS TABLE ("check" text, ok boolean, detail text, hint text)
 LANGUAGE plpgsql STABLE

@@ -125,6 +125,7 @@ BEGIN
 	RETURN QUERY SELECT * FROM federated.check_housekeeping();
 	RETURN QUERY SELECT * FROM federated.check_schema();
 	RETURN QUERY SELECT * FROM federated.check_logins();
+	RETURN QUERY SELECT * FROM federated.check_writable();
 	RETURN QUERY SELECT * FROM federated.check_stopped();
 	RETURN QUERY SELECT * FROM federated.check_islands();
 	RETURN QUERY SELECT * FROM federated.check_outage();

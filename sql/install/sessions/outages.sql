@@ -45,6 +45,28 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.connections() IS 'Connections to the server, and how many there may be of others than superusers';
 
+-- The caller's own setting proves nothing: it may be that of a role, or older than ALTER DATABASE.
+CREATE OR REPLACE FUNCTION federated.is_read_only() RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	stored CONSTANT boolean := (
+		SELECT split_part(entry, '=', 2)::boolean FROM pg_db_role_setting s, unnest(s.setconfig) entry
+		WHERE s.setrole = 0 AND starts_with(entry, 'default_transaction_read_only=')
+		  AND s.setdatabase IN (0, (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()))
+		ORDER BY s.setdatabase DESC LIMIT 1);
+BEGIN
+	IF stored IS NOT NULL OR NOT current_setting('default_transaction_read_only')::boolean THEN
+		RETURN stored IS TRUE;
+	END IF;
+	RETURN (SELECT s.source IN ('configuration file', 'command line') FROM pg_settings s
+			WHERE s.name = 'default_transaction_read_only');
+END
+$$;
+COMMENT ON FUNCTION federated.is_read_only() IS
+	'Return whether default_transaction_read_only is on for all new connections to this database';
+
 CREATE OR REPLACE FUNCTION federated.server_trouble() RETURNS text
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -55,6 +77,7 @@ DECLARE
 	full_disks text := (SELECT string_agg(d.place, ', ') FROM federated.disks() d WHERE d.free < least_free);
 BEGIN
 	RETURN CASE WHEN full_disks IS NOT NULL THEN format('the disk is full: %s', full_disks)
+				WHEN federated.is_read_only() THEN 'the database is read-only (default_transaction_read_only)'
 				WHEN (SELECT c.used >= c.most FROM federated.connections() c) THEN 'all connections are in use' END;
 END
 $$;
@@ -218,12 +241,16 @@ CREATE OR REPLACE FUNCTION federated.check_outage() RETURNS TABLE ("check" text,
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	trouble CONSTANT text := federated.server_trouble();
+	remedy CONSTANT text := CASE WHEN trouble IS NULL THEN 'Check the network, the HTTP API and the Islands.'
+								 ELSE 'Remove that cause on the coordinator.' END;
 BEGIN
 	RETURN QUERY
 	SELECT 'outage', count(*) = 0,
-		   coalesce('deadlines are suspended because almost no Islands are reachable: ' || string_agg(s.name, ', ' ORDER BY s.name, s.id), 'no'
-					' session is affected by an outage'),
-		   CASE WHEN count(*) > 0 THEN 'Check the network, the HTTP API and the Islands. These sessions wait for up to federated.outage_timeout.' END
+		   coalesce('deadlines are suspended because ' || coalesce(trouble, 'almost no Islands are reachable') || ': '
+					|| string_agg(s.name, ', ' ORDER BY s.name, s.id), 'no session is affected by an outage'),
+		   CASE WHEN count(*) > 0 THEN remedy || ' These sessions wait for up to federated.outage_timeout.' END
 	FROM federated.sessions s JOIN federated.last_reached() r ON r.session_id = s.id
 	WHERE s.outage_time > '0' AND r.at < statement_timestamp() - federated.heartbeat_timeout(s) / 2;
 END
