@@ -61,7 +61,7 @@ $real->end('TERM', 1);
 my %members = map { ("acme.$_" => { samples => 10 - $_, identity => "$dir/$_.key" }) } 1 .. 7;
 append_to_file("$dir/$_", '{}') for qw(trust acme.6);
 run_group(\%members, '--trust', "$dir/trust");
-my $session = $fed->start_session($workload, 2, min_participants => 7);
+my $session = $fed->start_session($workload, 2, min_participants => 7, min_updates => 1);
 wait_for_turns(2);
 is(slurp_file("$dir/turns"), "acme.7\nacme.6\n", 'small members go first');
 $fed->pass_deadline($session);

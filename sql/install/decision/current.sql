@@ -15,7 +15,8 @@ BEGIN
 		'choice', coalesce(session.given -> 'make_current', workload.training #> '{config,make_current}'),
 		'last_move', (SELECT max(m.id) FROM federated.head_moves m WHERE m.workload_id = workload.id),
 		'median', (SELECT a.robust FROM federated.aggregation_rules a WHERE a.name = session.config ->> 'aggregation'),
-		'goalless_metrics', federated.goalless_metrics(session.config));
+		'goalless_metrics', federated.goalless_metrics(session.config),
+		'awaits_half', federated.awaits_half(session, workload));
 END
 $$;
 COMMENT ON FUNCTION federated.decision_rules(federated.sessions, federated.workloads) IS

@@ -69,6 +69,25 @@ $$;
 COMMENT ON FUNCTION federated.left_out(federated.sessions) IS
 	'Who had a task in the last round of training and is not in its result, and why';
 
+CREATE OR REPLACE FUNCTION federated.few_updates_notice(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT federated.message('few_updates', concat(
+			format('round %s closed with only %s of %s updates', r.round_no, r.updates_accepted, r.tasks_given),
+			', and earlier rounds also had fewer than half (' || nullif(count(*) OVER () - 1, 0) || ')'))
+		|| jsonb_build_object('hint', 'To wait for more, raise round_timeout. To require them, set min_updates')
+	FROM federated.rounds r
+	WHERE session.rules @> '{"awaits_half": true}' AND r.session_id = session.id AND r.kind = 'train'
+	  AND r.state = 'closed' AND 2 * r.updates_accepted < r.tasks_given
+	ORDER BY r.round_no DESC LIMIT 1;
+END
+$$;
+COMMENT ON FUNCTION federated.few_updates_notice(federated.sessions) IS
+	'Say that a round had fewer than half of its updates, unless the creator has allowed that or its sample is secret';
+
 CREATE OR REPLACE FUNCTION federated.config_notices(session federated.sessions) RETURNS SETOF jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -119,6 +138,7 @@ BEGIN
 	WHERE r.id = (SELECT max(c.id) FROM federated.rounds c WHERE c.session_id = session.id AND c.state = 'closed')
 	UNION ALL SELECT federated.stalled_notice(session)
 	UNION ALL SELECT federated.left_out(session)
+	UNION ALL SELECT federated.few_updates_notice(session)
 	UNION ALL SELECT federated.message('overflow', federated.rounds_without_step(session))
 	UNION ALL SELECT federated.message('values_clamped', federated.clamped_values(session))
 	UNION ALL SELECT federated.message('weights_capped', federated.capped_weights(session));

@@ -76,7 +76,7 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
  ' rounded up. At least min_updates Islands are sampled'),
 ('seed', 'integer', 0, false, 9223372036854775807, NULL, NULL, 'Seed for sampling, also passed to trainers. If not set: a random seed, which is recorded. Keep it below 2^53 if a trainer reads JSON numbers as doubles'),
 ('min_updates', 'integer', 1, false, 100000, NULL, '1', 'Minimum number of updates per round. A round that has fewer at'
- ' its deadline is extended'),
+ ' its deadline is extended. If not set, a round also waits for half of its updates while Islands are still working'),
 ('update_encoding', 'text', NULL, false, NULL, '{f32,f16,bf16,int8,top_k,uint32}', '"f32"', 'Encoding in which Islands'
  ' send their updates. int8: 8 bits per value. top_k: only the largest values; the rest carries over to the next update.'
  ' uint32: masked integers, set automatically by secure_aggregation'),
@@ -88,7 +88,8 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
  ' set: until the round''s deadline'),
 ('buffer_size', 'integer', 1, false, 100000, NULL, NULL, 'Asynchronous rounds: a round closes when it has this many updates. Islands that are still training count in a later round. If not set: rounds wait for their Islands, except with algorithm fed_buff, where the default is half of min_participants, at most 10'),
 ('max_staleness', 'integer', 0, false, 1000000, NULL, NULL, 'With buffer_size: maximum staleness of an Island''s model, in versions. Beyond that, the Island restarts from the newest version. If not set: no limit'),
-('max_extensions', 'integer', 0, false, 1000, NULL, '10', 'Maximum number of extensions of a round with too few updates. After that, the session fails'),
+('max_extensions', 'integer', 0, false, 1000, NULL, '10', 'Maximum number of extensions of a round with too few'
+ ' updates. After that, the session fails if the round has fewer than min_updates'),
 ('max_concurrency', 'integer', 1, false, 100000, NULL, NULL, 'With buffer_size: maximum number of Islands that train at'
  ' once. Each round samples idle Islands for the free places. If not set: no limit'),
 ('heartbeat_timeout', 'number', 0, true, 31536000, NULL, '60', 'Seconds without a heartbeat after which an Island with a task is dropped from the round'),

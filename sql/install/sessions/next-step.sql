@@ -95,6 +95,40 @@ $$;
 COMMENT ON FUNCTION federated.grace_ends(federated.sessions, federated.rounds) IS
 	'Until when a round waits for more than min_updates; NULL: until its deadline';
 
+CREATE OR REPLACE FUNCTION federated.awaits_half(session federated.sessions, workload federated.workloads)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN NOT (session.given || coalesce(workload.training -> 'config', '{}')) ? 'min_updates'
+		AND NOT session.config ?| '{grace,buffer_size,intermittent}';
+END
+$$;
+COMMENT ON FUNCTION federated.awaits_half(federated.sessions, federated.workloads) IS
+	'Return whether a new session waits for half of each round, because nobody has said how many updates are enough';
+
+-- A region that waited longer would miss the deadline of its parent's round.
+CREATE OR REPLACE FUNCTION federated.wanted_updates(session federated.sessions, round federated.rounds) RETURNS bigint
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+DECLARE
+	half bigint;
+BEGIN
+	IF session.rules @> '{"awaits_half": true}' AND session.upper_session IS NULL
+		AND round.extensions < (session.config -> 'max_extensions')::integer THEN
+		SELECT (count(*) + 1) / 2 INTO half FROM federated.tasks t WHERE t.round_id = round.id
+		HAVING bool_or(t.state = 'assigned' AND t.fetched_at IS NOT NULL);
+	END IF;
+	RETURN greatest((session.config -> 'min_updates')::bigint, half);
+END
+$$;
+COMMENT ON FUNCTION federated.wanted_updates(federated.sessions, federated.rounds) IS
+	'Return how many updates a round needs to close now: min_updates, or half of its tasks while Islands are still'
+	' working and it can be extended';
+
 CREATE OR REPLACE FUNCTION federated.next_while_open(session federated.sessions, round federated.rounds, OUT step text,
 													 OUT due_at timestamptz)
 LANGUAGE plpgsql STABLE
@@ -115,6 +149,9 @@ BEGIN
 		OR (accepted >= (session.config -> 'min_updates')::integer AND federated.trusted_is_in(session, round)) THEN
 		step := 'freeze';
 		due_at := CASE WHEN waiting = 0 THEN statement_timestamp() ELSE least(due_at, federated.grace_ends(session, round)) END;
+		IF round.kind = 'train' AND waiting > 0 AND accepted < federated.wanted_updates(session, round) THEN
+			step := 'extend_round';
+		END IF;
 	ELSIF waiting = 0 AND federated.too_few_left(session.id) IS NOT NULL THEN
 		step := 'fail_dropped';
 		due_at := statement_timestamp();
