@@ -55,7 +55,8 @@ class Rules:
     def fits(self, site: Site, round: Round) -> bool:
         """Return whether the protocol of a round can take a site in."""
         has_shared = site.part(round.id).shared_in == round.attempt
-        return not round.attempt or round.stage == "advertise" or round.stage == "mask" and has_shared
+        is_awaited = round.stage == "share" and site.part(round.id).advertised_in == round.attempt
+        return not round.attempt or round.stage == "advertise" or is_awaited or round.stage == "mask" and has_shared
 
     def is_stalled(self, round: Round, now: float) -> bool:
         willing = [

@@ -33,6 +33,7 @@ class Part:
     had_task: bool = False
     was_dropped: bool = False
     is_accepted: bool = False
+    advertised_in: int = 0  # the last attempt of secure aggregation in whose roster it has seen itself
     shared_in: int = 0  # the last attempt of secure aggregation to which it has sent shares
     declined_at: float | None = None  # until it is asked again
     has_restarted: bool = False  # since it declined

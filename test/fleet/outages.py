@@ -154,6 +154,8 @@ class History:
         part.was_dropped = part.has_task and now - site.heard > HEARTBEAT_TIMEOUT + TICK
         if site.task:
             self.rules.check_offer(site, self.round, now)
+            if self.round.stage == "share":
+                part.advertised_in = self.round.attempt
             part.had_task, part.declined_at, part.idle_polls = True, None, 0
             # A new attempt of secure aggregation needs the update again.
             part.is_accepted = not self.round.is_open

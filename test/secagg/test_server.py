@@ -342,6 +342,42 @@ class Outages(Case):
         self.until("done")
         self.check_sum([1, 2, 3])
 
+    def decline(self, *numbers):
+        for number in numbers:
+            player(number).call("federated_decline_task", player(number).task(self.session)["round_id"], "disk full")
+
+    def pass_minutes(self, minutes):
+        """Move the declines and the deadlines into the past, and take the steps that fall due."""
+        passed = f"interval '{minutes} minutes'"
+        server().run(f"UPDATE federated.tasks SET finished_at = finished_at - {passed} WHERE state = 'declined'")
+        for table in "secagg_attempts", "rounds":
+            server().run(f"UPDATE federated.{table} SET deadline = deadline - {passed} WHERE session_id = %s",
+                         self.session)
+        return server().drive(self.session)
+
+    def test_task_declined_in_share_gets_the_usual_offers(self):
+        self.begin([1, 2, 3], round_timeout=(5 + 15 + 2 * 300) * 60)
+        self.until("share")
+        for minutes in 5, 15, 300:
+            self.decline(3)
+            self.everybody([1, 2])
+            self.assertEqual(self.awaited(), ["island-3"])
+            self.assertNotIn("islands_returned", self.pass_minutes(minutes - 2))
+            self.assertIn("islands_returned", self.pass_minutes(2))
+            self.check_state("share", 1)
+        self.until("done")
+        self.check_sum([1, 2, 3])
+
+    def test_retry_goes_on_without_those_that_just_declined(self):
+        self.begin([1, 2, 3, 4, 5])
+        self.until("share")
+        self.decline(4, 5)
+        self.everybody([1, 2, 3])
+        self.check_state("advertise", 2)
+        self.assertIsNone(player(4).task(self.session))
+        self.until("done", [1, 2, 3])
+        self.check_sum([1, 2, 3])
+
     def test_declined_task_is_offered_after_a_restart(self):
         self.begin([1, 2, 3])
         self.until("mask")

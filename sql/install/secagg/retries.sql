@@ -103,7 +103,14 @@ AS $$
 DECLARE
 	left_out CONSTANT bigint[] := attempt.excluded || CASE WHEN accused IS NOT NULL THEN ARRAY[accused] ELSE '{}' END;
 	table_name CONSTANT name := format('round_%s_%s', round.id, attempt.attempt + 1);
+	resting bigint[] := '{}';
 BEGIN
+	-- An Island that has just declined before sending its shares would probably end the next attempt too.
+	IF attempt.state = 'share' AND federated.retry_can_succeed(session, attempt, '{}') THEN
+		resting := ARRAY(SELECT t.island_id FROM federated.tasks t
+						 WHERE t.round_id = round.id AND t.state = 'declined'
+						   AND federated.retry_time(session, round, t) > statement_timestamp());
+	END IF;
 	attempt := federated.give_up_attempt(session, round, attempt, why);
 	IF attempt.attempt >= (session.config -> 'secagg_max_attempts')::integer THEN
 		RETURN federated.fail_secagg(session, format('secure aggregation of round %s failed after %s attempts: %s',
@@ -115,8 +122,9 @@ BEGIN
 	WHERE r.id = round.id RETURNING * INTO round;
 	PERFORM federated.create_page_table(round.relation) WHERE round.relation IS NOT NULL;
 	PERFORM federated.drop_participant(session.id, round.id, accused, 'dropped', 'its shares are invalid');
-	PERFORM federated.call_back(session, round, ARRAY(SELECT t.island_id FROM federated.tasks t
-													  WHERE t.round_id = round.id AND t.island_id <> ALL (left_out)));
+	PERFORM federated.call_back(session, round, ARRAY(
+		SELECT t.island_id FROM federated.tasks t
+		WHERE t.round_id = round.id AND t.island_id <> ALL (left_out || resting)));
 	PERFORM federated.begin_attempt(session, round, attempt.attempt + 1, left_out);
 	PERFORM federated.announce_task(session.id);
 	RETURN federated.after_drop(session, 'secagg_retried');

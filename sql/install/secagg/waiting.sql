@@ -41,6 +41,35 @@ $$;
 COMMENT ON FUNCTION federated.retry_can_succeed(federated.sessions, federated.secagg_attempts, bigint[]) IS
 	'Test whether another attempt could finish the round without some Islands';
 
+-- A new attempt would ask them again at once, and a passing error would use up all attempts within seconds.
+CREATE OR REPLACE FUNCTION federated.awaited_decliners(session federated.sessions, attempt federated.secagg_attempts)
+RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+DECLARE
+	round CONSTANT federated.rounds := (SELECT r FROM federated.rounds r WHERE r.id = attempt.round_id);
+	declined CONSTANT bigint[] := ARRAY(
+		SELECT t.island_id FROM federated.tasks t
+		WHERE t.round_id = round.id AND t.state = 'declined' AND federated.retry_time(session, round, t) IS NOT NULL
+		  AND federated.is_alive(session, t.island_id));
+	counts record;
+BEGIN
+	IF attempt.state <> 'share' OR declined = '{}' THEN
+		RETURN '{}';
+	END IF;
+	counts := federated.attempt_counts(attempt);
+	IF federated.fewest_summed(session, attempt) - counts.shared - counts.sharing BETWEEN 1 AND cardinality(declined)
+		AND NOT federated.retry_can_succeed(session, attempt, '{}') AND federated.too_few_left(session.id) IS NULL THEN
+		RETURN declined;
+	END IF;
+	RETURN '{}';
+END
+$$;
+COMMENT ON FUNCTION federated.awaited_decliners(federated.sessions, federated.secagg_attempts) IS
+	'List the Islands that have declined in the stage "share", get another offer, and cannot be done without';
+
 CREATE OR REPLACE FUNCTION federated.awaited_islands(session federated.sessions, round federated.rounds,
 													 attempt federated.secagg_attempts) RETURNS bigint[]
 LANGUAGE plpgsql STABLE
@@ -52,7 +81,9 @@ DECLARE
 	absent bigint[];
 	is_worth_waiting boolean;
 BEGIN
-	IF (attempt.state IN ('advertise', 'agree', 'reveal')) IS NOT TRUE OR round.kind <> 'train'
+	IF attempt.state = 'share' THEN
+		RETURN federated.awaited_decliners(session, attempt);
+	ELSIF (attempt.state IN ('advertise', 'agree', 'reveal')) IS NOT TRUE OR round.kind <> 'train'
 		OR federated.is_intermittent(session.config) THEN
 		RETURN '{}';
 	END IF;
@@ -75,7 +106,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.awaited_islands(federated.sessions, federated.rounds, federated.secagg_attempts) IS
-	'List the Islands that owe the current stage a message, are out of touch, and cannot be done without';
+	'List the Islands that owe the current stage a message, are out of touch or have declined, and are needed';
 
 CREATE OR REPLACE FUNCTION federated.prolong_stage(session federated.sessions, round federated.rounds,
 												   attempt federated.secagg_attempts) RETURNS text
