@@ -122,3 +122,9 @@ def short_list(items: Sequence[str], separator: str = ", ", limit: int = 60) -> 
 def shortened(text: str, limit: int) -> str:
     """Cut the middle out of a longer text, because similar names may differ at either end."""
     return text if len(text) <= limit else f"{text[: (limit - 1) // 2]}…{text[-(limit // 2) :]}"
+
+
+def first_sentence(note: str) -> str:
+    """Return a note without its advice. A full stop within quotes does not end the sentence."""
+    match = re.match(r'(?:"[^"]*"|[^"])*?\.(?= [A-Z])', note)
+    return match[0] if match else note

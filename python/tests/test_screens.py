@@ -2,6 +2,7 @@
 
 # ruff: noqa: F811 - the tests take imported fixtures
 import json
+import os
 import re
 import sys
 from dataclasses import replace
@@ -11,15 +12,17 @@ from types import SimpleNamespace
 import chat_bases
 import pytest
 from support.site import clinic  # noqa: F401 - a fixture
+from terminal import in_this_process
 
 from federated._commands import ask
+from federated._notes import NoteCode, coded
 from federated._results.scoring.measures import figure_table
 from federated._results.scoring.thresholds import threshold_scores, threshold_table
 from federated._site import runner
-from federated._site.consent import screen
+from federated._site.consent import forms, screen
 from federated._site.data import SiteData
 from federated._study.chat import answer_lines
-from federated._text import say
+from federated._text import fitted, say
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 FIGURE = {"value": -0.123, "low": -0.234, "high": -0.012}
@@ -96,6 +99,39 @@ def test_consent_to_a_declared_task_with_warnings(clinic, monkeypatch, tmp_path)
     text = paragraphs(lines)
     assert "Redact them" in text and "customers" not in text and "Use the values as they are?" in text
     assert "redaction is no guarantee" in paragraphs(lines[-24:]) and "The sums add up" in paragraphs(lines[-24:])
+
+
+@pytest.mark.parametrize("count", [1, 12])
+def test_lost_fields_stay_beside_the_question(count):
+    remedy = "These are the causes and the remedies. " * 4
+    lost = [coded(NoteCode.LOST_FIELDS, f"Warning: redaction loses field{n}[].name. {remedy}") for n in range(count)]
+    others = [f"Warning: number {n}." for n in range(30)]
+    lines = [*(screen.closing(f"Sent: {n}.") for n in range(10)), *lost, *others]
+    shown = list(fitted(forms.terminal_form(lines, os.terminal_size((100, 30))), 100))
+    assert all(f"field{n}[].name" in paragraphs(shown[-29:]) for n in range(count))
+    assert all(line in paragraphs(shown) for line in map(str.strip, [*lost, *others]))
+
+
+def test_a_real_terminal_shows_the_lost_fields_at_the_question(clinic, monkeypatch, tmp_path):
+    # This note precedes all other warnings.
+    first = coded(NoteCode.LOST_FIELDS, "Warning: an early field is lost.")
+    monkeypatch.setattr("federated.recipes.chat.declared.DeclaredExampleMaker.notes", lambda *_: [first])
+    base = chat_bases.write_base(tmp_path / "base", chat_bases.TURNS + chat_bases.PROMPT)
+    answers = [{"kind": "a", "allergy": f"rare{n}"} for n in range(30)]
+    clinic.name, clinic.file = "screen-lost", tmp_path / "rows.jsonl"
+    clinic.file.write_text(
+        "".join(json.dumps({"text": f"Visit {n}", "out": one}) + "\n" for n, one in enumerate(answers))
+    )
+    task = {"inputs": ["text"], "target": "out", "schema": {"type": "object"}, "redact": True}
+    clinic.creator.create(clinic.name, "chat", base=str(base), **task)
+    # The warning about these strings is longer than the screen.
+    keep = [f"--keep=harmless-string-{n}" for n in range(150)]
+    lines = in_this_process("join", *clinic.invitation(keep), width=100, height=30, typed="n\n")
+    (end,) = [index for index, line in enumerate(lines) if "Take part?" in line]
+    visible = lines[end - 29 : end + 1]
+    assert max(map(len, visible[:-1])) <= 100 and "You have not joined" in paragraphs(lines[end:])
+    assert "an early field is lost" in paragraphs(visible) and "allergy" in paragraphs(visible)
+    assert "Scroll up" in paragraphs(visible)
 
 
 @pytest.mark.parametrize(("count", "has_reminder"), [(2, False), (30, True)])

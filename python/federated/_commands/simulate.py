@@ -31,8 +31,8 @@ from .._site.settings import Settings
 from .._study import checks, identifiers, notation, partition, reading
 from .._study.consortium import Consortium
 from .._study.forks import can_fork
-from .._study.notes import Notes, first_sentence
-from .._text import say, shell_words
+from .._study.notes import Notes
+from .._text import first_sentence, say, shell_words
 from .._training import Input, descriptor_named
 from ..errors import FederatedError
 from ..recipes import recipe_class, recipe_in

@@ -15,6 +15,7 @@ from .._connections import trial
 from .._data import Question
 from .._data.conversations.rules import NEWEST
 from .._data.sheet import GROUP, MAP
+from .._notes import NoteCode, has_code
 from .._text import WARNING_FILTER, one_line, print_wrapped, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, new_rows, runner, service
@@ -444,7 +445,9 @@ def confirm_values(data: SiteData, request: Request) -> bool:
     if not request.confirm or request.yes or request.accept_changes or request.dry_run:
         return True
     answers = {"values": "yes"}
-    for warning in filter(WARNING_FILTER.admit, data.largest.reading.sheet.warnings):
+    # A warning is shown only once, and the place of the lost fields is above the last question.
+    warnings = (line for line in data.largest.reading.sheet.warnings if not has_code(line, NoteCode.LOST_FIELDS))
+    for warning in filter(WARNING_FILTER.admit, warnings):
         request.settle(Question("values", f"{warning} Use the values as they are?", ["yes", "no"], "yes"), answers)
         if answers["values"] == "no":
             return False

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 
 from .._data.sheet import WARNING
 from .._notes import Note, NoteCode
-from .._text import say
+from .._text import first_sentence, say
 
 
 class Notes:
@@ -29,9 +28,3 @@ class Notes:
             say(f"    {text}" if site else text)
             if note.startswith(WARNING):
                 self.warnings.append(note.replace(WARNING, f"{WARNING}at {site}, ", 1) if site else note)
-
-
-def first_sentence(note: str) -> str:
-    """Return a note without its advice. A full stop within quotes does not end the sentence."""
-    match = re.match(r'(?:"[^"]*"|[^"])*?\.(?= [A-Z])', note)
-    return match[0] if match else note

@@ -11,9 +11,8 @@ from typing import Any
 from .._comparison.gain import direction
 from .._notes import WARNING, table_rows
 from .._tables import Table
-from .._text import say
+from .._text import first_sentence, say
 from .figures import FEDERATED, HEADINGS, POOLED, comparison_table, figure_text
-from .notes import first_sentence
 from .plots import gain_chart
 from .verdict import advice_to_losers, headline, scale_of, site_table
 

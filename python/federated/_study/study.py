@@ -25,7 +25,7 @@ from .._results.forms import BASE_FILE
 from .._results.training_file import COLUMNS
 from .._site import dataset
 from .._site.consent.gaps import repeated_people
-from .._text import say, short_list
+from .._text import first_sentence, say, short_list
 from .._training import descriptor_of
 from ..errors import FederatedError
 from ..recipes import Examples, Recipe, recipe_in
@@ -35,7 +35,7 @@ from ..recipes.loop import EXACT_MEAN
 from .baselines import Baselines
 from .comparing import ModelComparison
 from .figures import FEDERATED
-from .notes import Notes, first_sentence
+from .notes import Notes
 from .partition import write_part
 from .plots import model_plots
 from .reading import IDENTITY

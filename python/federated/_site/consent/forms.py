@@ -9,7 +9,8 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 
 from ..._data.sheet import WARNING
-from ..._text import WARNING_FILTER, fitted, one_line
+from ..._notes import NoteCode, has_code
+from ..._text import WARNING_FILTER, first_sentence, fitted, one_line
 
 
 class Line(str):
@@ -74,13 +75,22 @@ def short_form(lines: Sequence[str]) -> list[str]:
 
 
 def terminal_form(lines: Sequence[str], size: os.terminal_size) -> list[str]:
-    """Return the summary and the warnings, and then what leaves the site, so that it is visible at the question."""
+    """End the summary and the warnings with the lost fields and what leaves the site, to be visible at the question."""
+
+    def fits(*texts: str) -> bool:
+        # The question takes the last row.
+        return len(list(fitted(texts, size.columns))) < size.lines
+
     last = [line.closing for line in lines if isinstance(line, Line) and line.closing]
     opening, _, warnings = sorted_lines([line for line in lines if getattr(line, "closing", None) is None])
     warnings = [line for line in dict.fromkeys(warnings) if not WARNING_FILTER.has_shown(line)]
-    # The question takes the last row.
-    if warnings and len(list(fitted([*warnings, *last], size.columns))) >= size.lines:
+    lost = [line for line in warnings if has_code(line, NoteCode.LOST_FIELDS)]
+    warnings = [*(line for line in warnings if line not in lost), *lost]
+    if warnings and not fits(*warnings, *last):
         last.append(f"Scroll up to read {'the warning' if len(warnings) == 1 else f'all {len(warnings)} warnings'}.")
+    if lost and not fits(*lost, *last):
+        # The first sentence names the fields. The causes and remedies can scroll away.
+        last = ["In short:", *(as_note(first_sentence(line.removeprefix(WARNING))) for line in lost), *last]
     return ["", *opening, *warnings, *last]
 
 
