@@ -1,5 +1,6 @@
 """Redaction of a declared JSON answer or label works by field, and never teaches a secret or a falsehood."""
 
+import ast
 import csv
 import json
 import re
@@ -24,7 +25,7 @@ from federated._site.tenants.data import data_of
 from federated.recipes import new_training, recipe_of, with_privacy
 from federated.recipes.chat.draft import draft
 from federated.recipes.chat.memorisation.probes import ProbeFinder
-from federated.recipes.chat.redaction.fields.matching import places_of
+from federated.recipes.chat.redaction.fields.matching import CopyFinder
 from federated.recipes.context import rebind
 
 END = "<|end|>"
@@ -120,7 +121,7 @@ def test_the_screen_names_each_field_by_its_path(read):
 def test_the_screen_shows_no_path_with_a_rare_key(read):
     random = Random(0)
     note = read([{**row, "out": {word(random): {"room": "twin"}}} for row in visits(None)]).note
-    assert "is learned: other fields 100%." in note
+    assert "is learned: other fields 0%." in note and "other fields. Their keys are not learned" in note
 
 
 def test_a_memorised_code_loses_its_loss(read):
@@ -189,6 +190,7 @@ def test_the_value_of_an_id_column_is_not_freed(read):
 def test_a_surrogate_keeps_no_id_and_no_telling_first_word(read):
     rows = [{"note": f"HIV stage {n} at north ward {n}", "out": {"at": f"north ward {n}"}} for n in range(10, 30)]
     rows += [{"note": "It is HIV stage 4.", "out": {"it": "HIV stage 4"}}] * 2
+    rows += [{"note": f"Now at south ward {n}", "out": {"at": f"south ward {n}"}} for n in range(10, 30)]
     learned = read([{**row, "clinic_id": "north"} for row in rows]).all_learned(2)
     assert "ward" in learned and not re.search("north|HIV", learned)
 
@@ -283,14 +285,14 @@ def test_a_surrogate_is_of_the_same_kind(read):
     [
         ("2024-03-13", "on March 13th, 2024 or 13 March 2023", ["March 13th, 2024"]),
         ("2024-03-13", "on March 13th", []),
-        ("500", "500mg of 1,500, or 2 500", ["500", "500"]),
+        ("500", "500mg of 1,500, or 2 500", ["500mg", "500"]),
         ("13", "on 13.03.2024 at 13:30", []),
         ("ann", "Anne and ANN", ["ANN"]),
         ("-", "a - b", []),
     ],
 )
 def test_places_of_a_value(value, text, found):
-    assert [place[0] for place in places_of(value, text)] == found
+    assert [text[place.start : place.stop] for place in CopyFinder(text).find(value)] == found
 
 
 def test_a_judgement_is_never_learned_beside_another_quantity(read):
@@ -345,8 +347,9 @@ def test_python_notation_of_an_earlier_workload_is_redacted_by_field(base, tmp_p
     pd.DataFrame(rows).to_csv(file := tmp_path / "rows.csv", index=False)
     site = Reader(base, file, kind=None)
     for talk in site.draws():
-        name = talk[0]["content"].removesuffix(" came.")
-        assert site.learned(talk) == str({"who": name, "ok": True}) != talk.original[-1]["content"]
+        answer = {"who": talk[0]["content"].removesuffix(" came."), "ok": True}
+        assert ast.literal_eval(talk[-1]["content"]) == answer and talk[-1] != talk.original[-1]
+        assert ("True" if "[" in answer["who"] else answer["who"]) in site.learned(talk)
 
 
 @pytest.mark.parametrize("options", [{"epsilon": 3}, {"context": {"redacts_fields": False}}])
@@ -365,7 +368,9 @@ def test_a_placeholder_is_no_match(read, options):
 def test_with_epsilon_only_placeholders_lose_their_loss(read):
     rows = visits({"icd_code": "E11.9", "finding": "rare"}) + visits({"dob": "1961-03-02"}, note="Born 1961-03-02.")
     site = read(rows, epsilon=3)
-    assert set(site.all_learned().split("\n")) == {'{"finding": "rare", "icd_code": ""}', '{"dob": "[CODE]"}'}
+    learned = {re.sub(r"\d", "0", line) for line in site.all_learned().split("\n") if "1961-03-02" not in line}
+    assert learned == {'{"finding": "rare", "icd_code": ""}', '{"dob": "0000-00-00"}'}
+    assert "1961-03-02" not in site.all_learned() and "dob 100% (made up)" in site.note
     assert "out of the training: icd_code." in site.note
 
 
@@ -398,7 +403,7 @@ def test_a_name_in_its_own_column_is_replaced(read):
     rows = [{**row, "who": name} for row, name in zip(visits({"ok": True}), ["Yes", *["x"] * 15], strict=True)]
     site = read(rows, inputs=["who", "note"])
     (talk,) = (one for one in site.draws() if one.original[0]["content"].startswith("who:\nYes"))
-    assert re.fullmatch(r"who:\n(?!Yes)[A-Z]\w+\n\nnote:\n\w+: Seen today\.", talk[0]["content"])
+    assert talk[0]["content"] == "who:\n[NAME]\n\nnote:\n[NAME]: Seen today."
 
 
 def test_fields_of_the_answer_are_not_taken_for_persons(base, tmp_path):

@@ -29,7 +29,7 @@ class SearchedText:
 
     def find(self, value: str) -> list[range]:
         """Return the best places of a value, from left to right: whole words first, then its exact spelling."""
-        ranked = [(self._rank(place, value), place) for place in self._places(folded(value))]
+        ranked = [(self._rank(place, value), place) for place in self.all_places(value)]
         best = max((rank for rank, _ in ranked), default=None)
         return [place for rank, place in ranked if rank == best]
 
@@ -39,7 +39,8 @@ class SearchedText:
             return bool(self.find(value))
         return any(self._rank(place, value)[0] for place in self.find(value))
 
-    def _places(self, wanted: str) -> Iterator[range]:
+    def all_places(self, value: str) -> Iterator[range]:
+        wanted = folded(value)
         start = self._folded.find(wanted) if wanted else -1
         while start >= 0:
             end = start + len(wanted)

@@ -163,6 +163,9 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
     if private and settings.redacts and settings.requires_record_noise:
         shown = private
     elif private and settings.redacts:
+        from ...recipes.chat.redaction.fields.report import private_session_notes
+
+        notes += private_session_notes(private.reading.examples.note)
         notes.append("Sessions with dp_mode record replace only identifiers, not names. There the model will see:")
         notes += indented(private.recipe.show(private.reading.examples.trained[0]).split("\n"))
     has_epsilon = settings.is_always_noisy or "record_epsilon" in gate.rules

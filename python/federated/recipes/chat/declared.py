@@ -128,7 +128,7 @@ class DeclaredExampleMaker(ExampleMaker):
             protection.mark_hidden_values()
             sheet.withheld |= with_fields
             return prose_notes
-        notes = protection.apply(sheet, lines, self.id_columns)
+        notes = protection.apply(sheet, lines, found, self.id_columns)
         return notes if len(with_fields) == len(found) else list(dict.fromkeys([*prose_notes, *notes]))
 
     def fitted(self, talk: Sequence[Any]) -> tuple[list[Any], list[str]]:

@@ -185,7 +185,7 @@ class Chat(ChatEncoding, LoraRecipe):
         return [sum(lengths)] if self._spec.declaration else lengths
 
     def show(self, example: Any) -> str:
-        if self._redactor.drops_rare_phrases:
+        if self._redactor.drops_rare_phrases or (self._spec.declaration and self._site_context.redacts_fields):
             example = self._redactor.redrawn(self, example, Random(0))
         return "\n".join(map(one_line, self.shown_lines(example)))
 

@@ -21,7 +21,6 @@ from ..._declaration import JSON, LABEL, Declaration
 from ..._text import short_list
 from ...errors import FederatedError
 from ..examples import reading_test_set
-from .redaction.fields.rule import identity
 from .redaction.trial import redacted
 
 MAX_DEPTH = 12
@@ -80,16 +79,13 @@ def with_nulls(value: Any, depth: int = 0) -> Any:
 
 
 def shareable_values(recipe: Any, sheet: Sheet) -> set[tuple[str, str]]:
-    """Return the values that five persons have and that are no secret, each with its key. Redaction decides that."""
+    """Return the values that five persons have and that are no secret, each with its path. Redaction decides that."""
     with reading_test_set():
         examples = redacted(recipe, sheet)
     allowed, refused = set[tuple[str, str]](), set[tuple[str, str]]()
     for talk in (talk for talk in (examples.trained if examples else ()) if talk.field_rule):
-        rule = talk.field_rule
-        row = rule.row_of(talk.original)
-        for scalar in (one for one in row.scalars if not one.is_key):
-            is_shareable = identity(scalar) in rule.frequent and not rule.is_secret(row, scalar)
-            (allowed if is_shareable else refused).add((scalar.field, scalar.text))
+        for scalar, is_shareable in talk.field_rule.shareable(talk.original).items():
+            (allowed if is_shareable else refused).add((path_of(scalar.steps), scalar.text))
     return allowed - refused
 
 
@@ -135,9 +131,8 @@ class SchemaDraft:
         return {"properties": {key: self.schema(fields[key], (*steps, key)) for key in keys}, "required": required}
 
     def string_rule(self, strings: Sequence[Sampled], steps: Steps, is_nullable: bool) -> dict[str, Any]:
-        key = next((step for step in reversed(steps) if isinstance(step, str)), self.task.target)
         values = sorted({one.value for one in strings})
-        if all((key, value) in self.shareable for value in values):
+        if all((path_of(steps), value) in self.shareable for value in values):
             self.enums.append(path_of(steps) or "the answer")
             return {"enum": [*values, None] if is_nullable else values}
         if are_verbatim(strings):

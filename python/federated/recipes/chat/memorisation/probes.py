@@ -154,6 +154,14 @@ class ProbeFinder:
         return probe
 
     def rare_strings(self, talk: Any) -> Iterator[Probe]:
+        """Yield a conversation's rare strings. Those of a freed field are asked for with an input that lacks them."""
+        yield from self.new_strings(talk)
+        if (rule := getattr(talk, "field_rule", None)) and rule.freed_fields:
+            messages, values = rule.without_freed_copies(talk.original)
+            probes = self.new_strings(messages) if values else ()
+            yield from (probe for probe in probes if any(probe.text in value for value in values))
+
+    def new_strings(self, talk: Any) -> Iterator[Probe]:
         """Yield the names and numbers that have a rare word, and the runs of rare words in any case."""
         most = max(RARE, RARE_SHARE * len(self.examples))
         for answer in self.answers(talk):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Sequence, Set
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from random import Random
 from typing import Any, cast
@@ -19,12 +19,13 @@ from ..encoding import ChatEncoding
 from ..mask import Tokens
 from .authors import author_names
 from .copies import origins
-from .fields.rule import Draw, without_placeholders
+from .fields.rule import RowRule
+from .fields.scalars import scalars_of
 from .fields.secrets import has_any, pattern_matches
 from .masking import MaskedTalk, identifiers, masked, masking_notes
 from .phrases import Sources
 from .public import PublicAnswers
-from .rule import Redaction, rule_notes
+from .rule import Redaction, readers_of, rule_notes
 
 
 def sources_of(sheet: Sheet, examples: Examples, lines: Sequence[int]) -> tuple[Sources, str]:
@@ -114,21 +115,21 @@ class Redactor:
         codes = [code for code in getattr(talk, "freed_codes", ()) if not has_any(self.hidden, code)]
         return replace(self.detector, keep=(*self.detector.keep, *codes)) if codes else self.detector
 
+    def row_rule(self, recipe: ChatEncoding, talk: MaskedTalk, task: Declaration) -> RowRule:
+        return RowRule(task, self.detector_for(talk), self.public, readers_of(recipe.encoder)[1])
+
     def draw(self, recipe: ChatEncoding, talk: MaskedTalk, random: Random) -> MaskedTalk:
-        if self.drops_rare_phrases and talk.field_rule:
-            draws: list[Draw] = talk.field_rule.draws(talk.original, random, self.hidden)
-            return random.choice(draws).encoded(recipe.encoder)
         task = recipe._spec.declaration if self.context.redacts_fields else None
-        drawn = self.masked_row(talk, task, random, self.hidden)
+        if task and scalars_of(talk.original[-1]["content"], task) is not None:
+            rule = talk.field_rule if self.drops_rare_phrases else self.row_rule(recipe, talk, task)
+            assert isinstance(rule, RowRule), "examples() counts the values"
+            return rule.example(talk.original, self.hidden).draw(random).encoded(recipe.encoder)
+        own = pattern_matches(talk.original, task, self.detector.patterns) if task else set()
+        drawn = masked(talk.original, self.detector_for(talk), random, self.hidden | own, self.public)
         if self.drops_rare_phrases:
             assert talk.redaction, "examples() counts the phrases"
             return cast(Redaction, talk.redaction).apply(drawn, random)
-        draw = without_placeholders(drawn, task) if task else None
-        return draw.encoded(recipe.encoder) if draw else drawn
-
-    def masked_row(self, talk: MaskedTalk, task: Declaration | None, random: Random, hidden: Set[str]) -> MaskedTalk:
-        own = pattern_matches(talk.original, task, self.detector.patterns) if task else set()
-        return masked(talk.original, self.detector_for(talk), random, hidden | own, self.public)
+        return drawn
 
     def redrawn(self, recipe: ChatEncoding, talk: list[Any], random: Random) -> list[Any]:
         """Return a stored conversation as one step trains on it."""

@@ -4,21 +4,35 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from functools import cached_property
+from typing import NamedTuple
 
 from ....._data.birth_dates import MONTH_NAME, year_of
 from ....._data.dates import MONTHS
-from ....._data.identifiers import blanked, occurrences, plain
+from ....._data.identifiers import LETTER, WORD_END, WORD_START, blanked, lowered, plain
 from ....._data.numbers import bare, numeral, reading
-from ..values import WRITTEN_DATE
+from ....._data.verbatim import SearchedText
+from ..values import DIGIT, WRITTEN_DATE
 
 DATE_PART = re.compile(rf"(?i)\d+(?:st|nd|rd|th)?|{MONTH_NAME}")
 MAX_DATE_PART = 4
 DATE_ORDERS = ("ymd", "dmy", "mdy", "dm", "md")
 # A space may group the digits of one number, or separate two numbers. Parts of dates and times are no numbers.
+# The few letters that touch a number are its currency or its unit, and belong to its place.
 NUMERALS = [
-    re.compile(rf"(?<!\w)(?<!\d[.,:/])\d+(?:[{separators}]\d{{3}})*(?:[.,]\d+)?(?!\d|[.,:/]\d)")
+    re.compile(
+        rf"(?<!{LETTER})(?<!_)[A-Za-z]{{0,3}}(?<!\d[.,:/])"
+        rf"(?P<digits>\d+(?:[{separators}]\d{{3}})*(?:[.,]\d+)?)(?!\d|[.,:/]\d)(?:[A-Za-z]{{1,4}}\b)?"
+    )
     for separators in (".,'", " \u00a0\u202f")
 ]
+
+
+class Measure(NamedTuple):
+    """Holds a date, or a number with the word that follows it. Those of one unit can be compared."""
+
+    unit: str
+    size: tuple[float, ...]
 
 
 def month_number(name: str) -> int:
@@ -49,61 +63,70 @@ def date_readings(text: str) -> dict[str, set[tuple[str, int | None]]]:
 
 def matching_orders(value: str, spelled: str) -> list[tuple[str, str]]:
     """Return the pairs of orders in which two texts are the same date. The second may add a year."""
-    own, other = date_readings(value), date_readings(spelled)
+    own, other = date_readings(value), date_readings(" ".join(spelled.split()))
     return [(first, second) for first in own for second in other if own[first] <= other[second]]
 
 
 def amounts(text: str) -> set[float]:
     """Return what a number or an amount of money can mean with either decimal separator, without its sign."""
-    digits = numeral(text).removesuffix("%")
+    digits = numeral(text).removesuffix("%") if DIGIT.search(text) else ""
     if not re.fullmatch(r"[-+]?[\d.,]{1,18}", digits):
         return set()
     return {abs(number) for sign in ".," if (number := reading(digits, sign))}
 
 
-def places_of(value: str, text: str) -> list[re.Match[str]]:
-    """Return the places at which a text has a value. They do not overlap."""
-    if date_readings(value):
-        found = [date for date in WRITTEN_DATE.finditer(text) if matching_orders(value, date[0])]
-    elif own := amounts(value):
-        found = [one for pattern in NUMERALS for one in pattern.finditer(text) if own & amounts(bare(one[0]))]
-    else:
-        found = []
-    # By its text, a short number would be found within a date or a time.
-    if not found and len(plain(value)) > (MAX_DATE_PART if amounts(value) else 0):
-        found = list(occurrences([value.strip()], text))
-    return without_overlaps(found)
+class CopyFinder:
+    """Reads the dates and numbers of one input once, and then finds any value in it."""
 
+    def __init__(self, text: str) -> None:
+        self.text = text
 
-def without_overlaps(places: list[re.Match[str]]) -> list[re.Match[str]]:
-    """Keep the earlier of two places that overlap, or else the longer."""
-    kept: list[re.Match[str]] = []
-    for place in sorted(places, key=lambda one: (one.start(), -one.end())):
-        if not kept or place.start() >= kept[-1].end():
-            kept.append(place)
-    return kept
+    @cached_property
+    def dates(self) -> dict[range, str]:
+        origins = [match.start() for match in re.finditer(r"\S|\s+|$", self.text)]
+        found = WRITTEN_DATE.finditer(re.sub(r"\s+", " ", self.text))
+        return {range(origins[date.start()], origins[date.end()]): date[0] for date in found}
 
+    @cached_property
+    def numbers(self) -> dict[float, list[re.Match[str]]]:
+        found = defaultdict[float, list[re.Match[str]]](list)
+        for number in {one.span(): one for pattern in NUMERALS for one in pattern.finditer(self.text)}.values():
+            for amount in amounts(bare(number["digits"])):
+                found[amount].append(number)
+        return found
 
-def comparable_values(text: str) -> dict[str, list[tuple[float, ...]]]:
-    """Return the dates of a text, and its numbers by the word that follows them, in their order."""
-    found, dates = defaultdict[str, list[tuple[float, ...]]](list), list(WRITTEN_DATE.finditer(text))
-    for date in dates:
-        if parts := dict(next(iter(date_readings(date[0]).values()), ())):
-            found["date"].append((year_of(date[0]) if "y" in parts else 0, parts["m"] or 0, parts["d"] or 0))
-    rest = blanked(text, (date.span() for date in dates))
-    for number in NUMERALS[0].finditer(rest):
-        unit = re.match(r" ?([^\W\d]*)", rest[number.end() : number.end() + 20])
-        found[f"number {unit and unit[1]}"].append((max(amounts(number[0]), default=0),))
-    return found
+    @cached_property
+    def searched(self) -> SearchedText:
+        return SearchedText(self.text)
 
+    def find(self, value: str) -> dict[range, bool]:
+        """Return a value's places, and whether each is exact: it has the same spacing, and no letter precedes it."""
+        sizes, length = amounts(value), len(plain(value))
+        if date_readings(value):
+            dates = self.dates.items()
+            found = {at: self.text.startswith(date, at.start) for at, date in dates if matching_orders(value, date)}
+        else:
+            numbers = (one for size in sorted(sizes) for one in self.numbers.get(size, ()))
+            found = {range(*one.span()): not one.string[: one.start("digits")][-1:].isalnum() for one in numbers}
+            # The 2 of B2 is hardly the value if the input has another.
+            if length < MAX_DATE_PART and any(found.values()):
+                found = {place: is_exact for place, is_exact in found.items() if is_exact}
+        # By its text, a short number would be found within a date or a time.
+        if found or length <= (MAX_DATE_PART if sizes else 0):
+            return found
+        places = (one for one in self.searched.all_places(value) if WORD_START.match(self.text, one.start))
+        words = {one: self.text[one.start : one.stop] for one in places if WORD_END.match(self.text, one.stop)}
+        return {place: lowered(text) == lowered(value.strip()) for place, text in words.items()}
 
-def keeps_extremes(old: str, new: str) -> bool:
-    """Return whether each changed value that was the highest or the lowest of its kind is so in the new text too."""
-    changed = comparable_values(new)
-    for kind, before in comparable_values(old).items():
-        after = changed[kind]
-        for extreme in (min, max) if len(after) == len(before) else ():
-            at = before.index(extreme(before))
-            if after[at] != before[at] and after[at] != extreme(after):
-                return False
-    return True
+    def measures(self) -> dict[int, Measure]:
+        """Return the dates and then the other numbers, by their start."""
+        found = {}
+        for place, date in self.dates.items():
+            if parts := dict(next(iter(date_readings(date).values()), ())):
+                year = year_of(date) if "y" in parts else 0
+                found[place.start] = Measure("a date", (year, parts["m"] or 0, parts["d"] or 0))
+        rest = blanked(self.text, ((place.start, place.stop) for place in self.dates))
+        for number in NUMERALS[0].finditer(rest):
+            unit = re.match(r" ?([^\W\d]*)", rest[number.end("digits") : number.end() + 20])
+            found[number.start()] = Measure(unit[1] if unit else "", (max(amounts(number["digits"]), default=0),))
+        return found

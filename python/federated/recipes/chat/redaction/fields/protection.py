@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from random import Random
 from typing import Any
 
@@ -19,7 +20,7 @@ from ..phrases import MIN_SOURCES
 from ..redactor import Redactor, sources_of
 from ..rule import SAMPLE, label_count, script_warnings
 from . import report
-from .rule import Draw, FieldRule, identity, without_placeholders
+from .rule import FieldRule
 from .scalars import scalars_of
 
 
@@ -34,45 +35,49 @@ class FieldProtection:
     def has_fields(self, messages: list[Any]) -> bool:
         return scalars_of(messages[-1]["content"], self.task) is not None
 
-    def mark_hidden_values(self) -> list[Draw]:
-        """Mark the rows whose expected answer has a placeholder that the input lacks."""
-        draws = [draw for talk in self.talks if (draw := without_placeholders(talk, self.task))]
-        for draw in draws:
-            draw.talk.hides_value = bool(draw.excluded)
-        return draws
+    def mark_hidden_values(self) -> None:
+        """Mark the rows whose expected answer has a placeholder that the input lacks, and change nothing else."""
+        for talk in (talk for talk in self.talks if talk.replacements):
+            example = self.redactor.row_rule(self.recipe, talk, self.task).example(talk.original)
+            talk.hides_value = example.hides_value
 
-    def apply(self, sheet: Sheet, lines: Sequence[int], id_columns: Sequence[IdColumn]) -> list[str]:
-        """Give the examples their rule, and return the consent screen's lines on it."""
-        rule = self.count(sheet, lines, id_columns) if self.redactor.drops_rare_phrases else None
+    def apply(
+        self, sheet: Sheet, lines: Sequence[int], rows: Mapping[int, list[Any]], id_columns: Sequence[IdColumn]
+    ) -> list[str]:
+        """Give the examples their rule, and return the consent screen's lines on it. `lines` are the trained rows."""
+        rule = self.count(sheet, lines, rows, id_columns) if self.redactor.drops_rare_phrases else None
         for talk in self.talks:
             self.store(talk, rule)
-        evaluated = self.mark_hidden_values()
-        for draw in evaluated:
-            if draw.excluded:
-                draw.encoded(self.recipe.encoder)
         if rule is None:
-            return [*self.placeholder_notes(evaluated[:SAMPLE])]
+            return [*self.placeholder_notes()]
         unit = "persons" if sheet.found.get(GROUP) or self.examples.sources.counted else "rows"
         return [*self.identifier_notes(), *self.rule_notes(rule, unit)]
 
-    def count(self, sheet: Sheet, lines: Sequence[int], id_columns: Sequence[IdColumn]) -> FieldRule:
+    def count(
+        self, sheet: Sheet, lines: Sequence[int], rows: Mapping[int, list[Any]], id_columns: Sequence[IdColumn]
+    ) -> FieldRule:
         sources, _ = sources_of(sheet, self.examples, lines)
-        counted = [*(one.cells for one in id_columns), *self.examples.sources.counted]
-        ids = [{cell for cells in counted if isinstance(cell := cells[line], str)} for line in lines]
-        originals = [talk.original for talk in self.examples.trained]
-        substitution = self.examples.trained[0].redaction.substitution
-        return FieldRule(self.task, self.redactor.detector, substitution, originals, sources, ids)
+        ids, first = defaultdict[str, set[str]](set), self.examples.trained[0]
+        for cells in (*(one.cells for one in id_columns), *self.examples.sources.counted):
+            for line in (line for line in rows if isinstance(cells.get(line), str)):
+                ids[rows[line][-2]["content"]].add(str(cells[line]))
+        rule = self.redactor.row_rule(self.recipe, first, self.task)
+        originals, freed = [talk.original for talk in self.examples.trained], self.redactor.context.freed_fields
+        return FieldRule(rule, first.redaction.substitution, originals, sources, ids, freed)
 
     def store(self, talk: MaskedTalk, rule: FieldRule | None) -> None:
-        """Let evaluations expect the codes that training learns: the frequent ones, and those of a public answer."""
-        talk.field_rule, redactor = rule, self.redactor
-        if rule:
-            talk.freed_codes = rule.freed_codes(rule.row_of(talk.original))
-        elif redactor.public.indexes(talk):
-            talk.freed_codes = set(identifiers(talk.original[-1:], redactor.detector))
-        if talk.freed_codes or redactor.detector.patterns:
-            stored = redactor.masked_row(talk, self.task, Random(0), frozenset())
-            talk[:] = rule.substitution.without_own_names(stored) if rule else stored
+        """Let evaluations expect the codes that training learns, and none of the site's own names."""
+        talk.field_rule, redactor, names = rule, self.redactor, rule.own_names if rule else None
+        if not (talk.replacements or redactor.detector.patterns or names):
+            return
+        judge = rule or redactor.row_rule(self.recipe, talk, self.task)
+        talk.freed_codes = judge.judge(judge.row_of(talk.original)).codes
+        example = replace(redactor.row_rule(self.recipe, talk, self.task), own_names=names).example(talk.original)
+        view = example.evaluated(Random(0))
+        talk.hides_value = example.hides_value
+        # A surrogate can have a few more tokens than the one whose length was checked.
+        if max(len(one.ids) for one in view.encoded(self.recipe.encoder).tokens or ()) <= self.recipe.context_length:
+            talk[:], talk.tokens = view.talk, view.talk.tokens
 
     def identifier_notes(self) -> Iterator[str]:
         found = (identifiers(talk.original, self.redactor.detector_for(talk)) for talk in self.talks)
@@ -81,28 +86,35 @@ class FieldProtection:
 
     def rule_notes(self, rule: FieldRule, unit: str) -> Iterator[str]:
         random, encoder, redaction = Random(0), self.recipe.encoder, self.examples.trained[0].redaction
-        sample = [rule.draws(talk.original, random, ()) for talk in self.trained[:SAMPLE]]
+        shares, learned, total = report.FieldShares(), 0, 0
+        for talk in self.trained[:SAMPLE]:
+            views = (example := rule.example(talk.original)).views(random)
+            shares.add(example, views, lambda _: True)
+            learned += label_count(views[-1].encoded(encoder).tokens or [])
+            total += label_count(redaction.encode(views[-1].talk))
         if len(self.trained) == len(self.examples.trained):
-            learned = sum(label_count(draws[-1].encoded(encoder).tokens or []) for draws in sample)
-            redaction.learned_share = learned / sum(label_count(redaction.encode(draws[-1].talk)) for draws in sample)
-        remedy = "They are rare, or look like secrets. A site can exempt a harmless value with --keep TEXT."
-        yield from report.share_notes(report.field_shares(sample, lambda key: identity(key) in rule.frequent), remedy)
+            redaction.learned_share = learned / total
+        yield from shares.notes(unit)
         codes = {code for talk in self.trained for code in talk.freed_codes}
         yield from report.value_notes(rule.real_values.values(), codes)
-        yield from report.rule_notes(self.task.kind == LABEL, unit)
+        yield from report.listed_notes(rule.schema_values)
+        yield from report.rule_notes(self.task.kind == LABEL, bool(self.task.schema), unit)
         yield from script_warnings(redaction.caseless_scripts)
 
-    def placeholder_notes(self, draws: Sequence[Draw]) -> Iterator[str]:
+    def placeholder_notes(self) -> Iterator[str]:
         """Describe masking alone, and redaction under record-level privacy. Neither may count other rows."""
-        keys = Counter[str]()
-        for draw in draws:
-            keys.update({one.text for one in draw.is_learned if one.is_key and one.text in draw.talk[-1]["content"]})
-        # Persons are not counted here, so a key is named only if it is too common to be one person's.
-        least = max(MIN_SOURCES, len(draws) / 4)
-        shares = report.field_shares(([draw] for draw in draws), lambda key: keys[key.text] >= least)
+        rules = ((self.redactor.row_rule(self.recipe, talk, self.task), talk) for talk in self.trained[:SAMPLE])
+        sample, shares = [rule.example(talk.original) for rule, talk in rules], report.FieldShares()
+        keys = Counter(key for example in sample for key in {one.text for one in example.real if one.is_key})
+        listed = {one.text for example in sample for one in example.row.listed if one.is_key}
+        # Persons are not counted here, so a key is named only if it is public, or too common to be one person's.
+        known = listed | {key for key, count in keys.items() if count >= max(MIN_SOURCES, len(sample) / 4)}
+        for example in sample:
+            shares.add(example, example.views(Random(0)), lambda key: key.text in known)
         yield from self.redactor.identifier_notes((talk.original for talk in self.talks), can_redact=True)
         if self.redactor.context.redacts:
             yield "Names and rare values are learned too. Only the noise protects them."
-        if any(draw.excluded for draw in draws):
-            remedy = "They look like identifiers. A site can exempt a harmless value with --keep TEXT."
-            yield from report.share_notes(shares, remedy)
+        if any(example.spans for example in sample):
+            yield from shares.notes("rows")
+        unpublished = (talk for talk in self.trained if not self.redactor.public.indexes(talk))
+        yield from report.listed_notes({code for talk in unpublished for code in talk.freed_codes})

@@ -5,65 +5,147 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from enum import Enum, auto
 
 from ....._data.field_paths import path_of
 from ....._data.identifiers import KINDS
 from ....._data.sheet import WARNING
-from ....._notes import NoteCode, coded
+from ....._notes import NoteCode, coded, split_notes, with_text
 from ....._text import short_list, shortened
 from ..phrases import MIN_SOURCES
 from ..rule import LOW_SHARE
-from .rule import Draw
 from .scalars import Scalar
+from .views import FieldExample, View
 
 MAX_FIELDS, MAX_VALUES, MAX_LENGTH, MAX_TENANTS = 40, 200, 60, 10
 SHARES = "Share of each field's values that is learned:"
 LOST = f"{WARNING}redaction keeps most values of these fields out of the training:"
+UNCERTAIN = f"{WARNING}the model may only learn to guess these fields:"
 CODES = "These frequent codes are learned as they are:"
-RARE_KEYS = "other fields"
+LISTED = "These keys and values are learned only because the schema lists them:"
+RARE_KEYS, EMPTY = "other fields", "empty "
 CODE = re.compile(r"(?=\S*\d)\S{3,}")
 
 
-@dataclass
-class FieldShare:
-    total: int = 0
-    learned: int = 0
-    # Whether any value is learned as it is.
-    has_real: bool = False
+class Fate(Enum):
+    """Says how a value is learned, or why it is not."""
 
-    def __str__(self) -> str:
-        return f"{self.learned / self.total:.0%}{' (made up)' if self.learned and not self.has_real else ''}"
+    REAL = auto()
+    MADE_UP = auto()
+    UNCERTAIN = auto()
+    RARE = auto()
+    RARE_KEY = auto()
+    SECRET = auto()
+    CODE = auto()
+    # The value has a loss, but no other one of its field has.
+    ONLY = auto()
+
+
+SHARE_NAMES = {Fate.REAL: "real", Fate.MADE_UP: "made up", Fate.UNCERTAIN: "uncertain"}
+CAUSES = {
+    Fate.UNCERTAIN: (
+        "They are taught beside a hidden number, on which they may depend. A quantity stays visible if the answer"
+        " copies it into a field that the task's schema types as a number."
+    ),
+    Fate.RARE: (
+        "Fewer than {least} {unit} have each value, and it is not copied from the input. The workload's owner can list"
+        ' such values under "enum" in the task\'s schema, or a site can exempt one with --keep TEXT.'
+    ),
+    Fate.RARE_KEY: (
+        "Their keys are not learned, because they are rare or look like secrets. The workload's owner can name rare"
+        " keys in the task's schema, or a site can exempt one with --keep TEXT."
+    ),
+    Fate.SECRET: (
+        "Their values look like secrets or IDs, and get no surrogate. A site can exempt a harmless one with"
+        " --keep TEXT."
+    ),
+    Fate.CODE: (
+        "Their values look like identifiers, and get no surrogate. The workload's owner can list harmless codes under"
+        ' "enum" in the task\'s schema, or a site can exempt one with --keep TEXT.'
+    ),
+}
+
+
+def fate_of(value: Scalar, example: FieldExample, views: Sequence[View]) -> Fate:
+    """Judge a key or value by itself. A placeholder teaches the model no value."""
+    if value in example.real:
+        return Fate.UNCERTAIN if example.hides_number and value not in example.copied else Fate.REAL
+    if value in example.replaced:
+        return Fate.MADE_UP if any(value in view.learned for view in views) else Fate.SECRET
+    if value in example.secrets:
+        return Fate.SECRET
+    return Fate.CODE if example.teaches_placeholders else Fate.SECRET if value in example.allowed else Fate.RARE
+
+
+class FieldShares:
+    """Counts what becomes of the values of each field."""
+
+    def __init__(self) -> None:
+        self.fates = defaultdict[str, Counter[Fate]](Counter)
+        self.taught = defaultdict[str, set[str]](set)
+
+    def add(self, example: FieldExample, views: Sequence[View], is_known: Callable[[Scalar], bool]) -> None:
+        keys = {one.steps: one for one in example.row.scalars if one.is_key}
+        for value in example.row.values:
+            own = [keys[steps] for end in range(len(value.steps)) if (steps := value.steps[: end + 1]) in keys]
+            has_keys = all(any(key in view.learned for view in views) for key in own)
+            # A rare key may be a person's name, so no path with one is shown.
+            name = name_of(value) if all(key in example.real and is_known(key) for key in own) else RARE_KEYS
+            self.fates[name][fate := fate_of(value, example, views) if has_keys else Fate.RARE_KEY] += 1
+            if fate in SHARE_NAMES:
+                self.taught[name].add(value.folded)
+
+    def by_field(self) -> dict[str, Counter[Fate]]:
+        """Return the counts, the largest field first. A model that is taught a single answer always gives that."""
+        found = {}
+        for name, fates in sorted(self.fates.items(), key=lambda item: -item[1].total()):
+            starts = tuple(name.removeprefix(EMPTY) + sign for sign in "[.") if name.startswith(EMPTY) else ()
+            related = [name, *(other for other in self.fates if other.startswith(starts))]
+            together = sum((self.fates[one] for one in related), Counter[Fate]())
+            taught = sum(len(self.taught[one]) for one in related)
+            found[name] = Counter(fates)
+            if taught == 1 and not together[Fate.MADE_UP] and together.keys() & CAUSES.keys() - {Fate.UNCERTAIN}:
+                found[name][Fate.ONLY] = found[name].pop(Fate.REAL, 0) + found[name].pop(Fate.UNCERTAIN, 0)
+        return found
+
+    def notes(self, unit: str) -> Iterator[str]:
+        """List the shares of each field, and warn of those that lose most of their values."""
+        fields, lost = self.by_field(), defaultdict[tuple[Fate, bool], list[str]](list)
+        if parts := [f"{shortened(name, MAX_LENGTH)} {shares_text(fates)}" for name, fates in fields.items()]:
+            yield f"{SHARES} {short_list(parts, limit=MAX_FIELDS)}."
+        for name, fates in fields.items():
+            # The items of a list are blamed for its empty form.
+            beside = fields.get(EMPTY + name.rpartition("[]")[0], Counter())[Fate.ONLY]
+            total, causes = fates.total() + beside, [fate for fate, _ in fates.most_common() if fate in CAUSES]
+            if causes and total >= MIN_SOURCES and fates[Fate.REAL] + fates[Fate.MADE_UP] < LOW_SHARE * total:
+                lost[causes[0], bool(fates[Fate.ONLY] or beside)].append(shortened(name, MAX_LENGTH))
+        for (cause, has_one_answer), names in lost.items():
+            start = UNCERTAIN if cause is Fate.UNCERTAIN else LOST
+            effect = " The model would always give their empty or commonest answer." if has_one_answer else ""
+            reason = CAUSES[cause].format(least=MIN_SOURCES, unit=unit)
+            yield coded(NoteCode.LOST_FIELDS, f"{start} {short_list(names, limit=MAX_FIELDS)}.{effect} {reason}")
 
 
 def name_of(scalar: Scalar) -> str:
     """Name a value by its path, and a label by its column. An empty list must not pass for the list's items."""
     path = path_of(scalar.steps) or scalar.field
-    return f"empty {path}" if scalar.is_literal and scalar.text in ("[]", "{}") else path
+    return EMPTY + path if scalar.is_literal and scalar.text in ("[]", "{}") else path
 
 
-def field_shares(rows: Iterable[Sequence[Draw]], is_known: Callable[[Scalar], bool]) -> dict[str, FieldShare]:
-    """Count the values of each field that get a loss in some draw. The largest field comes first."""
-    shares = defaultdict[str, FieldShare](FieldShare)
-    for draws in rows:
-        # A rare key may be a person's name, so no path with one is shown.
-        unknown = {one.text for one in draws[0].is_learned if one.is_key and not is_known(one)}
-        for scalar in (one for one in draws[0].is_learned if not one.is_key):
-            share = shares[name_of(scalar) if unknown.isdisjoint(scalar.steps) else RARE_KEYS]
-            learning = [draw for draw in draws if draw.is_learned[scalar]]
-            share.total += 1
-            share.learned += bool(learning)
-            share.has_real |= any(scalar in draw.unchanged for draw in learning)
-    return dict(sorted(shares.items(), key=lambda item: -item[1].total))
+def shares_text(fates: Counter[Fate]) -> str:
+    """State the learned share, and its parts unless all values are real or all are lost."""
+    parts = Counter[str]()
+    for fate in (fate for fate in Fate if fates[fate]):
+        parts[SHARE_NAMES.get(fate, "lost")] += fates[fate]
+    learned = f"{(fates[Fate.REAL] + fates[Fate.MADE_UP]) / fates.total():.0%}"
+    if len(parts) == 1:
+        return learned if parts.keys() & {"real", "lost"} else f"{learned} ({next(iter(parts))})"
+    return f"{learned} ({', '.join(f'{count / fates.total():.0%} {name}' for name, count in parts.items())})"
 
 
-def share_notes(shares: dict[str, FieldShare], remedy: str) -> Iterator[str]:
-    """List the learned share of each field, and warn of those that lose most of their values."""
-    if parts := [f"{shortened(name, MAX_LENGTH)} {share}" for name, share in shares.items()]:
-        yield f"{SHARES} {short_list(parts, limit=MAX_FIELDS)}."
-    lost = [name for name, one in shares.items() if one.total >= MIN_SOURCES and one.learned < LOW_SHARE * one.total]
-    if names := [shortened(name, MAX_LENGTH) for name in lost]:
-        yield f"{LOST} {short_list(names, limit=MAX_FIELDS)}. {remedy}"
+def listed_notes(values: Collection[str]) -> Iterator[str]:
+    if values:
+        yield f"{LISTED} {', '.join(sorted(shortened(one, MAX_LENGTH) for one in values))}."
 
 
 def value_notes(values: Iterable[str], freed_codes: Iterable[str]) -> Iterator[str]:
@@ -78,27 +160,40 @@ def value_notes(values: Iterable[str], freed_codes: Iterable[str]) -> Iterator[s
         )
 
 
+def qualified(note: str, start: str, qualifier: str) -> list[str]:
+    """Return the lines of a note that have this start, each with words that say where it applies."""
+    lines = (line for line in split_notes(note) if line.startswith(start))
+    return [with_text(line, line.replace(start, f"{start[:-1]}, {qualifier}:", 1)) for line in lines]
+
+
 def tenant_notes(notes: Mapping[str, str]) -> Iterator[str]:
     """Repeat the codes and lost fields from the notes of further tenants, because a screen has only one tenant's."""
-    for start in (CODES, LOST):
-        found = [(name, line) for name, note in notes.items() for line in note.splitlines() if line.startswith(start)]
-        for name, line in found[:MAX_TENANTS]:
-            yield line.replace(start, f'{start[:-1]}, for tenant "{name:.80}":', 1)
+    for start in (CODES, LISTED, LOST, UNCERTAIN):
+        found = [own for name, note in notes.items() if (own := qualified(note, start, f'for tenant "{name:.80}"'))]
+        yield from (line for own in found[:MAX_TENANTS] for line in own)
         if len(found) > MAX_TENANTS:
             yield f"The same holds for other codes or fields of {len(found) - MAX_TENANTS:,} more tenants."
 
 
+def private_session_notes(note: str) -> Iterator[str]:
+    """Repeat the shares and lost fields of a reading for record-level privacy, beside those of other sessions."""
+    for start in (SHARES, LISTED, LOST, UNCERTAIN):
+        yield from qualified(note, start, "in sessions with dp_mode record")
+
+
 def is_about_shares(line: str) -> bool:
-    return line.startswith((SHARES, LOST))
+    return line.startswith((SHARES, LOST, UNCERTAIN))
 
 
-def rule_notes(is_label: bool, unit: str) -> Iterator[str]:
+def rule_notes(is_label: bool, has_schema: bool, unit: str) -> Iterator[str]:
+    listed = ", or the schema lists {}" if has_schema else ""
     if is_label:
-        yield f"A label is learned only if at least {MIN_SOURCES} {unit} have it."
+        yield f"A label is learned only if at least {MIN_SOURCES} {unit} have it{listed.format('it')}."
     else:
         yield (
             "A rare value that the input contains is replaced by a made-up one in both, which teaches the model to copy"
-            f" it. Other keys and values are learned only if at least {MIN_SOURCES} {unit} have them. If a row has both"
+            f" it. Other keys and values are learned only if at least {MIN_SOURCES} {unit} have"
+            f" them{listed.format('them')}. If a row has both"
             " kinds, a step may learn only one, so the example can leave out a value that is learned."
         )
     if unit == "rows":

@@ -1,270 +1,316 @@
-"""Decides which keys and values of a declared answer get a loss.
+"""Decides which keys and values of a declared answer may get a loss, and what its row hides.
 
-Punctuation is always learned. A key or value is learned as it is if five persons have it and it is no secret. A rare
-value that the input contains is learned as a surrogate, which replaces it in both. Nothing else gets a loss.
-
-The rules for conversations still redact each row. What they have left is judged afterwards, so that no value gets a
-loss merely because it was meant to be replaced.
+FieldRule learns a key or value as it is if it is no secret, and five persons have it or it is public. RowRule serves
+masking alone and record-level privacy, where no row may influence another: it learns everything but identifiers.
+Under both, a copied value that is not learned as it is gets a surrogate.
 """
 
 from __future__ import annotations
 
 import re
 from array import array
-from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import groupby
-from random import Random
+from typing import NamedTuple
 
 from ....._data.conversations.messages import Message
-from ....._data.identifiers import Detector, Strings, plain
-from ....._declaration import LABEL, Declaration
-from ...mask import Encoder
-from ..masking import MaskedTalk, masked
+from ....._data.field_paths import path_of
+from ....._data.identifiers import Detector, Span, Strings, blanked, merged, plain
+from ....._declaration import Declaration
+from ..masking import identifiers
+from ..names import WORDS
 from ..phrases import Sources, frequent
 from ..public import PublicAnswers
-from ..rule import readers_of
-from ..surrogates import Substitution, searchable
-from .matching import amounts, keeps_extremes, places_of
-from .scalars import Scalar, new_placeholders, place_without_loss, scalars_of, with_scalars
-from .secrets import RowSecrets, has_any
-from .surrogates import PIECE, FrequentPhrases, Surrogates, has_known_kind
+from ..surrogates import Lexicon, Substitution
+from ..values import DIGIT
+from .row import FieldRow
+from .scalars import Scalar
+from .secrets import has_any
+from .spans import identifier_spans, own_name_spans, place_of, rare_spans, secret_spans
+from .surrogates import PIECE, FrequentPhrases
+from .views import CONTACT_KINDS, FieldExample
 
 # A field copies if the inputs contain this share of its values. In other fields, "no" or 2 is there by chance.
 COPYING_SHARE = 0.8
-MIN_DISTINCT_LENGTH = 4
-# An input of at most so many words is a value, such as a name, and not a text.
-MAX_CELL_WORDS = 4
-MAX_TRIES = 50
+
+
+class Judgement(NamedTuple):
+    """Sorts the keys and values of one row."""
+
+    # These may be learned as they are. The exempt ones among them are learned however rare their words are.
+    allowed: set[Scalar]
+    exempt: set[Scalar]
+    copied: set[Scalar]
+    # The identifiers that are part of allowed values.
+    codes: set[str]
+    # These are hidden whole, whatever the detectors find in them.
+    secrets: frozenset[Scalar] = frozenset()
 
 
 @dataclass
-class Draw:
-    """Holds a redacted row, and whether each scalar of its original answer gets a loss."""
+class RowRule:
+    """Judges each row by itself."""
 
-    talk: MaskedTalk
-    is_learned: dict[Scalar, bool]
-    # The places in the redacted answer that get no loss.
-    excluded: list[range]
-    unchanged: Collection[Scalar] = ()
+    task: Declaration
+    detector: Detector
+    public: PublicAnswers
+    lexicon: Lexicon
+    own_names: re.Pattern[str] | None = None
 
-    @classmethod
-    def of(cls, talk: MaskedTalk, scalars: Sequence[Scalar], drawn: Sequence[Scalar], flags: Sequence[bool]) -> Draw:
-        """Pair the original scalars with the redacted ones. If redaction has broken the answer, nothing is learned."""
-        if len(drawn) != len(scalars):
-            return cls(talk, dict.fromkeys(scalars, False), [range(len(talk[-1]["content"]))])
-        parts = zip(scalars, drawn, flags, strict=True)
-        excluded = [place_without_loss(before, after) for before, after, is_learned in parts if not is_learned]
-        unchanged = {before for before, after in zip(scalars, drawn, strict=True) if before.text == after.text}
-        return cls(talk, dict(zip(scalars, flags, strict=True)), excluded, unchanged)
+    def row_of(self, messages: list[Message]) -> FieldRow:
+        return FieldRow(messages, self.task, self.detector)
 
-    def encoded(self, encoder: Encoder) -> MaskedTalk:
-        """Return the row with its tokens, which have no label at the excluded places."""
-        answer = self.talk[-1]["content"]
+    def judge(self, row: FieldRow) -> Judgement:
+        exempt = row.listed - row.secret
+        codes = row.codes_of(exempt) - row.codes_of(row.secret)
+        if self.public.has(row.messages[-1]):
+            codes |= {*identifiers(row.messages[-1:], self.detector), *row.secrets.harmless}
+        copied = {one for one in row.contained if row.identifiers[one] or (one.is_distinct and not one.is_key)}
+        return Judgement(set(row.scalars), exempt, copied, codes)
 
-        def places_in(text: str) -> list[range]:
-            # A template can trim the answer and add to it. If the tokenizer has changed it, no place is certain.
-            if answer.strip() not in text:
-                return [range(len(text))]
-            shift = text.index(answer.strip()) - answer.index(answer.strip())
-            return [range(max(0, one.start + shift), min(len(text), one.stop + shift)) for one in self.excluded]
+    def example(self, messages: list[Message], hidden: Collection[str] = ()) -> FieldExample:
+        """Decide all that the views of a row have in common. `hidden` has the strings that a model has memorised."""
+        judged = self.judge(row := self.row_of(messages))
+        quantities = {one for one in row.numbers & row.contained if not self.is_marked(row, one)}
+        quantities = {one for one in quantities if not any(has_any(hidden, text) for text in row.spellings(one))}
+        secret = self.secret_spans(row, judged, hidden, quantities)
+        spans = secret + self.rare_spans(row, judged, secret)
+        is_covered = Coverage(row, spans)
+        # A value is hidden in the answer too if the input no longer shows it.
+        for one in (one for one in judged.copied if all(map(is_covered, row.copies[one]))):
+            spans += [] if is_covered(one.place) else secret_spans(row, one, is_copied=False)
+        is_covered, is_secret = Coverage(row, spans), Coverage(row, secret)
+        real = {one for one in judged.allowed if not is_covered(one.place)}
+        # These are the words that each surrogate keeps.
+        replaced = {one: set[str]() for one in row.scalars if one in judged.copied and one not in real}
+        for one in replaced:
+            if one not in judged.secrets and not any(map(is_secret, (one.place, *row.copies[one]))):
+                replaced[one] = self.kept_words(one.text) & set(PIECE.findall(is_covered.rest(one.place).casefold()))
+        is_changed = Coverage(row, [*spans, *(Span(at.start, at.stop, "") for o in replaced for at in row.copies[o])])
+        unchanged = {one for one in real & judged.copied if not all(map(is_changed, row.copies[one]))}
+        changes_numbers = any(DIGIT.search(one.text) and row.kinds.get(one) not in CONTACT_KINDS for one in replaced)
+        visible = [place for one in quantities for place in (one.place, *row.copies[one])]
+        return FieldExample(
+            row=row,
+            lexicon=self.lexicon,
+            spans=merged(span for span in spans if not any(span.start in at and span.end <= at.stop for at in visible)),
+            copied=judged.copied,
+            allowed=judged.allowed,
+            real=real,
+            replaced=replaced,
+            independent=self.independent(row, unchanged, changes_numbers) if replaced else unchanged,
+            secrets={one for one in row.scalars if one in judged.secrets or one in row.secret},
+            open_items={one for one in row.values if one.is_item and self.may_open_list(one)},
+            teaches_placeholders=not isinstance(self, FieldRule),
+        )
 
-        sequences, (speller, _) = encoder.sequences(self.talk, encoder.prompt), readers_of(encoder)
-        self.talk.tokens = [speller.without_loss(one, places_in) for one in sequences] if self.excluded else sequences
-        return self.talk
+    def secret_spans(
+        self, row: FieldRow, judged: Judgement, hidden: Collection[str], quantities: Collection[Scalar]
+    ) -> list[Span]:
+        codes = sorted(code for code in judged.codes if not has_any(hidden, code))
+        detector = replace(self.detector, keep=(*self.detector.keep, *codes))
+        secrets = [one for one in row.scalars if one in judged.secrets and one not in quantities]
+        spans = [span for one in secrets for span in secret_spans(row, one, one in judged.copied)]
+        spans += identifier_spans(row, detector, [*hidden, *(one.text for one in secrets if one.is_distinct)])
+        return spans + own_name_spans(row, self.own_names, self.detector.keep)
+
+    def is_marked(self, row: FieldRow, scalar: Scalar) -> bool:
+        return scalar in row.marked
+
+    def rare_spans(self, row: FieldRow, judged: Judgement, secret: list[Span]) -> list[Span]:
+        return []
+
+    def kept_words(self, value: str) -> set[str]:
+        return set()
+
+    def independent(self, row: FieldRow, copied: set[Scalar], changes_numbers: bool) -> set[Scalar]:
+        """Return the copied values that stay true beside surrogates. One row cannot show that "high" is a choice."""
+        return set() if changes_numbers else copied
+
+    def may_open_list(self, item: Scalar) -> bool:
+        return True
 
 
-def without_placeholders(talk: MaskedTalk, task: Declaration) -> Draw | None:
-    """Learn all of a masked answer but the placeholders that its input lacks. No other row has any influence."""
-    if (scalars := scalars_of(talk.original[-1]["content"], task)) is None:
-        return None
-    drawn, text = scalars_of(talk[-1]["content"], task) or [], talk[-2]["content"]
-    pairs = zip(scalars, drawn, strict=False)
-    return Draw.of(talk, scalars, drawn, [all(one in text for one in new_placeholders(*pair)) for pair in pairs])
+class FieldRule(RowRule):
+    """Knows the frequent keys and values of one Island's training rows.
+
+    `ids` has the cells of ID columns by each row's input, also for the held-out rows.
+    """
+
+    def __init__(
+        self,
+        rule: RowRule,
+        substitution: Substitution,
+        talks: Sequence[list[Message]],
+        sources: Sources,
+        ids: Mapping[str, Collection[str]],
+        freed_fields: Collection[str],
+    ) -> None:
+        super().__init__(rule.task, rule.detector, rule.public, rule.lexicon, substitution.names)
+        self.substitution, self.ids, self.freed_fields = substitution, ids, freed_fields
+        self.keep = set(map(plain, self.detector.keep))
+        open_hashes, secret_hashes, texts = [], [], []
+        spellings, listed, self.copying = dict[int, Scalar](), dict[int, Scalar](), CopyingFields()
+        for row in map(self.row_of, talks):
+            by_id = self.with_ids(row)
+            secret = row.secret | by_id
+            others = [one for one in row.scalars if one not in secret]
+            own = {*map(identity, others), *(hash(one.folded) for one in others), *map(list_identity, row.values)}
+            open_hashes.append(array("q", own))
+            marked = (hash((one.folded, "marked")) for one in row.marked | by_id if one.is_distinct)
+            secret_hashes.append(array("q", {*marked, *(hash(one.folded) for one in secret if one.is_distinct)}))
+            texts.append((row.input, [one.text for one in others]))
+            self.copying.count(row)
+            listed |= {identity(one): one for one in row.listed - secret}
+            for one in (one for one in others if not one.is_key and not one.is_literal):
+                spellings[hash(one.folded) if one in row.exact else identity(one)] = one
+        self.frequent = frequent(open_hashes, sources)
+        # A value that five persons' rows show to be a secret is one in the other rows too.
+        self.shared_secrets = frequent(secret_hashes, sources)
+        id_words = {word for own in ids.values() for one in own for word in PIECE.findall(one.casefold())}
+        self.phrases = FrequentPhrases(set(substitution.frequent) - id_words, texts, sources)
+        usual = [one for key, one in spellings.items() if key in self.frequent]
+        self.copying.settle({one.folded for one in (*usual, *listed.values())}, (text for text, _ in texts))
+        # The screen lists the frequent values, and the keys and values that only the schema frees.
+        self.real_values = {one.folded: one.text for one in usual if not self.is_shared_secret(one)}
+        rare = (one for key, one in listed.items() if key not in self.frequent)
+        self.schema_values = {one.text for one in rare if not self.is_shared_secret(one)}
+
+    def ids_of(self, row: FieldRow) -> Collection[str]:
+        return self.ids.get(row.messages[-2]["content"], ())
+
+    def with_ids(self, row: FieldRow) -> set[Scalar]:
+        ids = Strings(self.ids_of(row))
+        return {one for one in row.scalars if any(ids.find(one.text))}
+
+    def is_shared_secret(self, scalar: Scalar) -> bool:
+        return hash(scalar.folded) in self.shared_secrets and plain(scalar.text) not in self.keep
+
+    def is_marked(self, row: FieldRow, scalar: Scalar) -> bool:
+        is_shared = hash((scalar.folded, "marked")) in self.shared_secrets
+        return scalar in row.marked or is_shared or has_any(self.ids_of(row), scalar.text)
+
+    def is_frequent(self, row: FieldRow, scalar: Scalar) -> bool:
+        """Return whether five persons have a key or value. A copied value counts in all fields together."""
+        return identity(scalar) in self.frequent or (scalar in row.exact and hash(scalar.folded) in self.frequent)
+
+    def judge(self, row: FieldRow) -> Judgement:
+        kept = {one for one in row.scalars if plain(one.text) in self.keep}
+        secrets = row.secret | (self.with_ids(row) - kept) | set(filter(self.is_shared_secret, row.scalars))
+        exempt = (set(row.scalars) if self.public.has(row.messages[-1]) else row.listed) - secrets
+        allowed = (exempt | kept | {one for one in row.scalars if self.is_frequent(row, one)}) - secrets
+        copied = {one for one in row.contained if one.is_distinct and one not in allowed}
+        copied |= {one for one in row.contained if not one.is_key and one.field in self.copying.fields}
+        freed = self.freed(row, copied - secrets, allowed - secrets)
+        codes = row.codes_of(allowed | freed) - row.codes_of(secrets)
+        return Judgement(allowed | freed, exempt | freed, copied, codes, frozenset(secrets))
+
+    def freed(self, row: FieldRow, copied: set[Scalar], allowed: set[Scalar]) -> set[Scalar]:
+        """Return the copied values of the freed fields, except those that overlap a personal value of the row."""
+        if not self.freed_fields:
+            return set()
+        own = {one for one in row.values if path_of(one.steps) in self.freed_fields}
+        protected = [one.text for one in row.scalars if one not in allowed and (one not in own or one in row.secret)]
+        others = [words for text in (*protected, *self.ids_of(row)) if (words := words_in(text))]
+        # A frequent word in lower case, such as "of", is nobody's name.
+        telling = {word.casefold() for text in protected for word in WORDS.findall(text) if not self.is_common(word)}
+        telling |= words_in(" ".join(self.ids_of(row)))
+        candidates = {one: words_in(one.text) for one in own & copied}
+        return {
+            one
+            for one, words in candidates.items()
+            if words.isdisjoint(telling) and not any(words <= other or other <= words for other in others)
+        }
+
+    def is_common(self, word: str) -> bool:
+        return word == word.casefold() and word in self.substitution.frequent
+
+    def rare_spans(self, row: FieldRow, judged: Judgement, secret: list[Span]) -> list[Span]:
+        spared = words_in(" ".join(text for one in judged.exempt for text in row.spellings(one)))
+        # A freed field does not make a possible date of birth public.
+        public = words_in(" ".join(one.text for one in row.listed & judged.exempt))
+        spans = rare_spans(row, self.substitution, secret)
+        return [one for one in spans if words_in(row.at(place_of(one))) - (public if one.kind == "DATE" else spared)]
+
+    def kept_words(self, value: str) -> set[str]:
+        return self.phrases.kept_words(value)
+
+    def independent(self, row: FieldRow, copied: set[Scalar], changes_numbers: bool) -> set[Scalar]:
+        return copied - self.copying.choices_in(row, changes_numbers)
+
+    def may_open_list(self, item: Scalar) -> bool:
+        return list_identity(item) in self.frequent
+
+    def shareable(self, messages: list[Message]) -> dict[Scalar, bool]:
+        """Return whether five persons have each value of a row in its field, and it is no secret."""
+        secrets = self.judge(row := self.row_of(messages)).secrets
+        return {one: identity(one) in self.frequent and one not in secrets for one in row.values}
+
+    def without_freed_copies(self, messages: list[Message]) -> tuple[list[Message], list[str]]:
+        """Return a row whose input lacks the values that only their field frees, and those values."""
+        judged = self.judge(row := self.row_of(messages))
+        freed = [one for one in judged.exempt - row.listed if one in row.contained and not self.is_frequent(row, one)]
+        view = self.example(messages).true_view({place: "" for one in freed for place in row.copies[one]})
+        return list(view.talk), [row.at(one.place) for one in freed]
 
 
-class FieldRow:
-    """Holds an unredacted row, with its identifiers and the values that its input contains."""
+class CopyingFields:
+    """Learns which fields copy their values, and which of those values are chosen among several in the input."""
 
-    def __init__(self, messages: list[Message], scalars: list[Scalar], task: Declaration, detector: Detector) -> None:
-        self.messages, self.scalars, self.input = messages, scalars, without_names(task, messages[-2]["content"])
-        self.secrets = RowSecrets(messages, task, detector)
-        # A number with an exponent has no surrogate.
-        values = (one for one in scalars if task.kind != LABEL and not one.is_key and (one.quote or amounts(one.text)))
-        self.contained = {one for one in values if places_of(one.text, self.input)}
+    def __init__(self) -> None:
+        self.totals, self.contained = Counter[str](), defaultdict[str, Counter[str]](Counter)
+
+    def count(self, row: FieldRow) -> None:
+        self.totals.update(one.field for one in row.values)
+        for one in row.contained.intersection(row.values):
+            self.contained[one.field][one.folded] += 1
+
+    def settle(self, usual: set[str], inputs: Iterable[str]) -> None:
+        """Keep the counts of the usual values in each field that copies, and count the inputs that offer them."""
+        fields = (name for name, own in self.contained.items() if own.total() >= COPYING_SHARE * self.totals[name])
+        self.fields = {name: {one: n for one, n in self.contained[name].items() if one in usual} for name in fields}
+        self.usual = Strings(one for own in self.fields.values() for one in own)
+        self.offers = Counter(one for text in inputs for one in self.usual_in(text))
+        self.contained.clear()
+
+    def usual_in(self, text: str) -> set[str]:
+        return {place[0].casefold() for place in self.usual.find(" ".join(text.split()))}
+
+    def choices_in(self, row: FieldRow, changes_numbers: bool) -> set[Scalar]:
+        """Return the usual values that the answer may have chosen for a reason that surrogates change."""
+        found, in_input = set[Scalar](), self.usual_in(row.input)
+        for name, counts in self.fields.items():
+            own, offered = [one for one in row.values if one.field == name], in_input & counts.keys()
+            has_all = offered <= self.usual_in("\0".join(one.text for one in own))
+            for one in (one for one in own if one.folded in counts):
+                # A field such as "abnormal" has a value only for some of the inputs that offer it.
+                is_selective = counts[one.folded] < COPYING_SHARE * self.offers[one.folded]
+                if (len(offered) > 1 or is_selective) if changes_numbers else (len(offered) > 1 and not has_all):
+                    found.add(one)
+        return found
 
 
-def is_distinct(scalar: Scalar) -> bool:
-    """Return whether a value is too long to equal another one by chance."""
-    return len(plain(scalar.text)) >= MIN_DISTINCT_LENGTH and not scalar.is_literal
+class Coverage:
+    """Tells whether any of some spans overlaps a place of a row."""
+
+    def __init__(self, row: FieldRow, spans: Iterable[Span]) -> None:
+        self.text = blanked(row.text, (span[:2] for span in spans))
+
+    def rest(self, place: range) -> str:
+        return self.text[place.start : place.stop]
+
+    def __call__(self, place: range) -> bool:
+        return "\0" in self.rest(place)
 
 
 def identity(scalar: Scalar) -> int:
     return hash((scalar.is_key, scalar.field.casefold(), scalar.folded))
 
 
-class FieldRule:
-    """Knows the frequent keys and values of one Island's training rows. `ids` has each row's values in ID columns."""
-
-    def __init__(
-        self,
-        task: Declaration,
-        detector: Detector,
-        substitution: Substitution,
-        talks: Sequence[list[Message]],
-        sources: Sources,
-        ids: Sequence[Collection[str]],
-    ) -> None:
-        self.task, self.detector, self.substitution = task, detector, substitution
-        self.public: PublicAnswers = substitution.public
-        self.keep = set(map(plain, detector.keep))
-        open_hashes, secret_hashes, texts = [], [], []
-        spellings: dict[int, Scalar] = {}
-        values, contained = Counter[str](), list[Scalar]()
-        for messages, own_ids in zip(talks, ids, strict=True):
-            row = self.row_of(messages)
-            secret = {one for one in row.scalars if row.secrets.is_secret(one) or has_any(own_ids, one.text)}
-            others = [one for one in row.scalars if one not in secret]
-            open_hashes.append(array("q", {*map(identity, others), *(hash(one.folded) for one in others)}))
-            secret_hashes.append(array("q", {hash(one.folded) for one in secret if is_distinct(one)}))
-            texts.append((row.input, [one.text for one in others]))
-            values.update(one.field for one in row.scalars if not one.is_key)
-            contained += row.contained
-            for one in (one for one in others if not one.is_key and not one.is_literal):
-                spellings[hash(one.folded) if one in row.contained else identity(one)] = one
-        self.frequent = frequent(open_hashes, sources)
-        # A value that five persons' rows show to be a secret is one in the other rows too.
-        self.shared_secrets = frequent(secret_hashes, sources)
-        id_words = {word for own in ids for one in own for word in PIECE.findall(one.casefold())}
-        self.phrases = FrequentPhrases(set(substitution.frequent) - id_words, texts, sources)
-        self.copying_fields = self.copied_choices(contained, values)
-        usual = (one for key, one in spellings.items() if key in self.frequent)
-        # The values that are learned as they are, by their folded text.
-        self.real_values = {one.folded: one.text for one in usual if hash(one.folded) not in self.shared_secrets}
-
-    def copied_choices(self, contained: list[Scalar], counts: Counter[str]) -> dict[str, Strings]:
-        """Return the frequent values of each field that copies. `counts` has the number of each field's values."""
-        found = {}
-        for name, own in groupby(sorted(contained, key=lambda one: one.field), key=lambda one: one.field):
-            if len(scalars := list(own)) >= COPYING_SHARE * counts[name]:
-                found[name] = Strings(one.folded for one in scalars if identity(one) in self.frequent)
-        return found
-
-    def row_of(self, messages: list[Message]) -> FieldRow:
-        return FieldRow(messages, scalars_of(messages[-1]["content"], self.task) or [], self.task, self.detector)
-
-    def is_secret(self, row: FieldRow, scalar: Scalar) -> bool:
-        is_shared = hash(scalar.folded) in self.shared_secrets
-        return (is_shared and plain(scalar.text) not in self.keep) or row.secrets.is_secret(scalar)
-
-    def is_frequent(self, row: FieldRow, scalar: Scalar) -> bool:
-        """Return whether a scalar may be learned as it is. A copied value counts in all fields together."""
-        if self.is_secret(row, scalar):
-            return False
-        if plain(scalar.text) in self.keep or self.public.has(row.messages[-1]):
-            return True
-        return identity(scalar) in self.frequent or (scalar in row.contained and hash(scalar.folded) in self.frequent)
-
-    def is_copied(self, row: FieldRow, scalar: Scalar) -> bool:
-        """Return whether the input has a value, and neither by chance nor as one of several choices."""
-        if scalar not in row.contained:
-            return False
-        usual = self.copying_fields.get(scalar.field)
-        if not self.is_frequent(row, scalar):
-            return usual is not None or is_distinct(scalar)
-        return usual is not None and len({place[0].casefold() for place in usual.find(row.input)}) < 2
-
-    def freed_codes(self, row: FieldRow) -> set[str]:
-        """Return what the detector takes for identifiers in a row's frequent values."""
-        found = {one: row.secrets.identifiers_in(one) for one in row.scalars}
-        freed = {code for one, codes in found.items() if codes and self.is_frequent(row, one) for code in codes}
-        return freed - {code for one, codes in found.items() if codes and self.is_secret(row, one) for code in codes}
-
-    def draws(self, messages: list[Message], random: Random, hidden: Collection[str]) -> list[Draw]:
-        """Return the draws from which a step takes one.
-
-        The first replaces only what the rules for conversations do. If that leaves copied values without a loss, a
-        second draw gives them surrogates. Other values may depend on those, so they are learned only from the first.
-        """
-        row = self.row_of(messages)
-        first = self.draw(row, {}, messages[-2]["content"], random, hidden)
-        rare = [one for one in row.scalars if self.is_copied(row, one) and not self.is_frequent(row, one)]
-        # The first draw has fictional phone numbers and reserved e-mail addresses, which no other surrogate improves.
-        rare = [one for one in rare if not (first.is_learned[one] and row.secrets.identifiers_in(one))]
-        if all(first.is_learned[one] and not has_known_kind(one.text) for one in rare):
-            return [first]
-        new, surrogates = self.surrogates_for(row, rare, random)
-        text = surrogates.rewritten(messages[-2]["content"])
-        second = self.draw(row, new, text, random, hidden, surrogates.edits.values())
-        needs_first = any(first.is_learned[one] and not second.is_learned[one] for one in row.scalars)
-        return [first, second] if needs_first else [second]
-
-    def surrogates_for(self, row: FieldRow, rare: list[Scalar], random: Random) -> tuple[dict[Scalar, str], Surrogates]:
-        """Prefer surrogates with which the highest reading or the first date remains so. A field may ask for that."""
-        for _ in range(MAX_TRIES):
-            surrogates = Surrogates(row.input, self.substitution.lexicon, self.phrases, random)
-            new = {one: surrogates.replace(one, self.is_secret(row, one)) for one in rare}
-            if keeps_extremes(row.input, surrogates.rewritten(row.input)):
-                break
-        return new, surrogates
-
-    def draw(
-        self,
-        row: FieldRow,
-        new: dict[Scalar, str],
-        text: str,
-        random: Random,
-        hidden: Collection[str],
-        new_in_input: Iterable[str] = (),
-    ) -> Draw:
-        """Redact a row whose input is `text`, and whose answer has the surrogates in `new`."""
-        *system, question, answer = row.messages
-        answer = {**answer, "content": with_scalars(answer["content"], new)}
-        uncopied = (one for one in row.scalars if one not in row.contained and is_distinct(one))
-        unwanted = {*hidden, *row.secrets.own, *(one.text for one in uncopied if self.is_secret(row, one))}
-        spared = {one for one in (*new.values(), *new_in_input) if not has_any(hidden, one)}
-        codes = {one for one in self.freed_codes(row) if not has_any(hidden, one)}
-        cells = cell_messages(self.task, {**question, "content": text})
-        detector = replace(self.detector, keep=(*self.detector.keep, *spared, *codes))
-        talk = masked([*system, *cells, answer], detector, random, unwanted, self.public)
-        talk.replacements |= spared
-        talk = self.substitution.apply(talk, random)
-        talk[len(system) : -1] = [joined_cells(self.task, talk[len(system) : -1])]
-        talk.original = row.messages
-        drawn = scalars_of(talk[-1]["content"], self.task) or []
-        flags = [self.has_loss(row, talk, *pair, new) for pair in zip(row.scalars, drawn, strict=False)]
-        return Draw.of(talk, row.scalars, drawn, flags)
-
-    def has_loss(self, row: FieldRow, talk: MaskedTalk, before: Scalar, after: Scalar, new: dict[Scalar, str]) -> bool:
-        is_in_input = bool(places_of(after.text, without_names(self.task, talk[-2]["content"])))
-        if after.text == before.text:
-            is_independent = before.is_key or not new or (self.is_copied(row, before) and is_in_input)
-            return is_independent and self.is_frequent(row, before)
-        if self.task.kind == LABEL or new_placeholders(before, after) or not is_in_input:
-            return False
-        if before in new:
-            return after.text == new[before]
-        # The rules for conversations replace single words, and may have left a telling rest.
-        kept = set() if self.is_secret(row, before) else self.phrases.kept_words(before.text)
-        return set(PIECE.findall(searchable(after.text, talk.replacements).casefold())) <= kept
+def list_identity(scalar: Scalar) -> int:
+    return hash((scalar.field.casefold(), scalar.is_item))
 
 
-def without_names(task: Declaration, message: str) -> str:
-    """Return a user's message of the same length, in which no value can match the name of an input."""
-    blank = replace(task, inputs=tuple("\0" * len(name) for name in task.inputs))
-    return str(blank.prompt(task.texts_in(message))[-1]["content"])
-
-
-def cell_messages(task: Declaration, question: Message) -> list[Message]:
-    """Give each input a message. A short one follows its name on the same line, where a capital marks a name."""
-    cells = zip(task.inputs, task.texts_in(question["content"]), strict=True)
-    gaps = [(name, " " if len(text.split()) <= MAX_CELL_WORDS else "\n", text) for name, text in cells]
-    return [{**question, "content": f"{name}:{gap}{text}"} for name, gap, text in gaps]
-
-
-def joined_cells(task: Declaration, cells: Sequence[Message]) -> Message:
-    """Reverse cell_messages(). Redaction may have changed a name, but has kept the colons in it."""
-    pairs = zip(task.inputs, cells, strict=True)
-    texts = [re.sub(rf"\A(?:[^:\n]*:){{{name.count(':') + 1}}}[ \n]", "", cell["content"]) for name, cell in pairs]
-    return task.prompt(texts)[-1]
+def words_in(text: str) -> set[str]:
+    return set(WORDS.findall(text.casefold()))

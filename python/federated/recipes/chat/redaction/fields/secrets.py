@@ -6,7 +6,8 @@ Anything that looks like an identifier is secret, except the codes of a classifi
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from functools import lru_cache
 
 from ....._data.birth_dates import BORN
 from ....._data.conversations.helpdesk import field_name
@@ -16,10 +17,9 @@ from ....._data.ordinary import YEAR
 from ....._data.passwords import NAME as PASSWORD
 from ....._data.passwords import is_description
 from ....._declaration import LABEL, Declaration
-from ....table.column_names import PERSON
+from ....table.column_names import PERSON, hints_of
 from ..masking import ROUND_OR_DECIMAL, identifiers
 from ..values import DIGIT
-from .matching import places_of
 from .scalars import Scalar, scalars_of
 
 # These names only add to what the detector finds by shape and context.
@@ -54,45 +54,48 @@ def pattern_matches(messages: list[Message], task: Declaration, patterns: Sequen
 
 
 class RowSecrets:
-    """Holds the identifiers of one row, whose last two messages are the input and the answer."""
+    """Holds the identifiers of one row. `question` has each of its inputs after its name."""
 
-    def __init__(self, messages: list[Message], task: Declaration, detector: Detector) -> None:
-        self.input, self.answer = (str(part["content"]) for part in messages[-2:])
+    def __init__(self, messages: list[Message], question: str, task: Declaration, detector: Detector) -> None:
         self.keep = set(map(plain, detector.keep))
         self.own = pattern_matches(messages, task, detector.patterns)
         self.found = identifiers(messages, detector)
-        self.named = self.own | (named_identifiers(messages, detector) if self.found else set())
+        with_names = [*messages[:-2], {**messages[-2], "content": question}, messages[-1]]
+        self.named = self.own | (named_identifiers(with_names, detector) if self.found else set())
+        self.candidates = {one: plain(one) for one in (*self.found, *self.named) if plain(one)}
         # A label that follows a question about a password is not that password.
-        label = self.answer.strip() if task.kind == LABEL and not DIGIT.search(self.answer) else ""
+        answer = messages[-1]["content"]
+        label = answer.strip() if task.kind == LABEL and not DIGIT.search(answer) else ""
         self.harmless = set[str]()
         if self.found.get(label) == "CODE" and label not in {*identifiers(messages[:-1], detector), *self.own}:
             self.harmless.add(label)
 
-    def spellings(self, scalar: Scalar) -> set[str]:
-        copies = (place[0] for place in places_of(scalar.text, self.input))
-        return {scalar.text, self.answer[scalar.place.start : scalar.place.stop], *copies}
-
-    def identifiers_in(self, scalar: Scalar) -> set[str]:
+    def identifiers_in(self, spellings: Iterable[str]) -> set[str]:
         """Return the identifiers that a value contains, in the answer's spelling or in the input's."""
-        if not (candidates := {one for one in (*self.found, *self.named) if plain(one)}):
-            return set()
-        spellings = set(map(plain, self.spellings(scalar)))
-        return {one for one in candidates if any(plain(one) in text for text in spellings)}
+        texts = set(map(plain, spellings)) if self.candidates else set()
+        return {one for one, key in self.candidates.items() if any(key in text for text in texts)}
 
-    def is_part_of_identifier(self, scalar: Scalar) -> bool:
+    def is_part_of_identifier(self, scalar: Scalar, ignored: Collection[str] = ()) -> bool:
         """Return whether a value has a longer identifier's digits or whole words, as a card's last four digits do."""
         value = plain(scalar.text)
-        longer = [one for one in (*self.found, *self.named) if value in plain(one) and value != plain(one)]
-        is_telling = any(DIGIT.search(value) or has_any([scalar.text], one) for one in longer)
-        return len(value) >= MIN_SECRET_LENGTH and is_telling
+        longer = (one for one, key in self.candidates.items() if value in key and value != key and one not in ignored)
+        is_telling = (DIGIT.search(value) or has_any([scalar.text], one) for one in longer)
+        return len(value) >= MIN_SECRET_LENGTH and any(is_telling)
 
-    def is_secret(self, scalar: Scalar) -> bool:
+    def is_secret(self, scalar: Scalar, identifiers: set[str]) -> bool:
         if scalar.is_literal or plain(scalar.text) in self.keep:
             return False
-        if not scalar.is_key and has_secret_key(scalar):
+        if has_secret_key(scalar) or self.is_part_of_identifier(scalar):
             return True
-        identifiers = self.identifiers_in(scalar) - self.harmless
-        return self.is_part_of_identifier(scalar) or not all(self.is_free(one, scalar) for one in identifiers)
+        return not all(self.is_free(one, scalar) for one in identifiers - self.harmless)
+
+    def is_marked(self, scalar: Scalar, identifiers: set[str]) -> bool:
+        """Return whether a secret is one for more than being a long number, which an income is too."""
+        noun = field_name(scalar.field).rpartition(" ")[2]
+        if has_secret_key(scalar) or REFERENCE_FIELD.search(noun) or "code" in hints_of(scalar.field):
+            return True
+        is_named = any(one in self.named or self.found[one] != "NUMBER" for one in identifiers)
+        return is_named or self.is_part_of_identifier(scalar, identifiers)
 
     def is_free(self, identifier: str, scalar: Scalar) -> bool:
         """Return whether frequency can free something that the detector has taken for an identifier."""
@@ -108,11 +111,16 @@ class RowSecrets:
 
 def has_secret_key(scalar: Scalar) -> bool:
     """Return whether a key above a value, or the name of the answer's column, calls it a secret."""
-    if plain(scalar.text) in NON_VALUES or is_description(scalar.text):
+    if scalar.is_key or plain(scalar.text) in NON_VALUES or is_description(scalar.text):
         return False
-    names = [field_name(key) for key in scalar.path]
-    is_birth = bool(re.search(BORN, names[-1]) and re.search(YEAR, scalar.text)) and "weight" not in names[-1]
-    return is_birth or any(map(SECRET_FIELD.fullmatch, names))
+    name = field_name(scalar.field)
+    is_birth = bool(re.search(YEAR, scalar.text) and re.search(BORN, name)) and "weight" not in name
+    return is_birth or any(map(is_secret_key, scalar.keys))
+
+
+@lru_cache(maxsize=1024)
+def is_secret_key(key: str) -> bool:
+    return bool(SECRET_FIELD.fullmatch(field_name(key)))
 
 
 def named_identifiers(messages: list[Message], detector: Detector) -> set[str]:

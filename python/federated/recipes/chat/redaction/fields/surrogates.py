@@ -7,18 +7,20 @@ from __future__ import annotations
 
 import re
 from array import array
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import count
+from os.path import commonprefix
 from random import Random
 
 from ....._data.birth_dates import FIRST_RECENT_YEAR, year_of
 from ....._data.dates import MONTHS
-from ....._data.identifiers import occurrences
+from ....._data.identifiers import plain, shaped_like, surrogate
 from ....._data.passwords import FUNCTION_WORDS
 from ..phrases import Sources, frequent
 from ..surrogates import MAX_DRAWS, Lexicon, cased_like
-from .matching import DATE_PART, amounts, matching_orders, places_of, without_overlaps
+from .matching import DATE_PART, CopyFinder, amounts, matching_orders
+from .row import FieldRow
 from .scalars import Scalar
 
 # The T and the Z of a timestamp are punctuation.
@@ -47,12 +49,10 @@ CLASS_OF = {word: words for words in WORD_CLASSES for word in words}
 NUMBER_RANGES = (range(1, 10), range(10, 13), range(13, 24), range(24, 32), range(32, 60))
 OLD_YEARS, RECENT_YEARS = range(1935, FIRST_RECENT_YEAR), range(FIRST_RECENT_YEAR, 2035)
 START = "^"
+MAX_TRIES = 30
+# Such a number may be a day, an hour or a minute.
+SMALL_NUMBER = re.compile(r"\D*\d\d?\D*")
 Respell = Callable[[str], str]
-
-
-def has_known_kind(value: str) -> bool:
-    """Return whether a value has a word for which an invented one would be a surrogate of another kind."""
-    return any(piece in CLASS_OF for piece in PIECE.findall(value.casefold()))
 
 
 class FrequentPhrases:
@@ -86,38 +86,71 @@ class FrequentPhrases:
         return set(pieces) - rare if rare else set()
 
 
+class Extremes:
+    """Keeps a copied number the highest or lowest of its unit, or a date the first or last. A field may ask for that."""
+
+    def __init__(self, row: FieldRow, copies: Collection[range]) -> None:
+        self.measures = row.finder.measures()
+        self.sizes = {one: one.size for one in self.measures.values()}
+        units = [[one for one in self.sizes if one.unit == unit] for unit in {one.unit for one in self.sizes}]
+        copied = {one for at, one in self.measures.items() if any(at in place for place in copies)}
+        self.extremes = copied & {extreme(own) for own in units if len(own) > 1 for extreme in (min, max)}
+
+    def has_any(self, places: Collection[range]) -> bool:
+        return any(one in self.extremes and at in place for place in places for at, one in self.measures.items())
+
+    def accept(self, edits: Mapping[range, str]) -> bool:
+        """Record the new sizes, unless they change the order of an extreme and another measure."""
+        sizes = dict(self.sizes)
+        for place, text in edits.items() if self.extremes else ():
+            old = [one for at, one in self.measures.items() if at in place]
+            sizes |= zip(old, (one.size for one in CopyFinder(text).measures().values()), strict=False)
+        pairs = (sorted((one, other)) for one in self.extremes for other in sizes if other.unit == one.unit)
+        if is_kept := all(low == high or sizes[low] < sizes[high] for low, high in pairs):
+            self.sizes = sizes
+        return is_kept
+
+
 class Surrogates:
-    """Replaces values in the input of one row. A word or number gets the same surrogate in all of its values."""
+    """Draws the surrogates of one row. A word or number gets the same one in all of its values."""
 
-    def __init__(self, text: str, lexicon: Lexicon, phrases: FrequentPhrases, random: Random) -> None:
-        self.text, self.lexicon, self.phrases, self.random = text, lexicon, phrases, random
-        self.taken = set(PIECE.findall(text.casefold()))
+    def __init__(self, row: FieldRow, lexicon: Lexicon, random: Random) -> None:
+        self.row, self.lexicon, self.random = row, lexicon, random
+        self.taken = set(PIECE.findall(row.text.casefold()))
         self.drawn: dict[str, str] = {}
-        self.edits: dict[re.Match[str], str] = {}
-        self.of_value: dict[str, str] = {}
 
-    def replace(self, scalar: Scalar, is_secret: bool) -> str:
-        """Return the surrogate of a value, and note its spellings in the input."""
-        if (value := scalar.text) in self.of_value:
-            return self.of_value[value]
-        places = places_of(value, self.text)
-        if matching_orders(value, places[0][0]):
-            respell = self.date_speller(value, [place[0] for place in places])
-        elif amounts(value) and not is_secret and not all(map(is_small_integer, [value, *(one[0] for one in places)])):
-            respell = self.amount
-        else:
-            respell = partial(self.pieces, kept=set() if is_secret else self.phrases.kept_words(value))
-            # The input may also have a rare word of the value by itself.
-            words = {word for word in PIECE.findall(value.casefold()) if word.isalpha() and word not in CLASS_OF}
-            places += occurrences((word for word in words if word not in self.phrases.words), self.text)
-        self.edits |= {place: respell(place[0]) for place in places}
-        return self.of_value.setdefault(value, respell(value))
+    def draw(self, scalar: Scalar, kept: Collection[str], extremes: Extremes) -> tuple[str, dict[range, str]] | None:
+        """Return a value's surrogate and its spelling at each place in the input, or None if no draw fits."""
+        copies = {place: self.row.at(place) for place in self.row.copies[scalar]}
+        for _ in range(MAX_TRIES):
+            earlier, respell = dict(self.drawn), self.speller(scalar, list(copies.values()), kept)
+            new, edits = respell(scalar.text), {place: respell(text) for place, text in copies.items()}
+            # The pieces of a value differ from the input's if a line break divides a word.
+            if scalar not in self.row.kinds:
+                edits = {at: text if text == new or CopyFinder(text).find(new) else new for at, text in edits.items()}
+            if new != scalar.text and extremes.accept(edits):
+                return new, edits
+            self.drawn = earlier
+        return None
 
-    def rewritten(self, text: str) -> str:
-        """Put the surrogates into the input, or into a text whose values have the same places."""
-        for place in reversed(without_overlaps(list(self.edits))):
-            text = text[: place.start()] + self.edits[place] + text[place.end() :]
-        return text
+    def speller(self, scalar: Scalar, copies: Sequence[str], kept: Collection[str]) -> Respell:
+        value, spellings = scalar.text, [*copies, scalar.text]
+        if all(matching_orders(value, one) for one in copies):
+            return self.date_speller(value, copies)
+        if kind := self.row.kinds.get(scalar):
+            return self.identifier_speller(kind, spellings)
+        if not amounts(value):
+            return partial(self.pieces, kept=kept)
+        # An amount keeps its zeros, which would be a part of a secret.
+        if all(map(SMALL_NUMBER.fullmatch, spellings)) or (scalar in self.row.marked and len(set(spellings)) == 1):
+            return partial(self.pieces, kept=re.findall(r"[^\W\d]+", " ".join(spellings).casefold()))
+        return self.amount
+
+    def identifier_speller(self, kind: str, spellings: Sequence[str]) -> Respell:
+        """Draw a fictional identifier. The spellings of a phone number keep the prefixes in which they differ."""
+        shared = len(commonprefix([plain(one)[::-1] for one in spellings]))
+        drawn = self.drawn.setdefault(f"#{kind}{plain(spellings[0])}", surrogate(spellings[0], kind, self.random))
+        return lambda text: drawn if kind == "EMAIL" else shaped_like(text, plain(text)[:-shared] + drawn[-shared:])
 
     def other_than(self, old: int, choices: range) -> int:
         return next(new for new in (self.random.choice(choices) for _ in count()) if new != old)
@@ -180,11 +213,6 @@ class Surrogates:
             date = {"y": self.random.choice(years), "m": month, "d": day}
             if not matching_orders(value, spelled_date(value, orders[value], date)):
                 return lambda spelled: spelled_date(spelled, orders[spelled], date)
-
-
-def is_small_integer(text: str) -> bool:
-    """Return whether a number may be a day, an hour or a minute."""
-    return text.isdecimal() and len(text) <= 2
 
 
 def ordinal(number: int) -> str:

@@ -1,0 +1,72 @@
+"""Finds what a row must hide, with the detectors of the rules for conversations. A span's kind is its placeholder."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator
+
+from ....._data.birth_dates import FULL_DATES
+from ....._data.identifiers import Detector, Known, Span, blanked
+from ....._data.markup import without_markup
+from ..inputs import possible_names
+from ..masking import LEAD, MaskedTalk
+from ..names import WORDS
+from ..surrogates import TERMS, Substitution, searchable
+from .matching import amounts
+from .row import FieldRow, is_short
+from .scalars import Scalar
+
+
+def place_of(span: Span) -> range:
+    return range(span.start, span.end)
+
+
+def shifted(spans: Iterable[Span], offset: int) -> list[Span]:
+    return [Span(start + offset, end + offset, kind) for start, end, kind in spans]
+
+
+def identifier_spans(row: FieldRow, detector: Detector, unwanted: Collection[str]) -> list[Span]:
+    """Return the identifiers and the unwanted strings. Only a number that may be a quantity has the kind NUMBER."""
+    kinds = dict.fromkeys([*unwanted, *row.secrets.own], "PRIVATE") | row.secrets.found
+    known = Known(kinds)
+    spans = detector.spans(row.question, "", known)
+    # A short cell is also read as the end of a sentence, and a site's pattern may be anchored to a cell.
+    for name, cell in row.cells.items():
+        if detector.patterns or is_short(row.at(cell)):
+            spans += shifted(detector.spans(row.at(cell), f"{name}: ", known), cell.start)
+    known = Known({without_markup(row.at(place_of(span))): span.kind for span in spans} | kinds)
+    spans += shifted(detector.spans(row.at(row.answer), f"{row.question[-LEAD:]}\n", known), row.answer.start)
+    named = (span for span in spans if span.kind == "NUMBER" and row.at(place_of(span)) in row.secrets.named)
+    return [span._replace(kind="CODE") for span in named] + spans
+
+
+def secret_spans(row: FieldRow, scalar: Scalar, is_copied: bool) -> list[Span]:
+    """Cover the whole of a secret, in the answer and wherever it is copied from."""
+    kind = row.kinds.get(scalar) or ("NUMBER" if amounts(scalar.text) else "PRIVATE")
+    kind = "CODE" if kind == "NUMBER" and scalar in row.marked else kind
+    return [Span(place.start, place.stop, kind) for place in (scalar.place, *(row.copies[scalar] if is_copied else ()))]
+
+
+def own_name_spans(row: FieldRow, names: re.Pattern[str] | None, keep: Collection[str]) -> list[Span]:
+    return [Span(*name.span(), "NAME") for name in names.finditer(searchable(row.text, keep))] if names else []
+
+
+def rare_spans(row: FieldRow, site: Substitution, identifiers: Iterable[Span]) -> Iterator[Span]:
+    """Yield the rare names, numbers and possible dates of birth, and the rare words that the answer copies."""
+    rest = blanked(row.input + row.text[len(row.input) :], (span[:2] for span in identifiers))
+    question, answer = rest[: len(row.input)], rest[row.answer.start :]
+    talk = MaskedTalk([{"role": "user", "content": question}, {"role": "assistant", "content": answer}])
+    talk.replacements = set()
+    texts = site.texts(talk)
+    rare = site.rare_words(talk, texts, site.spares_values, possible_names(row.task, row.messages))
+    hidden, searched = rare.prompted | rare.names | rare.codes, texts.without_values
+    for text, offset in ((question, 0), (answer, row.answer.start)):
+        dates = FULL_DATES.finditer(texts.whole[text]) if rare.dates else ()
+        spans = [Span(*date.span(), "DATE") for date in dates if date[0] in rare.dates]
+        for term in TERMS.finditer((searched if site.spares_values else texts.whole)[text]) if hidden else ():
+            if not any(map(str.isnumeric, key := term[0].casefold())):
+                if key in hidden and site.is_rare(term, rare.name_parts):
+                    spans.append(Span(*term.span(), "NAME"))
+            elif not hidden.isdisjoint(WORDS.findall(key)):
+                spans.append(Span(*term.span(), "NUMBER" if key[0].isnumeric() and key not in rare.codes else "CODE"))
+        yield from shifted(spans, offset)

@@ -1,0 +1,212 @@
+"""Writes the two views of a row, from which a step takes one. Input and answer are always changed alike.
+
+The true view hides secrets and rare names visibly, so that no value becomes false. The copy view gives rare copied
+values surrogates. Any uncopied value may depend on those, so it has a loss only in the true view.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from random import Random
+from typing import NamedTuple
+
+from ....._data.identifiers import Span, plain
+from ...mask import Encoder
+from ..masking import MaskedTalk
+from ..rule import readers_of
+from ..surrogates import Lexicon
+from .matching import CopyFinder
+from .row import FieldRow
+from .scalars import Scalar, escaped
+from .spans import place_of
+from .surrogates import Extremes, Surrogates
+
+# An identifier of these kinds has a fictional surrogate, and is no quantity.
+CONTACT_KINDS = ("EMAIL", "PHONE", "CARD", "KEY")
+JSON_NUMBER = re.compile(r"-?[\d.]+")
+Edits = dict[range, str]
+
+
+class View(NamedTuple):
+    """Holds a redacted row, the keys and values that get a loss in it, and the places in its answer that get none."""
+
+    talk: MaskedTalk
+    learned: Collection[Scalar]
+    excluded: list[range]
+
+    def encoded(self, encoder: Encoder) -> MaskedTalk:
+        """Return the row with its tokens, which have no label at the excluded places."""
+        answer = self.talk[-1]["content"]
+
+        def places_in(text: str) -> list[range]:
+            # A template can trim the answer and add to it. If the tokenizer has changed it, no place is certain.
+            if answer.strip() not in text:
+                return [range(len(text))]
+            shift = text.index(answer.strip()) - answer.index(answer.strip())
+            return [range(max(0, one.start + shift), min(len(text), one.stop + shift)) for one in self.excluded]
+
+        sequences, (speller, _) = encoder.sequences(self.talk, encoder.prompt), readers_of(encoder)
+        self.talk.tokens = [speller.without_loss(one, places_in) for one in sequences] if self.excluded else sequences
+        return self.talk
+
+
+@dataclass(frozen=True, kw_only=True)
+class FieldExample:
+    """Holds a row with all decisions on it. Only the surrogates are left to a step."""
+
+    row: FieldRow
+    lexicon: Lexicon
+    # No view shows the text in these spans.
+    spans: list[Span]
+    copied: set[Scalar]
+    secrets: set[Scalar]
+    allowed: set[Scalar]
+    # These get a loss as they are in the true view. Keys and the independent values do so in the copy view too.
+    real: set[Scalar]
+    independent: set[Scalar]
+    # These get a surrogate, which keeps the given words.
+    replaced: dict[Scalar, set[str]]
+    # The true view may teach that the lists of these items are not empty.
+    open_items: set[Scalar]
+    teaches_placeholders: bool
+
+    @cached_property
+    def hides_number(self) -> bool:
+        """Return whether the true view's input lacks a number that may be a quantity."""
+        return any(span.kind == "NUMBER" and span.start < self.row.answer.start for span in self.spans)
+
+    @cached_property
+    def placeholders(self) -> Edits:
+        """Return what hides each span. If a number may give a place in the input, no character or word must move."""
+        row, uncopied = self.row, self.real - self.copied
+        texts = (one.text for one in row.values if one in uncopied and not re.search(r"[^\W\d]", one.text))
+        numbers = (int(number) for text in texts for number in re.findall(r"\d{1,7}", text))
+        reach = max((number for number in numbers if number <= len(row.question)), default=0)
+        leads = (range(cell.start, span.start) for cell in row.cells.values() for span in self.spans if span[0] in cell)
+        if reach and any(len(row.at(lead).split()) <= reach for lead in leads):
+            return {place: same_size_placeholder(row.at(place)) for place in map(place_of, self.spans)}
+        return {place_of(span): f"[{span.kind}]" for span in self.spans}
+
+    @cached_property
+    def echoed(self) -> set[Scalar]:
+        """Return the uncopied texts in which each placeholder stands for the same value as one in the input."""
+        row, meanings = self.row, {at: (plain(self.row.at(at)), new) for at, new in self.placeholders.items()}
+        in_input = {meaning for place, meaning in meanings.items() if place.start < row.answer.start}
+        hidden = {one for one in row.values if one not in self.real and one not in self.replaced}
+        texts = {one for one in hidden if self.teaches_placeholders and (one.quote or not one.steps)}
+        return {one for one in texts if {meanings[at] for at in meanings if overlap(at, one.place)} <= in_input}
+
+    @property
+    def hides_value(self) -> bool:
+        """Return whether the answer hides something that the input lacks, so that no model can be right."""
+        return bool(set(self.row.scalars) - self.real - self.replaced.keys() - self.echoed)
+
+    @property
+    def needs_true_view(self) -> bool:
+        return not self.replaced or any(not one.is_key for one in (self.real - self.independent) | self.echoed)
+
+    def draw(self, random: Random) -> View:
+        if self.needs_true_view and (not self.replaced or random.random() < 0.5):
+            return self.true_view()
+        return self.copy_view(random)
+
+    def views(self, random: Random) -> list[View]:
+        true = [self.true_view()] if self.needs_true_view else []
+        return [*true, self.copy_view(random)] if self.replaced else true
+
+    def true_view(self, edits: Mapping[range, str] | None = None) -> View:
+        return self.view({**self.placeholders, **(edits or {})}, {}, self.real | self.echoed, self.open_items)
+
+    def copy_view(self, random: Random) -> View:
+        keys = {one for one in self.real if one.is_key}
+        edits, new, learned = self.surrogates(self.replaced, random)
+        return self.view(edits, new, keys | self.independent | learned)
+
+    def evaluated(self, random: Random) -> View:
+        """Return the view in which most of a held-out row can be scored. A hidden number gets no surrogate."""
+        hidden = {one for one in self.replaced if any(overlap(at, one.place) for at in self.placeholders)}
+        shown = self.real | (self.replaced.keys() - hidden)
+        if self.hides_number or self.echoed or not hidden:
+            return self.view(self.placeholders, {}, shown | self.echoed)
+        edits, new, learned = self.surrogates(hidden, random)
+        return self.view(edits, new, shown | learned)
+
+    def surrogates(self, scalars: Collection[Scalar], random: Random) -> tuple[Edits, dict[Scalar, str], set[Scalar]]:
+        """Return the edits of the row, the values' surrogates, and the values that the edited input still has."""
+        row, surrogates = self.row, Surrogates(self.row, self.lexicon, random)
+        extremes = Extremes(row, [place for one in (*scalars, *self.independent) for place in row.copies[one]])
+        drawn, edits = dict[str, tuple[str, Edits] | None](), Edits()
+        # The other numbers must fit between the new extremes.
+        for one in sorted(scalars, key=lambda one: (not extremes.has_any(row.copies[one]), one.place.start)):
+            if one.text not in drawn:
+                drawn[one.text] = found = surrogates.draw(one, self.replaced[one], extremes)
+                edits |= found[1] if found else {}
+            edits |= {} if drawn[one.text] else dict.fromkeys([one.place, *row.copies[one]], "[NUMBER]")
+        edits = {place_of(span): self.decoy(span, surrogates) for span in self.spans} | edits
+        applied, new, learned = without_overlaps(edits), dict[Scalar, str](), set[Scalar]()
+        for one in scalars:
+            if found := drawn[one.text]:
+                new[one], own = found
+                outer = (text for at, text in applied.items() if any(overlap(at, place) for place in own))
+                if own.items() & applied.items() or any(CopyFinder(text).find(new[one]) for text in outer):
+                    learned.add(one)
+        return edits, new, learned
+
+    def decoy(self, span: Span, surrogates: Surrogates) -> str:
+        """Make up the input's other names too, or a model would learn to copy whatever is made up."""
+        text, is_input = self.row.at(place_of(span)), span.start < self.row.answer.start
+        if is_input and span.kind in CONTACT_KINDS:
+            return surrogates.identifier_speller(span.kind, [text])(text)
+        return surrogates.pieces(text, ()) if is_input and span.kind == "NAME" else f"[{span.kind}]"
+
+    def view(
+        self, edits: Edits, new: Mapping[Scalar, str], learned: Collection[Scalar], open_items: Collection[Scalar] = ()
+    ) -> View:
+        row, edits = self.row, without_overlaps(edits)
+        answer, excluded, done = "", [], row.answer.start
+        for one in row.scalars:
+            answer += row.text[done : one.place.start]
+            text = escaped(new[one], one.quote) if one in new else edited(row.text, one.place, edits)
+            if one.steps and not one.quote and text != one.text and not JSON_NUMBER.fullmatch(text):
+                text = f'"{text}"'
+            if one not in learned:
+                # Quotes can show that a string is empty, or that a list is not.
+                after = 0 if text else len(one.quote)
+                before = len(one.quote) if one.is_item and one not in open_items else after
+                excluded.append(range(len(answer) - before, len(answer) + len(text) + after))
+            answer, done = answer + text, one.place.stop
+        question = row.task.prompt([edited(row.text, cell, edits) for cell in row.cells.values()])[-1]
+        talk = MaskedTalk([*row.system, question, {**row.messages[-1], "content": answer + row.text[done:]}])
+        talk.original, talk.replacements = row.messages, set(edits.values())
+        return View(talk, learned, excluded)
+
+
+def same_size_placeholder(text: str) -> str:
+    blank = re.sub(r"\S", "_", text)
+    return f"[{blank[1:-1]}]" if len(text) > 1 else blank
+
+
+def overlap(first: range, second: range) -> bool:
+    return first.start < second.stop and second.start < first.stop
+
+
+def without_overlaps(edits: Edits) -> Edits:
+    """Prefer the earlier of two edits, or else the longer. If the other reaches further, its rest is hidden."""
+    kept, end = Edits(), 0
+    for place in sorted(edits, key=lambda one: (one.start, -one.stop)):
+        if place.stop > end:
+            kept[range(max(end, place.start), place.stop)] = edits[place] if place.start >= end else "[PRIVATE]"
+            end = place.stop
+    return kept
+
+
+def edited(text: str, part: range, edits: Edits) -> str:
+    """Return a part of a text with the edits that overlap it. They are in order."""
+    pieces, done = [], part.start
+    for place in (place for place in edits if part and overlap(place, part)):
+        pieces += [text[done : place.start], edits[place]]
+        done = place.stop
+    return "".join(pieces) + text[done : part.stop]

@@ -1,0 +1,162 @@
+"""Redaction by field teaches nothing false, and nothing real that release 0.10.0 kept out of the training."""
+
+import json
+import re
+from collections import Counter
+from importlib import import_module
+from random import Random
+
+import pytest
+from chat_bases import TEMPLATES, write_base
+from released import import_release
+
+GAP = "\1"
+PROTECTIONS = ("redact", "mask", "epsilon")
+
+
+@pytest.fixture(scope="module")
+def base(tmp_path_factory):
+    return write_base(tmp_path_factory.mktemp("base"), TEMPLATES["turns"][0])
+
+
+class Steps:
+    """Reads rows with the present package or a release's, and draws them as a site's steps do."""
+
+    def __init__(self, base, folder, rows, protection="redact", schema=None, package="federated", **context):
+        recipes, rules = import_module(f"{package}.recipes"), import_module(f"{package}._data.conversations.rules")
+        options = {"mask" if protection == "mask" else "redact": True} | ({"schema": schema} if schema else {})
+        training = recipes.new_training("chat", inputs=["note"], target="out", max_length=600, **options)
+        training |= {"base": {"name": str(base)}, "answer": {"kind": "json", "keys": []}}
+        training = recipes.with_privacy(training, 3, {}) if protection == "epsilon" else training
+        self.recipe = recipes.recipe_of(training, "salt")
+        import_module(f"{package}.recipes.context").rebind(self.recipe, rules=rules.NEW_SITE_RULES, **context)
+        (file := folder / "rows.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
+        self.examples = self.recipe.examples(self.recipe.read_data(file, {}))
+        self.note = self.examples.note
+
+    def draws(self, count):
+        """Yield each draw, and its answer with GAP for each character that has no loss."""
+        random = Random(0)
+        for stored in self.examples.trained * count:
+            talk = self.recipe._redactor.redrawn(self.recipe, stored, random)
+            ((ids, labels),) = self.recipe.sequences(talk)
+            pieces = self.recipe.tokenizer.convert_ids_to_tokens(list(ids))
+            text = "".join(one if label >= 0 else GAP * len(one) for one, label in zip(pieces, labels, strict=True))
+            # The tokenizer has one character for each byte.
+            answer = talk[-1]["content"]
+            flags, learned = iter(text.removesuffix("<|end|>")[-len(answer.encode()) :]), ""
+            for character in answer:
+                learned += GAP if GAP in [next(flags) for _ in character.encode()] else character
+            yield talk, learned
+
+
+def fields_of(talk, learned):
+    """Yield the key, the value and whether it has a loss, for each field of a flat answer."""
+    for field in re.finditer(r'"(\w+)": ("[^"]*"|\[[^]]*\]|[^,}]+)', talk[-1]["content"]):
+        yield field[1], json.loads(field[2]), GAP not in learned[slice(*field.span(2))]
+
+
+def name(random):
+    return "".join(random.choice("bdgklm") + random.choice("aeiou") for _ in range(random.randint(3, 4))).title()
+
+
+FORM = (
+    "{opening} met {guest}, phone {phone}. Income {income}, platelets {platelets}/µl, "
+    "pulse {first} bpm and {second} bpm, dose {dose} mg of aspirin, high or low; here."
+)
+# Each field is a function of the named parts of the input. That of "place" is the whole input.
+FUNCTIONS = {
+    "guest": ("guest", str),
+    "early": ("guest", lambda text: text[0] < "K"),
+    "letters": ("guest", len),
+    "phone": ("phone", str),
+    "country": ("phone", lambda text: {"+44": "GB", "+49": "DE"}.get(text[:3])),
+    "income": ("income", int),
+    "grant": ("income", lambda text: int(text) < 40000),
+    "few_platelets": ("platelets", lambda text: int(text) < 150000),
+    "highest": ("first second", lambda *texts: max(map(int, texts))),
+    "dose": ("dose", int),
+    "level": ("dose", lambda text: "high" if int(text) > 500 else "low"),
+    "overdosed": ("dose", lambda text: ["aspirin"] if int(text) > 500 else []),
+    "start": ("all", lambda text: text.index(", phone")),
+    "word": ("all", lambda text: text.split().index("Income")),
+}
+PARTS = re.compile("(?P<all>" + re.sub(r"\{(\w+)\}", r"(?P<\1>.+?)", FORM) + ")")
+NUMBERS = {"type": "object", "properties": {key: {"type": "integer"} for key in ("income", "highest", "dose")}}
+
+
+def answer_to(text, key):
+    """Return the true value of a field, or None if the input visibly hides one of its arguments."""
+    names, function = FUNCTIONS[key]
+    arguments = [PARTS.fullmatch(text)[one] for one in names.split()]
+    return None if names != "all" and any("[" in one for one in arguments) else function(*arguments)
+
+
+def generated_rows(random, keys, count=30):
+    for _ in range(count):
+        text = FORM.format(
+            opening=random.choice(["We", "Today we"]),
+            guest=name(random),
+            phone=f"{random.choice(['+44 161', '+49 301'])} 496 {random.randrange(1000, 9999)}",
+            income=random.randrange(12001, 69999),
+            platelets=random.randrange(100001, 199999),
+            **{one: random.randrange(111, 989) for one in ("first", "second", "dose")},
+        )
+        yield {"note": text, "out": {key: answer_to(text, key) for key in keys}}
+
+
+@pytest.mark.parametrize("protection", PROTECTIONS)
+@pytest.mark.parametrize("seed", range(2))
+def test_a_value_with_a_loss_is_true_of_the_drawn_input(base, tmp_path, protection, seed):
+    random = Random(f"{protection}{seed}")
+    # Without a position, the placeholders name what they hide.
+    keys = [key for key in FUNCTIONS if seed or key not in ("start", "word", "letters")]
+    site = Steps(base, tmp_path, generated_rows(random, keys), protection, json.dumps(NUMBERS) if seed else None)
+    taught = Counter()
+    for talk, learned in site.draws(2):
+        for key, value, has_loss in fields_of(talk, learned):
+            if has_loss and (expected := answer_to(talk[0]["content"], key)) is not None:
+                assert value == expected, (talk, key)
+                taught[key] += 1
+    assert all(taught[key] for key in ("guest", "phone", "income", "highest", "dose", "level", "overdosed"))
+    # A threshold on a quantity is taught, so hiding everything does not pass.
+    assert all(taught[key] for key in ("grant", "start", "word")) if seed else not taught["grant"]
+
+
+def mixed_rows(random):
+    """Return rows whose values are frequent or rare, copied in several spellings or not, and secret or not."""
+    towns = ["Graz", "New Forest", "Mark Brown", "E11.9", "48211900", "sunflower", "1961-03-02", "2500", "Anna"]
+    rare = [lambda: name(random), lambda: f"{name(random)} Brown", lambda: str(random.randrange(10, 10**6))]
+    forms = ["to {}.", "the password is {}.", "born {}.", "Dr Anna {} said", "RM{}", "{} mg", "nothing", "{}"]
+    for number in range(70):
+        keys = random.sample(["town", "town", "other", "code", "address", "dose", name(random)], 2)
+        out = {key: random.choice(towns) if random.random() < 0.8 else random.choice(rare)() for key in keys}
+        spellings = (value.replace(" ", random.choice(" \n")) for value in out.values())
+        parts = (random.choice(forms[: random.choice([1, 1, 1, 8])]).format(one) for one in spellings)
+        yield {"note": f"Case {number}: {' Then '.join(parts)}", "out": out, "agent": "Anna", "person_id": f"P{number}"}
+    # Only the wrapped copy of a value would count in all fields together.
+    yield from ({"note": f"Go {n} to Old Town.", "out": {"town": "Old Town"}} for n in range(9))
+    yield from ({"note": f"Go {n} to Old\nTown.", "out": {"third": "Old Town", "town": "Graz"}} for n in range(3))
+
+
+def real_losses(site, count):
+    """Return each row's keys and values that have a loss as they are in some draw."""
+    found = set()
+    for talk, learned in site.draws(count):
+        original = re.findall(r'"[^"]*"', talk.original[-1]["content"])
+        for at, part in enumerate(re.finditer(r'"[^"]*"', talk[-1]["content"])):
+            if part[0] == original[at] and learned[part.start() + 1 : part.end() - 1].strip(GAP):
+                found.add((talk.original[0]["content"], at, part[0]))
+    return found
+
+
+@pytest.mark.parametrize("protection", ["redact", "epsilon"])
+def test_nothing_real_gets_a_loss_that_had_none_in_0_10_0(base, tmp_path, protection):
+    rows, released = list(mixed_rows(Random(protection))), import_release("0.10.0", tmp_path)
+    now, before = (Steps(base, tmp_path, rows, protection, package=one) for one in ("federated", released))
+    learned = real_losses(now, 2)
+    # The release takes one of up to two draws at random, so only the rows in doubt are drawn often.
+    doubtful = learned - real_losses(before, 1)
+    texts = {text for text, _, _ in doubtful}
+    before.examples.trained = [talk for talk in before.examples.trained if talk.original[0]["content"] in texts]
+    assert len(learned) > 100 and not doubtful - real_losses(before, 12)
