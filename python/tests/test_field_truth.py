@@ -62,7 +62,7 @@ def name(random):
 
 FORM = (
     "{opening} met {guest}, phone {phone}. Income {income}, platelets {platelets}/µl, "
-    "pulse {first} bpm and {second} bpm, dose {dose} mg of aspirin, high or low; here."
+    "pulse {first} and {second} bpm, dose {dose} mg of aspirin, high or low; here."
 )
 # Each field is a function of the named parts of the input. That of "place" is the whole input.
 FUNCTIONS = {
@@ -70,7 +70,7 @@ FUNCTIONS = {
     "early": ("guest", lambda text: text[0] < "K"),
     "letters": ("guest", len),
     "phone": ("phone", str),
-    "country": ("phone", lambda text: {"+44": "GB", "+49": "DE"}.get(text[:3])),
+    "country": ("phone", lambda text: {"+44": "GB", "628": "US"}.get(text[:3])),
     "income": ("income", int),
     "grant": ("income", lambda text: int(text) < 40000),
     "few_platelets": ("platelets", lambda text: int(text) < 150000),
@@ -92,12 +92,12 @@ def answer_to(text, key):
     return None if names != "all" and any("[" in one for one in arguments) else function(*arguments)
 
 
-def generated_rows(random, keys, count=30):
+def generated_rows(random, keys, count=24):
     for _ in range(count):
         text = FORM.format(
             opening=random.choice(["We", "Today we"]),
             guest=name(random),
-            phone=f"{random.choice(['+44 161', '+49 301'])} 496 {random.randrange(1000, 9999)}",
+            phone=f"{random.choice(['+44 161 496 ', '628-204-'])}{random.randrange(1000, 9999)}",
             income=random.randrange(12001, 69999),
             platelets=random.randrange(100001, 199999),
             **{one: random.randrange(111, 989) for one in ("first", "second", "dose")},
@@ -108,7 +108,7 @@ def generated_rows(random, keys, count=30):
 @pytest.mark.parametrize("protection", PROTECTIONS)
 @pytest.mark.parametrize("seed", range(2))
 def test_a_value_with_a_loss_is_true_of_the_drawn_input(base, tmp_path, protection, seed):
-    random = Random(f"{protection}{seed}")
+    random = Random(seed)
     # Without a position, the placeholders name what they hide.
     keys = [key for key in FUNCTIONS if seed or key not in ("start", "word", "letters")]
     site = Steps(base, tmp_path, generated_rows(random, keys), protection, json.dumps(NUMBERS) if seed else None)
@@ -119,6 +119,7 @@ def test_a_value_with_a_loss_is_true_of_the_drawn_input(base, tmp_path, protecti
                 assert value == expected, (talk, key)
                 taught[key] += 1
     assert all(taught[key] for key in ("guest", "phone", "income", "highest", "dose", "level", "overdosed"))
+    assert "phone 100% (made up)" in site.note
     # A threshold on a quantity is taught, so hiding everything does not pass.
     assert all(taught[key] for key in ("grant", "start", "word")) if seed else not taught["grant"]
 

@@ -11,6 +11,7 @@ from ....._data.birth_dates import MONTH_NAME, year_of
 from ....._data.dates import MONTHS
 from ....._data.identifiers import LETTER, WORD_END, WORD_START, blanked, lowered, plain
 from ....._data.numbers import bare, numeral, reading
+from ....._data.passwords import FUNCTION_WORDS
 from ....._data.verbatim import SearchedText
 from ..values import DIGIT, WRITTEN_DATE
 
@@ -26,6 +27,7 @@ NUMERALS = [
     )
     for separators in (".,'", " \u00a0\u202f")
 ]
+UNIT, SERIES_GAP = re.compile(r" ?([^\W\d]+)"), re.compile(rf"[\s,;]*(?:(?:{FUNCTION_WORDS.pattern})\s+)*")
 
 
 class Measure(NamedTuple):
@@ -126,7 +128,12 @@ class CopyFinder:
                 year = year_of(date) if "y" in parts else 0
                 found[place.start] = Measure("a date", (year, parts["m"] or 0, parts["d"] or 0))
         rest = blanked(self.text, ((place.start, place.stop) for place in self.dates))
-        for number in NUMERALS[0].finditer(rest):
-            unit = re.match(r" ?([^\W\d]*)", rest[number.end("digits") : number.end() + 20])
-            found[number.start()] = Measure(unit[1] if unit else "", (max(amounts(number["digits"]), default=0),))
+        unit, following = "", len(rest)
+        for number in reversed(list(NUMERALS[0].finditer(rest))):
+            # The numbers of a series share the last one's unit.
+            if not SERIES_GAP.fullmatch(rest, number.end("digits"), following):
+                word = UNIT.match(rest, number.end("digits"))
+                unit = word[1] if word and not FUNCTION_WORDS.fullmatch(word[1]) else ""
+            found[number.start()] = Measure(unit, (max(amounts(number["digits"]), default=0),))
+            following = number.start()
         return found

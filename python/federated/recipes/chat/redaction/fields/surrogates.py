@@ -87,10 +87,11 @@ class FrequentPhrases:
 
 
 class Extremes:
-    """Keeps a copied number the highest or lowest of its unit, or a date the first or last. A field may ask for that."""
+    """Keeps a copied number the highest or lowest of its unit, and a date the first or last, as a field may ask."""
 
-    def __init__(self, row: FieldRow, copies: Collection[range]) -> None:
-        self.measures = row.finder.measures()
+    def __init__(self, row: FieldRow, copies: Collection[range], codes: Collection[range]) -> None:
+        """Ignore the digits in `codes`, such as the groups of a phone number."""
+        self.measures = {at: one for at, one in row.finder.measures().items() if not any(at in code for code in codes)}
         self.sizes = {one: one.size for one in self.measures.values()}
         units = [[one for one in self.sizes if one.unit == unit] for unit in {one.unit for one in self.sizes}]
         copied = {one for at, one in self.measures.items() if any(at in place for place in copies)}

@@ -137,7 +137,9 @@ class FieldExample:
     def surrogates(self, scalars: Collection[Scalar], random: Random) -> tuple[Edits, dict[Scalar, str], set[Scalar]]:
         """Return the edits of the row, the values' surrogates, and the values that the edited input still has."""
         row, surrogates = self.row, Surrogates(self.row, self.lexicon, random)
-        extremes = Extremes(row, [place for one in (*scalars, *self.independent) for place in row.copies[one]])
+        codes = [place_of(span) for span in self.spans if span.kind in CONTACT_KINDS]
+        codes += [place for one in row.marked & row.kinds.keys() for place in row.copies[one]]
+        extremes = Extremes(row, [at for one in (*scalars, *self.independent) for at in row.copies[one]], codes)
         drawn, edits = dict[str, tuple[str, Edits] | None](), Edits()
         # The other numbers must fit between the new extremes.
         for one in sorted(scalars, key=lambda one: (not extremes.has_any(row.copies[one]), one.place.start)):
