@@ -152,7 +152,7 @@ def test_a_wide_table_continues_below_with_whole_intervals(monkeypatch, capsys):
     answered = SimpleNamespace(sheet=sheet, scorecard=SimpleNamespace(scores={}))
 
     def report(as_json=False):
-        ask.report(SimpleNamespace(json=as_json), answered, Path("out.csv"))
+        ask.report(SimpleNamespace(json=as_json), answered, Path("out.csv"), None)
         return capsys.readouterr().out
 
     piped, document = report(), report(as_json=True)
