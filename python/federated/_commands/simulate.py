@@ -316,7 +316,7 @@ def freed_fields(args: argparse.Namespace, sites: partition.Sites, training: dic
         raise FederatedError(f'--answer "{min(args.field_answers)}" needs redaction: add --option redact=true')
     settings = fields.with_answers(settings, args.field_answers)
     if sys.stdin.isatty():
-        settings = fields.ask(settings, sites.values(), settle)
+        settings = fields.ask_owner(settings, sites.values(), settle)
     for path in fields.unanswered(settings):
         say(f"The sites protect {path}. If it has no personal details, add {fields.freeing_option(path)}")
     if settings.freed_fields:

@@ -419,7 +419,7 @@ def ask_about_fields(data: SiteData, request: Request) -> None:
     if not request.confirm or request.yes or request.accept_changes:
         return
     fields.show_examples(before, sheets, before.freed_fields)
-    site.settings = fields.ask(before, sheets, request.settle)
+    site.settings = fields.ask_owner(before, sheets, request.settle)
     if site.settings.freed_fields != before.freed_fields:
         data.apply_settings()
         read(data, request)

@@ -104,7 +104,7 @@ def show_examples(settings: Settings, sheets: Iterable[Sheet], paths: Sequence[s
         say(*(examples_text(path, counts[path]) for path in paths))
 
 
-def ask(settings: Settings, sheets: Iterable[Sheet], settle: Settle) -> Settings:
+def ask_owner(settings: Settings, sheets: Iterable[Sheet], settle: Settle) -> Settings:
     """Ask about each proposed field that has no answer yet, and return the settings with the answers."""
     if not (paths := unanswered(settings)) or not (task := settings.spec.declaration):
         return settings
