@@ -102,7 +102,7 @@ END $$;
 SELECT 1 = ANY (test.drawn(:'sid')), 2 = ANY (test.drawn(:'sid'));
 
 -- A device that has declined is asked again after pauses that double
-SELECT federated.may_have_recovered(jsonb_populate_record(t, jsonb_build_object(
+SELECT federated.may_have_recovered(NULL, jsonb_populate_record(t, jsonb_build_object(
 	'assigned_at', h.last_seen - assigned * interval '1 s', 'finished_at', h.last_seen - declined * interval '1 s')))
 	IS TRUE
 FROM federated.tasks t JOIN federated.heartbeats h USING (island_id),

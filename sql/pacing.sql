@@ -125,7 +125,7 @@ SELECT test.queue(900);
 
 -- Until its time a paced device is online without a heartbeat. Announcing a stop ends that.
 CREATE VIEW test.presence AS
-SELECT i.host_id, r.code, federated.online_islands(ARRAY[i.id], '1 min', NULL) <> '{}' AS is_online,
+SELECT i.host_id, r.code, federated.online_islands(NULL, ARRAY[i.id], '1 min', NULL) <> '{}' AS is_online,
 	   federated.is_alive(s, i.id)
 FROM federated.islands i JOIN federated_island_readiness(:workload) r USING (host_id), federated.sessions s
 WHERE s.name = 'task' AND i.host_id ~ '-[ab]' ORDER BY 1;

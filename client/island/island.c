@@ -385,7 +385,9 @@ fed_island_run(FedIsland *island, bool *failed, FedError *err)
 
 	fed_island_bear(island, FED_ISLAND_SILENCE);
 	known = fed_island_introduce(island, err);
-	ended = known && fed_island_choose_workload(island, &name, err) && work(island, failed, err);
+	/* The first heartbeat that names the workload makes the coordinator track this process by itself. */
+	ended = known && fed_island_choose_workload(island, &name, err) &&
+		(name == NULL || fed_heartbeat(island->t, NULL, NULL, err)) && work(island, failed, err);
 	if (ended && island->ends)
 		fed_island_leave(island, island->back);
 	else if (island->gave_up || (known && !ended && err->kind != FED_ERR_STOPPED))

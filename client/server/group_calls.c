@@ -56,6 +56,7 @@ fed_heartbeat_members(FedTransport *t, const char *const *host_ids, size_t n, Fe
 {
 	char	   *array = malloc(n * (MAX_HOST_ID + 3) + 3);
 	char	   *end = array;
+	char	   *document = NULL;
 	bool		ok;
 
 	if (array == NULL)
@@ -64,7 +65,9 @@ fed_heartbeat_members(FedTransport *t, const char *const *host_ids, size_t n, Fe
 	for (size_t i = 0; i < n; i++)
 		end += sprintf(end, "%s\"%.*s\"", i == 0 ? "" : ",", MAX_HOST_ID, host_ids[i]);
 	strcpy(end, "}");
-	ok = perform(t, &(FedNamedCall) {"heartbeat_members", 1, {{"host_ids", FED_ARGUMENT_TEXTS, .value = array}}}, err);
+	ok = fed_presence_call(t, "heartbeat_members", (FedArgument) {"host_ids", FED_ARGUMENT_TEXTS, .value = array},
+						   &document, err);
+	free(document);
 	free(array);
 	return ok;
 }

@@ -146,11 +146,19 @@ may_pass(FedTransport *t, double began, const FedError *err)
 		(t->reached && (err->kind == FED_ERR_FOREIGN || (t->silence > 0 && err->kind == FED_ERR_SERVER && is_rebuilt(t, began, err))));
 }
 
+/* Returns how many arguments heartbeat and away get: the second one is the workload. */
+static int
+presence_arguments(const FedTransport *t)
+{
+	return t->workload != NULL && !t->lacks_presence ? 2 : 1;
+}
+
 /* A call that fails takes its sign of life back. Nobody but an Island gives any. */
 static void
 say_alive(FedTransport *t)
 {
-	const FedNamedCall call = {"heartbeat", 1, {FED_JSON("capabilities", NULL)}};
+	const FedNamedCall call = {"heartbeat", presence_arguments(t),
+	{FED_JSON("capabilities", NULL), FED_TEXT("workload", t->workload)}};
 	FedError	why = {0};
 	char	   *document = NULL;
 
@@ -287,6 +295,19 @@ fed_named_call(FedTransport *t, const FedNamedCall *call, char **document, FedEr
 	return call_function(t, call, document, err) && is_answer(*document, err);
 }
 
+bool
+fed_presence_call(FedTransport *t, const char *function, FedArgument first, char **document, FedError *err)
+{
+	const FedNamedCall call = {function, presence_arguments(t), {first, FED_TEXT("workload", t->workload)}};
+
+	if (call_function(t, &call, document, err))
+		return true;
+	if (presence_arguments(t) == 1 || !fed_is_unknown_function(err))
+		return false;
+	t->lacks_presence = true;
+	return fed_presence_call(t, function, first, document, err);
+}
+
 /* Calls whose answer is of no interest. */
 static bool
 call_void(FedTransport *t, const FedNamedCall *call, FedError *err)
@@ -353,11 +374,11 @@ call_manifest(FedTransport *t, const FedNamedCall *call, FedManifest **out, FedE
 bool
 fed_heartbeat(FedTransport *t, const char *capabilities, FedHello *out, FedError *err)
 {
-	const FedNamedCall call = {"heartbeat", 1, {FED_JSON("capabilities", capabilities)}};
 	char	   *document;
 	json_t	   *object;
 
-	if (!fed_named_call(t, &call, &document, err))
+	if (!fed_presence_call(t, "heartbeat", FED_JSON("capabilities", capabilities), &document, err) ||
+		!is_answer(document, err))
 		return false;
 	object = fed_json_parse(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	free(document);
@@ -376,9 +397,12 @@ fed_heartbeat(FedTransport *t, const char *capabilities, FedHello *out, FedError
 bool
 fed_say_away(FedTransport *t, int64_t seconds, FedError *err)
 {
-	const FedNamedCall call = {"away", 1, {{"seconds", FED_ARGUMENT_INTEGER, .number = seconds, .null = seconds == 0}}};
+	const FedArgument time = {"seconds", FED_ARGUMENT_INTEGER, .number = seconds, .null = seconds == 0};
+	char	   *document = NULL;
+	bool		ok = fed_presence_call(t, "away", time, &document, err);
 
-	return call_void(t, &call, err) || fed_is_unknown_function(err);
+	free(document);
+	return ok || fed_is_unknown_function(err);
 }
 
 bool

@@ -218,6 +218,9 @@ struct FedTransport
 	/* The one workload whose tasks are asked for; NULL: any. */
 	const char *workload;
 
+	/* The coordinator is older than 0.11.0, so heartbeats cannot name that workload. */
+	bool		lacks_presence;
+
 	/* A standby will do. To be set before the first call. */
 	bool		only_reads;
 
@@ -406,6 +409,10 @@ extern bool fed_public_address(FedTransport *t, char **document, FedError *err);
 extern bool fed_list_rows(FedTransport *t, const FedListing *listing, json_t **rows, FedError *err);
 extern bool fed_cancel_session(FedTransport *t, const char *id,
 							   const char *reason, FedError *err);
+
+/* Calls a function whose second argument is the workload of this process, and omits that for an older coordinator. */
+extern bool fed_presence_call(FedTransport *t, const char *function, FedArgument first,
+							  char **document, FedError *err);
 
 /* For functions that have no entry above; *document: JSON text, malloc'd. */
 extern bool fed_named_call(FedTransport *t, const FedNamedCall *call,

@@ -80,6 +80,8 @@ $real->run(1, @train, '--only', $names[1]);
 ok($fed->wait_for_status($sessions[1], 'completed'), 'an Island does the tasks of one workload');
 is($fed->sql("SELECT count(*) FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id WHERE r.session_id = '$sessions[0]' AND t.fetched_at IS NOT NULL"),
 	0, 'and leaves those of the other one');
+is($fed->sql('SELECT workload FROM federated.island_processes WHERE is_tracked'), $names[1],
+	'its heartbeats name its workload');
 $real->end('TERM', 1);
 $real->run(1, @train, '--only', $fed->sql("SELECT workload_id FROM federated.sessions WHERE id = '$sessions[0]'"));
 ok($fed->wait_for_status($sessions[0], 'completed'), 'to the program that is for them, by the id of the workload');

@@ -27,7 +27,9 @@ BEGIN
 			MESSAGE = 'argument "num_samples" is out of range',
 			DETAIL = format('The value must be at least 1 or NULL, but is %s.', num_samples);
 	END IF;
-	IF me.group_name IS NOT NULL THEN
+	-- A client that takes over from a tracked one may not poll until it is invited.
+	IF me.group_name IS NOT NULL
+		OR EXISTS (SELECT FROM federated.tracked_processes(workload.id) p WHERE p.island_id = me.id) THEN
 		PERFORM federated.note_process(me, workload.name);
 	END IF;
 	INSERT INTO federated.consents AS c (island_id, workload_id, num_samples, privacy_unit)
@@ -209,8 +211,9 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
-	online CONSTANT bigint[] := federated.ids_except(federated.online_islands(among, federated.island_timeout(), NULL),
-													 federated.awaiting_consent(workload_id));
+	online CONSTANT bigint[] := federated.ids_except(
+		federated.online_islands(workload_id, among, federated.island_timeout(), NULL),
+		federated.awaiting_consent(workload_id));
 	unjudged CONSTANT bigint[] := federated.ids_except(online, federated.judged_islands(workload_id, online, false));
 	wanted CONSTANT jsonb := (SELECT w.requirements FROM federated.workloads w WHERE w.id = workload_id);
 BEGIN
@@ -231,6 +234,7 @@ AS $$
 DECLARE
 	workload CONSTANT federated.workloads := (SELECT w FROM federated.workloads w WHERE w.id = workload_id);
 	since CONSTANT timestamptz := clock_timestamp() - federated.island_timeout();
+	absent CONSTANT bigint[] := federated.absent_processes(workload_id, federated.island_timeout());
 BEGIN
 	among := coalesce(among, ARRAY(SELECT i.id FROM federated.islands i));
 	RETURN QUERY
@@ -257,6 +261,7 @@ BEGIN
 		WHEN h.outdated IS NOT NULL THEN ARRAY['outdated', h.outdated]
 		WHEN greatest(h.at, b.due_at) < since THEN ARRAY['offline',
 			format('has not connected for %s s', floor(extract(epoch FROM clock_timestamp() - h.at))::bigint)]
+		WHEN i.id = ANY (absent) THEN ARRAY['offline', 'its process for this workload is not running']
 		END OFFSET 0) absence (why)
 	ORDER BY i.host_id COLLATE "C";
 END

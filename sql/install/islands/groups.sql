@@ -329,7 +329,7 @@ COMMENT ON FUNCTION @extschema@.federated_members() IS
 GRANT EXECUTE ON FUNCTION @extschema@.federated_members() TO federated_island;
 
 -- A member without a row has not introduced itself yet. A row that is locked is being written by the member's own call.
-CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat_members(host_ids text[]) RETURNS void
+CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat_members(host_ids text[], workload text) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 -- The planner takes a new group for a few rows, and would compare each member with each name.
@@ -349,13 +349,21 @@ BEGIN
 			  FOR NO KEY UPDATE OF b SKIP LOCKED) previous
 		WHERE h.island_id = previous.island_id RETURNING h.island_id, previous.last_seen)
 	SELECT min(heard.last_seen), array_agg(heard.island_id) INTO oldest, members FROM heard;
-	PERFORM federated.keep_processes(members);
+	PERFORM federated.keep_processes(members, workload);
 	IF oldest < clock_timestamp() - federated.island_timeout() THEN
 		PERFORM federated.wake_worker();
 	END IF;
 	PERFORM federated.make_lazy();
 END
 $$;
+COMMENT ON FUNCTION @extschema@.federated_heartbeat_members(text[], text) IS
+	'The same, from a process that serves only the workload with this name';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat_members(text[], text) TO federated_island;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat_members(host_ids text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN PERFORM @extschema@.federated_heartbeat_members(host_ids, NULL); END $$;
 COMMENT ON FUNCTION @extschema@.federated_heartbeat_members(text[]) IS
 	'Send one heartbeat for the calling group and these of its Islands. Any other name is ignored';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat_members(text[]) TO federated_island;

@@ -12,17 +12,18 @@ $$;
 COMMENT ON FUNCTION federated.last_heard(bigint) IS 'When an Island last called; NULL: never';
 
 -- Silence may be the server's fault. This is not.
-CREATE OR REPLACE FUNCTION federated.why_out(island_id bigint) RETURNS text
+CREATE OR REPLACE FUNCTION federated.why_out(workload_id bigint, island_id bigint) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN (SELECT CASE WHEN i.suspended_at IS NOT NULL THEN 'suspended'
-						WHEN h.gone AND h.last_seen = federated.last_heard(i.id) THEN 'its client has stopped' END
-			FROM federated.effective_islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id WHERE i.id = why_out.island_id);
+						WHEN (federated.presence(workload_id, i.id)).gone THEN 'its client has stopped' END
+			FROM federated.effective_islands i WHERE i.id = why_out.island_id);
 END
 $$;
-COMMENT ON FUNCTION federated.why_out(bigint) IS 'Why an Island gets no tasks, however short its silence; NULL: it may get some';
+COMMENT ON FUNCTION federated.why_out(bigint, bigint) IS
+	'Why an Island gets no tasks of a workload, however short its silence; NULL: it may get some';
 
 CREATE OR REPLACE FUNCTION federated.claimed_program() RETURNS text
 LANGUAGE sql STABLE

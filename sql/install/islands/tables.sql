@@ -64,11 +64,19 @@ CREATE TABLE federated.island_processes (
 	workload	text NOT NULL,
 	client		text NOT NULL,
 	last_seen	timestamptz NOT NULL,
+	is_tracked	boolean NOT NULL DEFAULT false,
+	gone		boolean NOT NULL DEFAULT false,
+	stopped_at	timestamptz,
 	PRIMARY KEY (island_id, workload, client)
 ) WITH (fillfactor = 50);
+CREATE INDEX island_processes_tracked_idx ON federated.island_processes (workload) WHERE is_tracked;
 COMMENT ON TABLE federated.island_processes IS
 	'Client programs that have recently served each workload of an Island. Polls renew the rows, so dumps omit them';
 COMMENT ON COLUMN federated.island_processes.workload IS 'Name of the workload; empty if the client polls for all';
+COMMENT ON COLUMN federated.island_processes.is_tracked IS
+	'Whether the client names the workload in its heartbeats, so that its silence means its absence';
+COMMENT ON COLUMN federated.island_processes.gone IS 'Whether its last call announced a stop without a return time';
+COMMENT ON COLUMN federated.island_processes.stopped_at IS 'Time of the last such announcement. Kept after it returns';
 
 CREATE TABLE federated.consents (
 	island_id	bigint NOT NULL REFERENCES federated.islands ON DELETE CASCADE,

@@ -32,8 +32,14 @@ DECLARE
 		WHERE s.status IN ('recruiting', 'training') AND NOT federated.is_intermittent(s.config));
 BEGIN
 	RETURN QUERY
-	SELECT i.host_id, extract(epoch FROM statement_timestamp() - i.last_seen)::float8
-	FROM federated.island_presence i WHERE i.id = ANY (expected) AND i.state = 'silent'
+	SELECT i.host_id, extract(epoch FROM statement_timestamp() - least(i.last_seen, absent.last_seen))::float8
+	FROM federated.island_presence i LEFT JOIN (
+		SELECT a.id, min((federated.presence(s.workload_id, a.id)).last_seen) AS last_seen
+		FROM federated.sessions s, unnest(federated.consenting_islands(
+			s.workload_id, federated.absent_processes(s.workload_id, federated.island_timeout()))) a (id)
+		WHERE s.status IN ('recruiting', 'training') AND NOT federated.is_intermittent(s.config)
+		GROUP BY a.id) absent USING (id)
+	WHERE i.id = ANY (expected) AND (i.state = 'silent' OR i.state = 'alive' AND absent.id IS NOT NULL)
 	ORDER BY 2 DESC NULLS FIRST, i.host_id COLLATE "C";
 END
 $$;

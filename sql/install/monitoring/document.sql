@@ -25,6 +25,7 @@ DECLARE
 							FROM federated.islands i
 							WHERE i.id = ANY (ARRAY(SELECT c.island_id FROM federated.sample_ceilings c)));
 	spare CONSTANT bigint[] := ARRAY(SELECT DISTINCT s.island_id FROM federated.spare_heartbeats s);
+	absent CONSTANT bigint[] := federated.absent_processes(session.workload_id, federated.heartbeat_timeout(session));
 	-- A participant's row has the results of closed rounds only.
 	newest CONSTANT jsonb := (SELECT jsonb_object_agg(u.island_id, u.id) FROM federated.updates u
 							  WHERE u.round_id = round.id AND u.state = 'accepted' AND NOT round.compares);
@@ -42,7 +43,8 @@ BEGIN
 				 WHERE c.workload_id = session.workload_id AND c.island_id = p.island_id) END, 0),
 			'approved_samples', least(p.max_samples, (caps ->> p.host_id)::bigint, (caps ->> p.group_name)::bigint),
 			'reason', CASE WHEN NOT cohort_secret THEN p.reason END,
-			'last_seen', CASE WHEN p.island_id = ANY (spare) THEN federated.last_heard(p.island_id) ELSE p.last_seen END,
+			'last_seen', CASE WHEN p.island_id = ANY (spare || absent)
+							  THEN (federated.presence(session.workload_id, p.island_id)).last_seen ELSE p.last_seen END,
 			'metrics', CASE WHEN NOT update_secret AND coalesce(p.newest_id, p.last_update_id) IS NOT NULL THEN
 				(SELECT u.metrics FROM federated.updates u WHERE u.id = coalesce(p.newest_id, p.last_update_id)) END,
 			'result_evaluation', CASE WHEN result_round IS NOT NULL THEN

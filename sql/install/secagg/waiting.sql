@@ -95,7 +95,8 @@ BEGIN
 				   WHEN t.state = 'dropped' THEN attempt.state = 'advertise'
 				   ELSE federated.due_call(attempt, p.island_id, t.state) IS NOT NULL END
 		  -- A paced Island is not out of touch before its time to return.
-		  AND (NOT federated.is_alive(session, p.island_id) OR since > greatest(federated.last_heard(p.island_id),
+		  AND (NOT federated.is_alive(session, p.island_id) OR since > greatest(
+				(federated.presence(session.workload_id, p.island_id)).last_seen,
 				(SELECT h.due_at FROM federated.heartbeats h WHERE h.island_id = p.island_id)))));
 	is_worth_waiting := absent <> '{}' AND CASE attempt.state
 		WHEN 'advertise' THEN cardinality(federated.ids_except(absent || federated.task_holders(session.id), '{}'))

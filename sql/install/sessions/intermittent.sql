@@ -51,17 +51,18 @@ COMMENT ON FUNCTION federated.lacking_islands(federated.sessions, federated.roun
 	'How many more intermittent Islands an open round needs to reach min_updates; 0 in other sessions';
 
 -- fed reports a restart. A device cannot, so it is asked again after pauses that double.
-CREATE OR REPLACE FUNCTION federated.may_have_recovered(task federated.tasks) RETURNS boolean
+CREATE OR REPLACE FUNCTION federated.may_have_recovered(session federated.sessions, task federated.tasks)
+RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN (SELECT h.stopped_at >= task.finished_at OR federated.is_device(task.island_id)
 				   AND h.last_seen - task.finished_at >= greatest(task.finished_at - task.assigned_at, '15 seconds')
-			FROM federated.heartbeats h WHERE h.island_id = task.island_id);
+			FROM federated.presence(session.workload_id, task.island_id) h);
 END
 $$;
-COMMENT ON FUNCTION federated.may_have_recovered(federated.tasks) IS
+COMMENT ON FUNCTION federated.may_have_recovered(federated.sessions, federated.tasks) IS
 	'Test whether an Island that has declined a task is worth asking again';
 
 -- Never more than are lacking, so the round stays within the cost that was checked when it opened.
@@ -84,7 +85,7 @@ BEGIN
 		SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id AND t.state IN ('assigned', 'done')));
 	declined := ARRAY(SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'declined');
 	again := ARRAY(SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'declined'
-				   AND (retry_declined OR federated.may_have_recovered(t)));
+				   AND (retry_declined OR federated.may_have_recovered(session, t)));
 	again := federated.ids_except(again, federated.ids_except(again, idle));
 	called := federated.first_ranked(session, round.round_no, federated.ids_except(idle, declined), lacking);
 	called := called || federated.first_ranked(session, round.round_no, again, lacking - cardinality(called));
@@ -132,7 +133,8 @@ BEGIN
 	END IF;
 	RETURN (SELECT min(federated.last_sign(session, t.island_id)) + federated.heartbeat_timeout(session) FROM federated.tasks t
 			WHERE t.round_id = round.id AND t.state IN ('assigned', 'declined')
-			  AND federated.last_heard(t.island_id) < round.deadline AND federated.is_alive(session, t.island_id));
+			  AND (federated.presence(session.workload_id, t.island_id)).last_seen < round.deadline
+			  AND federated.is_alive(session, t.island_id));
 END
 $$;
 COMMENT ON FUNCTION federated.awaits_heartbeat_until(federated.sessions, federated.rounds) IS
@@ -157,7 +159,8 @@ BEGIN
 		SELECT federated.dropout_reason(count(*), participants, jsonb_object_agg(i.host_id, t.reason), 5)
 		FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
 		WHERE t.round_id = round.id AND t.state = 'declined'
-		  AND least(federated.last_heard(t.island_id), statement_timestamp()) >= t.finished_at + interval '5 seconds'
+		  AND least((federated.presence(session.workload_id, t.island_id)).last_seen, statement_timestamp())
+			  >= t.finished_at + interval '5 seconds'
 		  AND federated.is_alive(session, t.island_id)
 		HAVING count(*) * 2 > participants);
 END

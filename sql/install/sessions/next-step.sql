@@ -21,9 +21,15 @@ BEGIN
 	WHERE t.round_id = round.id;
 	IF waiting = 0 THEN
 		RETURN;
-	ELSIF (gone OR EXISTS (SELECT FROM federated.islands i WHERE i.suspended_at IS NOT NULL)) AND EXISTS (
+	END IF;
+	SELECT least(heard, min(p.last_seen)), gone OR bool_or(p.is_gone) INTO heard, gone
+	FROM (SELECT a.last_seen, a.gone AS is_gone FROM federated.tracked_processes(session.workload_id) a
+		  WHERE (SELECT t.state FROM federated.tasks t
+				 WHERE t.round_id = round.id AND t.island_id = a.island_id) = 'assigned') p;
+	IF (gone OR EXISTS (SELECT FROM federated.islands i WHERE i.suspended_at IS NOT NULL)) AND EXISTS (
 		SELECT FROM federated.tasks t
-		WHERE t.round_id = round.id AND t.state = 'assigned' AND federated.why_out(t.island_id) IS NOT NULL) THEN
+		WHERE t.round_id = round.id AND t.state = 'assigned'
+		  AND federated.why_out(session.workload_id, t.island_id) IS NOT NULL) THEN
 		silent_at := statement_timestamp();
 		RETURN;
 	END IF;

@@ -9,7 +9,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN federated.last_sign(session, island_id) >= statement_timestamp() - federated.heartbeat_timeout(session)
-	   AND federated.why_out(island_id) IS NULL;
+	   AND federated.why_out(session.workload_id, island_id) IS NULL;
 END
 $$;
 COMMENT ON FUNCTION federated.is_alive(federated.sessions, bigint) IS
@@ -49,7 +49,8 @@ DECLARE
 		SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.status <> 'dropped') END;
 	silent_id bigint;
 BEGIN
-	silent := federated.ids_except(silent, federated.online_islands(silent, federated.heartbeat_timeout(session), NULL));
+	silent := federated.ids_except(silent,
+		federated.online_islands(session.workload_id, silent, federated.heartbeat_timeout(session), NULL));
 	FOR silent_id IN SELECT i.id FROM federated.islands i WHERE i.id = ANY (silent) ORDER BY i.host_id COLLATE "C"
 	LOOP
 		CONTINUE WHEN federated.is_alive(session, silent_id)
@@ -64,7 +65,8 @@ CREATE OR REPLACE FUNCTION federated.absence_reason(session federated.sessions, 
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT coalesce(federated.outdated_consent(session.workload_id, island_id), federated.why_out(island_id),
+	SELECT coalesce(federated.outdated_consent(session.workload_id, island_id),
+					federated.why_out(session.workload_id, island_id),
 					format('sent no heartbeat for more than %s s', session.config ->> 'heartbeat_timeout'))
 $$;
 COMMENT ON FUNCTION federated.absence_reason(federated.sessions, bigint) IS 'Why an Island that is not alive is not';

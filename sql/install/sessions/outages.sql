@@ -131,17 +131,19 @@ BEGIN
 	WITH members AS (
 		-- One query for all Islands: there may be thousands, and this runs every second.
 		SELECT p.session_id, heard.at
-		FROM (SELECT s.id FROM federated.sessions s
+		FROM (SELECT s.id, s.workload_id FROM federated.sessions s
 			  WHERE s.status = 'training' AND federated.at_home(s) AND NOT federated.is_intermittent(s.config) OFFSET 0) s
 		CROSS JOIN LATERAL (SELECT * FROM federated.participants a
 							WHERE a.session_id = s.id AND a.left_at IS NULL AND a.status <> 'dropped' OFFSET 0) p
 		CROSS JOIN LATERAL (SELECT FROM federated.effective_islands a
 							WHERE a.id = p.island_id AND a.suspended_at IS NULL OFFSET 0) i
 		LEFT JOIN LATERAL (SELECT * FROM federated.heartbeats a WHERE a.island_id = p.island_id OFFSET 0) h ON true
-		CROSS JOIN LATERAL (SELECT greatest(h.last_seen, h.due_at, '-infinity',
-			(SELECT max(o.last_seen) FROM federated.spare_heartbeats o WHERE o.island_id = p.island_id))) heard (at)
+		LEFT JOIN LATERAL (SELECT * FROM federated.tracked_processes(s.workload_id) a
+						   WHERE a.island_id = p.island_id OFFSET 0) process ON true
+		CROSS JOIN LATERAL (SELECT least(process.last_seen, greatest(h.last_seen, h.due_at, '-infinity',
+			(SELECT max(o.last_seen) FROM federated.spare_heartbeats o WHERE o.island_id = p.island_id)))) heard (at)
 		-- A heartbeat in the future is an announced absence.
-		WHERE h.gone IS NOT TRUE AND (heard.at <= now OR heard.at = h.due_at)
+		WHERE (h.gone OR process.gone) IS NOT TRUE AND (heard.at <= now OR heard.at = h.due_at)
 	), expected AS (
 		-- Paced devices that are not due yet count as one that was heard. More would hide an outage until they are due.
 		SELECT m.session_id, m.at FROM members m WHERE m.at <= now

@@ -51,7 +51,7 @@ DECLARE
 BEGIN
 	-- Usually few are suspended. If a whole fleet is, it is cheaper to look up the given Islands.
 	IF cardinality(suspended) = cardinality(among) THEN
-		suspended := ARRAY(SELECT id FROM unnest(among) id WHERE federated.why_out(id) = 'suspended');
+		suspended := ARRAY(SELECT id FROM unnest(among) id WHERE federated.why_out(NULL, id) = 'suspended');
 	END IF;
 	RETURN federated.ids_except(among, suspended);
 END
@@ -59,7 +59,8 @@ $$;
 COMMENT ON FUNCTION federated.unsuspended_islands(bigint[]) IS
 	'List those of some Islands that are not suspended, by themselves or with their group';
 
-CREATE OR REPLACE FUNCTION federated.online_islands(among bigint[], timeout interval, due_within interval)
+CREATE OR REPLACE FUNCTION federated.online_islands(workload_id bigint, among bigint[], timeout interval,
+													due_within interval)
 RETURNS bigint[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -73,6 +74,7 @@ DECLARE
 	online bigint[];
 	spare bigint[];
 	any_suspended boolean;
+	absent CONSTANT bigint[] := federated.absent_processes(workload_id, timeout);
 BEGIN
 	SELECT CASE WHEN among IS NULL THEN federated.online_fleet(since, due_from, due_by) ELSE ARRAY(
 				SELECT h.island_id FROM federated.heartbeats h WHERE h.island_id = ANY (among)
@@ -82,14 +84,14 @@ BEGIN
 		   EXISTS (SELECT FROM federated.islands i WHERE i.suspended_at IS NOT NULL)
 	INTO online, spare, any_suspended;
 	IF spare <> '{}' OR any_suspended THEN
-		RETURN federated.unsuspended_islands(online || spare);
+		online := federated.unsuspended_islands(online || spare);
 	END IF;
-	RETURN online;
+	RETURN CASE WHEN absent = '{}' THEN online ELSE federated.ids_except(online, absent) END;
 END
 $$;
-COMMENT ON FUNCTION federated.online_islands(bigint[], interval, interval) IS
-	'List those of some Islands (NULL: of all) that are not suspended and were heard within the timeout. A paced'
-	' device counts until its time has passed, or with due_within only if it returns that soon';
+COMMENT ON FUNCTION federated.online_islands(bigint, bigint[], interval, interval) IS
+	'List those of some Islands (NULL: of all) that are not suspended and called for a workload within the timeout.'
+	' A paced device counts until its time has passed, or with due_within only if it returns that soon';
 
 CREATE OR REPLACE FUNCTION federated.outsiders(session_id uuid, among bigint[], with_leavers boolean) RETURNS bigint[]
 LANGUAGE plpgsql STABLE
@@ -127,10 +129,10 @@ DECLARE
 	present bigint[];
 BEGIN
 	IF cardinality(members) = fleet_size THEN
-		present := federated.online_islands(NULL, timeout, due_within);
+		present := federated.online_islands(session.workload_id, NULL, timeout, due_within);
 		present := federated.ids_except(present, federated.outsiders(session.id, present, true));
 	ELSE
-		present := federated.online_islands(members, timeout, due_within);
+		present := federated.online_islands(session.workload_id, members, timeout, due_within);
 	END IF;
 	IF session.silence_from < statement_timestamp() - timeout THEN
 		RETURN present;
@@ -198,7 +200,7 @@ DECLARE
 	ids bigint[] := ARRAY(SELECT c.island_id FROM federated.consents c
 						  WHERE c.workload_id = session.workload_id LIMIT fleet_size);
 BEGIN
-	ids := federated.online_islands(CASE WHEN cardinality(ids) < fleet_size THEN ids END,
+	ids := federated.online_islands(session.workload_id, CASE WHEN cardinality(ids) < fleet_size THEN ids END,
 									federated.island_timeout(), federated.drawing_window(session));
 	RETURN federated.consenting_islands(session.workload_id, federated.outsiders(session.id, ids, false));
 END

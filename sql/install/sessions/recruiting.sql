@@ -106,7 +106,7 @@ BEGIN
 	END LOOP;
 	-- An offline device would keep its place.
 	alive := CASE WHEN all_fit OR NOT federated.is_intermittent(session.config) THEN fit
-				  ELSE federated.online_islands(fit, federated.heartbeat_timeout(session), NULL) END;
+				  ELSE federated.online_islands(session.workload_id, fit, federated.heartbeat_timeout(session), NULL) END;
 	RETURN ARRAY(
 		SELECT i.id FROM (VALUES (1, alive), (2, federated.ids_except(fit, alive))) part (place, ids),
 			LATERAL (SELECT a.id, a.host_id FROM federated.islands a WHERE a.id = ANY (part.ids) OFFSET 0) i

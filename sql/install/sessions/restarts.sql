@@ -21,6 +21,7 @@ BEGIN
 	IF NOT coalesce(round.kind = 'train', federated.trains_next(session)) OR federated.is_intermittent(session.config)
 		OR NOT EXISTS (SELECT FROM federated.participants p WHERE p.session_id = session.id
 					   AND (SELECT h.gone FROM federated.heartbeats h WHERE h.island_id = p.island_id))
+		   AND federated.absent_processes(session.workload_id, patience) = '{}'
 		   AND NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'declined') THEN
 		RETURN NULL;
 	END IF;
@@ -39,7 +40,7 @@ BEGIN
 						WHEN t.state = 'declined' THEN least(t.finished_at, latest) + least(patience, interval '5 seconds') END AS back_by
 			FROM federated.counted_participants(session.id) p
 			JOIN federated.effective_islands i ON i.id = p.island_id
-			LEFT JOIN federated.heartbeats h ON h.island_id = p.island_id
+			CROSS JOIN federated.presence(session.workload_id, p.island_id) h
 			LEFT JOIN federated.tasks t ON t.round_id = round.id AND t.island_id = p.island_id
 		)
 		SELECT min(m.back_by) FILTER (WHERE m.absent AND m.back_by > statement_timestamp()) FROM members m
@@ -54,16 +55,16 @@ $$;
 COMMENT ON FUNCTION federated.restart_deadline(federated.sessions, federated.rounds) IS
 	'Until when a session waits for Islands that have just stopped and that it cannot do without; NULL: it does not wait';
 
-CREATE OR REPLACE FUNCTION federated.has_restarted(task federated.tasks) RETURNS boolean
+CREATE OR REPLACE FUNCTION federated.has_restarted(session federated.sessions, task federated.tasks) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN EXISTS (SELECT FROM federated.heartbeats h
-				   WHERE h.island_id = task.island_id AND h.stopped_at BETWEEN task.finished_at AND clock_timestamp());
+	RETURN ((federated.presence(session.workload_id, task.island_id)).stopped_at
+			BETWEEN task.finished_at AND clock_timestamp()) IS TRUE;
 END
 $$;
-COMMENT ON FUNCTION federated.has_restarted(federated.tasks) IS
+COMMENT ON FUNCTION federated.has_restarted(federated.sessions, federated.tasks) IS
 	'Test whether an Island, which the caller knows to be running, announced a stop after it declined a task';
 
 CREATE OR REPLACE FUNCTION federated.restarted_islands(session federated.sessions, round federated.rounds) RETURNS bigint[]
@@ -76,12 +77,12 @@ BEGIN
 		SELECT r.island_id
 		FROM (SELECT t.island_id FROM federated.tasks t
 			  WHERE t.round_id = round.id AND CASE t.state
-				WHEN 'declined' THEN federated.has_restarted(t)
-				WHEN 'dropped' THEN EXISTS (SELECT FROM federated.heartbeats h WHERE h.island_id = t.island_id
-											AND h.stopped_at BETWEEN round.opened_at AND clock_timestamp())
-					-- An Island that is killed or cut off does not report that it stops.
-					OR NOT federated.is_intermittent(session.config)
-					   AND federated.last_heard(t.island_id) > t.finished_at END OFFSET 0) r
+				WHEN 'declined' THEN federated.has_restarted(session, t)
+				WHEN 'dropped' THEN (
+					SELECT h.stopped_at BETWEEN round.opened_at AND clock_timestamp()
+						-- An Island that is killed or cut off does not report that it stops.
+						OR NOT federated.is_intermittent(session.config) AND h.last_seen > t.finished_at
+					FROM federated.presence(session.workload_id, t.island_id) h) END OFFSET 0) r
 		WHERE federated.is_alive(session, r.island_id) AND federated.may_rejoin(session, round, r.island_id));
 END
 $$;
@@ -141,8 +142,8 @@ BEGIN
 			  WHERE a.session_id = session.id AND a.status = 'dropped' AND a.left_at IS NULL OFFSET 0) p
 		WHERE NOT EXISTS (SELECT FROM federated.tasks t
 						  WHERE t.round_id = round.id AND t.island_id = p.island_id OFFSET 0)
-		  AND federated.last_heard(p.island_id) > round.opened_at AND federated.is_alive(session, p.island_id)
-		  AND federated.may_rejoin(session, round, p.island_id));
+		  AND (federated.presence(session.workload_id, p.island_id)).last_seen > round.opened_at
+		  AND federated.is_alive(session, p.island_id) AND federated.may_rejoin(session, round, p.island_id));
 	-- The credits were checked only for the Islands that were there when the round opened.
 	IF late <> '{}' AND NOT federated.can_pay_round(session,
 		cardinality(late) + (SELECT count(*) FROM federated.tasks t WHERE t.round_id = round.id)) THEN
@@ -298,6 +299,10 @@ BEGIN
 		RETURN false;
 	END IF;
 	PERFORM federated.assign_task(round, island_id);
+	-- An upload does not name its workload, and the worker would drop the Island again before its next poll.
+	PERFORM federated.keep_processes(ARRAY[p.island_id], w.name)
+	FROM federated.workloads w, federated.tracked_processes(session.workload_id) p
+	WHERE w.id = session.workload_id AND p.island_id = reclaim_task.island_id;
 	PERFORM federated.wake_worker();
 	RETURN true;
 END
@@ -306,7 +311,7 @@ COMMENT ON FUNCTION federated.reclaim_task(federated.rounds, bigint) IS
 	'Give the calling Island back the task that it lost while it was out of touch, and return whether it has it';
 
 -- An Island is in few sessions at a time, so its latest losses are enough. The worker finds any others.
-CREATE OR REPLACE FUNCTION federated.reclaim_tasks(island_id bigint) RETURNS boolean
+CREATE OR REPLACE FUNCTION federated.reclaim_tasks(island_id bigint, workload text) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
@@ -317,11 +322,13 @@ BEGIN
 				  WHERE t.island_id = reclaim_tasks.island_id AND t.state = 'dropped'
 				  ORDER BY t.round_id DESC LIMIT 5) lost,
 				LATERAL (SELECT a AS round FROM federated.rounds a WHERE a.id = lost.round_id OFFSET 0) r
-			WHERE (r.round).state = 'open');
+			WHERE (r.round).state = 'open' AND reclaim_tasks.workload IN ('', (
+				SELECT w.name FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
+				WHERE s.id = (r.round).session_id)));
 END
 $$;
-COMMENT ON FUNCTION federated.reclaim_tasks(bigint) IS
-	'Give the calling Island back its tasks in open rounds, and return whether there were any';
+COMMENT ON FUNCTION federated.reclaim_tasks(bigint, text) IS
+	'Give the calling Island back its open tasks of a workload, or with an empty name of all. Return whether it had any';
 
 -- Declines alone fail a session only when no Island is training any more, but a lost Island fails it at once. If that
 -- was put off to ask the others again, their answer decides.

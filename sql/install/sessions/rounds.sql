@@ -30,7 +30,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	sign CONSTANT timestamptz := greatest(federated.last_heard(island_id),
+	sign CONSTANT timestamptz := greatest((federated.presence(session.workload_id, island_id)).last_seen,
 		(SELECT h.due_at FROM federated.heartbeats h WHERE h.island_id = last_sign.island_id));
 BEGIN
 	-- Otherwise all offline devices would be sampled after a restart of the coordinator.
@@ -204,7 +204,7 @@ BEGIN
 						   WHERE a.round_id = round.id AND a.island_id = p.island_id OFFSET 0) t ON true
 		WHERE p.status = 'dropped'
 		  AND (p.left_at IS NOT NULL OR NOT federated.is_alive(session, p.island_id)
-			   OR (t.task).state = 'declined' AND NOT federated.has_restarted(t.task)
+			   OR (t.task).state = 'declined' AND NOT federated.has_restarted(session, t.task)
 				  AND (federated.retry_time(session, round, t.task) <= statement_timestamp()) IS NOT TRUE));
 END
 $$;

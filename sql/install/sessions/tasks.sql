@@ -168,7 +168,7 @@ BEGIN
 		   CASE WHEN me.group_name IS NULL THEN federated.note_process(me, served) END
 	INTO has_task, has_lost_task, may_owe;
 	IF has_lost_task THEN
-		has_task := federated.reclaim_tasks(me.id) OR has_task;
+		has_task := federated.reclaim_tasks(me.id, served) OR has_task;
 	END IF;
 	IF NOT has_task AND NOT may_owe THEN
 		RETURN NULL;

@@ -19,9 +19,10 @@ SELECT federated.define_endpoint('members', '', 'json', 'STABLE', '{island}',
 	'List the Islands of the calling group, with their credits and accepted updates', $$
 	RETURN @extschema@.federated_members();$$);
 
-SELECT federated.define_endpoint('heartbeat_members', 'host_ids text[]', 'json', 'VOLATILE', '{island}',
-	'Send one heartbeat for the calling group and these of its Islands', $$
-	PERFORM @extschema@.federated_heartbeat_members(host_ids);
+SELECT federated.define_endpoint('heartbeat_members', 'host_ids text[], workload text DEFAULT NULL', 'json',
+	'VOLATILE', '{island}',
+	'Send one heartbeat for the calling group and these of its Islands, optionally for one workload', $$
+	PERFORM @extschema@.federated_heartbeat_members(host_ids, workload);
 	RETURN json_build_object('status', 'heard');$$);
 
 SELECT federated.define_endpoint('member_tasks', 'workload text DEFAULT NULL', 'json', 'STABLE', '{island}',

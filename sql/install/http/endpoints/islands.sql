@@ -1,13 +1,15 @@
 -- Endpoints: islands.
 
-SELECT federated.define_endpoint('heartbeat', 'capabilities jsonb DEFAULT NULL', 'json', 'VOLATILE', '{island}',
-	'Send a heartbeat, optionally with the Island''s capabilities', $$
-	RETURN @extschema@.federated_heartbeat(capabilities);$$);
+SELECT federated.define_endpoint('heartbeat', 'capabilities jsonb DEFAULT NULL, workload text DEFAULT NULL', 'json',
+	'VOLATILE', '{island}',
+	'Send a heartbeat, optionally with the Island''s capabilities, and the one workload that the process serves', $$
+	RETURN @extschema@.federated_heartbeat(capabilities, workload);$$);
 
-SELECT federated.define_endpoint('away', 'seconds integer DEFAULT NULL', 'json', 'VOLATILE', '{island}',
+SELECT federated.define_endpoint('away', 'seconds integer DEFAULT NULL, workload text DEFAULT NULL', 'json',
+	'VOLATILE', '{island}',
 	'Announce that the Island will be offline for this number of seconds. Without a number, it gets no tasks until it'
-	' connects again', $$
-	PERFORM @extschema@.federated_away(seconds);
+	' connects again. With workload, this concerns only the process that names it in its heartbeats', $$
+	PERFORM @extschema@.federated_away(seconds, workload);
 	RETURN json_build_object('status', 'away');$$);
 
 SELECT federated.define_endpoint('accept_workload', 'workload_id bigint, num_samples bigint DEFAULT NULL, privacy_unit text DEFAULT NULL', 'json', 'VOLATILE', '{island}',
