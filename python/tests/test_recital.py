@@ -2,6 +2,7 @@
 
 import json
 import math
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -19,11 +20,12 @@ from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 from federated._comparison.protection import Protection
 from federated._comparison.report import forgetting_note, memorisation_note
 from federated._island.worker import Declined
-from federated._site import memorised
+from federated._site import lifecycle, memorised
 from federated._site.consent.dry_run import dry_run
 from federated._site.data import SiteData
 from federated._site.folder import read_json
 from federated._site.model.tune import MemberTraining
+from federated._site.site import Site
 from federated.recipes import new_training, with_privacy
 from federated.recipes.chat.memorisation import recital
 from federated.recipes.chat.memorisation.recital import RecitalTest
@@ -150,6 +152,7 @@ def test_a_shared_label_is_no_leak_but_a_name_beside_it_is(base, monkeypatch, ca
         ({"redact": True, "always_redacted": True}, False),
         ({"redact": True, "always_redacted": False}, True),
         ({"redact": True}, True),
+        ({"redact": True, "always_redacted": True, "schema": {"properties": {"intent": {"x-personal": False}}}}, True),
         ({"always_redacted": True}, True),
         ({"redact": True, "always_redacted": True, "epsilon": 3}, True),
     ],
@@ -159,6 +162,15 @@ def test_a_label_is_a_leak_if_the_site_can_have_taught_it(base, monkeypatch, set
     shop = with_intents(base, **settings)
     shop.audit()
     assert (LABEL in shop.strings["known"]) == is_leak != (LABEL in shop.strings.get("shared_labels", ()))
+
+
+def test_one_consent_without_redaction_is_remembered():
+    site, found = saved_site("shop", training=new_training("chat"), always_redacted=True), []
+    for redact in (True, False, True):
+        site.settings = replace(site.settings, redact=redact)
+        lifecycle.save_consent(site)
+        found.append(Site(site.folder).settings.has_always_redacted)
+    assert found == [True, False, False]
 
 
 def test_a_value_that_the_schema_lists_is_not_watched(base):

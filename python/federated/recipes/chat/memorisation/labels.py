@@ -65,7 +65,9 @@ class Labels:
         for talk in self.examples:
             for path, value in set(self.strings(talk)):
                 counts[path][value] += 1
-        return {path for path, own in counts.items() if self.kind == LABEL or are_labels(own)}
+        # A site may have freed a proposed field, and so have taught its rare values.
+        proposed = self.schema.non_personal_paths if self.schema else ()
+        return {path for path, own in counts.items() if self.kind == LABEL or are_labels(own)} - set(proposed)
 
     def of(self, talk: Any) -> set[str]:
         return {value for path, value in self.strings(talk) if path in self.paths}
