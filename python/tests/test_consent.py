@@ -108,6 +108,15 @@ def test_sessions_beyond_the_bounds_are_declined(clinic: Clinic) -> None:
     clinic.until(lambda: clinic.events("sending"))
 
 
+USE_UP_OFFERS = """
+WITH used AS (
+    UPDATE federated.tasks t SET retries = 3 FROM federated.rounds r
+    WHERE r.id = t.round_id AND r.session_id = %s AND t.state = 'declined' AND t.retries < 3
+)
+SELECT federated.wake_worker()::text
+"""
+
+
 def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> None:
     """The sites' folders are those of fed join. Their Islands are fed alone, which saves loading PyTorch."""
     names, url = [joined.name, "keys-south", "keys-west"], joined.api.url
@@ -150,7 +159,8 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
             run = lead.start(joined.name, 1, secure_aggregation=True, heartbeat_timeout=600)
         wait_for((tmp_path / "keys-west.hold.seen").exists)
         islands[1].send_signal(signal.SIGCONT)
-        wait_for(lambda: status_of(run) == "failed")
+        # The site would get further offers for half an hour, in which it could still verify the keys.
+        wait_for(lambda: joined.sql(USE_UP_OFFERS, run.id) is not None and status_of(run) == "failed")
         assert "(keys-west: secure aggregation C9: " in run.document["reason"] and REMEDY in run.document["reason"]
         assert REMEDY in run.notices[0] and "C9: " in joined.fed("status", "keys-west")
         connection = ["--url", url, "--token-file", str(tmp_path / "token")]
