@@ -44,8 +44,9 @@ class Fate(Enum):
 SHARE_NAMES = {Fate.REAL: "real", Fate.MADE_UP: "made up", Fate.UNCERTAIN: "uncertain"}
 CAUSES = {
     Fate.UNCERTAIN: (
-        "They are taught beside a hidden number, on which they may depend. A quantity stays visible if the answer"
-        " copies it into a field that the task's schema types as a number."
+        "They are taught beside a hidden number, on which they may depend. A quantity stays visible if a JSON answer"
+        " copies it into a field that the task's schema types as a number, or if only the input has it, with a unit"
+        " such as mg or EUR."
     ),
     Fate.RARE: (
         "Fewer than {least} {unit} have each value, and it is not copied from the input. The workload's owner can list"
@@ -69,12 +70,14 @@ CAUSES = {
 def fate_of(value: Scalar, example: FieldExample, views: Sequence[View]) -> Fate:
     """Judge a key or value by itself. A placeholder teaches the model no value."""
     if value in example.real:
-        return Fate.UNCERTAIN if example.hides_number and value not in example.copied else Fate.REAL
+        return Fate.UNCERTAIN if example.hides_number and value not in example.judged.copied else Fate.REAL
     if value in example.replaced:
         return Fate.MADE_UP if any(value in view.learned for view in views) else Fate.SECRET
-    if value in example.secrets:
+    if value in example.row.secret or value in example.judged.secrets:
         return Fate.SECRET
-    return Fate.CODE if example.teaches_placeholders else Fate.SECRET if value in example.allowed else Fate.RARE
+    if value not in example.judged.allowed:
+        return Fate.RARE
+    return Fate.CODE if example.teaches_placeholders else Fate.SECRET
 
 
 class FieldShares:
@@ -137,10 +140,15 @@ def shares_text(fates: Counter[Fate]) -> str:
     parts = Counter[str]()
     for fate in (fate for fate in Fate if fates[fate]):
         parts[SHARE_NAMES.get(fate, "lost")] += fates[fate]
-    learned = f"{(fates[Fate.REAL] + fates[Fate.MADE_UP]) / fates.total():.0%}"
+    learned = percent((fates[Fate.REAL] + fates[Fate.MADE_UP]) / fates.total())
     if len(parts) == 1:
         return learned if parts.keys() & {"real", "lost"} else f"{learned} ({next(iter(parts))})"
-    return f"{learned} ({', '.join(f'{count / fates.total():.0%} {name}' for name, count in parts.items())})"
+    return f"{learned} ({', '.join(f'{percent(count / fates.total())} {name}' for name, count in parts.items())})"
+
+
+def percent(share: float) -> str:
+    """Write 0% and 100% only if they are exact."""
+    return f"{min(0.99, max(0.01, share)) if 0 < share < 1 else share:.0%}"
 
 
 def listed_notes(values: Collection[str]) -> Iterator[str]:
@@ -186,15 +194,17 @@ def is_about_shares(line: str) -> bool:
 
 
 def rule_notes(is_label: bool, has_schema: bool, unit: str) -> Iterator[str]:
-    listed = ", or the schema lists {}" if has_schema else ""
+    pronoun = "it" if is_label else "them"
+    condition = f"only if at least {MIN_SOURCES} {unit} have {pronoun}"
+    if has_schema:
+        condition += f", or the schema lists {pronoun}"
     if is_label:
-        yield f"A label is learned only if at least {MIN_SOURCES} {unit} have it{listed.format('it')}."
+        yield f"A label is learned {condition}."
     else:
         yield (
             "A rare value that the input contains is replaced by a made-up one in both, which teaches the model to copy"
-            f" it. Other keys and values are learned only if at least {MIN_SOURCES} {unit} have"
-            f" them{listed.format('them')}. If a row has both"
-            " kinds, a step may learn only one, so the example can leave out a value that is learned."
+            f" it. Other keys and values are learned {condition}. If a row has both kinds, a step may learn only one,"
+            " so the example can leave out a value that is learned."
         )
     if unit == "rows":
         yield "Rows are counted, because no column is known to identify persons. To name one, add --answer person=NAME."

@@ -52,8 +52,11 @@ class FieldRow:
     def at(self, place: range) -> str:
         return self.text[place.start : place.stop]
 
+    def places(self, scalar: Scalar) -> list[range]:
+        return [scalar.place, *self.copies[scalar]]
+
     def spellings(self, scalar: Scalar) -> set[str]:
-        return {scalar.text, *map(self.at, (scalar.place, *self.copies[scalar]))}
+        return {scalar.text, *map(self.at, self.places(scalar))}
 
     def find_copies(self) -> None:
         self.finder = CopyFinder(re.sub(r"\\[nrt]", "  ", self.input) if self.task.json_inputs else self.input)

@@ -9,14 +9,12 @@ from __future__ import annotations
 
 import re
 from array import array
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import NamedTuple
 
 from ....._data.conversations.messages import Message
 from ....._data.field_paths import path_of
-from ....._data.identifiers import Detector, Span, Strings, blanked, merged, plain
+from ....._data.identifiers import Detector, Span, Strings, merged, plain
 from ....._declaration import Declaration
 from ..masking import identifiers
 from ..names import WORDS
@@ -24,28 +22,13 @@ from ..phrases import Sources, frequent
 from ..public import PublicAnswers
 from ..surrogates import Lexicon, Substitution
 from ..values import DIGIT
+from .copying import CopyingFields
 from .row import FieldRow
 from .scalars import Scalar
 from .secrets import has_any
-from .spans import identifier_spans, own_name_spans, place_of, rare_spans, secret_spans
+from .spans import Coverage, identifier_spans, own_name_spans, place_of, rare_spans, secret_spans
 from .surrogates import PIECE, FrequentPhrases
-from .views import CONTACT_KINDS, FieldExample
-
-# A field copies if the inputs contain this share of its values. In other fields, "no" or 2 is there by chance.
-COPYING_SHARE = 0.8
-
-
-class Judgement(NamedTuple):
-    """Sorts the keys and values of one row."""
-
-    # These may be learned as they are. The exempt ones among them are learned however rare their words are.
-    allowed: set[Scalar]
-    exempt: set[Scalar]
-    copied: set[Scalar]
-    # The identifiers that are part of allowed values.
-    codes: set[str]
-    # These are hidden whole, whatever the detectors find in them.
-    secrets: frozenset[Scalar] = frozenset()
+from .views import CONTACT_KINDS, FieldExample, Judgement
 
 
 @dataclass
@@ -57,6 +40,7 @@ class RowRule:
     public: PublicAnswers
     lexicon: Lexicon
     own_names: re.Pattern[str] | None = None
+    teaches_placeholders = True
 
     def row_of(self, messages: list[Message]) -> FieldRow:
         return FieldRow(messages, self.task, self.detector)
@@ -72,38 +56,53 @@ class RowRule:
     def example(self, messages: list[Message], hidden: Collection[str] = ()) -> FieldExample:
         """Decide all that the views of a row have in common. `hidden` has the strings that a model has memorised."""
         judged = self.judge(row := self.row_of(messages))
-        quantities = {one for one in row.numbers & row.contained if not self.is_marked(row, one)}
-        quantities = {one for one in quantities if not any(has_any(hidden, text) for text in row.spellings(one))}
+        quantities = self.quantities(row, hidden)
         secret = self.secret_spans(row, judged, hidden, quantities)
         spans = secret + self.rare_spans(row, judged, secret)
-        is_covered = Coverage(row, spans)
-        # A value is hidden in the answer too if the input no longer shows it.
-        for one in (one for one in judged.copied if all(map(is_covered, row.copies[one]))):
-            spans += [] if is_covered(one.place) else secret_spans(row, one, is_copied=False)
-        is_covered, is_secret = Coverage(row, spans), Coverage(row, secret)
-        real = {one for one in judged.allowed if not is_covered(one.place)}
-        # These are the words that each surrogate keeps.
-        replaced = {one: set[str]() for one in row.scalars if one in judged.copied and one not in real}
-        for one in replaced:
-            if one not in judged.secrets and not any(map(is_secret, (one.place, *row.copies[one]))):
-                replaced[one] = self.kept_words(one.text) & set(PIECE.findall(is_covered.rest(one.place).casefold()))
-        is_changed = Coverage(row, [*spans, *(Span(at.start, at.stop, "") for o in replaced for at in row.copies[o])])
-        unchanged = {one for one in real & judged.copied if not all(map(is_changed, row.copies[one]))}
-        changes_numbers = any(DIGIT.search(one.text) and row.kinds.get(one) not in CONTACT_KINDS for one in replaced)
-        visible = [place for one in quantities for place in (one.place, *row.copies[one])]
+        covered = Coverage(row, spans)
+        # A copied value is hidden in the answer too if the input no longer shows it.
+        for one in judged.copied:
+            if all(map(covered.touches, row.copies[one])) and not covered.touches(one.place):
+                spans += secret_spans(row, one, is_copied=False)
+        covered = Coverage(row, spans)
+        real = {one for one in judged.allowed if not covered.touches(one.place)}
+        replaced = self.with_kept_words(row, judged.copied - real, covered, Coverage(row, secret))
+        # A quantity comes back into view only now, so that it has gained no loss.
+        visible = [place for one in quantities for place in row.places(one)]
         return FieldExample(
             row=row,
+            judged=judged,
             lexicon=self.lexicon,
             spans=merged(span for span in spans if not any(span.start in at and span.end <= at.stop for at in visible)),
-            copied=judged.copied,
-            allowed=judged.allowed,
             real=real,
             replaced=replaced,
-            independent=self.independent(row, unchanged, changes_numbers) if replaced else unchanged,
-            secrets={one for one in row.scalars if one in judged.secrets or one in row.secret},
+            independent=self.independent(row, real & judged.copied, replaced, spans),
             open_items={one for one in row.values if one.is_item and self.may_open_list(one)},
-            teaches_placeholders=not isinstance(self, FieldRule),
+            teaches_placeholders=self.teaches_placeholders,
         )
+
+    def quantities(self, row: FieldRow, hidden: Collection[str]) -> set[Scalar]:
+        """Return the copied values that the schema types as numbers, and that nothing marks as secrets."""
+        unmarked = (one for one in row.numbers & row.contained if not self.is_marked(row, one))
+        return {one for one in unmarked if not any(has_any(hidden, text) for text in row.spellings(one))}
+
+    def with_kept_words(
+        self, row: FieldRow, replaced: set[Scalar], covered: Coverage, secret: Coverage
+    ) -> dict[Scalar, set[str]]:
+        """Return the words that each value's surrogate keeps. That of a secret keeps none."""
+        kept = {one: set[str]() for one in replaced}
+        for one in (one for one in replaced if not any(map(secret.touches, row.places(one)))):
+            kept[one] = self.kept_words(one.text) & set(PIECE.findall(covered.rest(one.place).casefold()))
+        return kept
+
+    def independent(
+        self, row: FieldRow, copied: set[Scalar], replaced: Collection[Scalar], spans: list[Span]
+    ) -> set[Scalar]:
+        """Return those of the real, copied values that stay true when the replaced ones get surrogates."""
+        changed = Coverage(row, [*spans, *(Span(at.start, at.stop, "") for one in replaced for at in row.copies[one])])
+        unchanged = {one for one in copied if not all(map(changed.touches, row.copies[one]))}
+        changes_numbers = any(DIGIT.search(one.text) and row.kinds.get(one) not in CONTACT_KINDS for one in replaced)
+        return unchanged - self.choices(row, changes_numbers) if replaced and unchanged else unchanged
 
     def secret_spans(
         self, row: FieldRow, judged: Judgement, hidden: Collection[str], quantities: Collection[Scalar]
@@ -124,9 +123,9 @@ class RowRule:
     def kept_words(self, value: str) -> set[str]:
         return set()
 
-    def independent(self, row: FieldRow, copied: set[Scalar], changes_numbers: bool) -> set[Scalar]:
-        """Return the copied values that stay true beside surrogates. One row cannot show that "high" is a choice."""
-        return set() if changes_numbers else copied
+    def choices(self, row: FieldRow, changes_numbers: bool) -> set[Scalar]:
+        """Return the values that may be chosen for a changed number. One row cannot show that "high" is not."""
+        return set(row.values) if changes_numbers else set()
 
     def may_open_list(self, item: Scalar) -> bool:
         return True
@@ -137,6 +136,8 @@ class FieldRule(RowRule):
 
     `ids` has the cells of ID columns by each row's input, also for the held-out rows.
     """
+
+    teaches_placeholders = False
 
     def __init__(
         self,
@@ -236,8 +237,8 @@ class FieldRule(RowRule):
     def kept_words(self, value: str) -> set[str]:
         return self.phrases.kept_words(value)
 
-    def independent(self, row: FieldRow, copied: set[Scalar], changes_numbers: bool) -> set[Scalar]:
-        return copied - self.copying.choices_in(row, changes_numbers)
+    def choices(self, row: FieldRow, changes_numbers: bool) -> set[Scalar]:
+        return self.copying.choices_in(row, changes_numbers)
 
     def may_open_list(self, item: Scalar) -> bool:
         return list_identity(item) in self.frequent
@@ -253,55 +254,6 @@ class FieldRule(RowRule):
         freed = [one for one in judged.exempt - row.listed if one in row.contained and not self.is_frequent(row, one)]
         view = self.example(messages).true_view({place: "" for one in freed for place in row.copies[one]})
         return list(view.talk), [row.at(one.place) for one in freed]
-
-
-class CopyingFields:
-    """Learns which fields copy their values, and which of those values are chosen among several in the input."""
-
-    def __init__(self) -> None:
-        self.totals, self.contained = Counter[str](), defaultdict[str, Counter[str]](Counter)
-
-    def count(self, row: FieldRow) -> None:
-        self.totals.update(one.field for one in row.values)
-        for one in row.contained.intersection(row.values):
-            self.contained[one.field][one.folded] += 1
-
-    def settle(self, usual: set[str], inputs: Iterable[str]) -> None:
-        """Keep the counts of the usual values in each field that copies, and count the inputs that offer them."""
-        fields = (name for name, own in self.contained.items() if own.total() >= COPYING_SHARE * self.totals[name])
-        self.fields = {name: {one: n for one, n in self.contained[name].items() if one in usual} for name in fields}
-        self.usual = Strings(one for own in self.fields.values() for one in own)
-        self.offers = Counter(one for text in inputs for one in self.usual_in(text))
-        self.contained.clear()
-
-    def usual_in(self, text: str) -> set[str]:
-        return {place[0].casefold() for place in self.usual.find(" ".join(text.split()))}
-
-    def choices_in(self, row: FieldRow, changes_numbers: bool) -> set[Scalar]:
-        """Return the usual values that the answer may have chosen for a reason that surrogates change."""
-        found, in_input = set[Scalar](), self.usual_in(row.input)
-        for name, counts in self.fields.items():
-            own, offered = [one for one in row.values if one.field == name], in_input & counts.keys()
-            has_all = offered <= self.usual_in("\0".join(one.text for one in own))
-            for one in (one for one in own if one.folded in counts):
-                # A field such as "abnormal" has a value only for some of the inputs that offer it.
-                is_selective = counts[one.folded] < COPYING_SHARE * self.offers[one.folded]
-                if (len(offered) > 1 or is_selective) if changes_numbers else (len(offered) > 1 and not has_all):
-                    found.add(one)
-        return found
-
-
-class Coverage:
-    """Tells whether any of some spans overlaps a place of a row."""
-
-    def __init__(self, row: FieldRow, spans: Iterable[Span]) -> None:
-        self.text = blanked(row.text, (span[:2] for span in spans))
-
-    def rest(self, place: range) -> str:
-        return self.text[place.start : place.stop]
-
-    def __call__(self, place: range) -> bool:
-        return "\0" in self.rest(place)
 
 
 def identity(scalar: Scalar) -> int:

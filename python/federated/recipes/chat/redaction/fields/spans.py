@@ -17,6 +17,19 @@ from .row import FieldRow, is_short
 from .scalars import Scalar
 
 
+class Coverage:
+    """Tells which places of a row are touched by any of some spans."""
+
+    def __init__(self, row: FieldRow, spans: Iterable[Span]) -> None:
+        self.text = blanked(row.text, (span[:2] for span in spans))
+
+    def rest(self, place: range) -> str:
+        return self.text[place.start : place.stop]
+
+    def touches(self, place: range) -> bool:
+        return "\0" in self.rest(place)
+
+
 def place_of(span: Span) -> range:
     return range(span.start, span.end)
 
@@ -44,7 +57,7 @@ def secret_spans(row: FieldRow, scalar: Scalar, is_copied: bool) -> list[Span]:
     """Cover the whole of a secret, in the answer and wherever it is copied from."""
     kind = row.kinds.get(scalar) or ("NUMBER" if amounts(scalar.text) else "PRIVATE")
     kind = "CODE" if kind == "NUMBER" and scalar in row.marked else kind
-    return [Span(place.start, place.stop, kind) for place in (scalar.place, *(row.copies[scalar] if is_copied else ()))]
+    return [Span(place.start, place.stop, kind) for place in (row.places(scalar) if is_copied else [scalar.place])]
 
 
 def own_name_spans(row: FieldRow, names: re.Pattern[str] | None, keep: Collection[str]) -> list[Span]:

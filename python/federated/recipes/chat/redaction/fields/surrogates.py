@@ -9,8 +9,7 @@ import re
 from array import array
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from itertools import count
-from os.path import commonprefix
+from itertools import count, takewhile
 from random import Random
 
 from ....._data.birth_dates import FIRST_RECENT_YEAR, year_of
@@ -149,7 +148,8 @@ class Surrogates:
 
     def identifier_speller(self, kind: str, spellings: Sequence[str]) -> Respell:
         """Draw a fictional identifier. The spellings of a phone number keep the prefixes in which they differ."""
-        shared = len(commonprefix([plain(one)[::-1] for one in spellings]))
+        endings = zip(*(reversed(plain(one)) for one in spellings), strict=False)
+        shared = len(list(takewhile(lambda characters: len(set(characters)) == 1, endings)))
         drawn = self.drawn.setdefault(f"#{kind}{plain(spellings[0])}", surrogate(spellings[0], kind, self.random))
         return lambda text: drawn if kind == "EMAIL" else shaped_like(text, plain(text)[:-shared] + drawn[-shared:])
 

@@ -30,6 +30,19 @@ JSON_NUMBER = re.compile(r"-?[\d.]+")
 Edits = dict[range, str]
 
 
+class Judgement(NamedTuple):
+    """Sorts the keys and values of one row."""
+
+    # These may be learned as they are. The exempt ones among them are learned however rare their words are.
+    allowed: set[Scalar]
+    exempt: set[Scalar]
+    copied: set[Scalar]
+    # The identifiers that are part of allowed values.
+    codes: set[str]
+    # These are hidden whole, whatever the detectors find in them.
+    secrets: frozenset[Scalar] = frozenset()
+
+
 class View(NamedTuple):
     """Holds a redacted row, the keys and values that get a loss in it, and the places in its answer that get none."""
 
@@ -58,12 +71,10 @@ class FieldExample:
     """Holds a row with all decisions on it. Only the surrogates are left to a step."""
 
     row: FieldRow
+    judged: Judgement
     lexicon: Lexicon
     # No view shows the text in these spans.
     spans: list[Span]
-    copied: set[Scalar]
-    secrets: set[Scalar]
-    allowed: set[Scalar]
     # These get a loss as they are in the true view. Keys and the independent values do so in the copy view too.
     real: set[Scalar]
     independent: set[Scalar]
@@ -81,11 +92,12 @@ class FieldExample:
     @cached_property
     def placeholders(self) -> Edits:
         """Return what hides each span. If a number may give a place in the input, no character or word must move."""
-        row, uncopied = self.row, self.real - self.copied
+        row, uncopied = self.row, self.real - self.judged.copied
         texts = (one.text for one in row.values if one in uncopied and not re.search(r"[^\W\d]", one.text))
         numbers = (int(number) for text in texts for number in re.findall(r"\d{1,7}", text))
         reach = max((number for number in numbers if number <= len(row.question)), default=0)
-        leads = (range(cell.start, span.start) for cell in row.cells.values() for span in self.spans if span[0] in cell)
+        cells = row.cells.values()
+        leads = (range(cell.start, span.start) for cell in cells for span in self.spans if span.start in cell)
         if reach and any(len(row.at(lead).split()) <= reach for lead in leads):
             return {place: same_size_placeholder(row.at(place)) for place in map(place_of, self.spans)}
         return {place_of(span): f"[{span.kind}]" for span in self.spans}
@@ -146,7 +158,8 @@ class FieldExample:
             if one.text not in drawn:
                 drawn[one.text] = found = surrogates.draw(one, self.replaced[one], extremes)
                 edits |= found[1] if found else {}
-            edits |= {} if drawn[one.text] else dict.fromkeys([one.place, *row.copies[one]], "[NUMBER]")
+            if not drawn[one.text]:
+                edits |= dict.fromkeys(row.places(one), "[NUMBER]")
         edits = {place_of(span): self.decoy(span, surrogates) for span in self.spans} | edits
         applied, new, learned = without_overlaps(edits), dict[Scalar, str](), set[Scalar]()
         for one in scalars:
