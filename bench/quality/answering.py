@@ -95,8 +95,8 @@ def with_package(package: Path, base: Path, groups: dict[Path, list[Prompt]], li
     return Timing(sum(part.seconds for part in parts), [text for part in parts for text in part.answers])
 
 
-def released_package(work: Path) -> Path:
-    archive = subprocess.check_output(["git", "-C", BENCH.parent, "archive", COMMIT, "python/federated"])
+def released_package(work: Path, commit: str = COMMIT) -> Path:
+    archive = subprocess.check_output(["git", "-C", BENCH.parent, "archive", commit, "python/federated"])
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         files.extractall(work)
     return work / "python"

@@ -1,0 +1,94 @@
+"""Measures the CPU time that redaction by field takes on long letters, beside release 0.10.0. No model runs."""
+
+import argparse
+import json
+import multiprocessing
+import sys
+import tempfile
+import time
+from concurrent.futures import ProcessPoolExecutor
+from pathlib import Path
+from random import Random
+from typing import Any
+from unittest.mock import patch
+
+from federated import recipes
+from federated._bases import describe, fetch
+from federated._data.conversations.rules import NEW_SITE_RULES
+from federated.recipes.context import rebind
+
+from lib.published import BENCH, record
+from quality.answering import BASE, released_package
+from quality.options import start_run
+
+RELEASE, COMMIT = "0.10.0", "24fc7b931018cf0b4589e50486459fa3a4574c8c"
+WORDS, DRUGS, READINGS, LETTERS, STEPS = 400, 10, 16, 12, 2
+SENTENCES = (
+    "The patient was admitted with shortness of breath and a productive cough.",
+    "On examination the chest was clear, and the abdomen was soft and not tender.",
+    "We recommend a review at the practice within 14 days of this letter.",
+    "The symptoms settled with rest, and the patient was able to walk without help.",
+    "An ultrasound of the kidneys showed nothing of concern.",
+)
+HEAD = ["rule", "reading, CPU seconds a letter", "a step, CPU seconds a letter", f"a step, share of {RELEASE}'s time"]
+
+
+def letter(random: Random) -> dict[str, Any]:
+    """Make up a discharge letter whose answer copies its drugs and its laboratory values."""
+
+    def word() -> str:
+        return "".join(random.choice("bdklmnprst") + random.choice("aeiou") for _ in range(4))
+
+    drugs, readings = [word() for _ in range(DRUGS)], [random.randrange(101, 999) / 10 for _ in range(READINGS)]
+    parts = [f"Dear colleague, we saw {word().title()} {word().title()}, born 3 March {random.randint(1935, 1999)}."]
+    parts += [f"The patient takes {drug} every morning." for drug in drugs]
+    parts += [f"The {word()} was {reading} mmol/l." for reading in readings]
+    while len(" ".join(parts).split()) < WORDS:
+        parts.insert(random.randint(1, len(parts)), random.choice(SENTENCES))
+    answer = {"drugs": drugs, "readings": readings}
+    return {"letter": f"{' '.join(parts)} Call us on +44 161 496 {random.randint(1000, 9999)}.", "answer": answer}
+
+
+def seconds(base: Path, file: Path, by_field: bool) -> tuple[float, float]:
+    """Return the time to read a letter, and to redact and tokenise it for one step."""
+    training = recipes.new_training("chat", inputs=["letter"], target="answer", max_length=2048, redact=True)
+    answer = {"kind": "json", "keys": []}
+    recipe: Any = recipes.recipe_of({**training, "base": {"name": str(base)}, "answer": answer}, "salt")
+    rebind(recipe, rules=NEW_SITE_RULES, redacts_fields=by_field)
+    sheet = recipe.read_data(file, {})
+    # The tokenizer and the base's configuration are loaded only once.
+    assert recipe.encoder and recipe.context_length
+    start = time.process_time()
+    talks = recipe.examples(sheet).trained * STEPS
+    middle = time.process_time()
+    recipe._redrawn(talks)
+    return (middle - start) / sheet.row_count, (time.process_time() - middle) / len(talks)
+
+
+def with_package(package: Path, base: Path, file: Path, by_field: bool) -> tuple[float, float]:
+    """Measure in a new process that imports federated from the folder `package`."""
+    context = multiprocessing.get_context("spawn")
+    with patch.object(sys, "path", [str(package), *sys.path]), ProcessPoolExecutor(1, context) as pool:
+        return pool.submit(seconds, base, file, by_field).result()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--results", type=Path, required=True)
+    parser.add_argument("--quick", action="store_true")
+    given, base, random = start_run(parser), fetch(describe(BASE)), Random(0)
+    with tempfile.TemporaryDirectory() as work:
+        rows = [letter(random) for _ in range(3 if given.quick else LETTERS)]
+        (file := Path(work, "letters.jsonl")).write_text("".join(json.dumps(row) + "\n" for row in rows))
+        times = {
+            f"by field, in {RELEASE}": with_package(released_package(Path(work), COMMIT), base, file, True),
+            "by field": with_package(BENCH.parent / "python", base, file, True),
+            "for conversations": with_package(BENCH.parent / "python", base, file, False),
+        }
+    (_, before), *_ = times.values()
+    cells = [[name, f"{read:.3f}", f"{step:.3f}", f"{step / before:.1%}"] for name, (read, step) in times.items()]
+    print(record(given.results, "field-speed", HEAD, cells))
+
+
+if __name__ == "__main__":
+    main()
