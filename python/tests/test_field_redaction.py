@@ -18,7 +18,7 @@ from sites import settings_with
 
 from federated._data.conversations.rules import NEW_SITE_RULES
 from federated._site import dataset, lifecycle
-from federated._site.consent import gaps, public
+from federated._site.consent import gaps, public, screen
 from federated._site.settings import Tenancy
 from federated._site.site import Site, folder_of
 from federated._site.tenants.data import data_of
@@ -467,3 +467,13 @@ def test_a_private_site_is_warned_of_tokens_that_cannot_be_trained(read, answers
     settings = settings_with(training={**site.recipe.training, "public_examples": facts}, public_answers=answers)
     lines = "\n".join(public.describe(settings, site.recipe, site.examples))
     assert ("Warning: 25% of your answers have a token" in lines) == is_warned
+
+
+def test_a_site_that_admits_noisy_sessions_sees_their_shares_too(base, tmp_path, monkeypatch):
+    file = write(tmp_path / "rows.jsonl", visits({"icd_code": "E11.9"}, 30))
+    data = site_data(base, file, "json", redact=True, reads_values=True)
+    monkeypatch.setattr(screen.readiness, "has_opted_in", lambda _: True)
+    lines = "\n".join(screen.training_data(data, SimpleNamespace(dp_sgd_unit="row", rules={})))
+    assert (
+        "is learned: icd_code 100%." in lines and "is learned, in sessions with dp_mode record: icd_code 0%." in lines
+    )

@@ -30,7 +30,7 @@ NUMERALS = [
 UNIT, SERIES_GAP = re.compile(r" ?([^\W\d]+)"), re.compile(rf"[\s,;]*(?:(?:{FUNCTION_WORDS.pattern})\s+)*")
 
 
-class Measure(NamedTuple):
+class Magnitude(NamedTuple):
     """Holds a date, or a number with the word that follows it. Those of one unit can be compared."""
 
     unit: str
@@ -120,13 +120,13 @@ class CopyFinder:
         words = {one: self.text[one.start : one.stop] for one in places if WORD_END.match(self.text, one.stop)}
         return {place: lowered(text) == lowered(value.strip()) for place, text in words.items()}
 
-    def measures(self) -> dict[int, Measure]:
+    def measures(self) -> dict[int, Magnitude]:
         """Return the dates and then the other numbers, by their start."""
         found = {}
         for place, date in self.dates.items():
             if parts := dict(next(iter(date_readings(date).values()), ())):
                 year = year_of(date) if "y" in parts else 0
-                found[place.start] = Measure("a date", (year, parts["m"] or 0, parts["d"] or 0))
+                found[place.start] = Magnitude("a date", (year, parts["m"] or 0, parts["d"] or 0))
         rest = blanked(self.text, ((place.start, place.stop) for place in self.dates))
         unit, following = "", len(rest)
         for number in reversed(list(NUMERALS[0].finditer(rest))):
@@ -134,6 +134,6 @@ class CopyFinder:
             if not SERIES_GAP.fullmatch(rest, number.end("digits"), following):
                 word = UNIT.match(rest, number.end("digits"))
                 unit = word[1] if word and not FUNCTION_WORDS.fullmatch(word[1]) else ""
-            found[number.start()] = Measure(unit, (max(amounts(number["digits"]), default=0),))
+            found[number.start()] = Magnitude(unit, (max(amounts(number["digits"]), default=0),))
             following = number.start()
         return found

@@ -28,7 +28,7 @@ from .scalars import Scalar
 from .secrets import has_any
 from .spans import Coverage, identifier_spans, own_name_spans, place_of, rare_spans, secret_spans
 from .surrogates import PIECE, FrequentPhrases
-from .views import CONTACT_KINDS, FieldExample, Judgement
+from .views import CONTACT_KINDS, FieldExample, RowJudgement
 
 
 @dataclass
@@ -45,13 +45,13 @@ class RowRule:
     def row_of(self, messages: list[Message]) -> FieldRow:
         return FieldRow(messages, self.task, self.detector)
 
-    def judge(self, row: FieldRow) -> Judgement:
+    def judge(self, row: FieldRow) -> RowJudgement:
         exempt = row.listed - row.secret
         codes = row.codes_of(exempt) - row.codes_of(row.secret)
         if self.public.has(row.messages[-1]):
             codes |= {*identifiers(row.messages[-1:], self.detector), *row.secrets.harmless}
         copied = {one for one in row.contained if row.identifiers[one] or (one.is_distinct and not one.is_key)}
-        return Judgement(set(row.scalars), exempt, copied, codes)
+        return RowJudgement(set(row.scalars), exempt, copied, codes)
 
     def example(self, messages: list[Message], hidden: Collection[str] = ()) -> FieldExample:
         """Decide all that the views of a row have in common. `hidden` has the strings that a model has memorised."""
@@ -105,7 +105,7 @@ class RowRule:
         return unchanged - self.choices(row, changes_numbers) if replaced and unchanged else unchanged
 
     def secret_spans(
-        self, row: FieldRow, judged: Judgement, hidden: Collection[str], quantities: Collection[Scalar]
+        self, row: FieldRow, judged: RowJudgement, hidden: Collection[str], quantities: Collection[Scalar]
     ) -> list[Span]:
         codes = sorted(code for code in judged.codes if not has_any(hidden, code))
         detector = replace(self.detector, keep=(*self.detector.keep, *codes))
@@ -117,7 +117,7 @@ class RowRule:
     def is_marked(self, row: FieldRow, scalar: Scalar) -> bool:
         return scalar in row.marked
 
-    def rare_spans(self, row: FieldRow, judged: Judgement, secret: list[Span]) -> list[Span]:
+    def rare_spans(self, row: FieldRow, judged: RowJudgement, secret: list[Span]) -> list[Span]:
         return []
 
     def kept_words(self, value: str) -> set[str]:
@@ -196,7 +196,7 @@ class FieldRule(RowRule):
         """Return whether five persons have a key or value. A copied value counts in all fields together."""
         return identity(scalar) in self.frequent or (scalar in row.exact and hash(scalar.folded) in self.frequent)
 
-    def judge(self, row: FieldRow) -> Judgement:
+    def judge(self, row: FieldRow) -> RowJudgement:
         kept = {one for one in row.scalars if plain(one.text) in self.keep}
         secrets = row.secret | (self.with_ids(row) - kept) | set(filter(self.is_shared_secret, row.scalars))
         exempt = (set(row.scalars) if self.public.has(row.messages[-1]) else row.listed) - secrets
@@ -205,7 +205,7 @@ class FieldRule(RowRule):
         copied |= {one for one in row.contained if not one.is_key and one.field in self.copying.fields}
         freed = self.freed(row, copied - secrets, allowed - secrets)
         codes = row.codes_of(allowed | freed) - row.codes_of(secrets)
-        return Judgement(allowed | freed, exempt | freed, copied, codes, frozenset(secrets))
+        return RowJudgement(allowed | freed, exempt | freed, copied, codes, frozenset(secrets))
 
     def freed(self, row: FieldRow, copied: set[Scalar], allowed: set[Scalar]) -> set[Scalar]:
         """Return the copied values of the freed fields, except those that overlap a personal value of the row."""
@@ -227,7 +227,7 @@ class FieldRule(RowRule):
     def is_common(self, word: str) -> bool:
         return word == word.casefold() and word in self.substitution.frequent
 
-    def rare_spans(self, row: FieldRow, judged: Judgement, secret: list[Span]) -> list[Span]:
+    def rare_spans(self, row: FieldRow, judged: RowJudgement, secret: list[Span]) -> list[Span]:
         spared = words_in(" ".join(text for one in judged.exempt for text in row.spellings(one)))
         # A freed field does not make a possible date of birth public.
         public = words_in(" ".join(one.text for one in row.listed & judged.exempt))

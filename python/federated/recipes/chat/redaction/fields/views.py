@@ -30,7 +30,7 @@ JSON_NUMBER = re.compile(r"-?[\d.]+")
 Edits = dict[range, str]
 
 
-class Judgement(NamedTuple):
+class RowJudgement(NamedTuple):
     """Sorts the keys and values of one row."""
 
     # These may be learned as they are. The exempt ones among them are learned however rare their words are.
@@ -71,7 +71,7 @@ class FieldExample:
     """Holds a row with all decisions on it. Only the surrogates are left to a step."""
 
     row: FieldRow
-    judged: Judgement
+    judged: RowJudgement
     lexicon: Lexicon
     # No view shows the text in these spans.
     spans: list[Span]
