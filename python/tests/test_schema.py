@@ -193,6 +193,21 @@ def test_the_example_of_the_manual():
     assert schema_summary(stored_text(names["schema"])).count("copied from the input") == 2
 
 
+def test_a_typo_in_the_schema_does_not_go_unnoticed():
+    name = {"type": "string", "format": "verbatum", "x_personal": False}
+    given = {"properties": {"name": name}, "required": ["nmae"]}
+    assert problems(schema_of(given), {"name": "Ann"}) == ["nmae is missing"]
+    assert [note.partition("Did you mean ")[2] for note in schema_caveats(stored_text(given))] == [
+        '"x-personal"?',
+        '"verbatim"?',
+    ]
+    assert not schema_caveats(stored_text(Booking.model_json_schema()))
+
+
+def test_a_broken_cell_is_called_that():
+    assert problems(schema_of(ZOD), '{"to": {"z": "Av') == ["the answer is not valid JSON"]
+
+
 def test_labels_are_an_enum():
     schema = schema_of(["billing", "Ko\u0308ln", 3])
     assert schema.kind == "label" and [schema.written(one) for one in (" billing ", 3.0)] == ["billing", "3"]
@@ -214,7 +229,7 @@ def doubling(count):
     [
         ("schema.json", "write --option schema=@FILE"),
         ({"name": "order"}, "the answer needs a type"),
-        ({"type": "text"}, '"type" is invalid'),
+        ({"type": "text"}, '"type" is invalid: "text" is not among object, array'),
         ({"type": "object", "required": "town"}, '"required" is invalid'),
         ({"properties": {"town": "string"}}, 'at "#/properties/town", a schema must be an object, but is "string"'),
         ({"properties": []}, '"properties" must be an object'),

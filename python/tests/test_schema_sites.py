@@ -68,7 +68,7 @@ def test_a_site_keeps_its_violations_and_consents_to_a_new_schema(sites, base, t
     # With no valid row, the site declines. Its policy shares the error.
     write(clinic.file, with_answers(lambda n: {OWN_KEY: 1, "bed": OWN_VALUE}, 30))
     declined = sites.start(1)
-    sites.until(lambda: "town is missing in 30 rows" in sites.log(name).read_text())
+    sites.until(lambda: "town is missing or null in 30 rows" in sites.log(name).read_text())
     sites.until(lambda: any(one["reason"] for one in declined.document["participants"]))
     clinic.sql(
         "SELECT federated_cancel_session(id) FROM federated.sessions WHERE id = %s AND finished_at IS NULL", declined.id

@@ -63,7 +63,7 @@ def test_violating_rows_are_left_out_and_each_kind_is_reported(load):
     sheet, examples = load(with_answers(lambda n: wrong.get(n, {"town": "A"}), 20), schema=SCHEMA)
     assert examples.left_out == {n + 1: VIOLATION for n in wrong} and len(answers_of(examples)) == 15
     assert [note.partition("left out by the schema: ")[2] for note in sheet.warnings] == [
-        'town is missing in 3 rows, such as line 9 (the row has "twon").',
+        'town is missing or null in 3 rows, such as line 9 (the row has "twon").',
         'bed has a value that the schema does not list in line 4 ("doubel"; the nearest allowed value is "double").',
         'the answer must be an object in line 12 (it is "none").',
     ]
@@ -72,7 +72,7 @@ def test_violating_rows_are_left_out_and_each_kind_is_reported(load):
 def test_a_file_without_a_valid_row_is_explained_outside_the_error(load, capsys):
     with pytest.raises(FederatedError, match=VIOLATION) as error:
         load(with_answers(lambda n: {"towns": "Avon"}, 20), schema=SCHEMA)
-    assert 'town is missing in 20 rows, such as line 1 (the row has "towns")' in capsys.readouterr().err
+    assert 'town is missing or null in 20 rows, such as line 1 (the row has "towns")' in capsys.readouterr().err
     assert "town" not in str(error.value)
 
 
@@ -124,7 +124,7 @@ def test_a_drafted_schema_fits_its_sample(drafted_schema, load):
         ("items", {"type": "array", "items": item}),
         ("late", {"type": "boolean"}),
     ]
-    assert schema["required"] == ["guest", "bed", "day", "items"] and "Rare keys are not named" in notes
+    assert schema["required"] == ["guest", "bed", "day", "items"] and "rare keys in the answer" in notes
     assert "Every site will see these values, and no epsilon protects them. Add any that the sample lacks" in notes
     assert not load(rows, schema=schema)[1].left_out
 
@@ -145,6 +145,14 @@ def test_only_frequent_values_that_are_no_secret_are_listed(drafted_schema, key,
     assert schema["properties"][key].keys() == ({"type", "enum"} if is_listed else {"type"})
 
 
+def test_a_draft_says_what_is_wrong_with_its_sample(drafted_schema):
+    rows = bookings(30, ward=lambda n: "eats" if n == 3 else "east")
+    rows[5]["out"], rows[6]["out"] = '{"guest": "Mc', None
+    schema, notes = drafted_schema(rows)
+    assert schema["properties"]["ward"] == {"type": "string"} and "lists no values of ward" in notes
+    assert "neither an object nor a list in line 6" in notes and "line 7: the answer is empty" in notes
+
+
 def test_a_field_with_a_case_of_its_own_is_not_verbatim(drafted_schema):
     rows = [row | {"text": row["text"].upper()} for row in bookings(20)]
     assert drafted_schema(rows)[0]["properties"]["guest"] == {"type": "string"}
@@ -153,7 +161,7 @@ def test_a_field_with_a_case_of_its_own_is_not_verbatim(drafted_schema):
 def test_labels_are_drafted_as_an_enum_and_free_text_is_refused(drafted_schema):
     assert drafted_schema(with_answers(lambda n: "ab"[n % 2], 12))[0] == {"type": "string", "enum": ["a", "b"]}
     schema, notes = drafted_schema(with_answers(lambda n: "ab"[n < 2], 12))
-    assert schema == {"type": "string"} and "lists no labels" in notes
+    assert schema == {"type": "string"} and "lists no values of the answer" in notes
     with pytest.raises(FederatedError, match="has free text"):
         drafted_schema(with_answers(lambda n: f"The order {n} has left.", 12))
 

@@ -6,6 +6,8 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from ..._declaration import JSON, KIND_NAMES, Declaration
+from ..._notes import WARNING
+from ..._text import one_line
 from ...errors import NEEDED, FederatedError
 from .stored import stored_text as stored_text
 
@@ -37,6 +39,8 @@ def schema_caveats(text: str) -> list[str]:
     schema, caveats = parsed_schema(text), []
     if schema.has_patterns:
         caveats.append("The schema's patterns are not checked, because a regular expression could hang a site.")
+    for word, meant in schema.misspellings.items():
+        caveats.append(one_line(f'{WARNING}the schema has "{word:.60}", which is ignored. Did you mean "{meant}"?'))
     if schema.non_personal_paths:
         caveats.append("A site that redacts protects a proposed field until it confirms that field by name.")
     elif schema.has_proposals:

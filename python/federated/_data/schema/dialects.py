@@ -6,6 +6,7 @@ expression. A recursive schema has cycles.
 
 from __future__ import annotations
 
+import difflib
 import json
 import unicodedata
 from typing import Any
@@ -29,6 +30,12 @@ UNSUPPORTED = (
     *("unevaluatedProperties", "$dynamicRef", "$recursiveRef"),
 )
 PERSONAL = "x-personal"
+VERBATIM = "verbatim"
+KEYWORDS = (
+    *(*ASSERTIONS, PERSONAL, "properties", "additionalProperties", "propertyNames", "patternProperties", "items"),
+    *("prefixItems", "additionalItems", "allOf", "anyOf", "oneOf", "$ref", "nullable"),
+)
+TYPES = "object, array, string, integer, number, boolean and null"
 METASCHEMA = Draft7Validator(Draft7Validator.META_SCHEMA)
 
 Node = dict[str, Any]
@@ -67,6 +74,8 @@ class Translation:
         self.document = document_of(text)
         self.nodes: dict[str, Node] = {}
         self.has_patterns = False
+        # Each ignored word that resembles one with an effect, with that one.
+        self.misspellings: dict[str, str] = {}
         self._pending: list[tuple[Node, Any, str]] = []
         self.root = self.node(self.document, "#")
         while self._pending:
@@ -91,6 +100,7 @@ class Translation:
         if unsupported := [keyword for keyword in (*UNSUPPORTED, "not") if keyword in given]:
             raise invalid(place, f'the keyword "{unsupported[0]}" is not supported; remove it')
         self.has_patterns |= "pattern" in given or "patternProperties" in given
+        self.misspellings |= misspellings_in(given)
         node = assertions(given, place) | self.object_parts(given, place) | self.list_parts(given, place)
         node |= self.combinations(given, place) | personal_mark(given, place)
         # OpenAPI marks a nullable value with this keyword.
@@ -151,6 +161,14 @@ class Translation:
         return self.node(found, unquote(reference))
 
 
+def misspellings_in(given: Node) -> dict[str, str]:
+    """Find the keywords and the format that JSON Schema would ignore, although a known one was probably meant."""
+    words = [(keyword, KEYWORDS) for keyword in given if keyword not in KEYWORDS]
+    words += [(given["format"], (VERBATIM,))] if isinstance(given.get("format"), str) else []
+    matches = ((word, difflib.get_close_matches(word, known, 1, cutoff=0.85)) for word, known in words)
+    return {word: found[0] for word, found in matches if found and found[0] != word}
+
+
 def assertions(given: Node, place: str) -> Node:
     node = {keyword: given[keyword] for keyword in ASSERTIONS if keyword in given}
     # Draft 4 and OpenAPI make a bound exclusive with a Boolean.
@@ -158,7 +176,9 @@ def assertions(given: Node, place: str) -> Node:
         if isinstance(node.get(flag), bool) and node.pop(flag) and bound in node:
             node[flag] = node.pop(bound)
     if error := best_match(METASCHEMA.iter_errors(node)):
-        raise invalid(place, f'"{error.absolute_path[0]}" is invalid: {error.message:.200}')
+        keyword = error.absolute_path[0]
+        problem = f"{json.dumps(node[keyword]):.80} is not among {TYPES}" if keyword == "type" else error.message
+        raise invalid(place, f'"{keyword}" is invalid: {problem:.200}')
     if node.get("enum") == []:
         raise invalid(place, '"enum" must list at least one value')
     return node

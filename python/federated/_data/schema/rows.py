@@ -42,7 +42,7 @@ def violating_rows(answers: Mapping[int, str], schema: AnswerSchema) -> tuple[se
     """Return the lines whose answers violate the schema, and a description of each kind of violation."""
     problems, lines = RowProblems(), set()
     for line, answer in answers.items():
-        for path, problem, detail in schema.violations(answer):
+        for path, problem, detail in schema.row_violations(answer):
             problems.add(f"{path or 'the answer'} {problem}", line, detail)
             lines.add(line)
     return lines, list(problems.describe())

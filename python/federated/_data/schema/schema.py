@@ -12,10 +12,9 @@ from typing import Any, NamedTuple
 from ..._declaration import JSON, LABEL
 from ..field_paths import Steps, nearest_key, path_of
 from ..values import cell_text, decoded, normalised
-from .dialects import MAX_DEPTH, PERSONAL, Node, Translation, depth_of, invalid
-from .validation import STEP_COUNTER, Validator, Violation, violations_of
+from .dialects import MAX_DEPTH, PERSONAL, VERBATIM, Node, Translation, depth_of, invalid
+from .validation import MISSING, STEP_COUNTER, Validator, Violation, violations_of
 
-VERBATIM = "verbatim"
 MAX_BRANCHES, MAX_CHAINED_REFERENCES = 2_000, 32
 # A model that repeats an opening bracket must not exhaust the stack.
 MAX_ANSWER_DEPTH = 32
@@ -39,6 +38,7 @@ class AnswerSchema:
     def __init__(self, text: str) -> None:
         translation = Translation(text)
         self.root, self.has_patterns = translation.root, translation.has_patterns
+        self.misspellings = translation.misspellings
         self.has_copied_values = any(node.get("format") == VERBATIM for node in translation.nodes.values())
         # Each entry keeps its node alive, whose ID is its key.
         self._branches: dict[int, tuple[Node, list[Node]]] = {}
@@ -123,7 +123,15 @@ class AnswerSchema:
             value = self.value_of(answer)
         except ValueError as error:
             return [Violation("", str(error))]
+        # Such a text is what a file's broken cell becomes.
+        if self.kind == JSON and isinstance(value, str) and value.lstrip().startswith(("{", "[")):
+            return [Violation("", "is not valid JSON")]
         return violations_of(value, self.root)
+
+    def row_violations(self, answer: str) -> list[Violation]:
+        """Check an answer from written(), which has dropped any null that the schema does not allow."""
+        found = self.violations(answer)
+        return [one._replace(problem=f"{MISSING} or null") if one.problem == MISSING else one for one in found]
 
     def copied_values(self, value: Any) -> Iterator[tuple[Steps, str]]:
         """Yield the strings of an answer's value that must come from the input."""
@@ -179,11 +187,12 @@ class AnswerSchema:
             return [self._shaped(part, child(branch, index)) for index, part in enumerate(value)]
         if not isinstance(value, dict):
             return value
-        fields, required = {}, branch.get("required", ())
-        for key in dict.fromkeys([*branch.get("properties", ()), *sorted({*value, *required})]):
+        fields, properties, required = {}, branch.get("properties", {}), branch.get("required", ())
+        for key in dict.fromkeys([*properties, *sorted(value)]):
             if value.get(key) is not None:
                 fields[key] = self._shaped(value[key], child(branch, key))
-            elif key in required and self.is_nullable(child(branch, key)):
+            # A required key that is no property may be a typo, which must not be added to every answer.
+            elif key in required and key in properties and self.is_nullable(properties[key]):
                 fields[key] = None
         return fields
 

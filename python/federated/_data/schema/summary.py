@@ -7,8 +7,8 @@ from itertools import islice
 
 from ..._text import short_list
 from ..field_paths import Steps, path_of
-from .dialects import Node
-from .schema import VERBATIM, AnswerSchema, listed_values, types_of
+from .dialects import VERBATIM, Node
+from .schema import AnswerSchema, listed_values, types_of
 from .validation import quoted
 
 MAX_FIELDS, MAX_VALUES, MAX_LEVELS = 24, 6, 8

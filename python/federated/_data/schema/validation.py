@@ -19,6 +19,7 @@ from .dialects import Node
 # Recursive unions can take exponential time, which must not hang a site.
 MAX_STEPS = 100_000
 MAX_LISTED_VALUES = 8
+MISSING = "is missing"
 TYPE_NAMES = {
     "object": "an object",
     "array": "a list",
@@ -94,7 +95,7 @@ def explained(error: ValidationError) -> Iterator[Violation]:
         unknown = [key for key in value if key not in node.get("properties", rule)]
         for key in (key for key in rule if key not in value):
             near = nearest(key, unknown)
-            yield Violation(path_of((*steps, key)), "is missing", f"the row has {quoted(near)}" if near else "")
+            yield Violation(path_of((*steps, key)), MISSING, f"the row has {quoted(near)}" if near else "")
     elif error.validator == "additionalProperties":
         known = node.get("properties", {})
         for key in (key for key in value if key not in known):

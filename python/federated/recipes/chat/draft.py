@@ -114,7 +114,8 @@ def draft(
     example = "\n".join(recipe.shown_lines(talks[lines[len(lines) // 4]]))
     result = TaskDraft(options, notes, example, list(recipe._creation_notes()), task.answer)
     if drafts_schema:
-        result.schema, result.schema_notes = drafted_schema(recipe, sheet, task, sorted(lines))
+        result.schema, schema_notes = drafted_schema(recipe, sheet, task, sorted(lines))
+        result.schema_notes = [*schema_notes, *(f"Left out: {cause}" for cause in causes), *sheet.warnings]
     return result
 
 

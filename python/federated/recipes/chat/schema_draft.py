@@ -96,6 +96,7 @@ class SchemaDraft:
     task: Declaration
     shareable: set[tuple[str, str]]
     enums: list[str] = field(default_factory=list)
+    unlisted: list[str] = field(default_factory=list)
     copied: list[str] = field(default_factory=list)
     with_rare_keys: list[str] = field(default_factory=list)
 
@@ -132,12 +133,15 @@ class SchemaDraft:
 
     def string_rule(self, strings: Sequence[Sampled], steps: Steps, is_nullable: bool) -> dict[str, Any]:
         values = sorted({one.value for one in strings})
-        if all((path_of(steps), value) in self.shareable for value in values):
+        shareable = {value for value in values if (path_of(steps), value) in self.shareable}
+        if len(shareable) == len(values):
             self.enums.append(path_of(steps) or "the answer")
             return {"enum": [*values, None] if is_nullable else values}
         if are_verbatim(strings):
             self.copied.append(path_of(steps) or "the answer")
             return {"format": "verbatim"}
+        if not steps or 2 * sum(one.value in shareable for one in strings) > len(strings):
+            self.unlisted.append(path_of(steps) or "the answer")
         return {}
 
     def notes(self) -> Iterator[str]:
@@ -146,15 +150,18 @@ class SchemaDraft:
                 f"The schema lists the sample's values of {short_list(self.enums)}. Every site will see these values,"
                 " and no epsilon protects them. Add any that the sample lacks, or rows that have one are left out."
             )
-        elif self.task.kind == LABEL:
+        if self.unlisted:
             yield (
-                "The schema lists no labels, because some have fewer than five persons or look like secrets. List"
-                ' those that every site may see under "enum".'
+                f"The schema lists no values of {short_list(self.unlisted)}, because some are secrets, misspelt, or"
+                ' have fewer than five persons. List those that every site may see under "enum".'
             )
         if self.copied:
             yield f'These are marked "verbatim", and are checked against the input: {short_list(self.copied)}.'
         if self.with_rare_keys:
-            yield f"Rare keys are not named, because they may be personal: see {short_list(self.with_rare_keys)}."
+            yield (
+                f"The sample has rare keys in {short_list(self.with_rare_keys)}. The schema omits them, because they"
+                " may be personal or misspelt. Add any that belongs to the task."
+            )
 
 
 def are_verbatim(strings: Sequence[Sampled]) -> bool:
