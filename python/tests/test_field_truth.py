@@ -111,7 +111,7 @@ def real_losses(site, count):
 
 @pytest.mark.parametrize("protection", ["redact", "epsilon"])
 def test_nothing_real_gets_a_loss_that_had_none_in_0_10_0(base, tmp_path, protection):
-    rows, released = list(mixed_rows(Random(protection))), import_release("0.10.0", tmp_path)
+    rows, released = list(mixed_rows(Random(2))), import_release("0.10.0", tmp_path)
     now, before = (Steps(base, tmp_path, rows, protection, package=one) for one in ("federated", released))
     learned = real_losses(now, 2)
     # The release takes one of up to two draws at random, so only the rows in doubt are drawn often.

@@ -66,7 +66,9 @@ def own_name_spans(row: FieldRow, names: re.Pattern[str] | None, keep: Collectio
 
 def rare_spans(row: FieldRow, site: Substitution, identifiers: Iterable[Span]) -> Iterator[Span]:
     """Yield the rare names, numbers and possible dates of birth, and the rare words that the answer copies."""
-    rest = blanked(row.input + row.text[len(row.input) :], (span[:2] for span in identifiers))
+    # An agent's name or another secret word may be the first half of a rare full name, so it stays in the search.
+    skipped = (span[:2] for span in identifiers if span.kind not in ("NAME", "PRIVATE"))
+    rest = blanked(row.input + row.text[len(row.input) :], skipped)
     question, answer = rest[: len(row.input)], rest[row.answer.start :]
     talk = MaskedTalk([{"role": "user", "content": question}, {"role": "assistant", "content": answer}])
     talk.replacements = set()
