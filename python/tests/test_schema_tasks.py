@@ -153,6 +153,12 @@ def test_a_draft_says_what_is_wrong_with_its_sample(drafted_schema):
     assert "neither an object nor a list in line 6" in notes and "line 7: the answer is empty" in notes
 
 
+def test_a_value_is_listed_only_at_the_path_where_five_persons_have_it(drafted_schema):
+    rows = bookings(20, doctor=lambda n: {"name": "Welby"}, patient=lambda n: {"name": "Welby" if n < 2 else "nobody"})
+    fields = drafted_schema(rows)[0]["properties"]
+    assert ["enum" in fields[key]["properties"]["name"] for key in ("doctor", "patient")] == [True, False]
+
+
 def test_a_field_with_a_case_of_its_own_is_not_verbatim(drafted_schema):
     rows = [row | {"text": row["text"].upper()} for row in bookings(20)]
     assert drafted_schema(rows)[0]["properties"]["guest"] == {"type": "string"}

@@ -158,7 +158,7 @@ class FieldRule(RowRule):
             secret = row.secret | by_id
             others = [one for one in row.scalars if one not in secret]
             own = {*map(identity, others), *(hash(one.folded) for one in others), *map(list_identity, row.values)}
-            open_hashes.append(array("q", own))
+            open_hashes.append(array("q", own.union(map(path_identity, others))))
             marked = (hash((one.folded, "marked")) for one in row.marked | by_id if one.is_distinct)
             secret_hashes.append(array("q", {*marked, *(hash(one.folded) for one in secret if one.is_distinct)}))
             texts.append((row.input, [one.text for one in others]))
@@ -244,9 +244,9 @@ class FieldRule(RowRule):
         return list_identity(item) in self.frequent
 
     def shareable(self, messages: list[Message]) -> dict[Scalar, bool]:
-        """Return whether five persons have each value of a row in its field, and it is no secret."""
+        """Return whether five persons have each value of a row at its path, and it is no secret."""
         secrets = self.judge(row := self.row_of(messages)).secrets
-        return {one: identity(one) in self.frequent and one not in secrets for one in row.values}
+        return {one: path_identity(one) in self.frequent and one not in secrets for one in row.values}
 
     def without_freed_copies(self, messages: list[Message]) -> tuple[list[Message], list[str]]:
         """Return a row whose input lacks the values that only their field frees, and those values."""
@@ -258,6 +258,10 @@ class FieldRule(RowRule):
 
 def identity(scalar: Scalar) -> int:
     return hash((scalar.is_key, scalar.field.casefold(), scalar.folded))
+
+
+def path_identity(scalar: Scalar) -> int:
+    return hash((path_of(scalar.steps), scalar.is_key, scalar.folded))
 
 
 def list_identity(scalar: Scalar) -> int:
