@@ -22,8 +22,10 @@ CREATE FUNCTION test.stopped(workload bigint, rounds integer, done integer, conf
 LANGUAGE sql RETURN test.stop_after(test.start('long', workload, rounds, config), done);
 CREATE FUNCTION test.step(session uuid) RETURNS json LANGUAGE sql
 RETURN federated_session(session) #> '{ending,next_steps,1}';
+CREATE FUNCTION test.without_id(text) RETURNS text LANGUAGE sql
+RETURN regexp_replace($1, '[0-9a-f]{8}-[0-9a-f-]{27}', 'ID');
 CREATE FUNCTION test.advice(session uuid) RETURNS text LANGUAGE sql
-RETURN (SELECT (s ->> 'text') || ': ' || (s ->> 'command') FROM test.step(session) s);
+RETURN (SELECT (s ->> 'text') || ': ' || test.without_id(s ->> 'command') FROM test.step(session) s);
 CREATE FUNCTION test.continue(session uuid) RETURNS uuid LANGUAGE sql
 RETURN test.run_as('regress_creator', test.step(session) ->> 'sql')::uuid;
 
@@ -38,8 +40,17 @@ SELECT test.weights(:'third'), test.advice(:'third');
 
 -- There is nothing to continue before the first round has closed, nor once the weights are gone.
 SELECT test.stopped(:workload, 5, 0) AS early \gset
-SELECT FROM federated_delete_version(:workload, 3);
-SELECT test.step(:'early') IS NULL, test.step(:'first') IS NULL;
+SELECT FROM federated_delete_version(:workload, 6);
+SELECT test.step(:'early') IS NULL, test.step(:'third') IS NULL;
+
+-- An offer that was taken is gone. The key names an ended session of the workload, and a version of it.
+SELECT test.without_id(federated_session(:'first') #>> '{ending,next_steps}');
+SELECT test.without_id(test.try('regress_' || creator, format('SELECT federated_plan_session(%s, %s, %L) IS NULL',
+	:workload, rounds, jsonb_build_object('continues', :'first', 'base_version', '3') || config::jsonb)))
+FROM (VALUES ('creator', 1, '{}'), ('creator', 1, '{"continues": "first"}'), ('other', 1, '{}'), ('creator', 0, '{}'),
+			 ('creator', 1, '{"dp_sigma": 5}')) request (creator, rounds, config);
+SELECT test.try('regress_creator', format('SELECT federated_plan_session(%s, 1, %L)', :workload,
+										  jsonb_build_object('continues', :'early', 'base_version', '3')));
 
 -- The schedule goes on, and the participants stay open if they were.
 CREATE FUNCTION test.continued(workload bigint, rounds integer, done integer, config jsonb) RETURNS text
@@ -48,7 +59,7 @@ DECLARE
 	session CONSTANT uuid := test.stopped(workload, rounds, done, config);
 BEGIN
 	RETURN regexp_replace(test.step(session) ->> 'command',
-						  '"(seed|heartbeat_timeout|base_version)": [^,}]+(, )?', '', 'g');
+						  '"(seed|heartbeat_timeout|base_version|continues)": [^,}]+(, )?', '', 'g');
 END
 $$;
 SELECT test.continued(:workload, 5, 2, config) FROM jsonb_array_elements('[
@@ -66,6 +77,17 @@ SELECT test.continue(:'noisy') AS rest \gset
 SELECT test.stop_after(:'rest', 2) IS NOT NULL;
 SELECT (federated.guarantee(v) -> 'epsilon')::numeric BETWEEN 3.9 AND 4
 FROM federated.sessions s JOIN federated.model_versions v ON v.id = s.current_version_id WHERE s.id = :'rest';
+
+-- Its last version can be put into use, but only while all its rounds are known to be charged.
+SELECT federated_session(:'rest') #>> '{ending,next_steps,0,command}' AS command \gset
+SELECT format('SELECT federated_rollback(%s, %s)', :workload, split_part(:'command', ' ', 5)) AS rollback \gset
+BEGIN;
+UPDATE federated.sessions SET timeline = timeline + 1 WHERE id = :'rest';
+SELECT test.outcome('regress_creator', :'rollback'), federated_session(:'rest') ->> 'ending' ~ 'rollback';
+ROLLBACK;
+BEGIN;
+SELECT test.outcome('regress_creator', :'rollback');
+ROLLBACK;
 
 -- A site has paid for a round that it has begun.
 SELECT test.start('paid', :workload, 4, '{"dp_mode": "record", "epsilon_budget": 4}') AS paid \gset
@@ -95,11 +117,13 @@ RETURN (SELECT n -> 'subjects' FROM json_array_elements(federated_session(sessio
 SELECT test.stopped(:waits, 5, 2) AS outage \gset
 SELECT test.silence('c', NULL);
 SELECT test.continue(:'outage') AS waiting \gset
+SELECT test.refusal('regress_creator', format('SELECT federated_delete_session(%L)', :'outage'));
 SELECT test.until_null(:'waiting'), test.status(:'waiting'), test.absent(:'waiting');
 SELECT test.wake('c');
 SELECT test.stop_after(:'waiting', 1) IS NOT NULL, test.weights(:'waiting');
 
 -- It does not wait for one that has left the workload or the session, or is suspended.
+SELECT FROM federated_delete_session(:'waiting');
 CREATE FUNCTION test.starts_with(session uuid) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
 	next CONSTANT uuid := test.continue(session);
@@ -134,7 +158,7 @@ BEGIN
 	PERFORM federated_cancel_session(id);
 	SELECT * INTO session FROM federated.sessions s WHERE s.name = 'terms' ORDER BY s.created_at DESC;
 	next := federated_plan_session(workload, 5, federated.continued_config(session, 1, 0)) -> 'config';
-	RETURN (SELECT jsonb_object_agg(key, value) FROM jsonb_each(next - '{islands,base_version}'::text[])
+	RETURN (SELECT jsonb_object_agg(key, value) FROM jsonb_each(next - '{islands,base_version,continues}'::text[])
 			WHERE value IS DISTINCT FROM session.config -> key);
 END
 $$;

@@ -8,3 +8,6 @@ DROP FUNCTION IF EXISTS federated.note_process(federated.islands, text), federat
 	federated.reclaim_tasks(bigint), federated.why_out(bigint), federated.has_restarted(federated.tasks),
 	federated.online_islands(bigint[], interval, interval), federated.may_have_recovered(federated.tasks),
 	federated_api.heartbeat(text), federated_api.away(text), federated_api.heartbeat_members(text);
+
+-- A session can continue another one.
+DROP FUNCTION IF EXISTS federated.with_auto_settings(federated.sessions, federated.workloads);

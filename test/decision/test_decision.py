@@ -11,10 +11,12 @@ from pathlib import Path
 
 from coordinator import TRAINING, Coordinator
 from driver import Action, Driver
+from endings import CONSTANT, CURVES, ISLANDS, MASKED, ROUNDS, Story, Training, random_story
+from federation import Player
 
 SEED = int(os.environ.get("FEDERATED_TEST_SEED", 1))
 MANUAL = Path(__file__).resolve().parents[2] / "docs/reference/decision.md"
-RANDOM_SEQUENCES, RANDOM_LENGTH = 16, 16
+RANDOM_SEQUENCES, RANDOM_LENGTH, RANDOM_STORIES = 16, 16, 5
 
 RUN, BEGIN, FINISH, CANCEL = Action("run"), Action("begin"), Action("finish"), Action("cancel")
 STOP, STOP_AT_BASE = Action("stop_early"), Action("stop_early", best="base")
@@ -172,6 +174,7 @@ class DecisionTest(unittest.TestCase):
     def setUpClass(cls):
         cls.coordinator = Coordinator()
         cls.addClassCleanup(cls.coordinator.db.close)
+        cls.coordinator.admit(ISLANDS, Player)
 
     def setUp(self):
         Driver.counts.clear()
@@ -216,3 +219,50 @@ class DecisionTest(unittest.TestCase):
                 while driver.apply(FINISH):
                     pass
                 driver.apply(Action("review"))
+
+    def test_automatic_choice_of_the_round(self):
+        expected = {"falling": 6, "slight rise": 6, "far worse": 2, "wrecked": 3, "recovered": 6}
+        for name, losses in CURVES.items():
+            with self.subTest(name):
+                self.assertEqual(Training(self.coordinator, Story(losses)).finish(), expected.get(name, 0))
+        self.assertEqual(Training(self.coordinator, Story(CURVES["wrecked"], {"publish": "last"})).finish(), ROUNDS)
+
+    def test_continued_session_ends_as_an_undisturbed_one(self):
+        rng = random.Random(SEED)
+        causes = ["cancel", "the disk is full"]
+        stories = [Story(CURVES["slight rise"], {}, {point: rng.choice(causes)}) for point in range(1, ROUNDS)]
+        stories += [random_story(rng, [{}, {}, CONSTANT], causes) for _ in range(RANDOM_STORIES)]
+        stories += [random_story(rng, [MASKED | config], causes) for config in ({}, CONSTANT)]
+        stories += [Story(CURVES["slight rise"], config, {5: "cancel"}) for config in (MASKED, CONSTANT)]
+        # Nobody learns the last loss of a session that is cancelled in its final evaluation.
+        for name in "slight rise", "far worse", "never better":
+            stories.append(Story([*CURVES[name][:-1], CURVES[name][-2]], {}, {ROUNDS: "cancel"}))
+        expected = {}
+        for story in stories:
+            with self.subTest(f"FEDERATED_TEST_SEED={SEED}: {story}"):
+                undisturbed = Story(story.losses, story.config)
+                if repr(undisturbed) not in expected:
+                    expected[repr(undisturbed)] = Training(self.coordinator, undisturbed).finish()
+                self.assertEqual(Training(self.coordinator, story).finish(), expected[repr(undisturbed)])
+
+    def test_every_printed_command_works(self):
+        rng = random.Random(SEED)
+        causes = ["cancel", "the disk is full", "the update has a NaN or infinite value"]
+        configs = [{}, {}, CONSTANT, {"publish": "last"}, {"make_current": "never"}, {"keep_versions": "last"}]
+        stories = [random_story(rng, configs, causes) for _ in range(RANDOM_STORIES)]
+        stories += [Story(CURVES["falling"], config, {ROUNDS: "cancel"}) for config in ({}, {"dp_sigma": 1})]
+        stories += [Story(CURVES["falling"], {}, {0: causes[-1]}), Story(CURVES["wrecked"], {"publish": "last"})]
+        for story in stories:
+            with self.subTest(f"FEDERATED_TEST_SEED={SEED}: {story}"):
+                training = Training(self.coordinator, story)
+                # A curve that explodes does so in every part, so the offers would never end.
+                for _ in range(3):
+                    session = training.session
+                    for step in training.play():
+                        training.run(step["command"])
+                        Driver.counts[" ".join(step["command"].split()[1:3]).partition(" story")[0]] += 1
+                    if training.session == session:
+                        break
+                else:
+                    self.coordinator.call("owner", "cancel_session", training.session)
+        self.assertLessEqual({"session start", "model rollback", "model export"}, set(Driver.counts))

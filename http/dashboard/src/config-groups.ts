@@ -38,7 +38,7 @@ const PLANS: Plan[] = [
     title: 'Advanced local training',
     text: 'Set a learning rate schedule or LoRA options, or start from an earlier model version.',
     keys: ['learning_rate_schedule', 'min_learning_rate', 'base_version', 'lora', 'train_turns'],
-    others: /^(warmup_rounds|proximal_mu|evaluate_every|seed|hyperparameters)$/,
+    others: /^(warmup_rounds|proximal_mu|evaluate_every|seed|hyperparameters|continues)$/,
   },
   {
     id: 'adapters',

@@ -26,6 +26,7 @@ export const LABELS: Record<string, string> = {
   min_learning_rate: 'Final learning rate',
   warmup_rounds: 'Warmup rounds',
   base_version: 'Base version',
+  continues: 'Continues session',
   evaluate_every: 'Rounds between evaluations',
   proximal_mu: 'Proximal term (μ)',
   lora: 'LoRA factors to train',

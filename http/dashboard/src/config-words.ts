@@ -25,7 +25,7 @@ const VALUES: Record<string, Record<string, string>> = {
 };
 
 // Users chose these names, so they keep their spelling.
-const VERBATIM = ['base_version', 'best_metric', 'trusted_island', 'hyperparameters'];
+const VERBATIM = ['base_version', 'continues', 'best_metric', 'trusted_island', 'hyperparameters'];
 
 const spaced = (name: string): string => name.replaceAll('_', ' ');
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;

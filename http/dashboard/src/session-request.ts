@@ -43,10 +43,12 @@ export const requestOf = ({ name, workload_id, total_rounds, config, given }: Se
   config: given ?? config,
 });
 
+const STARTING_POINT = ['base_version', 'continues'];
+
 // From the given version, or with null from whichever is current.
 export function requestAgain(session: Session, version: number | null): SessionRequest {
   const request = requestOf(session);
-  const config = Object.fromEntries(Object.entries(request.config).filter(([key]) => key !== 'base_version'));
+  const config = Object.fromEntries(Object.entries(request.config).filter(([key]) => !STARTING_POINT.includes(key)));
   return { ...request, name: nextName(session.name), config: version === null ? config : { ...config, base_version: String(version) }, isComplete: !session.given };
 }
 

@@ -68,7 +68,7 @@ test('of a session whose request nobody has kept, defaults are left out', () => 
 });
 
 test('a session starts again from the version that was chosen', () => {
-  const session = { name: 'A', config: {}, given: { base_version: 'prod', seed: 1 } } as unknown as Session;
+  const session = { name: 'A', config: {}, given: { base_version: 'prod', continues: 'x', seed: 1 } } as unknown as Session;
   assert.deepEqual([requestAgain(session, 4).config, requestAgain(session, null).config], [{ base_version: '4', seed: 1 }, { seed: 1 }]);
 });
 

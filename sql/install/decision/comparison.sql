@@ -8,19 +8,21 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT federated.full_round((
-		SELECT r FROM federated.rounds r WHERE r.session_id = session.id AND r.state = 'closed' AND NOT r.compares
+		SELECT r FROM federated.rounds r
+		WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
 		  -- a region begins with what it first receives
-		  AND (r.base_version_id = session.base_version_id OR session.upper_session IS NOT NULL)
-		ORDER BY r.id LIMIT 1))
+		  AND (r.base_version_id = (SELECT federated.baseline_id(session)) OR session.upper_session IS NOT NULL)
+		ORDER BY r.session_id <> session.id, r.id LIMIT 1))
 $$;
-COMMENT ON FUNCTION federated.base_evaluation(federated.sessions) IS 'The round that evaluated the version that a session began with';
+COMMENT ON FUNCTION federated.base_evaluation(federated.sessions) IS 'The round that evaluated a session''s baseline';
 
 CREATE OR REPLACE FUNCTION federated.result_evaluation(session federated.sessions) RETURNS federated.rounds
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT federated.full_round((
-		SELECT r FROM federated.rounds r WHERE r.session_id = session.id AND r.state = 'closed' AND NOT r.compares
+		SELECT r FROM federated.rounds r
+		WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
 		  AND r.base_version_id = (SELECT federated.version_to_publish(session))
 		ORDER BY r.id DESC LIMIT 1))
 $$;
@@ -37,7 +39,7 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT h.version_id FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
-	WHERE h.workload_id = session.workload_id AND v.status = 'ready' AND v.id <> session.base_version_id
+	WHERE h.workload_id = session.workload_id AND v.status = 'ready' AND v.id <> federated.baseline_id(session)
 	  AND federated.guards_current(session) AND federated.first_veto(session) IS NULL
 	  -- With record-level privacy, a site has paid for the evaluation of the result only.
 	  AND NOT federated.protects_records(session.config)
@@ -348,7 +350,8 @@ DECLARE
 BEGIN
 	-- Early stopping has compared the version with the base on the creator's data, but with no other version.
 	IF cause = 'early_stopping' THEN
-		RETURN CASE WHEN federated.guards_current(session) AND NOT federated.continues_current(session)
+		RETURN CASE WHEN federated.guards_current(session) AND ((federated.current_version(session.workload_id)).id
+				IN (session.base_version_id, session.result_version_id)) IS NOT TRUE
 			THEN federated.message('not_compared',
 				'early stopping did not compare the result with the current version') END;
 	END IF;

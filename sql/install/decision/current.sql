@@ -55,11 +55,11 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN (federated.current_version(session.workload_id)).id
-		IN (session.base_version_id, session.result_version_id) IS TRUE;
+		IN (federated.baseline_id(session), session.result_version_id) IS TRUE;
 END
 $$;
 COMMENT ON FUNCTION federated.continues_current(federated.sessions) IS
-	'Return whether the current version is a session''s base, or the result that it has already published';
+	'Return whether the current version is a session''s baseline, or the result that it has already published';
 
 CREATE OR REPLACE FUNCTION federated.ownership_veto(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE

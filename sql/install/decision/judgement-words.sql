@@ -109,6 +109,7 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	figure := metrics -> main.metric;
+	estimate := coalesce(jsonb_set(estimate, '{overall,rows}', figure -> 'rows'), estimate);
 	-- The base's value stands beside the figure only if the verdict rests on these two numbers.
 	IF estimate ->> 'kind' = 'held_out' AND main.metric = verdict ->> 'metric' AND NOT verdict ? 'median_change'
 		AND federated.score_text(verdict -> 'after') = federated.score_text(figure -> 'value') THEN
@@ -231,9 +232,12 @@ DECLARE
 	result CONSTANT federated.rounds := federated.result_evaluation(session);
 	is_own CONSTANT boolean := best ->> 'kind' = 'held_out';
 	is_partial CONSTANT boolean := verdict @> '{"against": "base", "certain": false}';
+	diverged CONSTANT record := federated.divergence(session);
 BEGIN
 	RETURN QUERY
 	SELECT jsonb_build_object('code', c.code, 'warns', c.warns, 'text', c.text) FROM (VALUES
+		('diverged', true, session.result_version_id >= diverged.version_id,
+		 format('This version is damaged, because %s.', diverged.message ->> 'text')),
 		('noise_drowns_updates', verdict ->> 'code' <> 'better', noise IS NOT NULL, noise),
 		('unequal_weights', false, verdict @> '{"unequal_weights": true}',
 		 'The masked means weight the Islands differently before and after. A verdict needs the same Islands, and'
@@ -272,7 +276,7 @@ BEGIN
 		('selected_round', false, is_own AND best @> '{"selected": true}',
 		 'The same rows chose the published round, so the figure tends to be too good.'),
 		('selected_round', false, best ->> 'kind' = 'evaluation' AND session.total_rounds > 1
-			AND (session.config ->> 'publish' = 'best' OR session.config ?| '{target,patience}'),
+			AND federated.selects_round(session),
 		 'These rows may have chosen the published round, so the figure can be too good.')
 	) c (code, warns, applies, text) WHERE c.applies;
 END

@@ -121,7 +121,7 @@ BEGIN
 	RETURN verdict ->> 'against' = 'base' AND verdict ->> 'code' IN ('inconclusive', 'about_the_same')
 		AND NOT to_jsonb(caveats) @? '$[*] ? (@.warns == true && @.code != "worse_than_base")'
 		AND EXISTS (SELECT FROM federated.model_versions v
-					WHERE v.id = session.base_version_id AND v.parent_id IS NOT NULL);
+					WHERE v.id = federated.baseline_id(session) AND v.parent_id IS NOT NULL);
 END
 $$;
 COMMENT ON FUNCTION federated.is_routine(federated.sessions, jsonb, jsonb[]) IS
@@ -135,7 +135,9 @@ DECLARE
 	session CONSTANT federated.sessions := (
 		SELECT s FROM federated.sessions s
 		WHERE s.workload_id = version.workload_id AND s.result_version_id = version.id
-		  AND federated.sees_session(s.id) AND federated.caller_island() IS NULL);
+		  AND federated.sees_session(s.id) AND federated.caller_island() IS NULL
+		-- Two continuations of one session can choose the same round of it.
+		ORDER BY s.finished_at LIMIT 1);
 	decision CONSTANT jsonb := CASE WHEN session.id IS NOT NULL THEN federated.decision_of(session) END;
 	best jsonb;
 	verdict jsonb;
@@ -152,7 +154,7 @@ BEGIN
 	END IF;
 	verdict := federated.best_verdict(version, estimates, decision);
 	verdict := verdict || jsonb_build_object('code', federated.judged_code(verdict),
-											 'base', version.provenance -> 'base_version');
+		'base', coalesce(federated.own_comparison(estimates) -> 'base', version.provenance -> 'base_version'));
 	best := coalesce(verdict -> 'estimate', best);
 	verdict := verdict || jsonb_build_object('interval', federated.deciding_interval(verdict, best));
 	figure := federated.main_figure(best, verdict);

@@ -64,6 +64,9 @@ BEGIN
 		'beyond_chance', false,
 		'examples', comparison -> 'examples', 'unequal_weights', federated.has_unequal_weights(session, base, result))
 		|| federated.test_against_base(session, comparison, base, result)
+		-- The provenance of a version names only the base of its own part.
+		|| CASE WHEN NOT session.config ? 'continues' THEN '{}'
+				ELSE jsonb_build_object('base', (federated.get_version(base.base_version_id)).version) END
 		|| CASE WHEN comparison -> 'is_secret' = 'true' THEN '{}'
 				ELSE jsonb_build_object('before', comparison -> 'before', 'after', comparison -> 'after') END;
 END
@@ -109,7 +112,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	is_first CONSTANT boolean := (federated.get_version(session.base_version_id)).kind = 'import'
+	is_first CONSTANT boolean := (federated.get_version(federated.baseline_id(session))).kind = 'import'
 		AND NOT federated.uses_median(session) AND NOT federated.is_regression(session.workload_id);
 	frozen CONSTANT federated.round_evidence := (SELECT e FROM federated.round_evidence e WHERE e.round_id = result.id);
 BEGIN
@@ -119,7 +122,8 @@ BEGIN
 		'first_model', CASE WHEN is_first THEN jsonb_build_object('baseline_loss', result.evaluation -> 'baseline_loss',
 			'majority_accuracy', result.evaluation -> 'majority_accuracy') END)
 		-- A single round leaves nothing to choose, whatever the config says.
-		|| CASE session.total_rounds WHEN 1 THEN '{"selected": false}'::jsonb ELSE '{}' END;
+		|| CASE WHEN session.total_rounds = 1 AND NOT session.config ? 'continues' THEN '{"selected": false}'::jsonb
+				ELSE '{}' END;
 END
 $$;
 COMMENT ON FUNCTION federated.training_evidence(federated.sessions, federated.rounds) IS
@@ -160,7 +164,7 @@ BEGIN
 		federated.verdict_without_metrics(version, federated.decision_of(session)),
 		federated.first_model_verdict(estimates),
 		'{"median_change": null}' || federated.own_comparison(estimates), '{}');
-	RETURN (verdict - '{beyond_chance,examples,evaluators,participants,unequal_weights}'::text[]
+	RETURN (verdict - '{beyond_chance,examples,evaluators,participants,unequal_weights,base}'::text[]
 					- '{test,unpaired,one_outcome,few_cases,skill,estimate,interval}'::text[])
 		|| jsonb_build_object('judgement', judgement, 'headline', judgement -> 'headline',
 							  'validated', federated.validated_estimate(estimates));

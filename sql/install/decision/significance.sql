@@ -192,11 +192,11 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF (session.config ->> 'publish' = 'best' OR session.config ?| '{target,patience}') IS NOT TRUE THEN
+	IF federated.selects_round(session) IS NOT TRUE THEN
 		RETURN 1;
 	END IF;
 	RETURN (SELECT greatest(1, count(*) - 1) FROM federated.rounds r
-			WHERE r.session_id = session.id AND r.state = 'closed' AND NOT r.compares
+			WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
 			  AND (federated.full_round(r)).evaluation <> '{}');
 END
 $$;
@@ -243,6 +243,12 @@ BEGIN
 		changes := NULL;
 		weights := NULL;
 		examples := least(examples, cardinality(federated.evaluators(base)), cardinality(federated.evaluators(result)));
+	END IF;
+	-- Sites pair each row with the base of the session in which they evaluate it.
+	IF session.config ? 'continues'
+		AND base.base_version_id <> (SELECT s.base_version_id FROM federated.sessions s WHERE s.id = result.session_id)
+	THEN
+		sums := sums - '97';
 	END IF;
 	IF federated.counts_independent_rows(session, result) THEN
 		comparison := comparison || jsonb_build_object('independent_examples', examples);

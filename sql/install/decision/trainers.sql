@@ -150,7 +150,7 @@ AS $$
 			- count(*) FILTER (WHERE i.has_place AND NOT i.is_unlisted))
 	FROM islands i LEFT JOIN kept k USING (site)
 	-- An Island that has left matters only where a list drops its training along with the base.
-	WHERE i.joined OR i.is_unlisted AND version.id <> session.base_version_id
+	WHERE i.joined OR i.is_unlisted AND version.id <> federated.baseline_id(session)
 	GROUP BY i.site
 $$;
 COMMENT ON FUNCTION federated.excluded_trainers(federated.sessions, federated.model_versions, boolean) IS
@@ -167,6 +167,9 @@ DECLARE
 		AND (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id)
 			>= federated.most_participants(session.config);
 BEGIN
+	IF session.rules @> '{"repeats_islands": true}' THEN
+		session.config := session.config - 'islands';
+	END IF;
 	IF NOT is_full AND NOT session.config ? 'islands' OR session.upper_session IS NOT NULL
 		-- Before version 0.6.0 the rule did not cover sessions that have nothing to compare.
 		OR session.rules IS NULL AND NOT federated.guards_current(session)

@@ -3,24 +3,42 @@
 -- The current version is a pointer. To move it back changes no version and no
 -- session that runs; the next session starts from there, and the lineage branches.
 
+CREATE OR REPLACE FUNCTION federated.is_recommended(version federated.model_versions) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	made_by CONSTANT uuid := (federated.full_version(version)).session_id;
+BEGIN
+	RETURN EXISTS (
+		SELECT FROM (SELECT s AS part FROM federated.sessions s
+					 WHERE s.workload_id = is_recommended.version.workload_id
+					   AND made_by = ANY (federated.session_parts(s)) OFFSET 0) parts
+		WHERE (federated.recommended_version(parts.part)).id = is_recommended.version.id);
+END
+$$;
+COMMENT ON FUNCTION federated.is_recommended(federated.model_versions) IS
+	'Return whether an ended session recommends this version, which it has not published';
+
 CREATE OR REPLACE FUNCTION federated.require_published(version federated.model_versions) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	PERFORM federated.get_ready_version(version.id);
-	IF version.published_at IS NULL THEN
+	IF version.published_at IS NULL AND NOT federated.is_recommended(version) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('version %s is not published', version.version),
 			DETAIL = 'It is an intermediate version of a session.'
-				' Only an imported version or a session''s result can be made the current version.',
+				' Only an imported version, a session''s result or the version that its ending recommends can be made'
+				' the current version.',
 			HINT = federated.versions_hint(version.workload_id);
 	END IF;
 END
 $$;
 COMMENT ON FUNCTION federated.require_published(federated.model_versions) IS
-	'Refuse (55000) a version that has no weights or was never published';
+	'Refuse (55000) a version that has no weights, or is neither published nor recommended by an ending';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_rollback(workload_id bigint, version integer) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -64,6 +82,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_rollback(bigint, integer) IS
-	'Make another published version the current one. Running sessions keep their base version, and their results'
+	'Make another version the current one: a published one, or one that the ending of a session recommends.'
+	' Running sessions keep their base version, and their results'
 	' replace it only with make_current "always"';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_rollback(bigint, integer) TO federated_creator;

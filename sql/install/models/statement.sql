@@ -136,7 +136,7 @@ AS $$
 	SELECT array_agg(i.host_id ORDER BY i.host_id COLLATE "C")
 	FROM federated.updates u JOIN federated.islands i ON i.id = u.island_id
 	WHERE u.round_id = round.id AND u.state = 'accepted' AND federated.staleness(round.id, u.island_id) = 0
-	  AND (u.metrics -> 'evaluation' <> '{}'
+	  AND ((u.metrics -> 'evaluation') - 'num_examples' <> '{}'
 		   OR (SELECT s.config ->> 'secagg_metrics' FROM federated.sessions s WHERE s.id = round.session_id) = 'masked')
 $$;
 COMMENT ON FUNCTION federated.evaluators(federated.rounds) IS 'The Islands whose metrics are in the evaluation of a round';

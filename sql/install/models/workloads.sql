@@ -308,6 +308,7 @@ BEGIN
 	INTO reason, advice FROM federated.kept_sessions k JOIN federated.sessions s ON s.id = k.session_id
 	WHERE s.workload_id = workload.id AND NOT (s.config ? 'validation' AND EXISTS (
 		SELECT FROM federated.sessions a WHERE a.workload_id = workload.id AND a.finished_at IS NULL))
+	  AND NOT EXISTS (SELECT FROM federated.continuations(s) later WHERE later.finished_at IS NULL)
 	ORDER BY k.reason COLLATE "C" LIMIT 1;
 	IF reason IS NULL THEN
 		SELECT format('It has %s%s.', CASE count(*) WHEN 1 THEN 'a session' ELSE count(*) || ' sessions' END,

@@ -1,4 +1,4 @@
--- The command that continues a failed or cancelled session from its last good round.
+-- The command that continues a failed, cancelled or diverged session from its last good round.
 
 -- A session that admits newcomers has no fixed participants, and a command cannot name a whole fleet.
 -- min_participants makes the new session wait for all who can come back. The thresholds of secure aggregation and the
@@ -63,8 +63,8 @@ AS $$
 DECLARE
 	paid CONSTANT numeric := federated.session_credits(session) ->> 'paid';
 	config jsonb := coalesce(session.given, session.config) || federated.continued_participants(session)
-		|| federated.repeated_auto_settings(session) || federated.continued_schedule(session, done)
-		|| jsonb_build_object('base_version', base_version::text);
+		|| federated.continued_schedule(session, done)
+		|| jsonb_build_object('base_version', base_version::text, 'continues', session.id);
 BEGIN
 	IF config ? 'budget' AND paid > 0 THEN
 		config := config || jsonb_build_object('budget', trim_scale((config -> 'budget')::numeric - paid));
@@ -72,7 +72,8 @@ BEGIN
 	-- These keys may have come from defaults that have changed since.
 	RETURN config || (
 		SELECT coalesce(jsonb_object_agg(key, session.config -> key), '{}')
-		FROM unnest('{secure_aggregation,secagg_mode,secagg_weights,dp_mode,dp_sigma,epsilon_budget}'::text[]) key
+		FROM unnest('{auto_settings,secure_aggregation,secagg_mode,secagg_weights,dp_mode,dp_sigma,
+					  epsilon_budget}'::text[]) key
 		WHERE session.config ? key);
 END
 $$;
@@ -136,6 +137,43 @@ $$;
 COMMENT ON FUNCTION federated.accepts_config(federated.workloads, integer, jsonb) IS
 	'Return whether a session with this config could start now, as far as its keys and its epsilon decide';
 
+-- In our benchmarks, training diverges at four times a good rate.
+CREATE OR REPLACE FUNCTION federated.with_lower_rate(session federated.sessions, config jsonb) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT config || jsonb_object_agg(key, (coalesce(config -> key, session.config -> key)::float8 / 4)::real)
+	FROM unnest('{learning_rate,min_learning_rate}'::text[]) key WHERE session.config ? key
+$$;
+COMMENT ON FUNCTION federated.with_lower_rate(federated.sessions, jsonb) IS
+	'Return the config that continues a session, with a quarter of its learning rate';
+
+CREATE OR REPLACE FUNCTION federated.restart_point(session federated.sessions, OUT start federated.model_versions,
+												   OUT done integer, OUT has_diverged boolean)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	diverged CONSTANT record := federated.divergence(session);
+BEGIN
+	has_diverged := diverged.message IS NOT NULL;
+	IF has_diverged THEN
+		start := federated.sound_version(session, diverged.version_id);
+	ELSIF session.result_version_id IS NULL THEN
+		-- An unpublished base is the work of an earlier session, which this one was meant to continue.
+		SELECT * INTO start FROM federated.model_versions v
+		WHERE v.id = session.current_version_id AND v.status = 'ready'
+		  AND (v.id <> session.base_version_id OR v.published_at IS NULL OR session.config ? 'continues');
+	END IF;
+	-- A sound version can precede the base, and then more rounds remain than this session had.
+	done := CASE WHEN start.id > session.base_version_id THEN start.round_no
+				 WHEN start.id < session.base_version_id THEN federated.rounds_behind(session, start.id)
+					 - federated.rounds_behind(session, session.base_version_id) ELSE 0 END;
+END
+$$;
+COMMENT ON FUNCTION federated.restart_point(federated.sessions) IS
+	'Return the version from which an ended session can go on, if any, and how many of its rounds that version has';
+
 CREATE OR REPLACE FUNCTION federated.continuation_step(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -143,31 +181,28 @@ AS $$
 DECLARE
 	workload CONSTANT federated.workloads := (SELECT w FROM federated.workloads w WHERE w.id = session.workload_id);
 	argument CONSTANT text := federated.workload_argument(workload.id);
-	last federated.model_versions;
-	done integer;
-	rounds integer;
+	point CONSTANT record := federated.restart_point(session);
+	version CONSTANT integer := (point.start).version;
+	-- A session that had reached its target, or was stopped by its patience or budget, needs no further round.
+	rounds integer := CASE WHEN session.stop_reason IS NULL OR point.has_diverged
+						   THEN session.total_rounds - point.done ELSE 0 END;
 	config jsonb;
 BEGIN
-	-- An unpublished base is the work of an earlier session, which this one was meant to continue.
-	SELECT * INTO last FROM federated.model_versions v
-	WHERE v.id = session.current_version_id AND v.status = 'ready'
-	  AND (v.id <> session.base_version_id OR v.published_at IS NULL);
-	IF NOT FOUND OR session.result_version_id IS NOT NULL OR federated.starts_afresh(workload.id) THEN
+	IF version IS NULL OR federated.starts_afresh(workload.id) THEN
 		RETURN NULL;
-	END IF;
-	done := CASE WHEN last.id = session.base_version_id THEN 0 ELSE (federated.full_version(last)).round_no END;
-	rounds := session.total_rounds - done;
-	IF rounds > 0 THEN
-		config := federated.continued_config(session, last.version, done);
+	ELSIF rounds > 0 THEN
+		config := federated.continued_config(session, version, point.done);
+		config := CASE WHEN point.has_diverged THEN federated.with_lower_rate(session, config) ELSE config END;
 		SELECT p.config, p.rounds INTO config, rounds
 		FROM federated.continued_privacy(session, workload, config, rounds) p;
 	END IF;
 	IF rounds < 1 OR NOT federated.accepts_config(workload, rounds, config) THEN
-		RETURN federated.command_step(format('To export version %s, the last good one', last.version),
-			'fed model export', argument, format('version-%1$s.safetensors --version %1$s', last.version));
+		RETURN federated.command_step(format('To export version %s, the last good one', version),
+			'fed model export', argument, format('version-%1$s.safetensors --version %1$s', version));
 	END IF;
 	RETURN federated.command_step(
-			concat('To continue from version ', last.version, ', the result of round ' || nullif(done, 0)),
+			concat('To continue from version ', version, ', the result of round ' || nullif(greatest(point.done, 0), 0),
+				   CASE WHEN point.has_diverged THEN ', at a lower learning rate' END),
 			'fed session start --workload', argument, '--rounds ' || rounds,
 			'--config', federated.shell_word(config::text))
 		|| jsonb_build_object('sql', format('SELECT federated_start_session(%L, %s, %s, %L);',
@@ -175,4 +210,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.continuation_step(federated.sessions) IS
-	'Return the command that continues a session without a result, or else exports its work; NULL if it has none';
+	'Return the command that continues a session that has diverged or has no result, or else exports its work;'
+	' NULL if it has none';

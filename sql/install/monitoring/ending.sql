@@ -28,6 +28,23 @@ LANGUAGE sql STABLE
 RETURN federated.command_step('To see which versions can be used', 'fed model list', workload);
 COMMENT ON FUNCTION federated.list_step(text) IS 'Return the next step for an ending that has no better one';
 
+CREATE OR REPLACE FUNCTION federated.rollback_step(session federated.sessions, purpose text,
+												   version federated.model_versions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	owner CONSTANT text := (SELECT w.owner_role FROM federated.workloads w WHERE w.id = session.workload_id);
+BEGIN
+	RETURN federated.command_step(
+		concat(format(purpose, version.version),
+			   CASE WHEN owner <> session.owner_role THEN ', which only the workload''s owner can do' END),
+		'fed model rollback', federated.workload_argument(session.workload_id), version.version::text);
+END
+$$;
+COMMENT ON FUNCTION federated.rollback_step(federated.sessions, text, federated.model_versions) IS
+	'Return the step that makes a version current. The purpose has a placeholder for its number';
+
 CREATE OR REPLACE FUNCTION federated.compare_option(result federated.model_versions, in_use federated.model_versions,
 													recipe text) RETURNS text
 LANGUAGE plpgsql STABLE
@@ -94,14 +111,12 @@ DECLARE
 	replaced CONSTANT federated.model_versions := federated.replaced_version(result);
 	is_worse CONSTANT boolean := 'worse' IN (judgement ->> 'code', judgement ->> 'test_verdict') IS TRUE;
 	use CONSTANT jsonb := federated.use_step(result, in_use, is_worse);
-	promote CONSTANT jsonb := federated.command_step(format('To put version %s into use', result.version),
-													 'fed model rollback', workload, result.version::text);
+	promote CONSTANT jsonb := federated.rollback_step(session, 'To put version %s into use', result);
 	steps jsonb[] := ARRAY[use];
 BEGIN
 	IF is_worse THEN
 		IF result.id = in_use.id AND replaced.status = 'ready' THEN
-			steps := federated.command_step(format('To return to version %s', replaced.version),
-											'fed model rollback', workload, replaced.version::text) || steps;
+			steps := federated.rollback_step(session, 'To return to version %s', replaced) || steps;
 		END IF;
 	ELSIF judgement ->> 'test_verdict' = 'better' AND replaced.id = in_use.id THEN
 		steps := promote || steps;
@@ -116,34 +131,114 @@ $$;
 COMMENT ON FUNCTION federated.result_steps(federated.sessions, federated.model_versions, federated.model_versions) IS
 	'List the commands that follow from the judgement of a session''s result, the most important first';
 
+-- federated_rollback() accepts exactly this version, although it is not published.
+CREATE OR REPLACE FUNCTION federated.recommended_version(session federated.sessions) RETURNS federated.model_versions
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	diverged record;
+	version federated.model_versions;
+BEGIN
+	IF session.finished_at IS NULL OR session.kind <> 'training' OR session.upper_session IS NOT NULL
+		OR federated.starts_afresh(session.workload_id) THEN
+		RETURN NULL;
+	END IF;
+	diverged := federated.divergence(session);
+	IF session.result_version_id IS NOT NULL AND (session.result_version_id >= diverged.version_id) IS NOT TRUE THEN
+		RETURN NULL;
+	END IF;
+	version := CASE WHEN diverged.message IS NULL THEN federated.get_version(federated.version_to_publish(session))
+					ELSE federated.sound_version(session, diverged.version_id) END;
+	-- The last version may lack an evaluation, so the one before it stands in.
+	session.result_version_id := (
+		SELECT r.base_version_id FROM federated.rounds r
+		WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
+		  AND r.base_version_id IN (version.id, version.parent_id) ORDER BY r.base_version_id DESC LIMIT 1);
+	IF version.status = 'ready' AND version.id <> federated.baseline_id(session) AND federated.is_charged(version)
+		AND NOT (federated.guards_current(session) AND federated.base_veto(session) IS NOT NULL) THEN
+		RETURN version;
+	END IF;
+	RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION federated.recommended_version(federated.sessions) IS
+	'Return the version worth using of an ended session that has no result, or a diverged one; NULL if there is none';
+
+CREATE OR REPLACE FUNCTION federated.rescue_step(session federated.sessions, in_use federated.model_versions)
+RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	version federated.model_versions := federated.recommended_version(session);
+	is_result_in_use CONSTANT boolean := in_use.id = session.result_version_id;
+BEGIN
+	IF version.id > in_use.id OR version.id IS NOT NULL AND is_result_in_use THEN
+		RETURN federated.rollback_step(session, CASE WHEN federated.is_evaluated(version)
+			THEN 'To put version %s into use' ELSE 'To put version %s into use without an evaluation' END, version);
+	ELSIF is_result_in_use THEN
+		version := federated.replaced_version(in_use);
+		RETURN CASE version.status WHEN 'ready'
+			THEN federated.rollback_step(session, 'To return to version %s', version) END;
+	END IF;
+	RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION federated.rescue_step(federated.sessions, federated.model_versions) IS
+	'Return the command that puts the best work of a session without a sound result into use; NULL if there is none';
+
+CREATE OR REPLACE FUNCTION federated.next_steps(session federated.sessions, in_use federated.model_versions)
+RETURNS jsonb[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	workload CONSTANT text := federated.workload_argument(session.workload_id);
+	diverged CONSTANT record := federated.divergence(session);
+	later CONSTANT uuid := (SELECT s.id FROM federated.continuations(session) s ORDER BY s.created_at DESC LIMIT 1);
+	continuation CONSTANT jsonb := CASE WHEN later IS NULL THEN federated.continuation_step(session) END;
+	result federated.model_versions;
+	steps jsonb[] := '{}';
+BEGIN
+	SELECT * INTO result FROM federated.model_versions v WHERE v.id = session.result_version_id AND v.status = 'ready';
+	IF result.id IS NOT NULL AND (result.id >= diverged.version_id) IS NOT TRUE THEN
+		steps := federated.result_steps(session, result, in_use);
+	ELSIF later IS NOT NULL THEN
+		steps := ARRAY[CASE WHEN federated.sees_session(later) THEN federated.command_step(
+			'To see the session that continues this one', 'fed session show', later::text) END];
+	ELSIF diverged.message IS NOT NULL OR NOT continuation ? 'sql' THEN
+		steps := ARRAY[federated.rescue_step(session, in_use)];
+	END IF;
+	steps := array_remove(steps, NULL);
+	IF steps = '{}' THEN
+		steps := ARRAY[CASE WHEN session.status = 'failed' AND diverged.message IS NULL
+			THEN federated.command_step('To see which Islands can train', 'fed island list --workload', workload)
+			ELSE federated.list_step(workload) END];
+	END IF;
+	RETURN array_remove(steps || continuation, NULL);
+END
+$$;
+COMMENT ON FUNCTION federated.next_steps(federated.sessions, federated.model_versions) IS
+	'List the commands to run after a training session, the most important first';
+
 CREATE OR REPLACE FUNCTION federated.session_ending(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	workload text;
-	result federated.model_versions;
 	in_use federated.model_versions;
-	steps jsonb[] := '{}';
+	diverged text;
 BEGIN
 	IF session.finished_at IS NULL OR session.kind <> 'training' OR session.upper_session IS NOT NULL
 		OR federated.caller_island() IS NOT NULL THEN
 		RETURN NULL;
 	END IF;
-	workload := federated.workload_argument(session.workload_id);
 	in_use := federated.current_version(session.workload_id);
-	SELECT * INTO result FROM federated.model_versions v WHERE v.id = session.result_version_id AND v.status = 'ready';
-	IF result.id IS NOT NULL THEN
-		steps := federated.result_steps(session, result, in_use);
-	ELSIF session.status = 'failed' THEN
-		steps := ARRAY[federated.command_step('To see which Islands can train', 'fed island list --workload', workload)];
-	END IF;
-	IF steps = '{}' THEN
-		steps := ARRAY[federated.list_step(workload)];
-	END IF;
-	steps := array_remove(steps || federated.continuation_step(session), NULL);
-	RETURN jsonb_build_object('current_version', in_use.version, 'next_steps', steps,
-							  'text', format('Version %s is in use', in_use.version));
+	diverged := federated.brief_text((federated.divergence(session)).message);
+	RETURN jsonb_build_object('current_version', in_use.version, 'next_steps', federated.next_steps(session, in_use),
+		'text', concat(upper(left(diverged, 1)) || substr(diverged, 2) || '. ',
+					   format('Version %s is in use', in_use.version)));
 END
 $$;
 COMMENT ON FUNCTION federated.session_ending(federated.sessions) IS

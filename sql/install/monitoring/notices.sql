@@ -136,6 +136,7 @@ BEGIN
 		WHERE NOT whole.evaluation ? m))
 	FROM federated.rounds r, federated.full_round(r) whole
 	WHERE r.id = (SELECT max(c.id) FROM federated.rounds c WHERE c.session_id = session.id AND c.state = 'closed')
+	UNION ALL SELECT federated.divergence_notices(session)
 	UNION ALL SELECT federated.stalled_notice(session)
 	UNION ALL SELECT federated.left_out(session)
 	UNION ALL SELECT federated.few_updates_notice(session)

@@ -25,6 +25,28 @@ $$;
 COMMENT ON FUNCTION federated.books_in_doubt(federated.sessions) IS
 	'Whether a private session may have spent more than its charges say: it finds itself in another cluster or timeline, and nobody has said what was lost';
 
+CREATE OR REPLACE FUNCTION federated.is_charged(version federated.model_versions) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	made_by CONSTANT uuid := (federated.full_version(version)).session_id;
+	session CONSTANT federated.sessions := (SELECT s FROM federated.sessions s WHERE s.id = made_by);
+BEGIN
+	IF NOT version.provenance ? 'privacy' THEN
+		RETURN true;
+	ELSIF session.id IS NULL OR federated.books_in_doubt(session) THEN
+		RETURN false;
+	ELSIF federated.protects_records(session.config) THEN
+		RETURN federated.charged_rounds(session.id) >= version.round_no;
+	END IF;
+	RETURN version.round_no = (SELECT count(DISTINCT c.round_no) FROM federated.privacy_charges c
+							   WHERE c.session_id = session.id AND NOT c.lost AND c.round_no <= version.round_no);
+END
+$$;
+COMMENT ON FUNCTION federated.is_charged(federated.model_versions) IS
+	'Return whether all rounds of a version''s session up to its own are known to be charged, or needed no charge';
+
 CREATE OR REPLACE FUNCTION federated.require_books(session federated.sessions) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

@@ -160,6 +160,25 @@ $$;
 COMMENT ON FUNCTION federated.unmasked_count(federated.secagg_attempts, integer, float8) IS
 	'The sum of the counts in a pair of aux values, from 0; NULL unless every Island reported one';
 
+-- An Island weights its loss by its share of the count's bound, rounded to an integer, and an absent loss by zero.
+CREATE OR REPLACE FUNCTION federated.measured_count(attempt federated.secagg_attempts, config jsonb, pair integer,
+													bound float8) RETURNS float8
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	total CONSTANT float8 := federated.unmasked_count(attempt, pair, bound);
+	unit CONSTANT float8 := bound / federated.secagg_weight(1, 1);
+	measured CONSTANT float8 := (SELECT nullif(attempt.aux_sum[5 + 2 * m.place], 0) * unit
+								 FROM federated.masked_metrics(config) m
+								 WHERE (m.part, m.metric) = ('evaluation', 'loss'));
+BEGIN
+	RETURN CASE WHEN total - measured > 0.5 + unit * attempt.aux_sum[2] THEN round(measured) ELSE total END;
+END
+$$;
+COMMENT ON FUNCTION federated.measured_count(federated.secagg_attempts, jsonb, integer, float8) IS
+	'Return the masked count of evaluated rows, without the Islands whose loss is missing';
+
 CREATE OR REPLACE FUNCTION federated.unmasked_metrics(attempt federated.secagg_attempts, config jsonb, part text)
 RETURNS jsonb
 LANGUAGE sql STABLE
@@ -168,7 +187,8 @@ AS $$
 	SELECT coalesce(jsonb_object_agg(m.metric, u.value) FILTER (WHERE u.value IS NOT NULL), '{}')
 	FROM federated.masked_metrics(config) m CROSS JOIN LATERAL federated.unmasked_mean(attempt, m.place::integer, m.bound) mean
 	CROSS JOIN LATERAL (
-		SELECT CASE WHEN (m.part, m.metric) = ('evaluation', 'num_examples') THEN federated.unmasked_count(attempt, m.place::integer, m.bound)
+		SELECT CASE WHEN (m.part, m.metric) = ('evaluation', 'num_examples')
+						THEN federated.measured_count(attempt, config, m.place::integer, m.bound)
 					-- Rounding must not make an accuracy exceed 1.
 					WHEN abs(mean) > m.bound THEN sign(mean) * m.bound ELSE mean END) u (value)
 	WHERE m.part = unmasked_metrics.part

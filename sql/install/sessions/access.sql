@@ -127,7 +127,10 @@ UNION ALL
 SELECT s.id, 'It is a part of a validation that is still running.'
 FROM federated.sessions a JOIN federated.sessions s
 	ON s.workload_id = a.workload_id AND s.config #> '{validation,run}' = a.config #> '{validation,run}'
-WHERE a.finished_at IS NULL;
+WHERE a.finished_at IS NULL
+UNION ALL
+SELECT part::uuid, 'A session that continues it is still running.'
+FROM federated.sessions a, jsonb_array_elements_text(a.rules -> 'earlier_parts') part WHERE a.finished_at IS NULL;
 COMMENT ON VIEW federated.kept_sessions IS 'Sessions that cannot be deleted, and why; some more than once';
 
 CREATE OR REPLACE TRIGGER notice AFTER INSERT ON federated.sessions

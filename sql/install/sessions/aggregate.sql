@@ -165,7 +165,8 @@ DECLARE
 	unfit CONSTANT bigint := round.result_version_id;
 BEGIN
 	-- Of masked updates no second sum may be asked for the same model.
-	IF federated.uses_secagg(session.config) OR round.base_version_id = session.base_version_id AND NOT federated.trains_next(session) THEN
+	IF federated.uses_secagg(session.config)
+		OR round.base_version_id = federated.baseline_id(session) AND NOT federated.trains_next(session) THEN
 		RETURN federated.fail_session(session, federated.message('overflow', problem));
 	END IF;
 	PERFORM federated.abandon_states(round);

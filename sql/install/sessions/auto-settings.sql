@@ -292,7 +292,33 @@ $$;
 COMMENT ON FUNCTION federated.derive_timeouts(federated.sessions, federated.workloads) IS
 	'List the timeouts that auto_settings raises for a config that has its round length, each with its reason';
 
-CREATE OR REPLACE FUNCTION federated.with_auto_settings(session federated.sessions, workload federated.workloads)
+-- Fewer rounds, or rows that have changed since, would lead to another choice.
+CREATE OR REPLACE FUNCTION federated.with_inherited_settings(session federated.sessions, workload federated.workloads,
+															 earlier federated.sessions) RETURNS federated.sessions
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	chosen jsonb := coalesce(earlier.auto_settings -> 'chosen', '{}') - ARRAY(SELECT jsonb_object_keys(session.given));
+BEGIN
+	IF session.given ?| '{local_epochs,local_steps}' THEN
+		chosen := chosen - '{local_epochs,local_steps}'::text[];
+	END IF;
+	IF session.given ?| '{best_metric,best_goal,target,patience}' THEN
+		chosen := chosen - 'publish';
+	END IF;
+	session.config := federated.complete_config(chosen || session.given, workload, session.total_rounds);
+	session.auto_settings := jsonb_build_object('chosen', chosen, 'text', concat(
+		'auto_settings kept its choice for the session that this one continues',
+		': ' || (SELECT string_agg(key || ' ' || value, ', ' ORDER BY key) FROM jsonb_each_text(chosen))));
+	RETURN session;
+END
+$$;
+COMMENT ON FUNCTION federated.with_inherited_settings(federated.sessions, federated.workloads, federated.sessions) IS
+	'Apply the choice that auto_settings made for an earlier part, except where the planned session gives a key';
+
+CREATE OR REPLACE FUNCTION federated.with_auto_settings(session federated.sessions, workload federated.workloads,
+														earlier federated.sessions)
 RETURNS federated.sessions
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -304,6 +330,8 @@ DECLARE
 BEGIN
 	IF NOT session.config @> '{"auto_settings": true}' OR session.kind = 'evaluation' THEN
 		RETURN session;
+	ELSIF earlier.id IS NOT NULL THEN
+		RETURN federated.with_inherited_settings(session, workload, earlier);
 	END IF;
 	SELECT coalesce(jsonb_object_agg(s.key, s.value), '{}'),
 		   string_agg(format('%s %s (%s)', s.key, s.value #>> '{}', s.reason), ', ' ORDER BY s.ordinality)
@@ -324,5 +352,5 @@ BEGIN
 	RETURN session;
 END
 $$;
-COMMENT ON FUNCTION federated.with_auto_settings(federated.sessions, federated.workloads) IS
+COMMENT ON FUNCTION federated.with_auto_settings(federated.sessions, federated.workloads, federated.sessions) IS
 	'Apply auto_settings to a planned session whose config is complete, and record the choice';

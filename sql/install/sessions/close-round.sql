@@ -51,7 +51,10 @@ BEGIN
 	FROM each_island r CROSS JOIN LATERAL jsonb_each(r.metrics) said
 	GROUP BY said.key
 	UNION ALL
-	SELECT 'num_examples', sum(r.weight)::float8, count(*) FROM each_island r HAVING bool_and(r.counted);
+	-- An Island whose metrics were all NaN sends only its count.
+	SELECT 'num_examples', sum(r.weight)::float8, count(*) FROM each_island r
+	WHERE r.metrics <> '{}' OR NOT EXISTS (SELECT FROM each_island o WHERE o.metrics <> '{}')
+	HAVING bool_and(r.counted);
 END
 $$;
 COMMENT ON FUNCTION federated.reported_metrics(bigint, text) IS
@@ -123,7 +126,8 @@ BEGIN
 	-- Only the session that made a version sets its metrics. Other evaluations stay with their rounds: see stated_evaluations().
 	UPDATE federated.model_versions v SET metrics = round.evaluation, metrics_screened = false
 	WHERE v.id = round.base_version_id AND round.evaluation <> '{}' AND v.published_at IS NULL
-	  AND (federated.full_version(v)).session_id = round.session_id;
+	  AND (federated.full_version(v)).session_id IN (
+		SELECT unnest(federated.session_parts(s)) FROM federated.sessions s WHERE s.id = round.session_id);
 	RETURN round;
 END
 $$;
@@ -268,7 +272,7 @@ DECLARE
 BEGIN
 	IF session.kind = 'evaluation' THEN
 		RETURN federated.complete_evaluation(session);
-	ELSIF result = session.base_version_id THEN
+	ELSIF result = federated.baseline_id(session) THEN
 		PERFORM federated.finish_session(session.id, 'failed',
 			ARRAY[stop, federated.message('overflow', federated.rounds_without_step(session))]);
 		RETURN 'session_failed';

@@ -20,6 +20,8 @@ BEGIN
 			HINT = CASE WHEN EXISTS (SELECT FROM federated.sessions s WHERE s.finished_at IS NULL
 									 AND federated.validation_key(s) = federated.validation_key(session))
 							THEN 'Wait for the validation to end, or cancel its running session.'
+						WHEN EXISTS (SELECT FROM federated.continuations(session) s WHERE s.finished_at IS NULL)
+							THEN 'Wait for the session that continues it to end, or cancel that session.'
 						WHEN kept IS NOT NULL
 							THEN 'Use federated_purge_events() to delete the events of sessions that have ended.'
 						ELSE 'Try again later, or end the subscriptions with federated_unsubscribe().' END;

@@ -219,6 +219,9 @@ AS $$
 BEGIN
 	PERFORM federated.backfill_versions();
 	PERFORM federated.keep_trainers(s), federated.keep_estimate(s) FROM federated.sessions s WHERE s.id = session_id;
+	-- The result of a later part may have been evaluated in this one.
+	PERFORM federated.keep_estimate(later) FROM federated.sessions s, federated.continuations(s) later
+	WHERE s.id = session_id;
 	PERFORM federated.charge_reserved(session_id);
 	PERFORM federated.delete_attempts(session_id);
 	INSERT INTO federated.deleted_totals (name, labels, value)

@@ -59,6 +59,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	planned federated.sessions;
+	earlier federated.sessions;
 BEGIN
 	planned.workload_id := workload.id;
 	planned.kind := federated.session_kind(total_rounds, config);
@@ -71,10 +72,12 @@ BEGIN
 		PERFORM federated.warn_of_secagg(planned.config, i.without, i.samples)
 		FROM federated.secagg_unnamed(workload.id) i;
 	END IF;
-	planned := federated.with_auto_settings(planned, workload);
+	earlier := federated.continued_session(planned);
+	planned := federated.with_auto_settings(planned, workload, earlier);
 	planned.rules := federated.decision_rules(planned, workload);
 	planned.config := federated.with_goals(planned.config);
 	planned.base_version_id := federated.base_of(workload, config, planned.config);
+	planned := federated.with_earlier_parts(planned, earlier);
 	PERFORM federated.check_validation(planned);
 	RETURN planned;
 END

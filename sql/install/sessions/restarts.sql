@@ -382,6 +382,8 @@ BEGIN
 	missing := federated.missing_islands(session, round);
 	IF missing = '{}' THEN
 		RETURN NULL;
+	ELSIF federated.is_mostly_nan(round) THEN
+		remedy := 'Cancel the session, and continue it with a lower learning_rate';
 	ELSIF NOT federated.masks_round(session, round.kind) THEN
 		remedy := format('%s and start one that needs fewer (min_updates is %s)', remedy,
 						 session.config -> 'min_updates');

@@ -370,6 +370,11 @@ BEGIN
 	ELSIF trouble IS NOT NULL THEN
 		reasons[1] := reasons[1] || jsonb_build_object('hint', 'On the coordinator, ' || trouble);
 	END IF;
+	-- Islands whose training has diverged drop out too.
+	IF final_status = 'failed' THEN
+		reasons := (SELECT array_prepend(d.message, reasons) FROM federated.sessions s, federated.divergence(s) d
+					WHERE s.id = session_id);
+	END IF;
 	reason := federated.store_reasons(session_id, reasons, decision);
 
 	PERFORM federated.abandon_round(session_id, 'the session ended');

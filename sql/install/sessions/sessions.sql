@@ -142,6 +142,7 @@ AS $$
 DECLARE
 	world CONSTANT record := federated.cluster_identity();
 	seed CONSTANT bigint := coalesce((session.config ->> 'seed')::bigint, federated.random_seed());
+	planned CONSTANT federated.sessions := session;
 BEGIN
 	INSERT INTO federated.sessions (name, workload_id, kind, total_rounds, config, given, rules, owner_role,
 									base_version_id, current_version_id, seed, queued_after, recruit_deadline,
@@ -155,6 +156,7 @@ BEGIN
 			-- The parts of a validation share a transaction, and lists must show them in order.
 			greatest(now(), (SELECT s.created_at + '1 us' FROM federated.sessions s WHERE s.id = session.queued_after)))
 	RETURNING * INTO session;
+	PERFORM federated.hold_earlier_parts(session.id, planned) WHERE session.config ? 'continues';
 
 	PERFORM federated.log_event(session.id, 'session_created', jsonb_build_object(
 		'name', session.name, 'workload', (federated.get_workload(session.workload_id)).name,

@@ -142,6 +142,36 @@ $$;
 COMMENT ON FUNCTION federated.with_loss_interval(jsonb, jsonb) IS
 	'Add its interval to a reported loss, if paired sums cover all its rows';
 
+-- The creator of a differentially private session must not learn the rows of fewer Islands than its rounds show.
+CREATE OR REPLACE FUNCTION federated.with_measured_rows(overall jsonb, rounds bigint[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+DECLARE
+	partial record;
+BEGIN
+	IF overall ? 'cases' THEN
+		RETURN overall;
+	END IF;
+	FOR partial IN
+		SELECT metric, sum(federated.evaluated_examples(u.metrics -> 'evaluation')) AS measured
+		FROM federated.rounds r JOIN federated.sessions s ON s.id = r.session_id,
+			 LATERAL (SELECT * FROM federated.updates a WHERE a.round_id = r.id AND a.state = 'accepted' OFFSET 0) u,
+			 jsonb_object_keys(overall -> 'metrics') metric
+		WHERE r.id = ANY (rounds) AND NOT federated.is_private(s.config) AND u.metrics -> 'evaluation' ? metric
+		GROUP BY metric
+	LOOP
+		IF partial.measured < (overall ->> 'rows')::numeric THEN
+			overall := jsonb_set(overall, ARRAY['metrics', partial.metric, 'rows'], to_jsonb(partial.measured));
+		END IF;
+	END LOOP;
+	RETURN overall;
+END
+$$;
+COMMENT ON FUNCTION federated.with_measured_rows(jsonb, bigint[]) IS
+	'Give each mean of an estimate its own number of rows, if some Islands did not report that metric';
+
 CREATE OR REPLACE FUNCTION federated.estimate(kind text, rounds bigint[], with_sites boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -155,7 +185,7 @@ BEGIN
 	SELECT federated.add_sums(array_agg(s.sums)), federated.mean_evaluation(array_agg((federated.full_round(r)).evaluation)), max(r.closed_at)
 	INTO sums, overall, at FROM federated.rounds r LEFT JOIN federated.round_sums s ON s.round_id = r.id WHERE r.id = ANY (rounds);
 	overall := federated.with_reliability(federated.described_sums(sums, overall), rounds);
-	overall := federated.with_loss_interval(overall, sums);
+	overall := federated.with_measured_rows(federated.with_loss_interval(overall, sums), rounds);
 	IF kind = 'leave_one_site_out' THEN
 		-- Each site was scored by another model, whose level of risk depends on which site it lacks.
 		overall := (overall - 'roc') #- '{metrics,auc}';
@@ -202,7 +232,7 @@ AS $$
 								   ELSE 'evaluation' END, ARRAY[r.id], with_sites)
 		|| jsonb_build_object('session_id', session.id, 'noisy', federated.protects_records(session.config),
 			'apparent', nullif(federated.is_regression(session.workload_id) AND NOT p.is_external, false),
-			'selected', session.config ->> 'publish' = 'best' OR session.config ?| '{target,patience}')
+			'selected', federated.selects_round(session))
 		-- This is kept with the estimate, so that the version's judgement outlives the session.
 		|| CASE session.kind WHEN 'training' THEN federated.training_evidence(session, r) ELSE '{}' END
 	FROM federated.result_evaluation(session) r,

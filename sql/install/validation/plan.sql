@@ -97,7 +97,7 @@ AS $$
 			|| federated.repeated_auto_settings(session))
 		-- These keys let held-out rows choose, or depend on who takes part.
 		- '{best_metric,best_goal,patience,target,publish,make_current,keep_every,keep_versions,base_version,islands,
-			min_participants,max_participants,allow_join,recruit_timeout,validation}'::text[]
+			min_participants,max_participants,allow_join,recruit_timeout,validation,continues}'::text[]
 	FROM federated.workloads w, jsonb_each(w.training -> 'config') d
 	WHERE w.id = session.workload_id AND session.config -> d.key <> d.value
 $$;

@@ -184,9 +184,10 @@ AS $$
 	WITH unused AS (
 		SELECT r.id FROM federated.rounds r JOIN federated.sessions s ON s.id = r.session_id
 		WHERE s.id = forget_sums.session_id AND s.kind <> 'evaluation'
-		  AND r.base_version_id IS DISTINCT FROM s.result_version_id
+		  AND r.base_version_id IS DISTINCT FROM coalesce(s.result_version_id, s.best_version_id)
 	), pooled AS (DELETE FROM federated.round_sums s WHERE s.round_id IN (TABLE unused))
 	DELETE FROM federated.update_sums s USING federated.updates u WHERE u.id = s.update_id AND u.round_id IN (TABLE unused)
 $$;
 COMMENT ON FUNCTION federated.forget_sums(uuid) IS
-	'Delete the sums of an ended session, except those of the version that it published or evaluated';
+	'Delete the sums of an ended session, except those of the version that it published or evaluated. Without a result'
+	' it keeps those of its best version, which a continuation may publish';
