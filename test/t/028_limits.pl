@@ -100,7 +100,7 @@ is($fed->status($session), 'completed', 'the session completes');
 # Many connections that upload all the time do not keep a round open beyond its
 # deadline.
 
-my $busy = $fed->start_session($fed->new_workload, 1);
+my $busy = $fed->start_session($fed->new_workload, 1, min_updates => 1);
 @task = $fed->tasks($busy, 1);
 $one->perform($task[0]);
 $holder = $fed->hold_session($busy);
