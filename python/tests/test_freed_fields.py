@@ -151,7 +151,7 @@ def test_a_terminal_shows_the_rare_values_of_all_tenants_and_keeps_none(clinic, 
     use_terminal(monkeypatch, ["no", "yes", "y"])
     said = paragraphs([clinic.fed("join", clinic.api.url, clinic.file, f"--code-file={code}", "--by=ward")])
     example = said.partition('32 different values in drugs[]. These are among the rarest: "')[2].partition('"')[0]
-    assert example.startswith("drug") and "Can effect contain personal details" in said
+    assert example.startswith("drug") and 'Can the field "effect" contain personal details' in said
     assert started == [{"drugs[]"}] and "all tenants, including future ones" in said and "protects effect" not in said
     files = [file for file in (clinic.folder / "federated").rglob("*") if file.is_file()]
     assert not stored_anywhere(clinic, example) and not any(example.encode() in one.read_bytes() for one in files)

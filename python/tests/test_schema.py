@@ -12,7 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from support.coordinator import TREE
 
 from federated._commands.config import pair
-from federated._data.schema import parsed_schema, schema_caveats, schema_summary, stored_text
+from federated._data.schema import parsed_schema, schema_caveats, schema_changes, schema_summary, stored_text
 from federated._data.schema.copies import checked_copies
 from federated.errors import FederatedError
 
@@ -368,6 +368,17 @@ def doubling(depth):
 def test_shared_definitions_cannot_hang_the_search_for_proposals():
     with pytest.raises(FederatedError, match="more than 5,000 fields"):
         schema_of(doubling(30))
+
+
+def test_a_replaced_schema_is_described_by_its_fields():
+    old = {"properties": {"a": {"enum": ["x"]}, "b": {"type": "string"}}}
+    new = {"properties": {"a": {"type": "string", "x-personal": False}, "c": {"type": "null"}}, "required": ["c"]}
+    assert schema_changes(stored_text(old), stored_text(new)) == [
+        "adds c (null)",
+        "removes b",
+        'changes a from ("x"; optional) to (string; optional)',
+        "proposes a as free of personal details",
+    ]
 
 
 def test_the_summary_names_each_field_once():

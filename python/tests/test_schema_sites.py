@@ -80,7 +80,9 @@ def test_a_site_keeps_its_violations_and_consents_to_a_new_schema(sites, base, t
     write(clinic.file, rows)
     wider = SCHEMA | {"properties": SCHEMA["properties"] | {"bed": {"enum": ["double", OWN_VALUE]}}}
     assert clinic.creator.set_options(sites.workload, schema=wider) == [name]
-    assert "option schema: from" in clinic.fed("join", "--resume", name, status=1)
+    assert 'the schema changes bed from ("single", "double"; optional) to ("double", "dooble"; optional)' in clinic.fed(
+        "join", "--resume", name, status=1
+    )
     sites.launch(name, "join", "--resume", name, "--accept-changes")
     sites.train(1)
     assert sites.summary(name)["left_out"] == 0

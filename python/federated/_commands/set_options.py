@@ -8,7 +8,7 @@ from contextlib import redirect_stdout
 from typing import Any
 
 from .._client.option_change import OptionChange
-from .._data.schema import schema_caveats, schema_summary
+from .._data.schema import schema_caveats, schema_changes
 from .._site.folder import full_name
 from .._text import one_line, say, shell_words
 from .config import pairs
@@ -50,7 +50,8 @@ def report_change(workload: str, change: OptionChange) -> None:
     say(f'Workload "{workload}" has changed:')
     for name, new in change.new_values.items():
         if name == "schema":
-            say(one_line(f"  schema: now {schema_summary(new)}"), *schema_caveats(new))
+            changes = schema_changes(change.old_values[name], new)
+            say(*(one_line(f"  the schema {text}") for text in changes), *schema_caveats(new))
         else:
             say(f"  {name}: from {shown(change.old_values[name])} to {shown(new)}")
     say(*creation_notes(change.recipe))

@@ -446,9 +446,15 @@ def confirm_values(data: SiteData, request: Request) -> bool:
         return True
     answers = {"values": "yes"}
     # A warning is shown only once, and the place of the lost fields is above the last question.
-    warnings = (line for line in data.largest.reading.sheet.warnings if not has_code(line, NoteCode.LOST_FIELDS))
-    for warning in filter(WARNING_FILTER.admit, warnings):
-        request.settle(Question("values", f"{warning} Use the values as they are?", ["yes", "no"], "yes"), answers)
+    warnings = [line for line in data.largest.reading.sheet.warnings if not has_code(line, NoteCode.LOST_FIELDS)]
+    violations = [line for line in warnings if has_code(line, NoteCode.SCHEMA_VIOLATION)]
+    others = filter(WARNING_FILTER.admit, (line for line in warnings if line not in violations))
+    questions = [f"{line} Use the values as they are?" for line in others]
+    if not all(map(WARNING_FILTER.has_shown, violations)):
+        say(*violations)
+        questions.insert(0, "Continue without the rows that violate the schema?")
+    for question in questions:
+        request.settle(Question("values", question, ["yes", "no"], "yes"), answers)
         if answers["values"] == "no":
             return False
     return True

@@ -32,6 +32,16 @@ def schema_summary(text: str) -> str:
     return summary_of(schema)
 
 
+def schema_changes(old: str, new: str) -> list[str]:
+    """Describe what a new schema does to the fields, as in "adds rooms (integer)". `old` may be empty."""
+    if not old:
+        return [f"is now {schema_summary(new)}"]
+    schemas = parsed_schema(old), parsed_schema(new)
+    from .summary import changes_of
+
+    return changes_of(*schemas)
+
+
 def schema_caveats(text: str) -> list[str]:
     """Tell a creator which parts of a schema have no effect, or none without the sites' consent."""
     if not text:

@@ -58,9 +58,11 @@ def doubtful_rows(
             unknown.add(f"the schema lacks the key {path}, which is", line, hint)
         for path, _ in checked_copies(answer, inputs[line], schema).absent:
             absent.add(f"{path or 'the answer'} must be copied from the input, but is not there", line, "")
-    for kind in [kind for kind, rows in unknown.kinds.items() if not is_frequent_key(len(rows), len(answers))]:
-        del unknown.kinds[kind]
+    for kind, hints in list(unknown.kinds.items()):
+        # A rare key matters too if it stands for another one, which the model would learn to leave empty.
+        if not is_frequent_key(len(hints), len(answers)) and not any(hints.values()):
+            del unknown.kinds[kind]
     for text in unknown.describe():
-        yield f"{text}. It is learned, so rename or remove it if other sites do not have it."
+        yield f"{text}. If it stands for a key of the schema, rename it, or that key is learned as empty."
     for text in absent.describe():
         yield f"{text}. Such a row is learned, and teaches the model to invent values."

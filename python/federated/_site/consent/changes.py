@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from itertools import takewhile
 from typing import Any
 
+from ..._data.schema import schema_changes
 from ..._data.sheet import BAD_ANSWER, FILTER, ONLY_NOTES, plain_name
 from ..._data.summary import by_cause
 from ..._text import one_line
 from ..._training import TrainingSpec
+from ...errors import FederatedError
 from ..dataset import Reading, is_query, query_connection
 from ..settings import Baseline, Settings, options_of
 from . import policy, wording
@@ -59,7 +62,9 @@ def differences(before: Mapping[str, Any], now: Mapping[str, Any], within: str =
         if old == new:
             continue
         parts = by_name(old), by_name(new)
-        if all(parts) and (inner := list(differences(*parts, within=f"{name}, "))):
+        if key == "option schema" and (fields := field_changes(old, new)):
+            yield from fields
+        elif all(parts) and (inner := list(differences(*parts, within=f"{name}, "))):
             yield from inner
         elif all(parts):
             yield f"{name}: from {brief(list(parts[0]))} to {brief(list(parts[1]))}"
@@ -68,6 +73,14 @@ def differences(before: Mapping[str, Any], now: Mapping[str, Any], within: str =
         else:
             old, new = from_first_difference(old, new)
             yield f"{name}: from {brief(old)} to {brief(new)}"
+
+
+def field_changes(old: Any, new: Any) -> list[str]:
+    """Describe a changed schema by its fields. A custom recipe's option of that name may be something else."""
+    with suppress(FederatedError):
+        if isinstance(new, str) and isinstance(old or "", str):
+            return [f"the schema {text}" for text in schema_changes(old or "", new)]
+    return []
 
 
 def from_first_difference(old: Any, new: Any) -> tuple[Any, Any]:

@@ -112,10 +112,11 @@ def ask_owner(settings: Settings, sheets: Iterable[Sheet], settle: Settle) -> Se
     say(
         "The workload's schema proposes to learn some fields without redaction, because a model learns terms such as"
         " drugs only from real ones. Other sites can then get those values from the model, even one that a single"
-        " person has. If you answer yes, the field stays protected."
+        " person has. Answer yes to keep a field protected, or no to let the model learn its real values. That frees"
+        " only values that the input contains."
     )
     for path in paths:
-        text = f"{examples_text(path, counts[path])} Can {path} contain personal details, now or in later rows?"
+        text = f'{examples_text(path, counts[path])} Can the field "{path}" contain personal details, now or later?'
         settle(Question(PREFIX + path, text, ["yes", "no"]), answers)
     return replace(settings, personal={**settings.personal, **{path: answers[PREFIX + path] for path in paths}})
 
@@ -135,7 +136,7 @@ def describe(settings: Settings) -> Iterator[str]:
     protected = [path for path in settings.proposed_fields if path not in settings.freed_fields]
     if protected and settings.can_free_fields:
         short = f"These proposed fields stay protected: {short_list(protected, limit=MAX_LISTED)}."
-        advice = f"To free one, name it, as in {freeing_option(protected[0])}. A dry run in a terminal shows examples."
+        advice = f"To free one, name it, as in {freeing_option(protected[0])}."
         yield detail(f"{short} {advice}", short)
 
 
@@ -144,7 +145,7 @@ def reminders(name: str, settings: Settings) -> Iterator[str]:
     resume = f"fed join --resume {name}"
     if settings.freed_fields:
         take_back = shell_words("--answer", f"{PREFIX}{settings.freed_fields[0]}=yes")
-        yield f"For {name}, {freed_text(settings)} To protect one again, run {resume} {take_back}"
+        yield f"For {name}, {freed_text(settings)} To protect one again, stop it and run {resume} {take_back}"
     for path in (paths := unanswered(settings))[:MAX_LISTED]:
         yield (
             f"{name} protects {path}, which the schema proposes to learn without redaction. If it has no personal"
