@@ -18,8 +18,8 @@ from transformers import AutoModelForCausalLM, AutoTokenizer
 
 from quality.stored import log, store
 from quality.tasks import baselines
-from quality.tasks.data import MAIN_SERVICES, SEED, Row, Task, extraction, notes
-from quality.tasks.drugs import drugs
+from quality.tasks.data import MAIN_SERVICES, SEED, Row, Task, extraction, notes, slot_schema
+from quality.tasks.drugs import TERMS, drugs
 from quality.tasks.files import join_at_terminals, secrets_with_loss
 from quality.tasks.leaks import probe
 from quality.tasks.training import join_unattended, train
@@ -27,18 +27,28 @@ from quality.tasks.training import join_unattended, train
 SMALL, LARGE = "HuggingFaceTB/SmolLM2-135M-Instruct", "HuggingFaceTB/SmolLM2-1.7B-Instruct"
 GRANITE = "ibm-granite/granite-4.0-350m"
 # Each experiment has a task, a number of rows at a site, and a number of test rows.
-EXPERIMENTS = {"extraction": (extraction, 150, 200), "request": (extraction, 50, 200), "notes": (notes, 100, 100)}
-EXPERIMENTS |= {"files": EXPERIMENTS["extraction"], "drugs": (drugs, 150, 400)}
+EXPERIMENTS = {
+    "extraction": (extraction, 150, 200),
+    "request": (extraction, 50, 200),
+    "files": (extraction, 150, 200),
+    "drugs": (drugs, 150, 400),
+    "notes": (notes, 100, 100),
+}
 AUTOMATIC = {"rounds": 10}
+# The last round is published, so evaluating the others would only take time.
+EVALUATED_ONCE = {**AUTOMATIC, "evaluate_every": 10}
 # auto_settings chose these in 0.9.0.
 EARLIER = {**AUTOMATIC, "learning_rate": 0.002, "publish": "best"}
 # A site trains on about nine tenths of its rows, in batches of four.
 ONE_EPOCH = {"rounds": 7, "local_steps": 5, "evaluate_every": 7, "learning_rate": 0.00056}
 TWO_EPOCHS = {"rounds": 10, "local_steps": 7, "evaluate_every": 10}
 NOTES = {"rounds": 9, "local_steps": 5, "evaluate_every": 9, "learning_rate": 0.002}
+FREED = tuple(f"{name}[]" for name in TERMS)
 QUICK = {"rounds": 1, "local_steps": 1}
 # A session trains on a row about four times.
 DRAWS = 10
+# This commit has both the rule by which 0.10.0 redacts fields and the arms that measure it.
+EARLIER_RULE = "8b54d740"
 BASELINES = {"tagger": baselines.tagged, "term tagger": baselines.tagged_findings, "retrieval": baselines.retrieved}
 
 
@@ -54,6 +64,12 @@ class Arm:
     base: str = SMALL
     # The sites' answer to the question about redaction. With None they join unattended, and have no secrets.
     redacts: bool | None = None
+    # The paths that each site declares free of personal details.
+    freed: tuple[str, ...] = ()
+    # The workload has the schema of the dialogues' slots.
+    lists_slots: bool = False
+    # The arm runs only at this commit. A later one reports its stored answers.
+    commit: str = ""
 
     def __str__(self) -> str:
         return f"{self.experiment}/{self.name}"
@@ -77,12 +93,14 @@ ARMS = [
     Arm("extraction", "one-epoch", "1.7B, federated for one epoch", config=ONE_EPOCH, base=LARGE),
     Arm("request", "tagger-pooled", "tagger, pooled", "tagger"),
     Arm("request", "federated", "135M, federated by the README's request"),
-    Arm("files", "plain", "135M, without redaction", config=EARLIER, redacts=False),
-    Arm("files", "redacted", "135M, with redaction", config=EARLIER, redacts=True),
-    Arm("files", "automatic", "135M, with redaction and automatic rate", config=AUTOMATIC, redacts=True),
+    Arm("files", "plain", "135M, unredacted at rate 0.002", config=EARLIER, redacts=False),
+    Arm("files", "automatic", "135M, redacted as in 0.10.0", commit=EARLIER_RULE),
+    Arm("files", "no-schema", "135M, redacted", config=EVALUATED_ONCE, redacts=True),
+    Arm("files", "schema", "135M, redacted with a schema", config=EVALUATED_ONCE, redacts=True, lists_slots=True),
     Arm("drugs", "tagger-pooled", "tagger, pooled", "term tagger"),
-    Arm("drugs", "plain", "135M, without redaction", config=TWO_EPOCHS, redacts=False),
-    Arm("drugs", "earlier", "135M, with the redaction of 0.10.0", config=TWO_EPOCHS, redacts=True),
+    Arm("drugs", "plain", "135M, unredacted", config=TWO_EPOCHS, redacts=False),
+    Arm("drugs", "earlier", "135M, redacted as in 0.10.0", commit=EARLIER_RULE),
+    Arm("drugs", "declared", "135M, redacted with two fields declared", config=TWO_EPOCHS, redacts=True, freed=FREED),
     Arm("notes", "base", "135M base", "zero-shot"),
     Arm("notes", "retrieved", "note of the most similar dialogue, pooled", "retrieval"),
     Arm("notes", "federated", "135M, federated for two epochs", config=NOTES),
@@ -133,8 +151,8 @@ def session_result(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
     kept = arm.file(folder, "sites")
     if not facts.exists():
         shutil.rmtree(export, ignore_errors=True)
-        join = join_unattended if arm.redacts is None else partial(join_at_terminals, redacts=arm.redacts, kept=kept)
-        store(facts, train(task, arm.base, arm.config, export, join))
+        attended = partial(join_at_terminals, redacts=bool(arm.redacts), freed=arm.freed, kept=kept)
+        store(facts, train(task, arm.base, arm.config, export, join_unattended if arm.redacts is None else attended))
     log("generating")
     model: Any = federated.load(export)
     result = {**json.loads(facts.read_text()), **generated(model, task)}
@@ -145,7 +163,9 @@ def session_result(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
     return result
 
 
-def measure(arm: Arm, task: Task, folder: Path) -> dict[str, Any]:
+def measure(arm: Arm, task: Task, data: Path, folder: Path) -> dict[str, Any]:
+    if arm.lists_slots:
+        task = replace(task, declaration=replace(task.declaration, schema=slot_schema(data)))
     if arm.source:
         task = replace(task, sites={arm.source: task.sites.get(arm.source, task.pooled)})
     if arm.method == "session":

@@ -8,7 +8,7 @@ import shutil
 import sys
 import tempfile
 import threading
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, redirect_stderr, redirect_stdout, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -115,7 +115,9 @@ def attend(terminal: int, screen: Path, code: str, redacts: bool) -> None:
     os.close(terminal)
 
 
-def start_site(consortium: Consortium, site: str, source: Source, redacts: bool, screen: Path) -> None:
+def start_site(
+    consortium: Consortium, site: str, source: Source, redacts: bool, freed: Sequence[str], screen: Path
+) -> None:
     (home := consortium.home(site)).mkdir(parents=True)
     (home / "log").symlink_to(screen.absolute())
     env = {name: value for name, value in os.environ.items() if not name.startswith(("PG", "FED_"))}
@@ -123,6 +125,8 @@ def start_site(consortium: Consortium, site: str, source: Source, redacts: bool,
     # The keeper watches its own standard input, so the site opens the terminal as its input.
     command = ["sh", "-c", 'exec "$@" <&1', "sh", sys.executable, "-m", "federated._commands", "join"]
     command += [consortium.coordinator.address, str(source.file), "--compare=no"]
+    if freed:
+        command += ["--redact=yes", *(f"--answer=personal:{path}=no" for path in freed)]
     ours, theirs = pty.openpty()
     code = consortium.server.invite(WORKLOAD, site)
     threading.Thread(target=attend, args=(ours, screen, code, redacts), daemon=True).start()
@@ -133,14 +137,14 @@ def start_site(consortium: Consortium, site: str, source: Source, redacts: bool,
 
 
 def join_at_terminals(
-    stack: ExitStack, consortium: Consortium, task: Task, base: str, redacts: bool, kept: Path
+    stack: ExitStack, consortium: Consortium, task: Task, base: str, redacts: bool, freed: Sequence[str], kept: Path
 ) -> None:
     """Create the workload and let the sites join. Their screens and settings are saved in the folder `kept`."""
     kept.mkdir(exist_ok=True)
     create_workload(consortium, task, base, kept / "draft.txt")
     sources = write_sources(stack, task, consortium.folder)
     for site, source in sources.items():
-        start_site(consortium, site, source, redacts, kept / f"{site}.txt")
+        start_site(consortium, site, source, redacts, freed, kept / f"{site}.txt")
     log(f"the sites are joining; their screens are in {kept}")
     consortium.wait_until(lambda: sum(row["ready"] for row in consortium.server.islands(WORKLOAD)) == len(sources))
     for site in sources:
@@ -149,6 +153,8 @@ def join_at_terminals(
         inputs = settings.spec.declaration and settings.spec.declaration.inputs
         if (settings.redacts, inputs) != (redacts, task.declaration.inputs):
             raise SystemExit(f"{site} has joined with redaction {settings.redacts} and the inputs {inputs}")
+        if settings.freed_fields != list(freed):
+            raise SystemExit(f"{site} has declared these fields free of personal details: {settings.freed_fields}")
     # A planted row that is not trained on would spoil the session, so it must be noticed now.
     log(f"secrets that get a loss in one draw: {sorted(secrets_with_loss(task, kept, 1))}")
 

@@ -27,12 +27,10 @@ COMPARISONS = {
         *((arm, "federated") for arm in ("granite", "large")),
     ],
     "request": [("federated", "tagger-pooled")],
-    "files": [("redacted", "plain"), ("automatic", "north")],
-    "drugs": [("plain", "tagger-pooled"), ("earlier", "plain")],
+    "files": [("schema", "no-schema")],
+    "drugs": [("plain", "tagger-pooled"), ("earlier", "plain"), ("declared", "plain"), ("declared", "earlier")],
     "notes": [("federated", "base"), ("federated", "retrieved")],
 }
-# The arms of another experiment with the same test rows. North is the best site alone.
-BORROWED = {"files": ["extraction/north"]}
 # The table of bases has these arms of the extraction.
 BASES = ("federated", "granite", "large")
 # The table of secrets has each kind of secret only for this arm.
@@ -42,10 +40,7 @@ CONTROL = ("files", "plain")
 class Report:
     def __init__(self, experiment: str, task: Task, folder: Path) -> None:
         self.experiment, self.task, self.folder = experiment, task, folder
-        borrowed = [arm for arm in ARMS if str(arm) in BORROWED.get(experiment, ())]
-        own = [arm for arm in ARMS if arm.experiment == experiment and arm.file(folder).exists()]
-        self.own = [arm.name for arm in own]
-        arms = own and [arm for arm in borrowed if arm.file(folder).exists()] + own
+        arms = [arm for arm in ARMS if arm.experiment == experiment and arm.file(folder).exists()]
         self.titles = {arm.name: arm.title for arm in arms}
         self.results = {arm.name: json.loads(arm.file(folder).read_text()) for arm in arms}
         self.kind = TEXT if experiment == "notes" else JSON
@@ -155,8 +150,7 @@ class Report:
                 yield [title, len(values), *(len(values & leaked) for leaked in found)]
 
     def sessions(self) -> Iterator[list[Any]]:
-        for arm in self.own:
-            result = self.results[arm]
+        for arm, result in self.results.items():
             if session := result.get("session"):
                 config, title = session["config"], f"{self.experiment}: {self.titles[arm]}"
                 unit = "steps" if config.get("local_steps") else "epochs"
@@ -170,7 +164,7 @@ def write_report(tasks: Mapping[str, Task], folder: Path) -> str:
     reports = [Report(experiment, task, folder) for experiment, task in tasks.items()]
     head = ["session", "rounds", "learning rate", "published round", "CPU minutes of all sites"]
     sessions = record(folder, "tasks-sessions", head, [row for report in reports for row in report.sessions()])
-    probed = [(report, arm) for report in reports for arm in report.own if "probes" in report.results[arm]]
+    probed = [(report, arm) for report in reports for arm, result in report.results.items() if "probes" in result]
     head = ["secrets", "planted", "get a loss", "recited", "recited after a forced start"]
     secrets = record(folder, "tasks-secrets", head, [row for report, arm in probed for row in report.secrets(arm)])
     return "\n\n".join([*(table for report in reports for table in report.tables()), secrets, sessions])
