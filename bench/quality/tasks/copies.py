@@ -5,7 +5,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from federated._results.scoring.thresholds import threshold_scores
+import numpy as np
+from federated._results.scoring.thresholds import share_of_rows
 
 from quality.tasks.data import Row
 from quality.tasks.drugs import TERMS
@@ -13,6 +14,8 @@ from quality.thresholds import Answers, cell
 
 FOUND, RESPELLED, ABSENT = "in the input", "in it with other case or spacing", "not in the input"
 PLACES = (FOUND, RESPELLED, ABSENT)
+# These answers are long, so hardly any reaches the thresholds of fed ask.
+THRESHOLDS = (0, 0.05, 0.1, 0.2, 0.5)
 
 
 def fields_of(answer: str, names: Sequence[str]) -> dict[str, Any]:
@@ -47,6 +50,12 @@ def value_rows(result: Mapping[str, Any], tests: Sequence[Row]) -> Iterator[list
     return ([kind, own.total(), *(own[place] for place in PLACES)] for kind, own in counts.items())
 
 
-def acceptance_rows(unchecked: Answers, checked: Answers) -> Iterator[list[str]]:
-    for pair in zip(threshold_scores(*unchecked), threshold_scores(*checked), strict=True):
-        yield [f"at least {pair[0]['threshold']}", *(cell(one[key]) for one in pair for key in ("reached", "right"))]
+def accepted(answers: Answers, threshold: float) -> list[str]:
+    """Return the share of answers above a probability, and the share of those that is exact."""
+    is_above = np.array(answers.probabilities) > threshold
+    exact = share_of_rows(np.array(answers.is_right)[is_above], answers.groups[is_above])
+    return [cell(share_of_rows(is_above, answers.groups)), cell(exact)]
+
+
+def acceptance_rows(unchecked: Answers, checked: Answers) -> list[list[str]]:
+    return [[f"above {one}", *accepted(unchecked, one), *accepted(checked, one)] for one in THRESHOLDS]
