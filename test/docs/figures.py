@@ -42,8 +42,8 @@ def tables(page: str) -> Iterator[tuple[str, list[str], list[list[str]]]]:
         yield name or header[0], header, rows
 
 
-def extraction(*rows: str, position: int = 0, table: str = "tasks-extraction") -> Figure:
-    return Figure("tasks.md", table, tuple(f"135M, {row}" for row in rows), "exact match", position)
+def extraction(*rows: str, position: int = 0) -> Figure:
+    return Figure("tasks.md", "tasks-extraction", tuple(f"135M, {row}" for row in rows), "exact match", position)
 
 
 def intents(*rows: str, position: int = 0) -> Figure:
@@ -76,8 +76,9 @@ QUOTES: dict[str, dict[str, list[Figure]]] = {
         "recited {} of 30 planted secrets, and with redaction {}": [
             quality("triage-secrets", row, "recited greedily") for row in ("federated", "federated, with redaction")
         ],
-        "took extraction from {}% to {}%": [
-            extraction(row, table="tasks-files") for row in ("without redaction", "with redaction")
+        "took F1 from {}% to {}%": [
+            Figure("tasks.md", "tasks-drugs", (f"135M, {row}",), "F1", 0)
+            for row in ("unredacted", "redacted with two fields declared")
         ],
         "[{} times as fast as Flower]": [Figure("speed.md", "name", ("`fedavg-live`",), "ratio", 0)],
     },

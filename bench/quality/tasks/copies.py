@@ -14,6 +14,7 @@ from quality.thresholds import Answers, cell
 
 FOUND, RESPELLED, ABSENT = "in the input", "in it with other case or spacing", "not in the input"
 PLACES = (FOUND, RESPELLED, ABSENT)
+FIELDS = {"drugs and effects": TERMS, "patients": ("patient",)}
 # These answers are long, so hardly any reaches the thresholds of fed ask.
 THRESHOLDS = (0, 0.05, 0.1, 0.2, 0.5)
 
@@ -39,11 +40,12 @@ def place_of(value: str, sentence: str) -> str:
 
 def value_rows(result: Mapping[str, Any], tests: Sequence[Row]) -> Iterator[list[Any]]:
     """Count the right and the wrong values by their place, and fail unless predict() has refused the same answers."""
-    counts = {"right": Counter[str](), "wrong": Counter[str]()}
+    counts = {f"{title}, {kind}": Counter[str]() for title in FIELDS for kind in ("right", "wrong")}
     for row, answer, probability in zip(tests, result["unchecked"]["answers"], result["probabilities"], strict=True):
-        given, expected = values_of(answer, TERMS), values_of(row["findings"], TERMS)
-        for kind, values in (("right", given & expected), ("wrong", given - expected)):
-            counts[kind].update(place_of(value, row["sentence"]) for _, value in values.elements())
+        for title, names in FIELDS.items():
+            given, expected = values_of(answer, names), values_of(row["findings"], names)
+            for kind, values in (("right", given & expected), ("wrong", given - expected)):
+                counts[f"{title}, {kind}"].update(place_of(value, row["sentence"]) for _, value in values.elements())
         places = [place_of(value, row["sentence"]) for _, value in values_of(answer, (*TERMS, "patient"))]
         if (ABSENT in places) != (probability == 0):
             raise SystemExit(f"predict() gives the probability {probability} to {answer} for: {row['sentence']}")

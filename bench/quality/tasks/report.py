@@ -27,7 +27,7 @@ COMPARISONS = {
         *((arm, "federated") for arm in ("granite", "large")),
     ],
     "request": [("federated", "tagger-pooled")],
-    "files": [("schema", "no-schema")],
+    "files": [("redacted", "plain"), ("schema", "no-schema")],
     "drugs": [("plain", "tagger-pooled"), ("earlier", "plain"), ("declared", "plain"), ("declared", "earlier")],
     "notes": [("federated", "base"), ("federated", "retrieved")],
 }
@@ -119,7 +119,7 @@ class Report:
         head = ["%", *(LABELS.get(key, key) for key in scores["with the check"])]
         rows = [[side, *(cell(one.figure) for one in own.values())] for side, own in scores.items()]
         yield record(self.folder, "tasks-checked", head, rows)
-        head = ["generated drugs and effects", "all", *PLACES]
+        head = ["generated values", "all", *PLACES]
         yield record(self.folder, "tasks-copies", head, value_rows(result, self.task.tests))
         head = ["probability", *(f"{side}: {part}" for side in sides for part in ("% accepted", "% of these exact"))]
         yield record(self.folder, "tasks-accepted", head, acceptance_rows(*map(self.ranked, sides.values())))
