@@ -518,6 +518,8 @@ for mode in MODES:
         mode.effects["--tenant 7"] = REFUSED
     if mode.command == "ask":
         mode.effects["--fallback"] = REFUSED
+        # None of these models has a schema. test_schema_tasks.py shows the effect.
+        mode.effects["--positions"] = REFUSED
         mode.effects["--record"] = "python/tests/test_creator_test.py" if "--file" in mode.words else REFUSED
         is_chat = mode.words[1] in ("chat", "merged")
         mode.effects["--system Hello"] = "python/tests/test_answer_scores.py" if is_chat else REFUSED

@@ -30,6 +30,7 @@ CALLERS = {
     "fed_heartbeat": {
         "island/contact.c:fed_island_remind",
         "island/island.c:fed_island_greet",
+        "island/island.c:fed_island_run",
         "island/results.c:beat",
     },
     "fed_named_call": {

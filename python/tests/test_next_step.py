@@ -89,7 +89,7 @@ def test_each_cause_has_its_step(case, code, command):
         {"examples": HALF + [LONG] * 10 + [replace(LONG, is_right=True)] * 30},
         # All fields fail alike.
         paths(a=counts(2, missing=38), b=counts(5, wrong=35)),
-        paths(a=counts(30, not_in_input=10)) | {"options": {"schema": {}}},
+        paths(a=counts(30, not_in_input=10)) | {"options": {"schema": '{"type": "object"}'}},
         confusion(4),
     ],
 )

@@ -7,11 +7,13 @@ import signal
 
 import pytest
 from support.site import clinic, sites  # noqa: F401 - fixtures
+from support.waiting import until
 from test_declared import write
 from test_declared_values import base, with_answers  # noqa: F401
 from test_schema_tasks import SCHEMA, bookings
 
 from federated import FederatedError
+from federated._site.site import open_site
 
 # No table of the coordinator may have these.
 OWN_KEY, OWN_VALUE = "zebra_count", "dooble"
@@ -76,7 +78,9 @@ def test_a_site_keeps_its_violations_and_consents_to_a_new_schema(sites, base, t
     assert stored_anywhere(clinic, "verbatim")
     assert not stored_anywhere(clinic, OWN_KEY) and not stored_anywhere(clinic, OWN_VALUE)
 
-    sites.processes.pop().send_signal(signal.SIGKILL)
+    (killed := sites.processes.pop()).send_signal(signal.SIGKILL)
+    killed.wait()
+    until(lambda: not open_site(name).folder.is_running())
     write(clinic.file, rows)
     wider = SCHEMA | {"properties": SCHEMA["properties"] | {"bed": {"enum": ["double", OWN_VALUE]}}}
     assert clinic.creator.set_options(sites.workload, schema=wider) == [name]
