@@ -100,7 +100,7 @@ END
 $$;
 SELECT test.figure('{"num_examples": 50}');
 SELECT test.figure('{"num_examples": 50, "accuracy": 0}');
--- Three Islands count 50 rows each under masks, and three or two of them weight a loss by that count.
+-- Three Islands count 50 rows each with secure aggregation. Three or two of them weight a loss by that count.
 SELECT federated.unmasked_metrics(jsonb_populate_record(NULL::federated.secagg_attempts, jsonb_build_object(
 		'levels', 1000000, 'aux_sum', ARRAY[3, 3, 0, 0, islands * 5243, 15000, 3 * 1048576])),
 	'{"secagg_metric_bounds": {"evaluation": {"loss": 100, "num_examples": 10000}}}', 'evaluation') -> 'num_examples'
