@@ -163,7 +163,7 @@ class Translation:
 
 def misspellings_in(given: Node) -> dict[str, str]:
     """Find the keywords and the format that JSON Schema would ignore, although a known one was probably meant."""
-    words = [(keyword, KEYWORDS) for keyword in given if keyword not in KEYWORDS]
+    words: list[tuple[str, tuple[str, ...]]] = [(keyword, KEYWORDS) for keyword in given if keyword not in KEYWORDS]
     words += [(given["format"], (VERBATIM,))] if isinstance(given.get("format"), str) else []
     matches = ((word, difflib.get_close_matches(word, known, 1, cutoff=0.85)) for word, known in words)
     return {word: found[0] for word, found in matches if found and found[0] != word}
