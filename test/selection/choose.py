@@ -22,7 +22,7 @@ from itertools import zip_longest
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
-BUDGET = 5700  # recorded CPU seconds, which two cores must finish well within an hour
+BUDGET = 6200  # recorded CPU seconds, which two cores must finish well within an hour
 TURN = 200  # the seconds of one turn, unless a single test needs more
 CYCLE = 20  # every part runs within so many commits
 NEW_FILE, NEW_PART = 30, 300  # the seconds that are assumed until some are recorded
