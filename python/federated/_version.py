@@ -1,6 +1,6 @@
 """The version of this package. A constant, because a source tree or a copied folder has no metadata."""
 
-VERSION = "0.11.0"
+VERSION = "0.12.0"
 
 
 def is_older(version: str, other: str) -> bool:

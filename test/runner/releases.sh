@@ -12,7 +12,8 @@ releases="0.1.0 3141d86db631511fe68bc4e24b15df9e76f9754d
 0.7.0 cde96bc54f39f1c479ad551bebe8fe39791c7dd9
 0.8.0 be078bfe8feca35e82df2b28088734c8c68a33fa
 0.9.0 d3ca96b2c3b08568e8567187a15a3d081ca4189c
-0.10.0 24fc7b931018cf0b4589e50486459fa3a4574c8c"
+0.10.0 24fc7b931018cf0b4589e50486459fa3a4574c8c
+0.11.0 761a119d5aa2952c88d8f1e917035d7150cca15a"
 
 extension_sources="Makefile federated.control src client http sql scripts/check-jansson.c"
 
