@@ -34,11 +34,15 @@ requirements:
     - hatchling
     - numpy # this and the next two: fed manpage runs the Python commands
     - psycopg >=3.1
+    - psutil >=5.9
+    - rich >=13.3
     - safetensors >=0.4
   run: # of Python's packages those that python/pyproject.toml needs
     - ${{ pin_compatible("postgresql") }}
     - numpy
     - psycopg >=3.1
+    - psutil >=5.9
+    - rich >=13.3
     - safetensors >=0.4
 
 about:

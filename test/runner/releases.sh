@@ -88,7 +88,7 @@ build_release() {
 
 # make_package_python DIR: a Python with the package of the tree and the libraries that it cannot do without.
 make_package_python() {
-	cp -r "$(printf '%s\n' numpy 'psycopg>=3.1' safetensors | find_environment)" "$1"
+	cp -r "$(printf '%s\n' numpy psutil 'psycopg>=3.1' rich safetensors | find_environment)" "$1"
 	cp -r "$top/python/federated" "$1"/lib/python3*/site-packages
 	# The tests' user cannot write the bytecode, so each of its processes would compile these libraries again.
 	"$1/bin/python" -I -c 'import federated, numpy, psycopg; federated.simulate'
