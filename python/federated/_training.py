@@ -43,6 +43,8 @@ class Descriptor:
     trainer: str = ""
     schema: str = ""
     input: Input | None = None
+    # The revision has no trainer any more. Its models still load, predict and export.
+    is_closed: bool = False
     # The extra of the Python package that a site installs.
     extra: str = "recipes"
     # The consent screen's words for a model without a base, and for the unit of record-level privacy.
@@ -130,7 +132,12 @@ REGRESSION_1 = Descriptor(
 )
 
 TABLE_1 = Descriptor(
-    trainer=".table:Numbers", schema=".table.schema:SchemaRevision1", input=Input.ROWS, extra="table", has_no_base=True
+    trainer=".table:Numbers",
+    schema=".table.schema:SchemaRevision1",
+    input=Input.ROWS,
+    is_closed=True,
+    extra="table",
+    has_no_base=True,
 )
 TABLE_2 = replace(
     TABLE_1, release="0.4.0", trainer=".table:Tabular", schema=".table.schema:Schema", counts_missing_cells=True
@@ -140,12 +147,17 @@ TABLE_3 = replace(
     release="0.5.0",
     trainer=".table:ColumnarTabular",
     schema=".table.schema:SchemaRevision3",
+    is_closed=False,
     private_contents=("calibration",),
     has_log_scale=True,
 )
 
-TEXT_1 = Descriptor(trainer=".text:Text", input=Input.TEXTS, model="a linear model", can_stay_unmerged=True)
-TEXT_2 = replace(TEXT_1, release="0.4.0", trainer=".text:TextClassifier", has_head=True, contents=("class_means",))
+TEXT_1 = Descriptor(
+    trainer=".text:Text", input=Input.TEXTS, is_closed=True, model="a linear model", can_stay_unmerged=True
+)
+TEXT_2 = replace(
+    TEXT_1, release="0.4.0", trainer=".text:TextClassifier", is_closed=False, has_head=True, contents=("class_means",)
+)
 TEXT_3 = replace(
     TEXT_2, release="0.5.0", trainer=".text:TextRevision3", reads_documents=True, takes_public_examples=True
 )
@@ -210,6 +222,16 @@ class TrainingSpec:
     def descriptor(self) -> Descriptor:
         found = descriptor_named(self.recipe, self.revision)
         return found if self.base else found.without_base or found
+
+    @property
+    def closed_reason(self) -> str | None:
+        """Return why the workload cannot be trained and how to go on, or None if it can be trained."""
+        if not self.descriptor.is_closed:
+            return None
+        return (
+            f'revision {self.revision} of the recipe "{self.recipe}" can no longer be trained, so this workload is'
+            ' closed: to go on, create a new workload with "fed workload create" and invite the sites to it'
+        )
 
     @property
     def declaration(self) -> Declaration | None:
