@@ -8,9 +8,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from .._connections.web import Web
-from .._results.scoring.json_values import RULES, ScoringRules
 from .._results.scoring.scorecard import Scorecard
-from .._text import print_wrapped, shell_words, short_list, warn
+from .._text import print_wrapped, shell_words, warn
 from ..errors import NO_CONNECTION, FederatedError
 from .versions import TEST_ROWS, Version, find_version
 
@@ -20,10 +19,9 @@ NOTICE = (
     "They do not change the current version. A tested version counts as evaluated, so a later result with privacy"
     " noise may need a comparison before it replaces this one."
 )
-THRESHOLD, UNANSWERED = "threshold_", "unanswered_rows"
+THRESHOLD = "threshold_"
 OTHER_TEST = "the figures of another test or comparison"
-OLD_RULES = "figures that this test may have had under the scoring rules of an earlier release"
-# This key marks the figures that the rules of 0.10.0 would not have given.
+# A stored test may have this key, which is no figure.
 SCORING_RULES = "scoring_rules"
 
 
@@ -32,7 +30,7 @@ def metrics_of(scores: Mapping[str, Any], rival: Version | None) -> dict[str, fl
     figures = scores["figures"] | {f"{name}_difference": one for name, one in scores.get("differences", {}).items()}
     metrics = {TEST_ROWS: scores["examples"], "compared_version": rival.number if rival else None}
     metrics["majority_accuracy"] = scores.get("majority_accuracy")
-    metrics[UNANSWERED] = scores["unanswered"] or None
+    metrics["unanswered_rows"] = scores["unanswered"] or None
     for one in scores.get("thresholds", ()):
         prefix = f"{THRESHOLD}{round(100 * one['threshold'])}"
         metrics[f"{prefix}_rows"] = one["rows"]
@@ -48,13 +46,9 @@ def includes(whole: Mapping[str, float], part: Mapping[str, float]) -> bool:
     return all(math.isclose(whole.get(name, math.nan), part[name], rel_tol=1e-6, abs_tol=1e-9) for name in part)
 
 
-def estimates(metrics: Mapping[str, float]) -> dict[str, float]:
-    """Return the metrics that identify a test. Release 0.9.0 stored the others less accurately, or not at all."""
-    return {
-        name: value
-        for name, value in metrics.items()
-        if not name.endswith(("_low", "_high")) and not name.startswith((THRESHOLD, UNANSWERED, SCORING_RULES))
-    }
+def identifying(metrics: Mapping[str, float]) -> dict[str, float]:
+    """Return the metrics that identify a test. On another machine, rounding can move an answer across a threshold."""
+    return {name: value for name, value in metrics.items() if not name.startswith((THRESHOLD, SCORING_RULES))}
 
 
 def stored_metrics(version: Version) -> dict[str, float]:
@@ -119,8 +113,7 @@ def check_test(versions: Mapping[str, Version], scorecard: Scorecard, compares_b
         stored = stored_metrics(version)
         are_compared = version is asked and (others or compares_base) and any("_difference" in key for key in stored)
         has_other_rival = are_compared and stored.get("compared_version") != rival
-        has_same_rows = stored.get(TEST_ROWS) == scorecard.examples or counts_answered_rows(stored, scorecard)
-        if stored and (has_other_rival or not has_same_rows):
+        if stored and (has_other_rival or stored.get(TEST_ROWS) != scorecard.examples):
             conflicts[name] = other_metrics(stored) or OTHER_TEST
     if len(conflicts) == len(versions):
         raise refusal(asked, next(iter(conflicts.values())))
@@ -142,66 +135,11 @@ def refuse_incomplete(usable: int, unusable: int, target: str) -> None:
 
 
 def extended(stored: Mapping[str, float], metrics: Mapping[str, float]) -> dict[str, float] | None:
-    """Return the stored metrics with those that a repeated test adds or corrects, or None if it is another test."""
-    if not includes(metrics, estimates(stored)) and not includes(stored, estimates(metrics)):
+    """Return the stored metrics with those that a repeated test adds, or None if it is another test."""
+    if not includes(metrics, identifying(stored)) and not includes(stored, identifying(metrics)):
         return None
-    if any(name.startswith(THRESHOLD) for name in stored):
-        # On another machine, rounding can move an answer across a threshold.
-        metrics = {name: value for name, value in metrics.items() if not name.startswith(THRESHOLD)}
-    return {**stored, **metrics}
-
-
-def counts_answered_rows(stored: Mapping[str, float], scorecard: Scorecard) -> bool:
-    return UNANSWERED not in stored and stored.get(TEST_ROWS) == scorecard.answered
-
-
-def follows_old_rules(stored: Mapping[str, float], metrics: Mapping[str, float], scorecard: Scorecard) -> bool:
-    """Tell whether an earlier release may have stored this test, with fewer rows or with another end of its loops."""
-    lacks_unanswered = counts_answered_rows(stored, scorecard) and UNANSWERED in metrics
-    if not lacks_unanswered and not (scorecard.has_loops and stored.get(TEST_ROWS) == metrics[TEST_ROWS]):
-        return False
-    # Neither rule changes the precision, or the number of right answers.
-    if "precision" in metrics:
-        return includes(stored, {"precision": metrics["precision"]})
-    scale = metrics[TEST_ROWS] / stored[TEST_ROWS]
-    shares = {name: scale * metrics[name] for name in ("accuracy", "exact_match") if name in metrics}
-    return bool(shares) and includes(stored, shares)
-
-
-def are_same(metrics: Mapping[str, float], others: Mapping[str, float]) -> bool:
-    return includes(metrics, estimates(others)) and includes(others, estimates(metrics))
-
-
-def conflict_of(
-    stored: Mapping[str, float], by_rules: Mapping[ScoringRules, dict[str, float]], scorecard: Scorecard
-) -> str | None:
-    """Describe the stored metrics if this test cannot extend them. `by_rules` has its metrics by each release."""
-    if reason := other_metrics(stored):
-        return reason
-    metrics, may_be_old = by_rules[RULES], SCORING_RULES not in stored
-    # This comes first, because the present rules may leave out a metric of which all others stay the same.
-    fits_old_rules = any(extended(stored, one) for one in by_rules.values() if not are_same(one, metrics))
-    if may_be_old and fits_old_rules and not includes(metrics, estimates(stored)):
-        return OLD_RULES
-    if extended(stored, metrics):
-        return None
-    is_old = may_be_old and any(follows_old_rules(stored, one, scorecard) for one in by_rules.values())
-    return OLD_RULES if is_old else OTHER_TEST
-
-
-def warn_of_old_rules(versions: Mapping[str, Version]) -> None:
-    """Name the workload's other versions whose figures will appear beside these, but may not be comparable."""
-    asked, tested = next(iter(versions.values())), {one.number for one in versions.values()}
-    numbers = []
-    for row in asked._way.rows("versions", workload_id=asked.facts["workload_id"]):
-        stored = row.get("held_out") or {}
-        if row["version"] not in tested and "valid_json" in stored and SCORING_RULES not in stored:
-            numbers.append(row["version"])
-    if numbers:
-        warn(
-            "the rules of 0.10.0 would score this test differently, and may have scored the recorded tests of these"
-            f" versions: {short_list([*map(str, sorted(numbers))])}. To compare one with this version, use --compare"
-        )
+    has_thresholds = any(name.startswith(THRESHOLD) for name in stored)
+    return {**(identifying(metrics) if has_thresholds else metrics), **stored}
 
 
 def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
@@ -210,23 +148,18 @@ def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
     scored = min((one["examples"] for one in scores.values()), default=0)
     refuse_incomplete(scored, scorecard.unscored, scorecard.target)
     pending, conflicts = {}, {}
-    scores_by = {rules: scorecard.scores_by(rules) for rules in ScoringRules}
     for name, version in versions.items():
         # Generating the answers may have taken hours.
         stored = stored_metrics(find_version(version.server, version.facts["workload_id"], version.number))
         rival = versions.get(scores[name].get("compared_with", ""))
-        by_rules = {rules: metrics_of(own[name], rival) for rules, own in scores_by.items()}
-        if not are_same(by_rules[RULES], by_rules[ScoringRules.V0_10]):
-            by_rules[RULES][SCORING_RULES] = RULES.value
-        if reason := conflict_of(stored, by_rules, scorecard):
-            conflicts[name] = reason
-        elif (merged := extended(stored, by_rules[RULES])) and not includes(stored, merged):
+        merged = extended(stored, metrics_of(scores[name], rival))
+        if merged is None or other_metrics(stored):
+            conflicts[name] = other_metrics(stored) or OTHER_TEST
+        elif merged != stored:
             pending[name] = merged
     asked = next(iter(versions))
-    if asked in conflicts and conflicts[asked] != OLD_RULES and not pending:
+    if asked in conflicts and not pending:
         raise refusal(versions[asked], conflicts[asked])
-    if any(SCORING_RULES in one for one in pending.values()):
-        warn_of_old_rules(versions)
     store(versions, pending)
     warn_of_conflicts(versions, conflicts)
     if recorded := " and ".join(name for name in versions if name not in conflicts):

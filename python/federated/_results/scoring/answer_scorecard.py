@@ -29,8 +29,8 @@ from ..predict_options import PredictOptions
 from ..predictions import Prediction
 from ..prompts import with_system
 from .field_errors import ExpectedFields, confused_labels, confusion_notes, field_table
-from .json_values import ScoringRules, is_structure
-from .measures import differences, figure_table, figures_of
+from .json_values import is_structure
+from .measures import figure_table, figures_of
 from .next_step import Evidence, Example
 from .scorecard import BASE, COUNTED, MISSING, ByModel, Scorecard, majority_notes
 from .thresholds import threshold_scores, threshold_table
@@ -64,7 +64,7 @@ class AnswerScorecard(Scorecard):
         self.references = references_of(prompts, self.kind)
         self.inputs = {line: input_of(prompts[line]) for line in self.references}
         self.lengths = token_counts(predictor, {line: prompts[line] for line in self.references}, options.system)
-        self.answered, self.context_length = len(self.lengths), predictor._answerer.context_length
+        self.context_length = predictor._answerer.context_length
         self.without_answer = [line for line in prompts if line not in self.expected]
         if self.expected:
             unasked = predictor._reader.unasked_examples(sheet, reasons)
@@ -82,7 +82,6 @@ class AnswerScorecard(Scorecard):
             sheet.notes.append("Rows with the same input are one example below, and its best reference counts.")
         self.groups = self.groups_of(sheet, self.references)
         self.answers = {name: [own.get(line, MISSING) for line in self.references] for name, own in models.items()}
-        self.has_loops = any(one.has_looped for own in self.answers.values() for one in own)
         measures = {name: answer_measures(self.cases(name), self.groups, self.kind) for name in models}
         start, is_narrow = len(sheet.notes), bool(self.marks) and len(models) == 2
         self.add(sheet, measures, dict.fromkeys(models, self.groups), measures, is_narrow)
@@ -109,16 +108,6 @@ class AnswerScorecard(Scorecard):
 
     def cases(self, name: str) -> list[tuple[str | None, list[str]]]:
         return [(one.value, texts) for one, texts in zip(self.answers[name], self.references.values(), strict=True)]
-
-    def scores_by(self, rules: ScoringRules) -> dict[str, dict[str, Any]]:
-        if not self.marks:
-            return self.scores
-        measures = {name: answer_measures(self.cases(name), self.groups, self.kind, rules) for name in self.scores}
-        scores = {name: own | {"figures": figures_of(measures[name])} for name, own in self.scores.items()}
-        for name, own in scores.items():
-            if rival := self.scores[name].get("compared_with"):
-                own["differences"] = differences(measures[name], measures[rival])
-        return scores
 
     def score_rows(self, sheet: Sheet, name: str, predictions: Mapping[int, Prediction]) -> None:
         """Compare each row with its own expected answer."""

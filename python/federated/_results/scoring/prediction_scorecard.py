@@ -43,8 +43,7 @@ class PredictionScorecard(Scorecard):
         predictions = {name: [own.get(line, MISSING) for line in lines] for name, own in models.items()}
         answered = {name: np.array([one.value is not None for one in own]) for name, own in predictions.items()}
         by_all = np.all(list(answered.values()), axis=0)
-        self.answered = int(by_all.sum())
-        if not predictor.class_names and not self.answered:
+        if not predictor.class_names and not by_all.any():
             return
         measures, paired = {}, {}
         for name, own in predictions.items():

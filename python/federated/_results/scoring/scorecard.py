@@ -16,7 +16,6 @@ from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause
 from ..predict_options import PredictOptions
 from ..predictions import Prediction
-from .json_values import ScoringRules
 from .measures import Measure, differences, figure_table, figures_of
 
 BASE = "base"
@@ -48,9 +47,6 @@ class Scorecard(ABC):
     unscored: int = 0
     # The number of examples, if it is known before the models answer.
     examples: int | None = None
-    # The number of examples that get an answer, and whether any answer was stopped in a loop.
-    answered: int = 0
-    has_loops: bool = False
 
     @abstractmethod
     def prepare(self, sheet: Sheet, predictor: Any, options: PredictOptions) -> None:
@@ -63,10 +59,6 @@ class Scorecard(ABC):
     def interim_notes(self, sheet: Sheet, name: str, predictions: Mapping[int, Prediction]) -> list[str]:
         """Return one model's scores, if the next model will be slow to answer. The final scores stay unchanged."""
         return []
-
-    def scores_by(self, rules: ScoringRules) -> dict[str, dict[str, Any]]:
-        """Return the scores that result if JSON is compared by these rules."""
-        return self.scores
 
     def leave_out(self, sheet: Sheet, reasons: Mapping[int, str]) -> None:
         self.unscored = len(reasons)
