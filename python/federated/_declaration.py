@@ -9,7 +9,6 @@ from typing import Any
 
 from .errors import FederatedError
 
-RELEASE = "0.9.0"
 OPTIONS = ("inputs", "target", "system", "schema")
 DEFAULT_MAX_LENGTH = 512
 # The kinds of answer.
@@ -17,10 +16,6 @@ JSON, LABEL, TEXT = "json", "label", "text"
 KIND_NAMES = {JSON: "JSON", LABEL: "labels", TEXT: "text"}
 # The first release that stores the kind of answer, and reads by it.
 KIND_RELEASE = "0.10.0"
-# The first release whose coordinator stores "may_repeat". Older sites ignore it.
-REPEAT_RELEASE = "0.11.0"
-# The first release whose sites apply a schema.
-SCHEMA_RELEASE = "0.11.0"
 # The generation settings of transformers that act on a token because it has occurred before.
 PENALTIES = ("repetition_penalty", "no_repeat_ngram_size", "encoder_repetition_penalty", "encoder_no_repeat_ngram_size")
 # Every warning about a guessed task ends with this.
@@ -35,7 +30,7 @@ class Declaration:
     target: str
     system: str = ""
     max_length: int = DEFAULT_MAX_LENGTH
-    # The kind of answer. A workload that records none reads its cells as version 0.9.0 does.
+    # The kind of answer. Without one, each cell is read as its file's format spells it.
     kind: str | None = None
     # The frequent top-level keys of a JSON answer, in the order in which they are written.
     keys: tuple[str, ...] = ()

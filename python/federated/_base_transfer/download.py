@@ -24,7 +24,6 @@ from .._bases.files import (
 )
 from .._connections.coordinator import Coordinator
 from .._text import one_line, print_wrapped, size_text, warn
-from .._version import is_older
 from ..errors import NO_CONNECTION, FederatedError
 from .progress import Progress
 
@@ -81,10 +80,7 @@ def stored_manifest(coordinator: Coordinator, workload: str, version: int | None
     except FederatedError as error:
         if error.exit_code == NO_CONNECTION:
             raise
-        # Coordinators before 0.7.0 lack the function, which is no news.
-        with suppress(FederatedError):
-            if not is_older(coordinator.extension_version(), "0.7.0"):
-                warn(f"could not get the base model from the coordinator: {error}")
+        warn(f"could not get the base model from the coordinator: {error}")
         return None
     return dict(manifest) if manifest["status"] == "stored" else None
 

@@ -12,7 +12,6 @@ from .._bases.checksums import digest
 from .._bases.contents import model_files
 from .._bases.files import fetch, is_of_hub, is_other_file, place, remember, settings_of, terms
 from .._bases.stamps import unstamped_digests
-from .._version import is_older
 
 CARD = "README.md"
 # The tag, title and command of the card of a model version. An edited card may have lost some of them.
@@ -39,19 +38,17 @@ def for_upload(base: Mapping[str, Any], folder: Path, is_trained: bool = False) 
     others = {name: digest(folder / name) for name in sorted(names - base["files"].keys()) if is_other_file(name)}
     if card := replacement_card(folder):
         others[CARD] = hashlib.sha256(card).hexdigest()
-    # Trained versions depend on the list of files, and older sites refuse a Hub model with weights that it lacks.
+    # Trained versions depend on the list of files, and a site may download all of a Hub model's weights.
     keeps_all = is_trained or ("revision" in base and is_of_hub(folder))
     files = {name: value for name, value in base["files"].items() if keeps_all or name in names}
     return {**base, "files": files, "other_files": others}
 
 
-def for_creation(base: dict[str, Any], given: str, existing: Mapping[str, Any], coordinator: str) -> dict[str, Any]:
+def for_creation(base: dict[str, Any], given: str, existing: Mapping[str, Any]) -> dict[str, Any]:
     """Return a new workload's record of the base that its creator has `given`, as a name or a folder.
 
     `existing` is the untrained workload of that name, if any.
     """
-    if is_older(coordinator, "0.7.0"):
-        return base
     folder = fetch(base) if "revision" in base else place(given, None)
     now, earlier = for_upload(base, folder), (existing.get("training") or {}).get("base") or {}
     has_same_files = "other_files" in earlier and earlier.get("files") in (base["files"], now["files"])
@@ -65,7 +62,7 @@ def for_creation(base: dict[str, Any], given: str, existing: Mapping[str, Any], 
         # Any change to this key would ask the sites that have joined for new consent.
         if "unstamped" in earlier:
             base = {**base, "unstamped": earlier["unstamped"]}
-    elif not is_older(coordinator, "0.9.0"):
+    else:
         base = {**base, "unstamped": unstamped_digests(folder)}
     remember(base, folder)
     return base

@@ -19,12 +19,7 @@ from .progress import Progress
 from .selection import CARD, for_upload, replacement_card
 
 HUB_TIMEOUT = 10
-
-
-def require_upload(coordinator: Coordinator, has_base: bool = True) -> None:
-    if not has_base:
-        raise FederatedError("the workload has no base model to upload")
-    coordinator.require("0.7.0", "uploading a base model")
+NO_BASE = "the workload has no base model to upload"
 
 
 class Upload:
@@ -32,7 +27,8 @@ class Upload:
         self.coordinator = coordinator
         (self.workload,) = coordinator.rows("workloads", id=workload_id)
         self.base: dict[str, Any] = (self.workload.get("training") or {}).get("base") or {}
-        require_upload(coordinator, bool(self.base))
+        if not self.base:
+            raise FederatedError(NO_BASE)
         if not self.base.get("files"):
             raise FederatedError(
                 "the workload records no digests of its base model; create it with fed workload create"
@@ -42,7 +38,7 @@ class Upload:
 
     @cached_property
     def is_stored(self) -> bool:
-        """Return whether the coordinator has what this upload would send. Version 0.7.0 may have sent more."""
+        """Return whether the coordinator has what this upload would send, and no further files."""
         # A program that has replaced the training may have dropped the other files.
         if not self.has_files or "other_files" not in self.base:
             return False

@@ -83,7 +83,7 @@ def lost(document: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def judgement_of(document: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the coordinator's verdict on a session's result. It is empty without a result, and before 0.7.0."""
+    """Return the coordinator's verdict on a session's result. It is empty without a result."""
     return (document.get("outcome") or {}).get("judgement") or {}
 
 
@@ -105,7 +105,7 @@ def verdict_lines(judgement: Mapping[str, Any]) -> list[str]:
 
 
 def ending_lines(document: Mapping[str, Any]) -> list[str]:
-    """Return the version in use and the next commands. Coordinators up to 0.8.0 state neither."""
+    """Return the version in use and the next commands. A running session has neither."""
     ending = document.get("ending")
     if not ending:
         return []
@@ -211,8 +211,7 @@ def picture(document: dict[str, Any], rows: Table) -> str:
 def shown_evaluation(participant: Mapping[str, Any], document: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return an Island's evaluation of the published version on the verdict's metric, or else its last evaluation."""
     figure = judgement_of(document).get("figure")
-    # Coordinators up to 0.9.0 state only the last evaluation.
-    if not figure or "result_evaluation" not in participant:
+    if not figure:
         return (participant.get("metrics") or {}).get("evaluation") or {}
     evaluation = participant["result_evaluation"] or {}
     return {name: value for name, value in evaluation.items() if name in (figure["metric"], *NON_METRICS)}

@@ -71,12 +71,6 @@ class Judge:
         value = self.found[version_id].get(column, math.nan)
         return -math.inf if math.isnan(value) else -value if less_is_better(self.metric) else value
 
-    def notices(self) -> list[str]:
-        """Say if releases before 0.6.0 ranked this metric the wrong way round."""
-        if not less_is_better(self.metric) or any(word in self.metric for word in ("loss", "error", "perplexity")):
-            return []
-        return [f'held_out counts a lower "{self.metric}" as better; before version 0.6.0 it preferred a higher one']
-
     def best(self) -> int:
         """Id of the best version; of equal ones the first."""
         return max((one for one in sorted(self.found) if one <= self.last_version), key=self.score)

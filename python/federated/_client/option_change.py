@@ -10,11 +10,9 @@ from typing import Any
 from .._base_transfer.download import download_base, is_missing
 from .._connections.coordinator import Coordinator
 from .._data.schema import stored_text
-from .._declaration import SCHEMA_RELEASE
 from .._training import Input, TrainingSpec
 from ..errors import FederatedError
 
-RELEASE = "0.10.0"
 LENGTH_OPTIONS = ("max_length", "longest")
 CHANGEABLE_OPTIONS = (*LENGTH_OPTIONS, "system", "schema")
 
@@ -27,7 +25,6 @@ class OptionChange:
         from ..recipes.creation import check_limits
         from ..recipes.recipe import renamed
 
-        coordinator.require(RELEASE, "changing a workload's options")
         self.coordinator, self.workload_id = coordinator, workload_id
         (workload,) = coordinator.rows("workloads", id=workload_id)
         self.workload_name, training = workload["name"], workload["training"]
@@ -35,16 +32,12 @@ class OptionChange:
             if reason := why_fixed(TrainingSpec.parse(training), name):
                 raise FederatedError(f'option "{name}" of workload "{workload["name"]}" cannot be changed: {reason}')
         if "schema" in options:
-            coordinator.require(SCHEMA_RELEASE, "a task with a schema")
             options = {**options, "schema": stored_text(options["schema"])}
         # This refuses another user or an active session before the base is downloaded.
         self.outdated_sites = self.store({})
         present = recipe_of(training)
-        # Revision 1 keeps the name "longest", because its sites know no other.
+        # The limit has two names, "max_length" and "longest".
         options = renamed(options, present.options)
-        if "schema" in options:
-            # The coordinator raises it too.
-            training = {**training, "requires_fed": SCHEMA_RELEASE}
         self.recipe = recipe_of({**training, "options": {**renamed(present._spec.options, present.options), **options}})
         self.old_values = {name: present.given[name] for name in options if options[name] != present.given[name]}
         self.new_values = {name: options[name] for name in self.old_values}

@@ -9,8 +9,7 @@ import warnings
 from collections.abc import Callable
 from typing import Any
 
-from .._connections.coordinator import OVER as OVER
-from .._connections.coordinator import Coordinator
+from .._connections.coordinator import OVER, Coordinator
 from .._moved import Aliased
 from .._signals import resending_lost
 from .._tables import Table, frame_if_possible
@@ -150,7 +149,7 @@ class Run(Aliased):
             if event["detail"].get("host_id") in reasons:
                 reasons[event["detail"]["host_id"]][str(event["detail"].get("reason"))] = None
         found = [f"{host_id} has dropped out: {', then '.join(why) or 'unknown'}" for host_id, why in reasons.items()]
-        return found + list(document.get("notices") or ()) + (self._judge.notices() if self._judge else [])
+        return found + list(document.get("notices") or ())
 
     def _judge_new(self, document: dict[str, Any]) -> bool:
         """Evaluate the new versions, and return whether early stopping has just ended the session."""
@@ -174,36 +173,13 @@ class Run(Aliased):
     def _end_with_best(self, judge: Judge) -> None:
         """Nominate the best model. The coordinator ends the session, and decides whether it becomes current."""
         reason = f"early stopping: no improvement on held-out data for {judge.patience} rounds"
-        document = self.document
-        if "outcome" not in document:
-            self._publish_best(judge, reason)
-            return
-        self._measure_new(judge, document)
+        self._measure_new(judge, self.document)
         try:
             self._way.call("stop_early", id=self.id, best_version=self._version(judge.best()).number, reason=reason)
         except FederatedError:
             if self.status not in ("failed", "cancelled"):
                 raise
         judge.last_version = max(judge.found)
-
-    def _publish_best(self, judge: Judge, reason: str) -> None:
-        """Stop early on a coordinator before 0.6.0, which cannot decide. In doubt, the current version stays."""
-        try:
-            self.cancel(reason)
-        except FederatedError:
-            if self.status not in OVER:
-                raise
-        document = self.document
-        self._measure_new(self._judge, document)
-        best = self._version(judge.best())
-        choice = document["config"].get("make_current")
-        is_own = find_version(self.server, best.facts["workload_id"]).facts["version_id"] in judge.found
-        if document["status"] == "completed":
-            wanted = is_own
-        else:
-            wanted = document["reason"] == reason and (is_own or choice == "always")
-        if wanted and choice != "never":
-            best.publish()
 
     def _version(self, version_id: int) -> Version:
         return Version(self.server, self._way.rows("versions", version_id=version_id)[0])

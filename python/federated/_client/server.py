@@ -12,12 +12,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any, SupportsIndex
 
-import psycopg
 from safetensors import safe_open
 
-from .. import _declaration
 from .._base_transfer.selection import for_creation
-from .._base_transfer.upload import Upload, require_upload
+from .._base_transfer.upload import NO_BASE, Upload
 from .._bases.files import weights_of
 from .._bases.memory import free_memory
 from .._bases.vocabulary import require_tokenizer
@@ -28,9 +26,8 @@ from .._moved import Aliased
 from .._results.origins import origin_of
 from .._tables import Table
 from .._text import say, shell_words
-from .._training import ADAPTER_RELEASE, TRAINS, TrainingSpec
+from .._training import TrainingSpec
 from .._values import plain, whole
-from .._version import is_older
 from ..errors import FederatedError
 from .display import Judgement
 from .invitations import create_invitation
@@ -99,14 +96,6 @@ class Server(Aliased):
         if not isinstance(self._way, Database):
             raise FederatedError("SQL queries are not available over HTTPS; call connect() with dsn instead of url")
         return self._way
-
-    @property
-    def _connection(self) -> psycopg.Connection[dict[str, Any]]:
-        return self._database.connection
-
-    def _open(self) -> psycopg.Connection[dict[str, Any]]:
-        """Another connection to the same database."""
-        return self._database.open()
 
     def query(self, sql: str, *parameters: object) -> list[dict[str, Any]]:
         """Run an SQL statement and return its rows as a list of dicts. Not available over HTTPS.
@@ -194,7 +183,6 @@ class Server(Aliased):
         config: Mapping[str, Any] | None = None,
         epsilon: float | None = None,
         privacy: Mapping[str, Any] | None = None,
-        recipe_revision: int | None = None,
         upload_base: bool = False,
         public_examples: str | Path | None = None,
         **options: Any,
@@ -214,88 +202,66 @@ class Server(Aliased):
                 row, or with the option `group` each person.
             privacy: With `epsilon`, other values for `delta`, `sampling_rate`, `steps`, `learning_rate` or `clip_norm`.
                 For a chat model that writes free text and has public examples, pass `{"trains": "adapter"}`.
-            recipe_revision: An older revision of the recipe, for sites with an older `fed`. Defaults to the newest one
-                that the coordinator supports.
             upload_base: Also store the base model on the coordinator, as `upload_base()` does.
             public_examples: For "chat" and "text", a file of examples on which the first version is trained. They get
                 no protection, so everybody must be allowed to see them.
             **options: Options of the recipe, such as `max_length=512`. For "chat", `inputs`, `target` and `system`
                 declare the task, and `schema` takes the JSON Schema of its answers, as a dict.
         """
-        from ..recipes import add_evaluation, describe, public, recipe_class, recipe_of, with_privacy
+        from ..recipes import add_evaluation, describe, new_training, public, recipe_class, recipe_of, with_privacy
         from ..recipes.creation import (
+            add_adapter,
+            add_schema_kind,
+            add_weight_size,
+            check_same_revision,
             creation_notes,
             given_defaults,
-            kind_notes,
-            settle_adapter,
-            settle_adjustment,
-            settle_repetition,
-            settle_schema,
-            settle_weight_size,
-            stores_kind,
+            keep_required_version,
             tried_model,
         )
         from ..recipes.privacy_option import check_privacy_option
-        from ..recipes.revisions import required_coordinator, training_for
 
-        chosen = f"revision {recipe_revision} of " if recipe_revision else ""
-        release = self._way.require(required_coordinator(recipe, recipe_revision), f'{chosen}the recipe "{recipe}"')
-        if upload_base:
-            require_upload(self._way, base is not None)
+        if upload_base and base is None:
+            raise FederatedError(NO_BASE)
         if public_examples is not None and "public_examples" in recipe_class(recipe).options:
             # A custom recipe may have had an option of this name before the argument existed.
             options["public_examples"], public_examples = public_examples, None
         if public_examples is not None:
-            public.check_request(recipe, recipe_revision, Path(public_examples))
-            self._way.require(public.RELEASE, "a workload with public examples")
+            public.check_request(recipe, Path(public_examples))
         check_privacy_option(recipe, plain(privacy or {}), public_examples is not None)
-        if privacy and TRAINS in privacy:
-            self._way.require(ADAPTER_RELEASE, "private training of the adapter")
         existing = self._untrained_workload(workload)
         public.check_unchanged(existing, public_examples is not None)
-        training, reason = training_for(recipe, plain(options), base is not None, recipe_revision, existing, release)
+        training = new_training(recipe, **plain(options))
+        check_same_revision(training, existing)
         if base is not None:
-            training["base"] = for_creation(describe(base, revision), base, existing, release)
+            training["base"] = for_creation(describe(base, revision), base, existing)
             require_tokenizer(training)
-            if not is_older(release, "0.7.0") and (origin := exported_version(base)):
+            if origin := exported_version(base):
                 training["base"]["origin"] = origin
-        settle_adapter(training, existing, release, recipe_revision is not None)
-        has_kind = stores_kind(training, existing, release)
-        if has_kind and self._drafted_answer:
+        add_adapter(training)
+        spec = TrainingSpec.parse(training)
+        if spec.descriptor.is_exact:
+            training["adjusted"] = True
+        if spec.declaration and self._drafted_answer:
             training["answer"] = self._drafted_answer
         start = None
         if public_examples is not None:
             review = self._review_public or public.read_unattended
             requested = {**training, "privacy": privacy}
-            start = review(partial(public.PublicExamples, requested, Path(public_examples), drafts_kind=has_kind))
+            start = review(partial(public.PublicExamples, requested, Path(public_examples)))
             training["public_examples"] = start.description
             training |= {"answer": start.recipe._spec.answer} if start.recipe._spec.answer else {}
         if epsilon is not None or privacy is not None:
-            if reason:
-                raise FederatedError(f"{reason}, which does not support record-level privacy")
             training = with_privacy(training, plain(epsilon), plain(privacy or {}))
-        settle_adjustment(training, existing, release)
-        settle_schema(training)
-        repetition_notes = settle_repetition(training, existing, release)
+        add_schema_kind(training)
         ready = recipe_of(training)
         if task := ready._spec.declaration:
-            if task.schema:
-                self._way.require(_declaration.SCHEMA_RELEASE, "a task with a schema")
-            training["requires_fed"] = _declaration.SCHEMA_RELEASE if task.schema else _declaration.RELEASE
             training["options"]["inputs"] = list(task.inputs)
-        elif start:
-            training["requires_fed"] = public.RELEASE
-        elif ready._site_context.redacts:
-            training["requires_fed"] = "0.7.0"
-        elif ready._site_context.masks or "local_steps" in (config or {}):
-            training["requires_fed"] = "0.6.0"
-        if ready._spec.has_private_adapter:
-            training["requires_fed"] = ADAPTER_RELEASE
         training["options"].update(ready.resolved_options())
         training["config"] = checked({**({} if ready.privacy else ready.config), **(config or {})})
-        if (given := given_defaults(ready, config or {})) and not is_older(release, "0.8.0"):
+        if given := given_defaults(ready, config or {}):
             training["given_keys"] = given
-        if not reason and not ready.privacy:
+        if not ready.privacy:
             add_evaluation(training, ready)
         # The server looks at the values, once there is a workload.
         allowed = sorted(row["key"] for row in self._way.rows("config_keys"))
@@ -307,17 +273,12 @@ class Server(Aliased):
                     f" {unknown[0]}=VALUE, here or later with fed workload set"
                 )
             raise FederatedError(f'unknown config key "{unknown[0]}"; valid keys: {", ".join(allowed)}{hint}')
-        if training["config"].get("dp_mode") == "record" and not ready.privacy:
-            # An older coordinator would store this default, and then refuse every session.
-            self._way.require("0.7.0", "the default dp_mode=record")
         if ready.privacy and "local_steps" in training["config"]:
             raise FederatedError("local_steps cannot be used with epsilon, whose accounting fixes the steps of a round")
         if ready.is_built_in and self._on_creation_notes:
-            self._on_creation_notes(*creation_notes(ready), *kind_notes(ready, existing, release), *repetition_notes)
+            self._on_creation_notes(*creation_notes(ready))
         net = tried_model(ready)
-        settle_weight_size(training, net, release)
-        if ready.is_built_in and getattr(net, "calibration", None) is not None:
-            self._way.require("0.5.0", 'the option "calibrate"')
+        add_weight_size(training, net)
         if start:
             start.train(net)
         version = self.publish(workload, net)
@@ -327,6 +288,7 @@ class Server(Aliased):
             free_memory()
         if start:
             training["public_examples"] |= {"version": version.number, "answers": start.public_answers}
+        keep_required_version(training, existing)
         self._way.call("set_training", workload_id=self._workload(workload), training=training)
         if upload_base:
             self.upload_base(workload)
@@ -403,7 +365,6 @@ class Server(Aliased):
             workload: The name of the workload.
             island: The name of the Island that was invited.
         """
-        self._way.require("0.5.0", "revoking an invitation")
         self._way.call("revoke_invitation", workload_id=self._workload(workload), host_id=island)
 
     def version(self, workload: str, number: SupportsIndex | None = None) -> Version:

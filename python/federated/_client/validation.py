@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from .._connections.coordinator import Coordinator
+from .._connections.coordinator import OVER, Coordinator
 from ..errors import FederatedError
-from .run import LOOK_SECONDS, OVER, Run
+from .run import LOOK_SECONDS, Run
 from .versions import Version
 
 
@@ -22,8 +22,7 @@ def wait_for(coordinator: Coordinator, session: str) -> dict[str, Any]:
 
 
 def incomplete(step: str, run: Run) -> FederatedError:
-    document = run.document
-    reasons = document.get("reason_details", [{"code": None, "text": document["reason"]}])
+    reasons = run.document["reason_details"]
     # Every part says that it is not current, which is no cause of a failure.
     texts = [one["text"] for one in reasons if one["text"] and one["code"] not in ("fold", "validation")]
     causes = run.notices or texts or ["a site missed a round"]
@@ -32,8 +31,6 @@ def incomplete(step: str, run: Run) -> FederatedError:
 
 class Validation:
     """Validates one version. `config` overrides the keys that the coordinator would repeat or choose."""
-
-    when_interrupted = "The validation continues on the coordinator"
 
     def __init__(self, version: Version, config: Mapping[str, Any], again: bool) -> None:
         self.version, self.coordinator = version, version._way

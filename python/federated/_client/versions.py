@@ -71,8 +71,6 @@ class Version(Aliased):
         found: dict[str, Any] = self._way.ask("statement", version_id=self.facts["version_id"])
         return found
 
-    _statement = provenance
-
     @property
     def training(self) -> dict[str, Any]:
         """The recipe, base model and options of this version. Empty if the workload uses no recipe."""
@@ -112,22 +110,18 @@ class Version(Aliased):
         predictor._origin = {name: str(self.facts[name]) for name in FACTS}
         return predictor
 
-    def save(
-        self, path: str | Path, form: str | None = None, base: str | None = None, *, format: str | None = None
-    ) -> Path:
+    def save(self, path: str | Path, format: str | None = None, base: str | None = None) -> Path:
         """Download the version to a file or folder, and return the path.
 
         Args:
             path: A file NAME.safetensors for the weights alone, or a folder. A folder also gets a model card, and
                 PEFT or transformers can load it.
-            form: An older name for `format`.
-            base: The base model, as a folder or as NAME[@REVISION] on the Hugging Face Hub. Defaults to the one that
-                the workload names.
             format: An export format, for a self-contained folder: "peft" for the adapter and tokenizer, "merged" for
                 a complete model, or "ollama" for a complete model with a Modelfile.
+            base: The base model, as a folder or as NAME[@REVISION] on the Hugging Face Hub. Defaults to the one that
+                the workload names.
         """
         path = Path(path)
-        format = form if format is None else format
         if format is not None:
             return self._save_as(format, path, base)
         if path.suffix in FILES:
@@ -151,11 +145,7 @@ class Version(Aliased):
         return path
 
     def _write_card(self, folder: Path, base: Base | None = None) -> None:
-        try:
-            statement = self.provenance
-        except FederatedError:
-            # A server of version 0.2.0 has none.
-            statement = {}
+        statement = self.provenance
         known = statement.get("base") or {}
         if base is not None:
             known = {**(known if known.get("name") == base.name else {"name": base.name}), **terms(base.folder)}
@@ -244,7 +234,7 @@ class Version(Aliased):
     def _note_held_out(self, metrics: Mapping[str, float]) -> None:
         """Keeps measures on the server, for whoever looks at the session later."""
         finite = {name: value for name, value in metrics.items() if math.isfinite(value)}
-        # A server of version 0.2.0 keeps none, and somebody else's version is not ours to describe.
+        # The coordinator refuses this for another user's version.
         with suppress(FederatedError):
             if finite and TEST_ROWS not in (self.facts.get("held_out") or {}):
                 self._way.call("set_held_out", version_id=self.facts["version_id"], metrics=finite)

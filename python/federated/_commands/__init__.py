@@ -34,7 +34,8 @@ COMMANDS = {
     "doctor": "doctor",
     "serve": "serve",
     "simulate": "simulate",
-    # fed model export --as
+    # Only with --as. The fed executable handles the other exports itself.
+    "model export": "export",
     "export": "export",
     # The name of install-model in 0.3.0.
     "keep": "keep",
@@ -95,10 +96,6 @@ def run(arguments: list[str]) -> int:
         # Python would add a line of source code, and would not wrap.
         warnings.showwarning = lambda message, *_, **__: warn(str(message))
     name = find(arguments)
-    if arguments in ([], ["--help"], ["-h"]):
-        # The fed executable of version 0.3.0 appends this line to its own help.
-        print(f"Commands of the Python package: {', '.join(COMMANDS)}")
-        return 0
     if name is None:
         print_error(f'fed: unknown command "{" ".join(arguments[:2])}"\nfed --help lists all commands.')
         return 2
@@ -151,7 +148,7 @@ def main() -> None:
 
 def fed() -> None:
     """Run the package's program `fed`, which hands the commands that are written in C to the executable."""
-    if find(sys.argv[1:]):
+    if find(sys.argv[1:]) not in (None, "model export"):
         main()
     # The executable hands some commands back, and this folder need not be on the PATH.
     folder = os.path.dirname(os.path.realpath(sys.argv[0]))

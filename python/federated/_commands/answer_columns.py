@@ -29,9 +29,9 @@ def columns_of(file: AnsweredFile, has_fixed_names: bool, has_positions: bool = 
 
 
 def allows_more_columns(predictor: BasePredictor | ChatPredictor, has_fixed_names: bool) -> bool:
-    """Return whether columns may follow the released ones, which programs count or read from the end."""
+    """Return whether columns may follow the documented ones, which programs count or read from the end."""
     if isinstance(predictor, ChatPredictor):
-        # No workload of 0.9.0 has a kind. Without a declared task, the answer is the last column.
+        # Fixed columns end with the note unless the task has a kind. Without a task, the answer is the last column.
         return bool(predictor._kind if has_fixed_names else predictor._reader.task)
     # The label of a text or an image is the last column.
     return isinstance(predictor, Predictor) and not has_fixed_names

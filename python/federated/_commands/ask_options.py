@@ -65,8 +65,6 @@ def ask_parser() -> Parser:
         help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS}), or a declared task's max_length",
     )
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto, cpu, cuda or mps (default: as for fed join)")
-    # Releases took this prefix for --dsn.
-    add("--d", dest="dsn", default=argparse.SUPPRESS, help=argparse.SUPPRESS)
     add("--tenant", metavar="ID", help="use the model that is tuned on this tenant's data")
     add("--fallback", action="store_true", help="use the joint model for a tenant that the site has not seen")
     add_answers(cli)

@@ -69,7 +69,7 @@ def settings_of(options: list[str]) -> dict[str, Any]:
 
 
 def server_of(args: argparse.Namespace, verified: bool = True) -> Server:
-    """Return the coordinator's client. If not `verified`, only warn about an unverified database, as 0.3.0 used it."""
+    """Return the coordinator's client. If not `verified`, only warn about an unverified database."""
     from .._client.server import Server
 
     try:

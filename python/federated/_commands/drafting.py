@@ -11,7 +11,6 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -122,8 +121,7 @@ def draft_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> Draft
     wishes = Wishes(
         str(options["target"]), names, group, parse_maps(args.map), missing, args.ignore, args.epsilon is not None
     )
-    recipe = descriptor_named(args.recipe, args.recipe_revision)
-    wishes = replace(wishes, allows_log_scale=recipe.has_log_scale)
+    recipe = descriptor_named(args.recipe)
     if recipe.is_exact:
         chosen: dict[str, str] = {}
 
@@ -167,7 +165,7 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
 
     # This raises an error that says what to install if a library is missing.
     recipe_class(args.recipe)
-    recipe = descriptor_named(args.recipe, args.recipe_revision)
+    recipe = descriptor_named(args.recipe)
     sample = (image_sample if recipe.input is Input.IMAGES else text_sample)(args, options)
     counts = sample.counts
     print_wrapped(
@@ -179,9 +177,6 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
     for note in filter(None, sample.notes):
         print_wrapped(one_line(note))
     ranges = {name: bounds for name, bounds in sample.ranges.items() if name not in options}
-    if ranges and not recipe.has_brightness_range:
-        print_wrapped("Revision 1 scales each image by itself, so no range of brightness is drafted.")
-        ranges = {}
     for name, (low, high) in ranges.items():
         print_wrapped(
             f"Drafted --option {name}={low:.10g},{high:.10g}: these values become black and white at all sites."
@@ -242,7 +237,7 @@ def with_draft(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str
 
 def unreviewed(args: argparse.Namespace, options: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
     """Return the recipe's options with a draft that no other site will see, and the notes on it."""
-    recipe = descriptor_named(args.recipe, args.recipe_revision)
+    recipe = descriptor_named(args.recipe)
     if recipe.is_tabular:
         return (draft := draft_columns(args, options)).options, draft.notes
     if recipe.generates_text:
@@ -250,7 +245,7 @@ def unreviewed(args: argparse.Namespace, options: Mapping[str, Any]) -> tuple[di
         args.drafted_answer = task.answer
         return task.options, task.notes
     sample = (image_sample if recipe.input is Input.IMAGES else text_sample)(args, options)
-    found = {"labels": list(sample.counts), **(sample.ranges if recipe.has_brightness_range else {})}
+    found = {"labels": list(sample.counts), **sample.ranges}
     return {**found, **({"multi_label": True} if sample.is_multi_label else {}), **options}, [
         *filter(None, sample.notes)
     ]
@@ -311,7 +306,6 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
     words = write(args, recipe_options)
     words += [word for setting in args.config for word in ("--config", setting)]
     words += [] if args.epsilon is None else ["--epsilon", f"{args.epsilon:g}"]
-    words += [] if args.recipe_revision is None else ["--recipe-revision", str(args.recipe_revision)]
     words += ["--device", args.device] if args.device else []
     words += ["--option", f"privacy={json.dumps(args.privacy)}"] if args.privacy else []
     command = shell_words(

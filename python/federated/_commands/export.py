@@ -156,8 +156,6 @@ def command(arguments: list[str]) -> int:
     add("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
     add("--tenant", metavar="ID", help="export the model that is tuned on this tenant's data")
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto, cpu, cuda or mps; merging always uses the CPU")
-    # Version 0.10.0 took this prefix for --dsn.
-    add("--d", dest="dsn", help=argparse.SUPPRESS)
     sql = cli.add_argument_group("With --as sql")
     sql.add_argument("--name", help="name of the function (default: WORKLOAD_predict)")
     sql.add_argument("--schema", help="its schema (default: the first in the search path)")

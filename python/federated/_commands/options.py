@@ -20,7 +20,7 @@ class Parser(argparse.ArgumentParser):
     """The parser of a command, as in `Parser("trace", "Shows …")`. `forms` replaces the generated usage lines."""
 
     def __init__(self, name: str, purpose: str, forms: Sequence[str] = ()) -> None:
-        super().__init__(f"fed {name}", description=purpose)
+        super().__init__(f"fed {name}", description=purpose, allow_abbrev=False)
         self.forms = forms
 
     def parse_args(self, args: Any = None, namespace: Any = None) -> Any:
@@ -30,17 +30,16 @@ class Parser(argparse.ArgumentParser):
         return parsed
 
     def options_first(self, words: Iterator[str]) -> list[str]:
-        """Put options first. argparse loses an optional argument after an option, and a value with a leading hyphen."""
+        """Put options first. parse_intermixed_args() would ignore "--", and refuse a value with a leading hyphen."""
         rest, options, arguments = list(words), [], []
         values: dict[str, str] = {}
         while rest and (word := rest.pop(0)) != "--":
             name, equals, value = word.partition("=")
-            # Released versions treat "-5" and "- why?" as positional arguments.
+            # As in argparse, "-5" and "- why?" are positional arguments.
             if not word.startswith("-") or " " in name or re.fullmatch(r"-[\d.]*", word):
                 arguments.append(word)
                 continue
             action = self.option(name)
-            name = name if name in action.option_strings else action.option_strings[0]
             if action.dest == "help":
                 self.print_help()
                 self.exit()
@@ -56,15 +55,11 @@ class Parser(argparse.ArgumentParser):
         return [*options, "--", *arguments, *rest] if arguments or rest else options
 
     def option(self, name: str) -> argparse.Action:
-        """Return the action of an option. Accept an unambiguous prefix of its name, as released versions do."""
         known = self._option_string_actions
-        names = [name] if name in known else [one for one in known if one.startswith(name)]
-        # A new option that extends another's name must not make the prefixes of that one ambiguous.
-        actions = {known[one] for one in names if one.rpartition("-")[0] not in names}
-        if len(actions) != 1:
+        if name not in known:
             close = difflib.get_close_matches(name, known, 1, 0.75)
             self.error(f"unknown option {name}" + (f"; did you mean {close[0]}?" if close else ""))
-        return actions.pop()
+        return known[name]
 
     def error(self, message: str) -> NoReturn:
         message = message.replace("the following arguments are required:", "an argument is missing:")
@@ -122,6 +117,6 @@ def given_options(args: argparse.Namespace, *names: str) -> list[str]:
 
 
 def warn_ignored(args: argparse.Namespace, reason: str, *names: str) -> None:
-    """Warn about harmless options that a release accepted. `reason` ends the warning, as in "without --file"."""
+    """Warn about harmless options that have no effect. `reason` ends the warning, as in "without --file"."""
     for name in given_options(args, *names):
         warn(f"{name} has no effect {reason}")

@@ -11,7 +11,7 @@ from .._data import Question
 from .._data.conversations.units import NO_UNIT_NOTE
 from .._declaration import KIND_NAMES, TEXT
 from .._text import say, shell_words, short_list, warn
-from .._training import ADAPTER, ADAPTER_RELEASE, TRAINS
+from .._training import ADAPTER, TRAINS
 from ..errors import FederatedError
 from .connection import settle
 from .options import ask_yes_or_no
@@ -68,8 +68,8 @@ def privacy_advice(args: argparse.Namespace, kind: str) -> list[str]:
     words += ["--option", f"privacy={json.dumps({**(args.privacy or {}), TRAINS: ADAPTER})}"]
     return [
         "These answers are free text, for which the default training with epsilon can leave the model worse than it"
-        " was. We recommend training the adapter, starting from ten or more examples that everybody may see. Sites"
-        f" then need fed {ADAPTER_RELEASE}. To choose that, add:",
+        " was. We recommend training the adapter, starting from ten or more examples that everybody may see."
+        " To choose that, add:",
         f"    {shell_words(*words)}",
     ]
 

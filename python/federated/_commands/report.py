@@ -18,7 +18,6 @@ def command(arguments: list[str]) -> int:
     if args.file.is_file() and args.file.stat().st_size and args.file.suffix.lower() not in (".html", ".htm"):
         raise FederatedError(f"{args.file} exists and is not an HTML file; choose a name such as report.html")
     version = server_of(args).version(args.workload, args.version)
-    version._way.require("0.5.0", "a study report")
     args.file.write_text(version._way.ask("report", version_id=version.facts["version_id"]), "utf-8")
     if args.json:
         print_json(workload=version.workload, version=version.number, file=args.file)

@@ -40,8 +40,6 @@ def parser() -> Parser:
     add("--port", help=f"port for the sites; the API and the dashboard use the next one (default: {PORT})")
     add("--host", help="name or address by which the sites reach this machine (default: its own address)")
     add("--dashboard", action="store_true", help="serve the dashboard to this machine; downloads PostgREST if needed")
-    # Releases took this prefix for --dump.
-    add("--d", dest="dump", type=Path, help=argparse.SUPPRESS)
     add("--dump", metavar="FILE", type=Path, help="write the data as an SQL script for another coordinator, and exit")
     return found
 

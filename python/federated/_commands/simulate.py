@@ -127,7 +127,7 @@ def advising_language_model(args: argparse.Namespace) -> Iterator[None]:
 
 def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
     args: argparse.Namespace = cli.parse_args(arguments)
-    args.descriptor = recipe = descriptor_named(args.recipe, args.recipe_revision)
+    args.descriptor = recipe = descriptor_named(args.recipe)
     if args.by and args.sites:
         cli.error("--by cannot be used with --sites")
     if args.sites and not 2 <= args.sites <= partition.MAX_SITES:
@@ -143,13 +143,13 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
     # A declared task is learned exactly, as at a real site.
     args.declares = recipe.generates_text and "target" in workload.recipe_options(args)
     if (
-        recipe.can_mask
+        recipe.generates_text
         and not args.declares
         and not any(option.startswith(("mask=", "redact=")) for option in args.option)
     ):
         args.option.append("mask=true")
     args.options = workload.checked_options(cli, args)
-    masks = recipe.can_mask and (args.options.get("mask") or args.options.get("redact"))
+    masks = recipe.generates_text and (args.options.get("mask") or args.options.get("redact"))
     if given_options(args, *MASK_LISTS) and not masks:
         cli.error("--redact-pattern and --keep need --recipe chat, with --option redact=true")
     if recipe.is_tabular and "target" not in args.options:

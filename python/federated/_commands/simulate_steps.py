@@ -40,7 +40,7 @@ def language_advice(args: argparse.Namespace) -> str:
 
 
 def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, sites: list[str]) -> Iterator[str]:
-    create = repeated(args, "--recipe", "--recipe-revision", "--base", "--revision", "--option", "--group", "--epsilon")
+    create = repeated(args, "--recipe", "--base", "--revision", "--option", "--group", "--epsilon")
     create += repeated(args, "--target", "--time", "--exposure", "--public-examples")
     if args.drafts:
         # Epsilon does not protect what is drafted from a sample.

@@ -9,12 +9,10 @@ import warnings
 from collections.abc import Mapping
 from typing import Any
 
-from .._client.legacy_validation import LegacyValidation
 from .._client.validation import Validation
 from .._notes import table_rows
 from .._tables import Table
 from .._text import one_line, print_wrapped, say, shell_words
-from .._version import is_older
 from ..errors import FederatedError
 from .config import add_config, read_config, without_replaced_objects
 from .connection import parser, print_json, server_of
@@ -80,7 +78,7 @@ def command(arguments: list[str]) -> int:
         return validate(parse(arguments))
 
 
-def announce(validation: Validation | LegacyValidation) -> tuple[int, float]:
+def announce(validation: Validation) -> tuple[int, float]:
     """Print and return the sessions and credits that are needed."""
     (sessions, credits), number = validation.needs(), validation.version.number
     needed = f"{sessions} {'more ' * (sessions < len(validation.steps))}session{'s' * (sessions != 1)}"
@@ -96,8 +94,7 @@ def announce(validation: Validation | LegacyValidation) -> tuple[int, float]:
 
 def validate(args: argparse.Namespace) -> int:
     version = server_of(args).version(args.workload, args.version)
-    is_legacy = is_older(version._way.extension_version(), "0.6.0")
-    validation = LegacyValidation(version, args.config) if is_legacy else Validation(version, args.config, args.again)
+    validation = Validation(version, args.config, args.again)
     if args.at:
         validation.plan_evaluation(args.at)
     else:
@@ -116,7 +113,7 @@ def validate(args: argparse.Namespace) -> int:
         estimate = finished or validation.run(lambda number, step: progress(f"{number}/{total} {step}"))
     except KeyboardInterrupt:
         how = "without --again" if args.again else "again"
-        progress(f"{validation.when_interrupted}. Run the same command {how} to resume.")
+        progress(f"The validation continues on the coordinator. Run the same command {how} to resume.")
         raise
     if args.json:
         print_json(**{key: value for key, value in estimate.items() if key != "plots"})

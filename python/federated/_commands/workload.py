@@ -9,13 +9,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .._base_transfer.upload import require_upload
 from .._bases.loading import DEVICES, choose_device
 from .._client.server import Server
 from .._client.versions import Version
 from .._text import print_wrapped, say, shell_words
 from .._training import TrainingSpec, descriptor_named
-from .._version import is_older
 from ..errors import FederatedError
 from ..recipes.privacy_option import check_privacy_option
 from . import drafting, public_examples
@@ -34,10 +32,6 @@ def parser() -> Parser:
     add("--upload-base", action="store_true", help="store the base model on the coordinator, for the sites")
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps, on this machine")
     add_config(cli, "default config of its sessions")
-    # Version 0.4.0 took this prefix for --epsilon.
-    add("--e", dest="epsilon", type=epsilon, help=argparse.SUPPRESS)
-    # Version 0.6.0 took this prefix for --url.
-    add("--u", dest="url", help=argparse.SUPPRESS)
     add = drafting.add_options(cli).add_argument
     add("--draft", type=Path, metavar="FILE", help="write the columns or the schema to a file, and create no workload")
     add("--yes", action="store_true", help="accept the draft or the public examples without being asked")
@@ -48,12 +42,6 @@ def parser() -> Parser:
 
 def add_recipe_options(cli: Parser) -> None:
     add = cli.add_argument
-    add(
-        "--recipe-revision",
-        type=int,
-        metavar="N",
-        help="older revision of the recipe, for older sites (default: the newest that the coordinator supports)",
-    )
     add("--base", metavar="MODEL", help="base model: a name on the Hugging Face Hub, or a folder")
     add("--revision", help="revision of the base model (default: the newest)")
     add("--option", action="append", default=[], metavar="KEY=VALUE", help="option of the recipe: text, JSON or @FILE")
@@ -123,7 +111,7 @@ def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
     for name in ("target", "group", "time", "exposure"):
         if (value := getattr(args, name)) is not None and values.setdefault(name, value) != value:
             raise FederatedError(f'--{name} "{value}" conflicts with --option {name}="{values[name]}"')
-    for name in ("workload", "recipe", "recipe_revision", "base", "revision", "config", "epsilon"):
+    for name in ("workload", "recipe", "base", "revision", "config", "epsilon"):
         if name in values:
             raise FederatedError(
                 f'"{name}" is not a recipe option and cannot be set with --option; see fed workload create --help'
@@ -142,8 +130,6 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     config = read_config(args.config)
     # Connect first, so that a connection error does not discard the user's edits to a draft.
     server = server_of(args)
-    if args.upload_base:
-        require_upload(server._way)
     if args.like:
         # Refuse a trained workload before the user has reviewed a draft for it.
         server._untrained_workload(args.name)
@@ -169,7 +155,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     )
     if args.upload_base:
         upload(server, args.name, is_confirmed=False)
-    elif args.base is not None and not is_older(server._way.extension_version(), "0.7.0"):
+    elif args.base is not None:
         print_wrapped(
             f"To let sites get the base model from the coordinator: fed workload upload-base {shell_words(args.name)}"
         )
@@ -190,6 +176,5 @@ def create_version(
         config=config,
         epsilon=args.epsilon,
         privacy=args.privacy,
-        recipe_revision=args.recipe_revision,
         **recipe_args,
     )

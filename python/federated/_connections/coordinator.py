@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -18,8 +17,9 @@ from psycopg.types.json import Jsonb
 from .. import _program
 from .._text import one_line
 from .._values import plain
-from .._version import is_older
+from .._version import VERSION
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
+from .retry import TransientError, with_retries
 
 # How long a server that restarts is waited for.
 PATIENCE = 60.0
@@ -76,22 +76,18 @@ class Coordinator(ABC):
     def call(self, function: str, **arguments: object) -> Any:
         """Call a function that changes something. The call is never repeated."""
 
-    def tell(self, function: str, **arguments: object) -> Any:
-        """Forward to `call()`, which had this name up to version 0.4.0."""
-        return self.call(function, **arguments)
-
     @abstractmethod
     def extension_version(self) -> str:
-        """The version of the coordinator, such as "0.4.0"."""
+        """Return the version of the coordinator, as MAJOR.MINOR.PATCH."""
 
-    def require(self, version: str, feature: str) -> str:
-        """Return the coordinator's version, or raise an error if it is too old for a feature."""
-        if is_older(found := self.extension_version(), version):
+    def check_version(self) -> None:
+        """Refuse a coordinator of an older minor version, which may lack any function that this package calls."""
+        found = self.extension_version()
+        if major_and_minor(found) < major_and_minor(VERSION):
             raise FederatedError(
-                f"{feature} needs version {version} of the coordinator, but it runs {found}."
-                " Ask its administrator to update the extension"
+                f"the coordinator runs version {found}, which is older than this fed ({VERSION});"
+                " ask its administrator to upgrade it first"
             )
-        return found
 
     @abstractmethod
     def fed(self, *arguments: str, on_line: Callable[[str], None] | None = None) -> str:
@@ -108,6 +104,11 @@ class Database(Coordinator):
             self.connection = self.open()
         except psycopg.Error as error:
             raise self.refusal(str(error).strip()) from None
+        try:
+            self.check_version()
+        except FederatedError:
+            self.connection.close()
+            raise
 
     def refusal(self, problem: str) -> FederatedError:
         """The error for a first connection that has failed."""
@@ -148,23 +149,20 @@ class Database(Coordinator):
             self.query("SELECT * FROM (VALUES (true)) AS here")
         # Without parameters a single % is literal. A query that doubles each %, as psycopg asks, keeps its meaning.
         is_literal = not parameters and "%" in sql.replace("%%", "")
-        lost_at = None
-        while True:
-            try:
-                if self.connection.closed:
-                    self.connection = self.open()
-                cursor = self.execute(sql, None if is_literal else parameters)
-                return cursor.fetchall() if cursor.description else []
-            except psycopg.Error as error:
-                if not is_lost(error):
-                    raise FederatedError(words_of(error)) from None
-                self.connection.close()
-                now = time.monotonic()
-                lost_at = lost_at or now
-                # A statement that changes something may have done so before the connection was lost.
-                if now - lost_at > PATIENCE or not reads:
-                    raise with_exit_code(f"the coordinator is unreachable: {error}", NO_CONNECTION) from None
-                time.sleep(0.3)
+        # A statement that changes something may have done so before the connection was lost.
+        return with_retries(lambda: self.query_once(sql, None if is_literal else parameters), PATIENCE if reads else 0)
+
+    def query_once(self, sql: str, parameters: Sequence[object] | None) -> list[dict[str, Any]]:
+        try:
+            if self.connection.closed:
+                self.connection = self.open()
+            cursor = self.execute(sql, parameters)
+            return cursor.fetchall() if cursor.description else []
+        except psycopg.Error as error:
+            if not is_lost(error):
+                raise FederatedError(words_of(error)) from None
+            self.connection.close()
+            raise TransientError(with_exit_code(f"the coordinator is unreachable: {error}", NO_CONNECTION)) from None
 
     def rows(self, view: str, **equal: object) -> list[dict[str, Any]]:
         conditions = "".join(f" AND {column} = %s" for column in equal)
@@ -179,7 +177,7 @@ class Database(Coordinator):
         return self.query(f"SELECT federated_{function}({named(arguments)}) AS value", *values)[0]["value"]
 
     def extension_version(self) -> str:
-        found = self.query("SELECT extversion FROM pg_extension WHERE extname = 'federated'")
+        found = self.query("SELECT * FROM pg_extension WHERE extname = 'federated'")
         if not found:
             raise FederatedError(
                 f'database "{self.connection.info.dbname}" is not a coordinator: it lacks the extension "federated".'
@@ -192,6 +190,10 @@ class Database(Coordinator):
         dsn, secret = _program.without_password(self.dsn)
         # Also an empty one, or fed would use the saved login.
         return _program.run(*arguments, "--dsn", dsn, *self.options, env={**self.env, **secret}, on_line=on_line)
+
+
+def major_and_minor(version: str) -> list[int]:
+    return [int(part) for part in version.split(".")[:2]]
 
 
 def named(arguments: Mapping[str, object]) -> str:

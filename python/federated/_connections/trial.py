@@ -10,7 +10,6 @@ from __future__ import annotations
 import json
 import socket
 import struct
-import time
 import urllib.parse
 import weakref
 from collections.abc import Mapping
@@ -24,10 +23,12 @@ from .._text import one_line
 from .._version import VERSION
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 from .coordinator import Database, named
+from .retry import TransientError, with_retries
 
 SCHEME = "postgresql://"
 SSL_REQUEST = struct.pack("!II", 8, 80877103)
 LIMIT_REACHED = "too many connections for role"
+LIMIT_PATIENCE = 8.0
 # All are explicit, because the PG* variables may be set for the site's own database.
 SETTINGS = {
     "dbname": "federated",
@@ -94,14 +95,15 @@ class TrialDatabase(Database):
 
     def open(self) -> psycopg.Connection[dict[str, Any]]:
         """Wait briefly at the site's limit, because a closed connection counts until its server process has exited."""
-        for pause in (0.25, 0.5, 1, 2, 4):
-            try:
-                return super().open()
-            except psycopg.OperationalError as error:
-                if LIMIT_REACHED not in str(error):
-                    raise
-            time.sleep(pause)
-        return super().open()
+        return with_retries(self.open_once, LIMIT_PATIENCE)
+
+    def open_once(self) -> psycopg.Connection[dict[str, Any]]:
+        try:
+            return super().open()
+        except psycopg.OperationalError as error:
+            if LIMIT_REACHED in str(error):
+                raise TransientError(error) from None
+            raise
 
     def refusal(self, problem: str) -> FederatedError:
         place = self.url.removeprefix(SCHEME)
@@ -135,6 +137,6 @@ class TrialDatabase(Database):
         """Spends the invitation for the Island's login. Only the password's verifier is sent."""
         verifier = self.connection.pgconn.encrypt_password(password.encode(), b"", b"scram-sha-256").decode()
         self.query("SELECT federated_trial.redeem(%s, %s, %s::jsonb)", code, verifier, json.dumps(capabilities))
-        # fed serve repeats this call within seconds. Before version 0.6.0 it lacks the function.
+        # The login works even if this call fails, and fed serve repeats it within seconds.
         with suppress(psycopg.Error):
             self.connection.execute("SELECT federated_trial.end_replaced_logins()")

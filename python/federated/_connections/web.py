@@ -8,7 +8,6 @@ import json
 import os
 import ssl
 import tempfile
-import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -22,6 +21,7 @@ from .._values import plain
 from .._version import VERSION
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 from .coordinator import PATIENCE, Coordinator, sentences, show_warning
+from .retry import TransientError, with_retries
 
 # What tells the rows of a view apart, where that is not their id: without an order pages may overlap.
 KEYS = {
@@ -40,6 +40,9 @@ NO_SIGNING_KEYS, NO_ANONYMOUS_ROLE = "PGRST300", "PGRST302"
 UNKNOWN_TOKEN = "PGRST301"
 
 LOCAL = ("localhost", "127.0.0.1", "::1")
+
+# The coordinators whose version this process has checked. A site connects at every poll, and the check is not cheap.
+checked_urls: set[str] = set()
 
 
 class Straight(urllib.request.HTTPRedirectHandler):
@@ -100,6 +103,9 @@ class Web(Coordinator):
         if token:
             # Says now what is wrong with the address or the token.
             self.request("workloads?limit=1")
+            if self.url not in checked_urls:
+                self.check_version()
+                checked_urls.add(self.url)
 
     def extension_version(self) -> str:
         return str(self.request("rpc/openapi")["info"]["version"])
@@ -152,29 +158,31 @@ class Web(Coordinator):
         data = None if body is None else json.dumps(plain(body)).encode()
         if data is not None:
             headers["Content-Type"] = "application/json"
-        deadline = time.monotonic() + (PATIENCE if self.has_answered and may_repeat else 0)
-        while True:
-            try:
-                request = urllib.request.Request(f"{self.url}/{path}", data, headers)
-                with self.opener.open(request, timeout=30) as answer:
-                    found = content(answer)
-                    self.has_answered = True
-                    return found
-            except urllib.error.HTTPError as error:
-                code, message = read_error(error)
-                is_outage = error.code in UNAVAILABLE or code == NO_SIGNING_KEYS
-                if not (is_outage or error.code == TOO_MANY_REQUESTS) or time.monotonic() >= deadline:
-                    raise with_exit_code(message, NO_CONNECTION if is_outage else 1) from None
-            except (OSError, http.client.HTTPException, ValueError) as error:
-                reason = getattr(error, "reason", error)
-                if isinstance(reason, ssl.SSLCertVerificationError):
-                    advice = "If the coordinator uses a private CA, pass the CA certificate with --ca-file"
-                    raise with_exit_code(f"no connection to {self.url}: {reason}. {advice}", NO_CONNECTION) from None
-                if time.monotonic() >= deadline:
-                    said = getattr(reason, "strerror", None) or reason
-                    advice = "Check the address and your network connection"
-                    raise with_exit_code(f"no connection to {self.url}: {said}. {advice}", NO_CONNECTION) from None
-            time.sleep(0.3)
+        patience = PATIENCE if self.has_answered and may_repeat else 0
+        return with_retries(lambda: self.send_once(path, data, headers), patience)
+
+    def send_once(self, path: str, data: bytes | None, headers: dict[str, str]) -> Any:
+        try:
+            request = urllib.request.Request(f"{self.url}/{path}", data, headers)
+            with self.opener.open(request, timeout=30) as answer:
+                found = content(answer)
+                self.has_answered = True
+                return found
+        except urllib.error.HTTPError as error:
+            code, message = read_error(error)
+            if error.code in UNAVAILABLE or code == NO_SIGNING_KEYS:
+                raise TransientError(with_exit_code(message, NO_CONNECTION)) from None
+            if error.code == TOO_MANY_REQUESTS:
+                raise TransientError(FederatedError(message)) from None
+            raise FederatedError(message) from None
+        except (OSError, http.client.HTTPException, ValueError) as error:
+            reason = getattr(error, "reason", error)
+            if isinstance(reason, ssl.SSLCertVerificationError):
+                advice = "If the coordinator uses a private CA, pass the CA certificate with --ca-file"
+                raise with_exit_code(f"no connection to {self.url}: {reason}. {advice}", NO_CONNECTION) from None
+            said = getattr(reason, "strerror", None) or reason
+            message = f"no connection to {self.url}: {said}. Check the address and your network connection"
+            raise TransientError(with_exit_code(message, NO_CONNECTION)) from None
 
 
 def show_notices(session: Mapping[str, Any]) -> None:

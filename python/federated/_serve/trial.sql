@@ -30,7 +30,7 @@ GRANT USAGE ON SCHEMA federated_trial TO federated_remote, federated_admin;
 
 -- The workloads that each site's role was invited to.
 CREATE TABLE IF NOT EXISTS federated_trial.admissions (role_name name, workload_id bigint, PRIMARY KEY (role_name, workload_id));
--- As in federated.tokens. It is false for the logins of a folder that version 0.4.0 created.
+-- As in federated.tokens. A stored folder may lack the column; its logins then get false.
 ALTER TABLE federated_trial.admissions ADD COLUMN IF NOT EXISTS own_workloads_only boolean NOT NULL DEFAULT false;
 
 -- Connections of these roles that began before effective_at may have used an earlier password.
@@ -117,7 +117,7 @@ END
 $$;
 
 -- PostgreSQL checks a password only at login, and the old one works until redeem() has committed. So the time is taken
--- in a later transaction: the new site calls this before it logs in, and tidy() does for sites before version 0.6.0.
+-- in a later transaction: the new site calls this before it logs in, and tidy() does in case that call was lost.
 CREATE OR REPLACE FUNCTION federated_trial.end_replaced_logins() RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp

@@ -49,8 +49,6 @@ class Federation:
         self.dp_sgd: str | None = None
         self.errors: list[BaseException] = []
         self.serving: list[tuple[Sites, threading.Thread]] = []
-        # Before version 0.4.0 the extension has none, and each site needs a role and a fed of its own.
-        self.has_groups = True
         self.context = multiprocessing.get_context("fork")
         self.apart: list[Any] = []
         self.failed = self.context.SimpleQueue()
@@ -61,20 +59,14 @@ class Federation:
             known = {name for (name,) in admin.execute("SELECT rolname FROM pg_roles")}
             if "creator" not in known:
                 admin.execute("CREATE ROLE creator LOGIN IN ROLE federated_creator")
-            self.has_groups = (
-                admin.execute("SELECT FROM pg_proc WHERE proname = 'federated_register_group'").rowcount > 0
-            )
-            for role in ({ROLE} if self.has_groups else {own.name for own in self.folders.values()}) - known:
-                admin.execute(f"CREATE ROLE {role} LOGIN IN ROLE federated_island")
+            if ROLE not in known:
+                admin.execute(f"CREATE ROLE {ROLE} LOGIN IN ROLE federated_island")
             registered = {host_id for (host_id,) in admin.execute("SELECT host_id FROM federated.islands")}
             for host_id in (host_id for host_id in self.folders if host_id not in registered):
-                own_role = None if self.has_groups else self.folders[host_id].name
                 try:
-                    admin.execute("SELECT federated_register_island(%s, role_name => %s)", (host_id, own_role))
+                    admin.execute("SELECT federated_register_island(%s)", (host_id,))
                 except psycopg.Error as error:
                     raise FederatedError(f"sites[{host_id!r}]: {words_of(error)}") from None
-            if not self.has_groups:
-                return
             admin.execute("SELECT federated_register_group(%s, %s, %s)", (GROUP, len(self.folders), ROLE))
             # federated_add_member() would put the group's name before each site's.
             admin.execute(
@@ -131,18 +123,9 @@ class Federation:
         return group
 
     def command(self, workload: str, sites: list[SimulatedSite]) -> tuple[list[str], dict[str, str]]:
-        """The arguments and the environment of a fed for these sites. Without groups it serves only one."""
-        if self.has_groups:
-            group = self.group(workload, sites)
-            return group._arguments(workload), group._env
-        (site,) = sites
-        own = self.folders[site.host_id]
-        keys: dict[str, Any] = (
-            {"identity": own.with_suffix(".identity"), "trust": self.folder / "trust"} if self.secure else {}
-        )
-        island = Island(site.host_id, dsn=self.cluster.dsn(own.name), state_dir=own, heartbeat=1, **keys)
-        site.fetch = partial(island._fetch, workload)
-        return island._arguments(workload, site.samples), island._env
+        """Return the arguments and the environment of a fed that serves these sites."""
+        group = self.group(workload, sites)
+        return group._arguments(workload), group._env
 
     def start(self, workload: str, sites: list[SimulatedSite], apart: bool) -> None:
         """One fed serves all sites, unless each has its own process."""
@@ -154,11 +137,10 @@ class Federation:
             return
         for site in sites:
             site.tell = self.errors.append
-        for served in [sites] if self.has_groups else [[site] for site in sites]:
-            conversation = Sites(served, *self.command(workload, served))
-            thread = threading.Thread(target=self.serve, args=(conversation,), daemon=True)
-            self.serving.append((conversation, thread))
-            thread.start()
+        conversation = Sites(sites, *self.command(workload, sites))
+        thread = threading.Thread(target=self.serve, args=(conversation,), daemon=True)
+        self.serving.append((conversation, thread))
+        thread.start()
 
     def serve(self, conversation: Sites) -> None:
         try:

@@ -9,8 +9,9 @@ from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any, SupportsIndex
 
-from .._client.run import OVER, Run
+from .._client.run import Run
 from .._client.server import Server, checked
+from .._connections.coordinator import OVER
 from .._island.worker import Evaluate, Train
 from .._models import Model, adapt
 from .._values import whole

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import importlib
 import logging
-import warnings
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from .._bases import describe
 from .._data.sheet import FileLine, Row, Sheet
-from .._training import DESCRIPTORS, TrainingSpec
+from .._training import DESCRIPTORS, TrainingSpec, descriptor_named
+from .._version import REQUIRES_FED
 from ..errors import NEEDED, FederatedError
 from .context import SiteContext
 from .examples import Examples, split
@@ -22,7 +22,7 @@ else:
 
     def __getattr__(name):
         # These import PyTorch, which a table's predictions do without.
-        if name not in ("Recipe", "renamed", "steps"):
+        if name not in ("Recipe", "steps"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         return getattr(importlib.import_module(".recipe", __name__), name)
 
@@ -35,7 +35,6 @@ __all__ = [
     "Row",
     "Sheet",
     "describe",
-    "first_revision",
     "new_training",
     "recipe_of",
     "split",
@@ -52,15 +51,8 @@ SUPERSEDED = {
     for name, revisions in DESCRIPTORS.items()
     for number, one in enumerate(revisions[:-1], 1)
 }
-# The release that introduced each revision of a recipe.
-RELEASES = {name: tuple(one.release for one in revisions) for name, revisions in DESCRIPTORS.items()}
 # The recipes whose models predict from a table's columns, with the schema of each revision.
 TABULAR = {name: tuple(one.schema for one in known) for name, known in DESCRIPTORS.items() if known[0].is_tabular}
-OPTIONS_OF_0_3_0 = {
-    "chat": {"rank", "longest"},
-    "table": {"columns", "target", "hidden"},
-    "text": {"labels", "rank", "longest"},
-}
 
 
 def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
@@ -126,17 +118,15 @@ def schema_of(training: Mapping[str, Any]) -> Schema:
 
 def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     """The `training` of a new workload with the newest revision of a recipe. A base model is added as "base"."""
-    from .recipe import Recipe
-
     found = recipe_class(recipe)
-    training = {"recipe": recipe, "recipe_revision": found.recipe_revision, "options": found.stored_options(options)}
-    if recipe in RELEASES:
-        training["requires_fed"] = RELEASES[recipe][found.recipe_revision - 1]
-        if DESCRIPTORS[recipe][-1].adapts_chat_template:
-            training["adapter"] = {}
-    elif found.recipe_revision > 1 or found.train is Recipe.train:
-        # Version 0.3.0 ignores the revision, and lacks the shared training loop.
-        training["requires_fed"] = "0.4.0"
+    training = {
+        "recipe": recipe,
+        "recipe_revision": found.recipe_revision,
+        "options": found.stored_options(options),
+        "requires_fed": REQUIRES_FED,
+    }
+    if descriptor_named(recipe).adapts_chat_template:
+        training["adapter"] = {}
     return training
 
 
@@ -147,37 +137,6 @@ def add_evaluation(training: dict[str, Any], recipe: Recipe) -> None:
     is_chosen = training["config"].keys() & {"best_metric", "best_goal", "target"}
     if training["recipe"] not in RECIPES and recipe.has_example_losses and not is_chosen:
         training["config"]["best_metric"] = "loss"
-
-
-def first_revision(training: Mapping[str, Any], options: Mapping[str, Any], reason: str) -> dict[str, Any]:
-    """The `training` as version 0.3.0 stores it."""
-    from .recipe import renamed
-
-    name = training["recipe"]
-    options = renamed(options, recipe_class(name, 1).options)
-    if name in RECIPES and name not in OPTIONS_OF_0_3_0:
-        raise FederatedError(f'{reason}, but the recipe "{name}" needs version 0.4.0 or later')
-    if "requires_fed" in training:
-        if not is_of_0_3_0(name, options):
-            raise FederatedError(
-                f"{reason}, which does not support these options;"
-                " create a new workload on a coordinator of version 0.4.0 or later"
-            )
-        if training["recipe_revision"] > 1:
-            warnings.warn(
-                f"{reason}, so the workload gets the older, less accurate model (recipe revision 1)", stacklevel=4
-            )
-    return {"recipe": name, "options": options}
-
-
-def is_of_0_3_0(recipe: str, options: Mapping[str, Any]) -> bool:
-    """Whether the options use nothing that version 0.3.0 would refuse or ignore."""
-    if recipe not in OPTIONS_OF_0_3_0 or not options.keys() <= OPTIONS_OF_0_3_0[recipe]:
-        return False
-    columns = options.get("columns", {})
-    return isinstance(columns, dict) and not any(
-        {"missing", "map", "ignore", "mean", "sd", "scale"} & set(about) for about in columns.values()
-    )
 
 
 def with_privacy(training: Mapping[str, Any], epsilon: Any, privacy: Mapping[str, Any]) -> dict[str, Any]:
@@ -192,5 +151,4 @@ def with_privacy(training: Mapping[str, Any], epsilon: Any, privacy: Mapping[str
         **training,
         "options": {**recipe.private_options, **training["options"]},
         "privacy": new_terms(recipe, epsilon, privacy),
-        "requires_fed": training.get("requires_fed", "0.4.0"),
     }

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, cast
 
@@ -12,11 +12,11 @@ from .._bases.layers import ALL_LINEAR
 from .._bases.memory import is_out_of_memory
 from .._bases.weight_size import weight_rms
 from .._data.schema import parsed_schema
-from .._declaration import KIND_RELEASE, REPEAT_RELEASE, TEXT
+from .._declaration import TEXT
 from .._progress import progress
 from .._text import one_line, warn
 from .._training import TrainingSpec, descriptor_of
-from .._version import is_older
+from .._values import plain
 from ..errors import FederatedError
 from . import recipe_of
 from .kinds import LoraRecipe
@@ -24,96 +24,66 @@ from .lora import requested_targets
 from .memory import build
 from .recipe import Recipe
 
+# A change of these keys of `training` does not change what a site's fed must be able to do.
+ADVISORY_KEYS = ("config", "given_keys", "metric_bounds", "requires_fed", "weight_rms")
 
-def settle_adapter(training: dict[str, Any], existing: Mapping[str, Any], coordinator: str, is_pinned: bool) -> None:
-    """Store the part "adapter" in a new workload's `training`, and require a new fed only if the targets need it.
 
-    `existing` is the untrained workload of that name, if any. `is_pinned` says that the creator chose a revision, and
-    with it the sites of that revision's release.
-    """
+def check_same_revision(training: Mapping[str, Any], existing: Mapping[str, Any]) -> None:
+    """Refuse to move an `existing` workload to another revision of its recipe, which has other tensors or inputs."""
+    stored, new = TrainingSpec.parse(existing.get("training")), TrainingSpec.parse(training)
+    if not new.is_custom and stored.recipe == new.recipe and stored.revision != new.revision:
+        raise FederatedError(
+            f'workload "{existing["name"]}" already exists with revision {stored.revision} of the recipe'
+            f' "{new.recipe}", but a new workload gets revision {new.revision}; choose another name'
+        )
+
+
+def keep_required_version(training: dict[str, Any], existing: Mapping[str, Any]) -> None:
+    """Keep "requires_fed" if an `existing` workload is only created again, so that its sites stay eligible."""
+    stored = existing.get("training") or {}
+    if all(stored.get(key) == plain(training.get(key)) for key in {*stored, *training} - {*ADVISORY_KEYS}):
+        del training["requires_fed"]
+        if "requires_fed" in stored:
+            training["requires_fed"] = stored["requires_fed"]
+
+
+def add_adapter(training: dict[str, Any]) -> None:
+    """Store the layers and the end token that suit the base, so that every site builds the same adapter."""
     training.pop("adapter", None)
     recipe = recipe_of(training)
     if not recipe.is_built_in or "target_modules" not in recipe.options:
         return
-    is_custom = requested_targets(recipe.given["target_modules"]) not in ([], [ALL_LINEAR])
-    if not is_custom:
-        # Sites before version 0.6.0 refuse an option that they do not know.
+    if requested_targets(recipe.given["target_modules"]) in ([], [ALL_LINEAR]):
+        # The part "adapter" records this choice.
         training["options"].pop("target_modules", None)
     elif not recipe.given["rank"]:
         raise FederatedError('the option "target_modules" needs an adapter; set the option "rank" to at least 1')
-    elif is_older(coordinator, "0.6.0"):
-        raise FederatedError(f'the option "target_modules" needs a coordinator of 0.6.0 or later, not {coordinator}')
-    predates = existing.get("training") and "adapter" not in existing["training"]
-    if not is_custom and (is_pinned or predates or is_older(coordinator, "0.6.0")):
-        return
     if isinstance(recipe, LoraRecipe) and (adapter := recipe._resolved_adapter()):
         training["adapter"] = adapter
-        if is_custom or adapter["target_modules"] != [ALL_LINEAR]:
-            training["requires_fed"] = "0.6.0"
 
 
-def settle_adjustment(training: dict[str, Any], existing: Mapping[str, Any], coordinator: str) -> None:
-    """Have a new regression adjusted for site. The tensors of an existing workload cannot change."""
-    predates = existing.get("training") and "adjusted" not in existing["training"]
-    if descriptor_of(training).is_exact and not predates and not is_older(coordinator, "0.6.0"):
-        training["adjusted"] = True
-
-
-def settle_weight_size(training: dict[str, Any], net: Any, coordinator: str) -> None:
+def add_weight_size(training: dict[str, Any], net: Any) -> None:
     """Store the size of a chat base's weights, by which auto_settings chooses a rate. Sites ignore the key."""
-    if descriptor_of(training).generates_text and not is_older(coordinator, "0.11.0") and (size := weight_rms(net)):
+    if descriptor_of(training).generates_text and (size := weight_rms(net)):
         # Further digits would depend on the device and its precision.
         training["weight_rms"] = float(f"{size:.2g}")
 
 
-def stores_kind(training: Mapping[str, Any], existing: Mapping[str, Any], coordinator: str) -> bool:
-    """Return whether a new workload can record its kind of answer. An existing task keeps its reading."""
-    earlier = TrainingSpec.parse(existing.get("training"))
-    predates = "target" in earlier.options and not earlier.answer and "schema" not in training["options"]
-    return bool(TrainingSpec.parse(training).declaration) and not predates and not is_older(coordinator, KIND_RELEASE)
-
-
-def settle_schema(training: dict[str, Any]) -> None:
+def add_schema_kind(training: dict[str, Any]) -> None:
     """Take the kind of answer from the schema, if no sample has shown it."""
     if (task := TrainingSpec.parse(training).declaration) and task.schema and not task.kind:
         training["answer"] = replace(task, kind=parsed_schema(task.schema).kind or TEXT).answer
 
 
-def settle_repetition(training: dict[str, Any], existing: Mapping[str, Any], coordinator: str) -> list[str]:
-    """Remove "may_repeat" from a drafted answer if it cannot be stored, and return a note that says so."""
-    if "may_repeat" not in training.get("answer", {}):
-        return []
-    earlier = TrainingSpec.parse(existing.get("training")).answer
-    if is_older(coordinator, REPEAT_RELEASE):
-        reason = f"A coordinator of version {coordinator} cannot store that no answer repeats itself"
-    elif earlier and "may_repeat" not in earlier:
-        # Its sites would stop for new consent, although the creator has only repeated a command.
-        reason = "The workload already exists, and allows answers that repeat themselves"
-    else:
-        return []
-    training["answer"] = {key: value for key, value in training["answer"].items() if key != "may_repeat"}
-    return [f"{reason}, so no generated answer is stopped when it loops."]
-
-
-def kind_notes(recipe: Recipe, existing: Mapping[str, Any], coordinator: str) -> Iterator[str]:
-    """Tell the creator which sites will learn their cells as their file's format spells them."""
-    if not (task := recipe._spec.declaration) or task.schema or (task.kind and recipe._spec.has_private_adapter):
-        return
-    effect = "as their file's format spells them, so the same rows can teach different answers"
-    if task.kind:
-        yield f"Sites with fed 0.9.0 can join, but read cells the old way: {effect}. Ask them to update first."
-        return
-    if is_older(coordinator, KIND_RELEASE):
-        reason = f"A coordinator of version {coordinator} cannot store the kind of answer"
-    elif stores_kind(recipe.training, existing, coordinator):
-        reason = "Without --like, the kind of answer is not known"
-    else:
-        reason = "The workload already exists without a kind of answer"
-    yield f"{reason}. All sites read cells the old way: {effect}."
-
-
-def creation_notes(recipe: Recipe) -> Iterable[str]:
-    return recipe._creation_notes() if isinstance(recipe, LoraRecipe) else ()
+def creation_notes(recipe: Recipe) -> Iterator[str]:
+    """Yield the notes that a creator should read before the base model is loaded."""
+    if isinstance(recipe, LoraRecipe):
+        yield from recipe._creation_notes()
+    if (task := recipe._spec.declaration) and not task.kind:
+        yield (
+            "Without --like, the kind of answer is not known. All sites read cells as their file's format spells them,"
+            " so the same rows can teach different answers."
+        )
 
 
 def check_limits(recipe: Recipe) -> None:

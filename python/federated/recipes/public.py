@@ -24,7 +24,6 @@ from ..errors import FederatedError
 from . import recipe_class, recipe_of
 from .examples import reading_test_set
 
-RELEASE = "0.8.0"
 MAX_EXAMPLES, MAX_FILE_BYTES = 10_000, 20_000_000
 # The answers are sent to the coordinator with the workload's definition, and each site stores them.
 MAX_ANSWER_BYTES = 800_000
@@ -34,12 +33,10 @@ LIMITS = f"between 1 and {MAX_EXAMPLES:,} examples, in at most {size_text(MAX_FI
 SITE_OPTIONS = ("group", "mask", "redact")
 
 
-def check_request(recipe: str, revision: int | None, file: Path) -> None:
+def check_request(recipe: str, file: Path) -> None:
     """Refuse a recipe or a file before any base model is downloaded."""
     if not descriptor_named(recipe).takes_public_examples:
         raise FederatedError(f'public examples work only with the recipes "chat" and "text", not with "{recipe}"')
-    if not descriptor_named(recipe, revision).takes_public_examples:
-        raise FederatedError(f'public examples need the newest revision of the recipe "{recipe}", not {revision}')
     if not file.exists():
         raise FederatedError(f'there is no file "{file}" with public examples')
     size = sum(path.stat().st_size for path in (file, *file.rglob("*")) if path.is_file())
@@ -60,17 +57,15 @@ def check_unchanged(existing: Mapping[str, Any], has_examples: bool) -> None:
 class PublicExamples:
     """Holds all usable rows of a public file. None is held out or redacted."""
 
-    def __init__(
-        self, training: Mapping[str, Any], file: Path, answers: Mapping[str, str], drafts_kind: bool = False
-    ) -> None:
-        """Read the file. With `drafts_kind`, it is also the sample of a declared task that has had none."""
+    def __init__(self, training: Mapping[str, Any], file: Path, answers: Mapping[str, str]) -> None:
+        """Read the file. It is also the sample of a declared task that has had none."""
         options = {name: one for name, one in training["options"].items() if name not in SITE_OPTIONS}
         self.file, self.spec = file, TrainingSpec.parse(training)
         # With any salt, conversations are tidied as at a site.
         self.recipe: Any = recipe_of({**training, "options": options, "privacy": None}, split_salt="")
         try:
             self.sheet = self.recipe.read_data(file, answers)
-            if drafts_kind and (task := self.recipe._spec.declaration) and not task.kind:
+            if (task := self.recipe._spec.declaration) and not task.kind:
                 self.recipe = recipe_of({**self.recipe.training, "answer": self.drafted(task).answer}, split_salt="")
             with reading_test_set():
                 self.examples = self.recipe.examples(self.sheet)
