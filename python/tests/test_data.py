@@ -22,7 +22,6 @@ from federated._data.dates import day_number, first_part, seconds_of
 from federated._data.numbers import decimal_sign, number
 from federated._data.sheet import Row, Sheet
 
-pytest.importorskip("charset_normalizer")
 COLUMNS = ("question", "answer")
 CELLS = st.text(st.characters(categories=("L", "N", "P", "Zs"), max_codepoint=0x17F), min_size=1, max_size=30).filter(
     lambda text: text == text.strip() and text.casefold() not in COLUMNS
@@ -76,10 +75,10 @@ def test_odd_files_read_as_clean_ones(
         ("cp1251", "Она придет завтра утром."),
     ],
 )
-def test_old_encodings_and_what_excel_writes(tmp_path: Path, encoding: str, answer: str) -> None:
+def test_code_pages_and_what_excel_writes(tmp_path: Path, encoding: str, answer: str) -> None:
     path = tmp_path / "table.csv"
     path.write_bytes(f"sep=;\nquestion;answer\n1;{answer}\n".encode(encoding))
-    assert rows(path) == [["1", answer]]
+    assert rows(path, encoding=encoding) == [["1", answer]]
 
 
 def test_sentences_without_quotes(tmp_path: Path) -> None:
@@ -141,7 +140,9 @@ def test_fill_characters(tmp_path: Path) -> None:
         path.write_text(f"question,answer\nWhen?\0\0,{answer!r}\n".replace("'", '"'), "utf-8")
         assert rows(path) == [["When?", answer]]
         path.write_text(f"question;answer\nWhen?;{answer}\n", "utf-16-le")
-        assert rows(path) == [["When?", answer]]
+        with pytest.raises(FederatedError, match="utf-16-le, with --answer encoding=NAME"):
+            rows(path)
+        assert rows(path, encoding="utf-16-le") == [["When?", answer]]
 
 
 @pytest.mark.parametrize(

@@ -174,18 +174,29 @@ def test_arabic_is_read_from_right_to_left_however_it_is_drawn():
 
 
 def test_japanese_is_never_read_as_escape_sequences():
-    # Windows adds the circled digit and the variant of a kanji, and writes half-width kana.
-    text, expected = b"\x1b$B-!|b\x1b(I1" + "注文 12".encode("iso2022_jp"), "①髙ｱ注文 12"
-    word = b"=?ISO-2022-JP?B?%s?=" % base64.b64encode(text)
-    for number, (subject, charset) in enumerate([(text, b""), (word, b"iso-2022-jp"), (word, b"utf-8")]):
-        mail = b"Subject: %s\nContent-Type: text/plain; charset=%s\n\n%s\n" % (subject, charset, text)
-        Path(f"{number}.eml").write_bytes(mail)
-    Path("a.txt").write_bytes(text + b" " + text)
-    Path("a.html").write_bytes(b"<meta charset=shift_jis><p>" + f"{expected} {expected}".encode("cp932"))
+    def write(name, subject, charset, body):
+        Path(name).write_bytes(b"Subject: %s\nContent-Type: text/plain; charset=%s\n\n%s\n" % (subject, charset, body))
+
+    # Windows writes half-width kana, and adds a circled digit that Python's codec lacks.
+    text, digit = "注文 12".encode("iso2022_jp"), b"\x1b$B-!\x1b(B"
+    word, odd_word = (b"=?ISO-2022-JP?B?%s?=" % base64.b64encode(one) for one in (text, digit))
+    write("declared.eml", word, b"iso-2022-jp", b"\x1b(I1" + text)
+    write("undeclared.eml", word, b"", text)
+    write("digit.eml", word, b"iso-2022-jp", digit)
+    write("subject.eml", odd_word, b"iso-2022-jp", text)
+    write("raw-subject.eml", text, b"iso-2022-jp", text)
     Path("korean.eml").write_bytes(b"Subject: x\n\n" + "주문".encode("iso2022_kr"))
+    Path("a.html").write_bytes(b"<meta charset=shift_jis><p>" + "①髙ｱ注文".encode("cp932"))
     found = contents()[0]
-    assert "save it as UTF-8" in found.pop("korean.eml")
-    assert list(found.values()) == [f"{expected} {expected}"] * 5
+    assert (found.pop("declared.eml"), found.pop("a.html")) == ("注文 12 ｱ注文 12", "①髙ｱ注文")
+    assert len(found) == 5 and all("save it as UTF-8" in reason for reason in found.values())
+    Path("a.txt").write_bytes(text)
+    with pytest.raises(federated.FederatedError, match=r'a\.txt", where line 1 is not valid UTF-8'):
+        contents()
+    assert contents("undeclared.eml", encoding="iso2022_jp")[0] == {"undeclared.eml": "注文 12 注文 12"}
+    for path in Path().glob("*.eml"):
+        path.unlink()
+    assert contents(encoding="iso2022_jp")[0]["a.txt"] == "注文 12"
 
 
 def test_the_text_that_a_generator_embeds_in_a_word_file_is_read():
@@ -217,7 +228,7 @@ def test_mutated_documents_are_read_or_refused():
             content = bytearray(original.read_bytes())
             content[(place := choose.randrange(len(content))) : place + 3] = choose.randbytes(choose.randrange(6))
             original.with_stem(str(number)).write_bytes(content)
-    found = contents()[0]
+    found = contents(encoding="latin-1")[0]
     assert len(found) == 165 and not any("try again" in text for text in found.values())
 
 
@@ -225,8 +236,8 @@ def test_a_slow_document_costs_only_itself(monkeypatch):
     with extractor.Extractor() as reader:
         with monkeypatch.context() as patch, pytest.raises(federated.FederatedError, match="too complex"):
             patch.setattr(extractor, "MAX_CPU_SECONDS", 0.001)
-            reader.text("html", b"<p>x" * 10**6)
-        assert reader.text("html", b"<p>next") == "next"
+            reader.text("html", b"<p>x" * 10**6, None)
+        assert reader.text("html", b"<p>next", None) == "next"
 
 
 def test_documents_are_extracted_once_and_forgotten_with_their_files(monkeypatch, tmp_path_factory):

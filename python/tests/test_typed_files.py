@@ -15,7 +15,7 @@ import pytest
 from pyarrow import parquet
 
 from federated import FederatedError
-from federated._data import read, reader, typed_files
+from federated._data import read, typed_files
 from federated._results.predictor import Predictor
 from federated.recipes import new_training, recipe_of
 from federated.recipes.table.draft import Wishes, draft
@@ -68,9 +68,6 @@ def test_a_format_is_read_like_its_csv(tmp_path: Path, suffix: str, monkeypatch:
 
     path.write_bytes(path.read_bytes()[:-101])
     with pytest.raises(FederatedError, match=r"is an? \w+( transport)? file, but cannot be read: .* export it again"):
-        read(path)
-    monkeypatch.setattr(reader, "find_spec", lambda name: None)
-    with pytest.raises(FederatedError, match=f"pip install pyarrow{'' if suffix == 'parquet' else ' pyreadstat'}$"):
         read(path)
 
 

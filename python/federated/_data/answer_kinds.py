@@ -11,12 +11,12 @@ from typing import Any
 
 import numpy as np
 
-from .._declaration import JSON, KIND_NAMES, KIND_RELEASE, LABEL, TEXT, Declaration
+from .._declaration import JSON, KIND_NAMES, LABEL, TEXT, Declaration
 from .._notes import NoteCode, coded
 from .._text import short_list
 from .classes import plain_class
 from .declared import columns_found, declared_prompts, exact_text, written_cells
-from .encodings import has_half_pair
+from .decoding import has_half_pair
 from .field_paths import is_frequent_key, nearest_key, path_of
 from .schema import parsed_schema, schema_summary
 from .sheet import Row, Sheet
@@ -150,7 +150,7 @@ def old_reading(sheet: Sheet, task: Declaration, rows: Sequence[Row]) -> str | N
     places = short_list([f'"{column}" in {lines_of(own)}' for column, own in lines.items()], "; ")
     return (
         f"some cells are learned as this file's format spells them ({places}), so the same rows may teach something"
-        f" else at another site. A workload that fed {KIND_RELEASE} drafts with --like writes all formats alike."
+        " else at another site. A workload that is drafted with --like writes all formats alike."
     )
 
 

@@ -6,7 +6,6 @@ import contextlib
 import os
 import re
 from collections.abc import Iterator, Mapping
-from importlib.util import find_spec
 from itertools import chain, count
 from typing import Any
 
@@ -130,7 +129,7 @@ def sheet_of(batches: Iterator[Cursor], answers: Mapping[str, str]) -> Sheet:
     first = next(batches)
     add_columns(sheet := Sheet([], [], answers), [column.name for column in first.description or ()])
     parts = (rows_of(cursor, 1 + index * BATCH_ROWS, sheet) for index, cursor in enumerate(chain([first], batches)))
-    if first.rowcount == BATCH_ROWS and find_spec("pyarrow"):
+    if first.rowcount == BATCH_ROWS:
         from .database_arrow import table_of_objects
 
         sheet._store(table_of_objects(parts, sheet.columns))

@@ -5,15 +5,25 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from .._text import pip_command
 from ..errors import FederatedError
 from .archives import OLE, PARQUET, TYPED_FORMATS, ZIP, detected_format, unpacked
 from .database import query
-from .encodings import INVALID, printable, refuse_stray_bytes, remove_half_pairs, text_of, without_stray_bytes
+from .decoding import (
+    INVALID,
+    UNDECODABLE,
+    answered_encoding,
+    decode,
+    has_too_many_undecodable,
+    is_undecodable,
+    overrides_utf8,
+    printable,
+    remove_half_pairs,
+    require_decoded,
+    without_undecodable,
+)
 from .folders import is_parquet_folder
 from .header import add_columns, drop_equal_twins, table_of
 from .memory import memory_errors_explained
@@ -24,6 +34,10 @@ from .workbooks import workbook
 
 WORKBOOKS = {".xlsx", ".xls", ".xlsm", ".xlsb", ".ods"}
 MARKUP = re.compile(r"\s*<(!|\?xml|html|head|meta|style|table)", re.IGNORECASE)
+
+
+class InvalidJson(FederatedError):
+    """Reports a file that cannot be parsed as JSON or JSON Lines."""
 
 
 class RepeatedKeys(dict[str, Any]):
@@ -46,7 +60,6 @@ def read(
     path: str | Path,
     wanted: Sequence[str] = (),
     answers: Mapping[str, str] | None = None,
-    guesses_encoding: bool = True,
     keeps_space: bool = False,
 ) -> Sheet:
     """Read a table or a list of documents. The column names in `wanted` identify a header that follows a title.
@@ -63,7 +76,7 @@ def read(
         if path.suffix.lower() == ".sql":
             sheet = query(sql_of(path, answers), answers)
         else:
-            sheet = read_file(path, wanted, answers, guesses_encoding, keeps_space)
+            sheet = read_file(path, wanted, answers, keeps_space)
     if not sheet.row_count and sheet.rejected:
         reason = by_cause((row.line, reason) for row, reason in sheet.rejected)[0]
         raise FederatedError(f'no row of "{path}" matches the header: {reason}')
@@ -72,38 +85,37 @@ def read(
     return sheet
 
 
-def read_file(
-    path: Path, wanted: Sequence[str], answers: Mapping[str, str], guesses_encoding: bool, keeps_space: bool
-) -> Sheet:
+def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], keeps_space: bool) -> Sheet:
     content, suffix = (b"", "") if path.is_dir() else unpacked(path)
     if content.startswith((ZIP, OLE)):
         return table_of(workbook(content, path, wanted, answers), wanted, answers)
     if kind := PARQUET if path.is_dir() else detected_format(content, TYPED_FORMATS):
-        require_libraries(kind, path)
         from .typed_files import typed_file
 
         return typed_file(kind, content, path, answers, keeps_space)
-    text, notes = text_of(content, path, answers.get("encoding"), guesses_encoding)
+    answer = answered_encoding(answers)
+    is_overridden = overrides_utf8(content, answer)
+    text, encoding = decode(content, answer)
     # A large file must not stay in memory twice.
     del content
-    sheet = sheet_of(text, path, suffix, wanted, answers, keeps_space)
-    sheet.notes += notes
-    if INVALID.search("".join([*sheet.columns, *sheet.notes])):
-        refuse_stray_bytes(text, path)
-    sheet.rejected = [(printable(row), INVALID.sub("\ufffd", why)) for row, why in sheet.rejected]
+    try:
+        sheet = sheet_of(text, path, suffix, wanted, answers, keeps_space)
+    except InvalidJson:
+        # In another encoding, a part of a character can look like a backslash or a bracket.
+        require_decoded(text, encoding, path)
+        raise
+    sheet.rejected = [(printable(row), UNDECODABLE if is_undecodable(row) else why) for row, why in sheet.rejected]
+    has_invalid_header = INVALID.search("".join([*sheet.columns, *sheet.notes]))
+    if has_invalid_header or has_too_many_undecodable(sheet, sheet.row_count + len(sheet.rejected)):
+        require_decoded(text, encoding, path)
+    if is_overridden:
+        sheet.warn(f"the file is valid UTF-8, but --answer encoding={answer} reads other characters from it.")
     return sheet
 
 
-def require_libraries(kind: str, path: Path) -> None:
-    """Raise if a format's libraries are missing, as at a site that was installed before version 0.5.0."""
-    libraries = ["pyarrow"] if kind == PARQUET else ["pyarrow", "pyreadstat"]
-    if missing := [library for library in libraries if not find_spec(library)]:
-        raise FederatedError(f'"{path}" is {kind}. To read it, run: {pip_command(*missing)}')
-
-
 def sql_of(path: Path, answers: Mapping[str, str]) -> str:
-    text, _ = text_of(path.read_bytes(), path, answers.get("encoding"))
-    refuse_stray_bytes(text, path)
+    text, encoding = decode(path.read_bytes(), answered_encoding(answers))
+    require_decoded(text, encoding, path)
     return text
 
 
@@ -118,7 +130,7 @@ def sheet_of(
         return separated(text, wanted, answers, keeps_space)
     sheet = sheet_of_documents(documents_of(text, path), path, answers)
     if INVALID.search(text):
-        sheet.rows = without_stray_bytes(sheet, sheet.rows)
+        sheet.rows = without_undecodable(sheet, sheet.rows)
     if "\\ud" in text or "\\uD" in text:
         remove_half_pairs(sheet, [*wanted, *answers.values()])
     return sheet
@@ -136,7 +148,7 @@ def documents_of(text: str, path: Path) -> Iterator[tuple[int, Any]]:
         if is_list or sum(isinstance(value, (dict, list)) for _, value in lines) <= too_few:
             reasons = (f"line {line}: {value}" for line, value in lines if isinstance(value, ValueError))
             reason = next(reasons, error) if str(error).startswith("Extra data") else error
-            raise FederatedError(f'"{path}" is not valid JSON: {reason}') from None
+            raise InvalidJson(f'"{path}" is not valid JSON: {reason}') from None
         return iter(lines)
     return enumerate(records_of(root) if isinstance(root, dict) else root if isinstance(root, list) else [root], 1)
 

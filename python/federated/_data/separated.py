@@ -7,11 +7,10 @@ import re
 import sys
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from importlib.util import find_spec
 from itertools import dropwhile
 
 from ..errors import FederatedError
-from .encodings import without_stray_bytes
+from .decoding import without_undecodable
 from .header import FIRST_ROWS, Grid, SheetBuilder, column_names, named, usual_width
 from .sheet import Sheet
 from .splitter import Splitter, Window
@@ -27,16 +26,15 @@ WIDE_LINE = 100_000
 def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str], keeps_space: bool = False) -> Sheet:
     """Parse the text with the separator that yields the wanted columns, or else the most uniform rows."""
     csv.field_size_limit(sys.maxsize)
-    # A site that was installed before pyarrow became a dependency keeps reading row by row.
     # Arrow's cost for each column pays off only with many rows.
-    by_columns = find_spec("pyarrow") and (text.find("\n") < WIDE_LINE or text.count("\n") > FIRST_ROWS)
+    by_columns = text.find("\n") < WIDE_LINE or text.count("\n") > FIRST_ROWS
     block, sample_rows = (BLOCK, SAMPLE_ROWS) if by_columns and not keeps_space else (len(text), len(text))
     window, names = Window(text, block), column_names(wanted, answers)
     splitters = [Splitter(window, separator, keeps_space) for separator in separators_of(window.lines, answers)]
     samples = [(splitter, *splitter.split(range(window.ready), sample_rows)) for splitter in splitters]
     splitter, grid, spans = max(samples, key=lambda sample: evenness(sample[1], names))
     builder = SheetBuilder(grid, wanted, answers, is_text=True)
-    builder.sheet.rows = without_stray_bytes(builder.sheet, builder.sheet.rows)
+    builder.sheet.rows = without_undecodable(builder.sheet, builder.sheet.rows)
     window.advance(spans[-1].stop)
     if window.block and builder.names:
         from .separated_arrow import read_remaining_lines

@@ -16,7 +16,7 @@ from tqdm.auto import tqdm
 
 from .arrow import ArrowTable, bytes_of, joined, table_of_texts, texts_of
 from .cells import Array
-from .encodings import INVALID, without_stray_bytes
+from .decoding import INVALID, has_too_many_undecodable, without_undecodable
 from .header import SheetBuilder
 from .splitter import Splitter
 
@@ -28,8 +28,10 @@ def read_remaining_lines(splitter: Splitter, builder: SheetBuilder, usual_width:
     sheet, window = builder.sheet, splitter.window
     parts = [table_of_texts(sheet.rows, sheet.columns)]
     width = max(usual_width, builder.skipped + builder.width)
+    max_rows = window.text.count("\n") + 1
     with tqdm(None, "reading", len(window.text), leave=False, unit="B", unit_scale=True, disable=None, delay=2) as bar:
-        while window.block:
+        # Lines that have not decoded are slow to split, so stop once it is certain that the file will be refused.
+        while window.block and not has_too_many_undecodable(sheet, max_rows):
             part, count = read_block(splitter, builder, width)
             parts.append(part)
             window.advance(count)
@@ -57,7 +59,7 @@ def read_block(splitter: Splitter, builder: SheetBuilder, width: int) -> tuple[A
     )
     regular = pa.table({name: columns[position] for position, name in builder.names.items()})
     regular = regular if is_kept.all() else regular.filter(is_kept)
-    others = table_of_texts(without_stray_bytes(sheet, builder.rows_of(grid)), sheet.columns)
+    others = table_of_texts(without_undecodable(sheet, builder.rows_of(grid)), sheet.columns)
     table = joined([ArrowTable(regular, window.first_line + indexes[is_kept]), others])
     return table, max(window.ready, spans[-1].stop if spans else 0)
 
@@ -93,7 +95,7 @@ def parse(block: str, separator: str, width: int) -> tuple[list[pa.ChunkedArray]
 
 
 def lines_of(block: str) -> pa.StringArray:
-    """Return a block's lines with their newlines. A line with a stray byte is returned empty."""
+    """Return a block's lines with their newlines. A line with an invalid byte is returned empty."""
     try:
         encoded = block.encode()
     except UnicodeEncodeError:

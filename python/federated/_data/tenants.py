@@ -17,6 +17,7 @@ from .._notes import NoteCode, coded
 from .._text import short_list
 from ..errors import FederatedError
 from . import database
+from .decoding import EncodingError
 from .reader import read, sql_of
 from .sheet import WARNING, Row, Sheet, text_of_cell
 from .tenant_ids import id_key
@@ -95,10 +96,7 @@ class Source:
             return any(text_of_cell(row[column]) == name for row in connection.execute(lookup))
 
     def read(self, file: Path) -> Sheet:
-        # One tenant's invalid bytes could change the guessed encoding for all tenants.
-        return read(
-            file, [self.column, *self.wanted], self.answers, guesses_encoding=False, keeps_space=self.keeps_space
-        )
+        return read(file, [self.column, *self.wanted], self.answers, keeps_space=self.keeps_space)
 
     def column_of(self, sheet: Sheet) -> str:
         matches = sheet.matches(self.column)
@@ -108,7 +106,11 @@ class Source:
         return matches[0]
 
     def listed(self, file: Path) -> list[str]:
-        sheet = read(file, [self.column], guesses_encoding=False)
+        try:
+            sheet = read(file, [self.column])
+        except EncodingError:
+            # The answer describes the data file. The list may come from another program, and be UTF-8 all the same.
+            sheet = read(file, [self.column], {"encoding": self.answers.get("encoding", "")})
         if len(sheet.columns) == 1 and file.suffix.lower() == ".sql":
             return names_in(sheet.rows, sheet.columns[0])
         try:

@@ -13,10 +13,21 @@ from statistics import median
 
 from ..errors import FederatedError
 from .classes import LABEL_COLUMNS
+from .decoding import (
+    ADVICE,
+    CONTROL_CHARACTER,
+    INVALID,
+    INVALID_BYTE,
+    UNDECODABLE,
+    EncodingError,
+    answered_encoding,
+    decode,
+    has_too_many_undecodable,
+    invalid_line,
+    overrides_utf8,
+)
 from .documents.extractor import Extractor, MissingLibrary
-from .documents.formats import CONVERT, DOCUMENT_SUFFIXES, PLAIN_SUFFIXES, SCANNED_PAGES, format_of
-from .documents.jis import jis_decoded
-from .encodings import INVALID, text_of
+from .documents.formats import CONVERT, DOCUMENT_SUFFIXES, ISO_2022, PLAIN_SUFFIXES, SCANNED_PAGES, format_of
 from .file_sheet import FILE_COLUMNS, FileSheet
 from .folders import is_parquet_folder
 from .questions import TITLES
@@ -30,7 +41,6 @@ CONTENT = "\0content"
 MAX_BYTES = 50_000_000
 # Texts have so many words, and labels fewer.
 PROSE_WORDS = 8
-BINARY = re.compile(r"[\x01-\x08\x0e-\x19]")
 
 
 def read_texts(path: Path, wanted: Sequence[str], answers: Mapping[str, str], cache: Path | None = None) -> Sheet:
@@ -92,20 +102,32 @@ def has_file_names(sheet: Sheet, column: str) -> bool:
 def with_contents(sheet: FileSheet, cache: Path | None) -> FileSheet:
     from tqdm.auto import tqdm
 
-    digest, remarks = hashlib.sha256(), []
+    digest, remarks, undecodable = hashlib.sha256(), [], []
+    total = len(sheet.rows) + len(sheet.rejected)
+    # An unknown name is the user's mistake, and no reason to leave out each document.
+    encoding = answered_encoding(sheet.answers)
     with Extractor(cache) as extractor:
         for row in tqdm(sheet.rows, "reading", leave=False, unit=" files", disable=None, delay=2):
             scanned = extractor.omitted[SCANNED_PAGES]
+            path = sheet.paths[row.line]
             try:
-                row.values[CONTENT], notes = file_text(sheet.paths[row.line], extractor, sheet.answers, sheet.is_folder)
+                row.values[CONTENT], is_overridden = file_text(path, extractor, sheet.answers, sheet.is_folder)
             except MissingLibrary:
                 raise
+            except EncodingError as error:
+                sheet.rejected.append((row, UNDECODABLE))
+                undecodable.append(f'"{path}", where {error}')
+                continue
             except FederatedError as error:
                 sheet.rejected.append((row, str(error)))
                 continue
-            remarks += [(row.line, "its encoding was guessed; to be sure, save it as UTF-8")] if notes else []
+            if is_overridden:
+                remarks.append((row.line, f"valid UTF-8, but --answer encoding={encoding} reads other characters"))
             remarks += [(row.line, "some pages are scans")] * (extractor.omitted[SCANNED_PAGES] > scanned)
             digest.update(json.dumps(row.values, default=str).encode())
+    if undecodable and has_too_many_undecodable(sheet, total):
+        count = f"{len(undecodable):,} of {total:,} documents"
+        raise EncodingError(f"{count} cannot be decoded, such as {undecodable[0]}. {ADVICE}")
     sheet.notes += [*by_cause(remarks), *extractor.notes()]
     sheet.rows = [row for row in sheet.rows if CONTENT in row.values]
     sheet.digest = digest.hexdigest()
@@ -130,8 +152,8 @@ def without_copies(sheet: Sheet) -> Sheet:
 
 def file_text(
     path: Path, extractor: Extractor, answers: Mapping[str, str], is_in_folder: bool = False
-) -> tuple[str, list[str]]:
-    """Return a file's text, and a note if its encoding was guessed. Plain text that is listed may have any suffix."""
+) -> tuple[str, bool]:
+    """Return a file's text, and whether the answered encoding overrides UTF-8. Listed text may have any suffix."""
     if not os.path.isfile(path):
         raise FederatedError("there is no such file")
     try:
@@ -143,24 +165,30 @@ def file_text(
         raise FederatedError(f"larger than {MAX_BYTES // 10**6} MB; split it, or save only its text")
     if path.name.startswith("~$"):
         raise FederatedError("a lock file of Word")
+    answer = answered_encoding(answers)
     is_stray = is_in_folder and path.suffix.lower() not in ("", *PLAIN_SUFFIXES)
     if kind := format_of(content, path.suffix.lower()):
         if yes_or_no(answers, "documents") is False and (is_stray or kind in ("pdf", "word")):
             raise FederatedError("not plain text; to read such files, add --answer documents=yes")
-        return extractor.text(kind, content), []
+        return extractor.text(kind, content, answer), False
     if is_stray:
         raise FederatedError("not a .txt or .md file; to use it, rename it or list it in a table of paths")
-    text, notes = text_of(content, path, answers.get("encoding"))
-    text = jis_decoded(text)
-    if 50 * len(BINARY.findall(text[:4096])) > len(text[:4096]):
+    return plain_text(content, answer), overrides_utf8(content, answer)
+
+
+def plain_text(content: bytes, answer: str | None) -> str:
+    text, encoding = decode(content, answer)
+    if 50 * len(CONTROL_CHARACTER.findall(text[:4096])) > len(text[:4096]):
         raise FederatedError(f"a binary file; {CONVERT}")
-    if INVALID.search(text):
-        raise FederatedError("it contains a character that is not valid UTF-8; retype that character")
-    return text.strip(), notes
+    if INVALID.search(text := text.replace(ISO_2022, INVALID_BYTE)):
+        raise EncodingError(invalid_line(text, encoding))
+    return text.strip()
 
 
-def document_text(path: Path, extractor: Extractor) -> str:
+def document_text(path: Path, extractor: Extractor, answers: Mapping[str, str] | None = None) -> str:
     try:
-        return file_text(path, extractor, {})[0]
+        return file_text(path, extractor, answers or {})[0]
+    except EncodingError as error:
+        raise EncodingError(f'"{path}" cannot be decoded; {error}. {ADVICE}') from None
     except FederatedError as error:
         raise FederatedError(f"{path}: {error}") from None

@@ -52,7 +52,7 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
         raise
     except (pa.ArrowException, OSError, ValueError, OverflowError) as error:
         advice = "Copy or export it again"
-        if kind != PARQUET and (isinstance(error, UnicodeError) or "encoding" in str(error)):
+        if kind != PARQUET and (isinstance(error, UnicodeError) or re.search("encoding|character set", str(error))):
             advice = "Name its encoding, as in --answer encoding=cp1252"
         raise FederatedError(f'"{path}" is {kind}, but cannot be read: {str(error).strip(" .")}. {advice}') from None
     # pyreadstat renames the second of two equal names.

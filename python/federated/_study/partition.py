@@ -156,7 +156,8 @@ def write_part(sheet: Sheet, folder: Path, name: str) -> tuple[Path, Mapping[str
     """Write rows so that the reader finds the same cells, and return the file with the answers that it needs."""
     rows, is_text = cells_to_write(sheet)
     path = folder / f"{name}.{'csv' if is_text else 'jsonl'}"
-    with path.open("w", encoding="utf-8", errors="replace", newline="") as file:
+    # The byte order mark keeps an answer about the encoding of the original files from applying to this one.
+    with path.open("w", encoding="utf-8-sig", errors="replace", newline="") as file:
         if is_text:
             # The separator is evidence of the decimal mark.
             csv.writer(file, delimiter=";" if sheet.separator == ";" else ",").writerows([sheet.columns, *rows])

@@ -57,7 +57,9 @@ def read_rows(
             row[sheet.found["path"]] = str(sheet.paths[line].absolute())
             row.pop(CONTENT, None)
         sheet.answers = {**sheet.answers, "path": sheet.found["path"]}
-    sheet.answers = {key: value for key, value in sheet.answers.items() if key not in FORMAT_ANSWERS}
+    # The parts of a list of documents name the original files, which keep their encoding.
+    dropped = set(FORMAT_ANSWERS) - {"encoding"} if isinstance(sheet, FileSheet) else FORMAT_ANSWERS
+    sheet.answers = {key: value for key, value in sheet.answers.items() if key not in dropped}
     return sheet
 
 
@@ -72,10 +74,10 @@ def read_task_rows(path: Path, options: Mapping[str, Any], answers: Mapping[str,
     return sheet
 
 
-def has_generated_answers(path: Path, target: str) -> bool:
+def has_generated_answers(path: Path, target: str, answers: Mapping[str, str] | None = None) -> bool:
     """Return whether a file's target has JSON or free text, which only a language model can write."""
     try:
-        sheet = read_task_rows(path, {"target": target}, {})
+        sheet = read_task_rows(path, {"target": target}, answers or {})
     except FederatedError:
         return False
     cells = [decoded(row.get(column)) for column in sheet.matches(target)[:1] for _, row in sheet.rows]

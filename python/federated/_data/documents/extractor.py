@@ -21,12 +21,13 @@ from typing import Any, ClassVar
 from ..._text import pip_command
 from ...errors import FederatedError
 from ..cache import Cache
+from ..decoding import EncodingError
 from .formats import DAMAGED
 
 MAX_CPU_SECONDS, MAX_MEMORY, MAX_CHARACTERS = 20.0, 2**31, 50_000_000
 TOO_COMPLEX = "too complex to read within the limits on time and memory; split it, or save it as plain text"
 # Raise this when an extractor's results change, so that stored ones are replaced.
-REVISION = 2
+REVISION = 3
 
 
 class MissingLibrary(FederatedError):
@@ -56,22 +57,26 @@ class Extractor:
             self.cache.retain(self.results)
             Extractor.recent = self.results
 
-    def text(self, kind: str, content: bytes) -> str:
-        key = f"{REVISION} {kind} {hashlib.sha256(content).hexdigest()}"
-        reply = self.results.get(key) or self.stored.get(key) or self.recent.get(key) or self.ask(kind, content)
+    def text(self, kind: str, content: bytes, encoding: str | None) -> str:
+        """Return a document's text. `encoding` applies to text that is not UTF-8 and declares no valid encoding."""
+        key = f"{REVISION} {kind} {encoding} {hashlib.sha256(content).hexdigest()}"
+        known = self.results.get(key) or self.stored.get(key) or self.recent.get(key)
+        reply = known or self.ask(kind, content, encoding)
         if "missing" in (result := json.loads(reply)):
             command = pip_command("html-text", "pypdfium2", "python-docx")
             raise MissingLibrary(f'reading documents needs the module "{result["missing"]}". Run: {command}')
         self.results[key] = reply
+        if "undecodable" in result:
+            raise EncodingError(result["undecodable"])
         if "error" in result:
             raise FederatedError(result["error"])
         self.omitted.update(result["omitted"])
         return str(result["text"])
 
-    def ask(self, kind: str, content: bytes) -> str:
+    def ask(self, kind: str, content: bytes, encoding: str | None) -> str:
         process, connection = self.child = self.child or start_child()
         try:
-            connection.send((kind, content, MAX_CPU_SECONDS))
+            connection.send((kind, content, encoding, MAX_CPU_SECONDS))
             return connection.recv_bytes().decode()
         except (EOFError, OSError):
             status = process.wait()
@@ -108,18 +113,20 @@ def serve() -> None:
         resource.setrlimit(resource.RLIMIT_DATA, (MAX_MEMORY, MAX_MEMORY))
     with Connection(0) as connection, suppress(EOFError, OSError):
         while True:
-            kind, content, seconds = connection.recv()
+            kind, content, encoding, seconds = connection.recv()
             # This counts CPU time, so a busy machine refuses no more documents than an idle one.
             signal.setitimer(signal.ITIMER_PROF, seconds)
-            connection.send_bytes(json.dumps(extracted(kind, content)).encode())
+            connection.send_bytes(json.dumps(extracted(kind, content, encoding)).encode())
 
 
-def extracted(kind: str, content: bytes) -> dict[str, Any]:
+def extracted(kind: str, content: bytes, encoding: str | None) -> dict[str, Any]:
     omitted: Counter[str] = Counter()
     try:
-        text = importlib.import_module(f".{kind}", __package__).extract(content, omitted)
+        text = importlib.import_module(f".{kind}", __package__).extract(content, omitted, encoding)
     except ImportError as error:
         return {"missing": error.name}
+    except EncodingError as error:
+        return {"undecodable": str(error)}
     except FederatedError as error:
         return {"error": str(error)}
     except (MemoryError, RecursionError):

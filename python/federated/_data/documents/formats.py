@@ -15,6 +15,9 @@ SCAN = "a scan or picture without text; add a text layer with OCR, for example w
 SCANNED_PAGES = "scanned pages (run OCR to read them)"
 ENCRYPTED = "encrypted; save a copy without the protection"
 DAMAGED = "damaged or incomplete; copy it again, or open it and save it anew"
+# ISO-2022 begins Japanese, Chinese or Korean text with this escape sequence. Its bytes are valid in most encodings.
+ISO_2022 = "\x1b$"
+UNREADABLE_ISO_2022 = "in an ISO-2022 encoding that cannot be read; save it as UTF-8"
 # The reason why a file with such a suffix is refused if its content is in no format that can be read.
 REFUSALS = {
     **dict.fromkeys((".pdf", ".docx", ".docm"), DAMAGED),

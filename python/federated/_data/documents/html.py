@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections import Counter
 from contextlib import suppress
-from pathlib import Path
 from typing import Any
 
 import html_text
@@ -13,13 +12,20 @@ import lxml.etree
 import lxml.html
 
 from ...errors import FederatedError
-from ..encodings import INVALID, text_of
+from ..decoding import INVALID, EncodingError, decode, invalid_line
 from ..markup import INLINE
-from .formats import DAMAGED
-from .jis import jis_decoded
+from .formats import ISO_2022, UNREADABLE_ISO_2022
 
 # Windows declares these character sets, but writes their supersets. Browsers expect that too.
-SUPERSETS = {"iso-8859-1": "cp1252", "latin1": "cp1252", "shift_jis": "cp932", "gb2312": "gb18030", "euc-kr": "cp949"}
+SUPERSETS = {
+    "iso-8859-1": "cp1252",
+    "latin1": "cp1252",
+    "shift_jis": "cp932",
+    "iso-2022-jp": "iso2022_jp_ext",
+    "gb2312": "gb18030",
+    "euc-kr": "cp949",
+}
+PLAIN_ASCII = re.compile(rb"[\t-\r -~]*")
 OMITTED = {
     "deleted changes": "//del",
     "comments": "//*[contains(@style, 'mso-element:comment-list')] | //comment",
@@ -27,22 +33,30 @@ OMITTED = {
 }
 
 
-def extract(content: bytes, omitted: Counter[str]) -> str:
+def extract(content: bytes, omitted: Counter[str], encoding: str | None) -> str:
     declared = re.search(rb"""<(?:meta[^>]+charset|\?xml[^>]+encoding)=["']?([\w-]+)""", content[:4096], re.IGNORECASE)
-    return visible_text(decoded(content, declared[1].decode() if declared else None), omitted)
+    return visible_text(decoded(content, declared[1].decode() if declared else None, encoding), omitted)
 
 
-def decoded(content: bytes, charset: str | None) -> str:
-    """Decode text whose declared character set may be missing or wrong."""
+def decoded(content: bytes, charset: str | None, answer: str | None) -> str:
+    """Decode text by its declared character set, or else as a plain file is decoded."""
+    text = declared_text(content, charset)
+    if text is None:
+        text, encoding = decode(content, None if PLAIN_ASCII.fullmatch(content) else answer)
+        if INVALID.search(text):
+            raise EncodingError(invalid_line(text, encoding))
+    if ISO_2022 in text:
+        raise FederatedError(UNREADABLE_ISO_2022)
+    return text
+
+
+def declared_text(content: bytes, charset: str | None) -> str | None:
+    """Return the text if it is valid UTF-8 or valid in its character set. Converters often keep a stale declaration."""
     charset = charset and SUPERSETS.get(charset.lower(), charset)
     for encoding in filter(None, (None if content.isascii() else "utf-8-sig", charset)):
         with suppress(LookupError, ValueError):
-            return jis_decoded(content.decode(encoding))
-    try:
-        text = INVALID.sub("\ufffd", text_of(content, Path())[0])
-    except FederatedError:
-        raise FederatedError(DAMAGED) from None
-    return jis_decoded(text)
+            return content.decode(encoding)
+    return None
 
 
 def visible_text(page: str, omitted: Counter[str]) -> str:

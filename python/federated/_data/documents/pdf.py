@@ -27,7 +27,7 @@ BROKEN_WORD = re.compile(r"\b([^\W\d]+)(?:[\ufffe\x02]\s*|[-\u2010]\r?\n)(?=([^\
 UNMAPPED = re.compile(r"[\x00-\x08\x0e-\x1f\ue000-\uf8ff\ufffd]")
 
 
-def extract(content: bytes, omitted: Counter[str]) -> str:
+def extract(content: bytes, omitted: Counter[str], encoding: str | None) -> str:
     # PDFium would return the pages that are left of a truncated file.
     if b"%%EOF" not in content.rstrip(b"\0 \r\n")[-4096:]:
         raise FederatedError(DAMAGED)

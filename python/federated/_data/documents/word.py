@@ -26,7 +26,7 @@ OMITTED = {"del": "deleted changes", "moveFrom": "deleted changes", "object": "a
 SKIPPED = ("pPr", "rPr", "trPr", "Fallback")
 
 
-def extract(content: bytes, omitted: Counter[str]) -> str:
+def extract(content: bytes, omitted: Counter[str], encoding: str | None) -> str:
     if sum(member.file_size for member in zipfile.ZipFile(io.BytesIO(content)).infolist()) > MAX_UNPACKED_BYTES:
         raise FederatedError(f"larger than {MAX_UNPACKED_BYTES // 10**6} MB when unpacked; split it")
     (main,) = related(Package.open(io.BytesIO(content)), "officeDocument")
@@ -34,7 +34,7 @@ def extract(content: bytes, omitted: Counter[str]) -> str:
     margins = related(main, "header", "footer")
     omitted["headers and footers"] += sum(parse_xml(part.blob).find(".//{*}t") is not None for part in margins)
     parts = [main, *related(main, "footnotes", "endnotes")]
-    text = "".join(piece for part in parts for piece in pieces(parse_xml(part.blob), part, omitted))
+    text = "".join(piece for part in parts for piece in pieces(parse_xml(part.blob), part, omitted, encoding))
     if not text.strip() and related(main, "image"):
         raise FederatedError(SCAN)
     return text
@@ -45,22 +45,22 @@ def related(part: Any, *kinds: str) -> list[Any]:
     return [link.target_part for link in links if link.reltype.rpartition("/")[2] in kinds]
 
 
-def imported_text(chunk: Any, part: Any, omitted: Counter[str]) -> str:
+def imported_text(chunk: Any, part: Any, omitted: Counter[str], encoding: str | None) -> str:
     """Read an altChunk. Programs that generate documents embed their text this way, and Word converts it on opening."""
     link = part.rels[next(value for name, value in chunk.items() if name.endswith("}id"))]
     content, kind = (b"", "") if link.is_external else (link.target_part.blob, link.target_part.content_type)
     if content.startswith(ZIP):
-        return extract(content, omitted)
+        return extract(content, omitted, encoding)
     if "html" in kind:
-        return html.extract(content, omitted)
+        return html.extract(content, omitted, encoding)
     if kind in ("message/rfc822", "multipart/related"):
-        return mail.extract(content, omitted)
+        return mail.extract(content, omitted, encoding)
     if kind == "text/plain":
-        return html.decoded(content, None)
+        return html.decoded(content, None, encoding)
     raise FederatedError("its text is embedded in a format that cannot be read; open it in Word and save it again")
 
 
-def pieces(element: Any, part: Any, omitted: Counter[str]) -> Iterator[str]:
+def pieces(element: Any, part: Any, omitted: Counter[str], encoding: str | None) -> Iterator[str]:
     # The strict and the transitional format differ only in their namespaces.
     name = str(element.tag).rpartition("}")[2]
     hidden = element.find("{*}rPr/{*}vanish") if name == "r" else None
@@ -69,11 +69,11 @@ def pieces(element: Any, part: Any, omitted: Counter[str]) -> Iterator[str]:
     elif hidden is not None and {"0", "false", "off"}.isdisjoint(hidden.values()):
         omitted["hidden passages"] += 1
     elif name == "altChunk":
-        yield f"{imported_text(element, part, omitted)}\n"
+        yield f"{imported_text(element, part, omitted, encoding)}\n"
     elif name == "t":
         yield element.text or ""
     elif name not in SKIPPED:
         yield "\n" * (name == "txbxContent")
         for child in element:
-            yield from pieces(child, part, omitted)
+            yield from pieces(child, part, omitted, encoding)
         yield CHARACTERS.get(name, "")

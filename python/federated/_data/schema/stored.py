@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from ...errors import FederatedError
-from ..encodings import has_half_pair
+from ..decoding import has_half_pair
 
 # Hosted models take a schema inside a response format or a tool, under one of these keys.
 WRAPPERS = ("json_schema", "schema", "function", "parameters", "input_schema")
