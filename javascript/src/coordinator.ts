@@ -41,9 +41,6 @@ function responseError(path: string, response: Response, body: ArrayBuffer): Coo
 
 /** Makes the HTTP requests of one turn, until its signal aborts. */
 export class Coordinator {
-  /** Is true for a coordinator, or its proxy, from before version 0.6.0. */
-  isLegacy = false;
-
   constructor(
     readonly url: string,
     private readonly credentials: () => Credentials,

@@ -1,11 +1,12 @@
 import { Coordinator, rpcUrl } from './coordinator.js';
 import { CoordinatorError, Paused, toError, UsageError } from './errors.js';
 import { startHeartbeats } from './heartbeat.js';
-import { checkIn, type Download } from './protocol.js';
+import type { CheckIn, Download } from './protocol.js';
 import { defaultStore, tryWithLock } from './storage.js';
 import { runTask } from './task.js';
 import { Credentials, type DeviceToken } from './token.js';
 import type { IslandEvent, IslandOptions, PauseReason, Store, TokenSource } from './types.js';
+import { checkCoordinatorVersion } from './version.js';
 
 const REQUIRED = { url: 'string', token: 'string or function', workload: 'string', train: 'function' };
 const OPTIONAL = { evaluate: 'function', canTrain: 'function', onEvent: 'function', pollSeconds: 'number', capabilities: 'object', store: 'object' };
@@ -32,7 +33,7 @@ export class Island {
   private turn = new AbortController();
   private endSleep = () => {};
   private joinedWith?: DeviceToken;
-  private isLegacy = false;
+  private hasCheckedVersion = false;
   private returnIn = 0;
   private readonly download: Download = { digest: '', slices: [] };
   private lastStatus = '';
@@ -150,14 +151,16 @@ export class Island {
     const coordinator = new Coordinator(this.url, () => this.credentials, token.hostId, turn.signal);
     // A new token may have brought back a retired member, which has lost its consent.
     if (this.joinedWith !== token) {
-      if (app.capabilities) await coordinator.call('heartbeat', { capabilities: app.capabilities });
+      if (app.capabilities || !this.hasCheckedVersion) {
+        const { capabilities } = app;
+        const hello = await coordinator.call<{ extension_version: string }>('heartbeat', { capabilities });
+        checkCoordinatorVersion(hello.extension_version);
+        this.hasCheckedVersion = true;
+      }
       await coordinator.call('accept_workload', { workload_id: token.workloadId });
       this.joinedWith = token;
-      this.isLegacy = false;
     }
-    coordinator.isLegacy = this.isLegacy;
-    const { task, return_in } = await checkIn(coordinator, app.workload);
-    this.isLegacy = coordinator.isLegacy;
+    const { task, return_in } = await coordinator.call<CheckIn>('check_in', { workload: app.workload });
     this.returnIn = Math.min(return_in ?? 0, 3600);
     if (!task) return emit({ type: 'waiting' });
     if (task.host_id !== token.hostId || task.workload !== app.workload) {

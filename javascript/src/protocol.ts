@@ -1,6 +1,6 @@
 // Tasks, downloads and uploads of the Island protocol. Typed arrays are little-endian on every platform with a current browser.
 import type { Coordinator } from './coordinator.js';
-import { CoordinatorError, Declined, Paused } from './errors.js';
+import { Declined } from './errors.js';
 import type { Task, Update } from './types.js';
 
 const SLICE_BYTES = 1_048_320;
@@ -30,21 +30,8 @@ export interface Download {
   slices: Uint8Array[];
 }
 
-type CheckIn = { task: TaskDocument | null; return_in?: number | null };
-
-/** Asks for a task, or for the time to return. */
-export async function checkIn(coordinator: Coordinator, workload: string): Promise<CheckIn> {
-  try {
-    if (!coordinator.isLegacy) return await coordinator.call('check_in', { workload });
-  } catch (error) {
-    // From another origin, a call that the coordinator does not know looks like a lost network.
-    const isUnknown = error instanceof CoordinatorError && [403, 404].includes(error.status);
-    if (!isUnknown && !(error instanceof Paused && error.reason === 'offline')) throw error;
-  }
-  const task = await coordinator.call<TaskDocument | null>('next_task', { workload });
-  coordinator.isLegacy = true;
-  return { task };
-}
+/** Holds a task, or the seconds after which to return. */
+export type CheckIn = { task: TaskDocument | null; return_in?: number | null };
 
 /** Declines a task that needs a missing feature. A safeguard must not rely on the coordinator's own check. */
 export function requireSupported({ kind, config, secagg, correction }: TaskDocument): void {
@@ -109,7 +96,7 @@ export async function uploadUpdate(coordinator: Coordinator, { round_id }: TaskD
   type Upload = { status: 'accepted' } | { status: 'uploading'; update_id: number; present: number[] };
   const slices = slicesOf(update.delta);
   const metrics = asciiJson(update.metrics);
-  if (slices.length === 1 && metrics.length <= MAX_METRICS_HEADER && !coordinator.isLegacy) {
+  if (slices.length === 1 && metrics.length <= MAX_METRICS_HEADER) {
     await coordinator.request('submit_update', slices[0], {
       'Content-Type': 'application/octet-stream',
       'X-Federated-Round': String(round_id),

@@ -188,12 +188,6 @@ test('a small update is one request, with any metric name, and its count outlast
   expect([participants[0].total_samples, rounds[0].training]).toEqual([40, { größe: 1 }]);
 });
 
-test('a coordinator without check_in gets the calls that it knows', async () => {
-  const calls = intercept((call, response) => (call === 'check_in' ? new Response('{}', { status: 404 }) : response));
-  await completed(start().session);
-  expect(calls.filter((call) => /check_in|update/.test(call))).toEqual(['check_in', 'begin_update', 'commit_update']);
-});
-
 test('a device returns no earlier than it is told', async () => {
   const times: number[] = [];
   intercept((call, response) =>
