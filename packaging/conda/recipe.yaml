@@ -32,7 +32,8 @@ requirements:
     - python=3.12
     - pip
     - hatchling
-    - numpy # this and the next two: fed manpage runs the Python commands
+    # fed manpage runs the Python commands, which need these.
+    - numpy
     - psycopg >=3.1
     - psutil >=5.9
     - rich >=13.3
