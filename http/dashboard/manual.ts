@@ -54,16 +54,6 @@ function renderPage(markdown: string, page: string): string {
 `;
 }
 
-// Returns a page that forwards the reader for each old address in redirects.yml.
-export function forwardingPages(map: string): Map<string, string> {
-  const pages = new Map<string, string>();
-  for (const [, old, successor] of map.matchAll(/^ +(\S+)\.md: (\S+)$/gm)) {
-    const url = path.posix.relative(path.posix.dirname(old!), successor!.replace('.md', '.html'));
-    pages.set(`${old}.html`, `<!doctype html>\n<meta http-equiv="refresh" content="0; url=${url}">\n`);
-  }
-  return pages;
-}
-
 function filesIn(root: string, folder = ''): string[] {
   return readdirSync(path.join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const file = path.posix.join(folder, entry.name);
@@ -78,10 +68,7 @@ export function manual(docs: string): Plugin {
       const emit = (name: string, source: string | Buffer) =>
         this.emitFile({ type: 'asset', fileName: `manual/${name}`, source });
       emit('manual.css', STYLES.map((file) => readFileSync(file, 'utf8')).join('\n'));
-      const moved = forwardingPages(readFileSync(path.join(docs, 'redirects.yml'), 'utf8'));
-      for (const [name, page] of moved) emit(name, page);
       for (const file of filesIn(docs)) {
-        if (moved.has(file.replace(/md$/, 'html'))) continue;
         const content = readFileSync(path.join(docs, file));
         if (file.endsWith('.md')) emit(file.replace(/md$/, 'html'), renderPage(content.toString(), file));
         else emit(file, content);

@@ -42,10 +42,7 @@ def on_config(config: MkDocsConfig) -> None:
 
 
 def on_files(files: Files, config: MkDocsConfig) -> None:
-    """Leave out the moved pages, and add the files outside docs/ that can be reached by links."""
-    for name in config.plugins["redirects"].config["redirect_maps"]:
-        if stub := files.get_file_from_path(name):
-            files.remove(stub)
+    """Add the files outside docs/ that can be reached by links."""
     pending = list(DOCS.rglob("*.md"))
     found = set()
     while pending:

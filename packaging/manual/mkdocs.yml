@@ -1,5 +1,4 @@
 # The manual that a coordinator serves as /get/manual/. `scripts/get DIR manual` builds it.
-INHERIT: ../../docs/redirects.yml
 site_name: federated
 docs_dir: ../../docs
 use_directory_urls: false

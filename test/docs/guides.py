@@ -3,14 +3,14 @@
 import re
 import sys
 
-from links import DOCS, redirects
+from links import DOCS
 
 MAX_GUIDES = 12
 MAX_WORDS = 18_000
 
 
 def main() -> int:
-    pages = {str(path.relative_to(DOCS)) for path in DOCS.rglob("*.md")} - {"README.md", *redirects()}
+    pages = {str(path.relative_to(DOCS)) for path in DOCS.rglob("*.md")} - {"README.md"}
     guides = sorted(page for page in pages if "/" not in page)
     words = sum(len((DOCS / guide).read_text().split()) for guide in guides)
     # The built manual's navigation is made from these links.

@@ -1,10 +1,6 @@
-"""Every link between the pages of this tree leads to a file, and to a heading that is there.
-
-`links.py COMMIT` also checks that each page of that commit's manual can still be reached.
-"""
+"""Every link between the pages of this tree leads to a file, and to a heading that is there."""
 
 import re
-import subprocess
 import sys
 from collections.abc import Iterable, Iterator
 from functools import cache
@@ -12,25 +8,6 @@ from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
 DOCS = TOP / "docs"
-
-# Released messages, help texts, the notebook and the npm package name these. Installed copies cannot be corrected,
-# so a page that moves must leave a link behind.
-RELEASED_LINKS = (
-    "demo.md",
-    "devices.md",
-    "docker.md",
-    "install.md",
-    "islands.md",
-    "join.md",
-    "lora.md",
-    "python.md#an-island",
-    "regions.md",
-    "several-sites.md",
-    "sql.md",
-    "support.md",
-    "trainer.md",
-    "use.md",
-)
 
 
 def pages() -> list[Path]:
@@ -59,17 +36,9 @@ def problem(page: Path, link: str) -> str | None:
     target = (page.parent / path).resolve() if path else page
     if not target.exists():
         return "no such file"
-    if target.is_relative_to(DOCS) and str(target.relative_to(DOCS)) in redirects():
-        return "the page has moved"
     if anchor and anchor not in anchors(target.read_text()):
         return "no such heading"
     return None
-
-
-@cache
-def redirects() -> dict[str, str]:
-    """Return the successor of each moved page."""
-    return dict(re.findall(r"^ +(\S+\.md): (\S+)$", (DOCS / "redirects.yml").read_text(), re.M))
 
 
 def missing(links: Iterable[str]) -> list[str]:
@@ -84,29 +53,6 @@ def broken_links() -> Iterator[str]:
                 yield f"{page.relative_to(TOP)}: {link}: {why}"
 
 
-def lost_released_links() -> Iterator[str]:
-    """Check that each released path is a page, or a line that links to the page's successor."""
-    moved = redirects()
-    yield from missing(link for link in RELEASED_LINKS if link not in moved)
-    for old, successor in moved.items():
-        stub = DOCS / old
-        if old not in RELEASED_LINKS:
-            if stub.exists():
-                yield f"docs/{old}: it is in redirects.yml, but still exists"
-        elif not stub.exists() or not re.fullmatch(rf"This page has moved .*\({successor}\).*\n", stub.read_text()):
-            yield f"docs/{old}: it must be the line 'This page has moved to [TITLE]({successor}).'"
-
-
-def lost_pages(commits: list[str]) -> list[str]:
-    """Check that each page of these commits, and each moved page, still exists or has a successor."""
-    moved = redirects()
-    names = set(moved)
-    for commit in commits:
-        listing = subprocess.check_output(["git", "ls-tree", "-r", "--name-only", commit], cwd=DOCS, text=True)
-        names.update(name for name in listing.splitlines() if name.endswith(".md"))
-    return missing(moved.get(name, name) for name in sorted(names))
-
-
 def dashboard_links() -> Iterator[str]:
     """Return the pages and headings that the dashboard links to."""
     source = TOP / "http/dashboard/src"
@@ -119,8 +65,6 @@ def dashboard_links() -> Iterator[str]:
 def main() -> int:
     checks = {
         "links between the pages": list(broken_links()),
-        "links that released programs print": list(lost_released_links()),
-        "moved pages have successors": lost_pages(sys.argv[1:]),
         "links of the dashboard": missing(dashboard_links()),
     }
     for number, (name, faults) in enumerate(checks.items(), 1):

@@ -13,7 +13,7 @@ const ANSWER_KINDS: Record<string, string> = { json: 'JSON', label: 'a label', t
 // A workload stores only the options that its owner gave.
 const DEFAULT_MAX_LENGTH: Record<string, number> = { chat: 512, text: 256 };
 
-// Workloads of earlier releases have an object of columns by name.
+// A stored workload has a list of columns, or an object of columns by name.
 export function columnsOf({ options }: Training): Column[] {
   const columns = options?.columns ?? [];
   const list = Array.isArray(columns)
@@ -30,7 +30,7 @@ export function inputsOf(training: Training): string[] {
 }
 
 function maxLengthWords({ recipe, base, options }: Training): string {
-  // Release 0.3.0 called this option "longest".
+  // A workload stores this option under the name that its owner used.
   const given = options?.longest ?? options?.max_length;
   if (typeof given === 'number') return `${formatCount(given)} tokens`;
   const tokens = base && DEFAULT_MAX_LENGTH[recipe];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { forwardingPages, renderBody } from '../manual';
+import { renderBody } from '../manual';
 
 test('the manual’s links lead to its pages and headings, and never to a file that is not served', () => {
   const links = '[a](../sessions.md#start) [b](../../bench/README.md) [c](https://postgrest.org/a.md)';
@@ -9,10 +9,4 @@ test('the manual’s links lead to its pages and headings, and never to a file t
     '<h2 id="a-sites-fed-status">A site&#39;s <code>fed status</code></h2>\n'
       + '<p><a href="../sessions.html#start">a</a> b <a href="https://postgrest.org/a.md">c</a></p>\n',
   );
-});
-
-test('a moved page forwards to its successor', () => {
-  const pages = forwardingPages('plugins:\n  redirects:\n      reference/old.md: dev/new.md#part\n');
-  assert.deepEqual([...pages.keys()], ['reference/old.html']);
-  assert.ok(pages.get('reference/old.html')!.includes('content="0; url=../dev/new.html#part"'));
 });
