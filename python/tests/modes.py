@@ -114,7 +114,6 @@ ROWS = {
 }
 DRAFTING = {
     "--public-examples sample.csv": REFUSED,
-    "--recipe-revision 2": '"recipe_revision": 2|--recipe-revision 2',
     **NO_TIME,
     "--group site": '"group": "site"|group=site',
     "--epsilon 3": '"epsilon": 3|--epsilon 3',
@@ -172,7 +171,6 @@ MODES = [
             **all_of(REFUSED, "--option target=age", "--keep 1", "--redact-pattern x"),
             "--sites 2": "--by cannot be used with --sites",
             "--recipe none": 'no recipe "none"',
-            "--recipe-revision": STUDY,
             "--device": "python/tests/test_study_answers.py",
             "--public-examples sample.csv": REFUSED,
             **all_of(STUDY, "--rounds", "--compare", "--base", "--revision", "--group", "--epsilon", "--like"),
@@ -315,7 +313,6 @@ MODES = [
         "workload create",
         "fresh --recipe table --option columns=@columns.json --target ill",
         {
-            "--recipe-revision 2": '"recipe_revision": 2',
             "--public-examples sample.csv": REFUSED,
             "--group site": '"group": "site"',
             "--epsilon 3": '"epsilon": 3',
@@ -337,7 +334,6 @@ MODES = [
             "--upload-base": BASES,
             **DEVICE,
             "--public-examples": PUBLIC,
-            "--recipe-revision 3": "has no revision 3",
             "--option rank=3": '"rank": 3',
             "--config batch_size=7": '"batch_size": 7',
             "--group site": '"group": "site"',

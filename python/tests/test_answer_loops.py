@@ -71,21 +71,12 @@ def test_a_site_is_shown_the_record_and_its_rows_that_contradict_it(load, answer
 
 def test_the_record_is_announced_and_outlasts_other_options(create, sample, server, tmp_path):
     training, said = create(*sample(texts()))
-    assert training["answer"] == RECORDED and training["requires_fed"] == "0.9.0"
+    assert training["answer"] == RECORDED
     assert "the kind of answer, and that no answer repeats itself, but no value" in said
     assert create(*sample(texts()))[0] == training
     server.set_options(name := f"kind {tmp_path.name}", max_length=400, system="Answer.")
     (workload,) = server._way.rows("workloads", name=name)
     assert not TrainingSpec.parse(workload["training"]).declaration.may_repeat
-
-
-def test_an_older_coordinator_and_its_workloads_get_no_record(create, sample, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setattr("federated.recipes.creation.REPEAT_RELEASE", "99.0.0")
-        training, said = create(*sample(texts()))
-    assert training["answer"] == {"kind": "text", "keys": []} and "cannot store that no answer repeats" in said
-    again, said = create(*sample(texts()))
-    assert again == training and "already exists, and allows answers that repeat" in said
 
 
 @pytest.mark.filterwarnings("ignore:.*identifiers")

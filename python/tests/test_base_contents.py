@@ -47,7 +47,7 @@ def write(folder: Path, texts: dict[str, Any]) -> Path:
 
 
 def create(server: Server, folder: Path, **changes: Any) -> str:
-    name, base = f"contents{next(NUMBERS)}", for_creation(files.describe(str(folder)), str(folder), {}, "0.8.0")
+    name, base = f"contents{next(NUMBERS)}", for_creation(files.describe(str(folder)), str(folder), {})
     number = server._way.call("create_workload", name=name)
     server._way.call("set_training", workload_id=number, training={"recipe": "chat", "base": base | changes})
     return name
@@ -211,20 +211,22 @@ def test_the_config_of_another_model_is_named(server: Server, tmp_path: Path) ->
 
 @pytest.mark.parametrize("name", ["config.json", GENERATION])
 @pytest.mark.parametrize(
-    ("release", "change", "is_accepted"),
+    ("has_unstamped", "change", "is_accepted"),
     [
-        ("0.8.0", {"transformers_version": "5.3.0"}, True),
-        ("0.8.0", {"transformers_version": "5.3.0", "eos_token_id": 3}, False),
-        ("0.9.0", {"transformers_version": "6.0.0rc1", "_name_or_path": "copy"}, True),
-        ("0.9.0", {"text_config": {}}, True),
-        ("0.9.0", {"_name_or_path": "copy", "eos_token_id": 3}, False),
+        (False, {"transformers_version": "5.3.0"}, True),
+        (False, {"transformers_version": "5.3.0", "eos_token_id": 3}, False),
+        (True, {"transformers_version": "6.0.0rc1", "_name_or_path": "copy"}, True),
+        (True, {"text_config": {}}, True),
+        (True, {"_name_or_path": "copy", "eos_token_id": 3}, False),
     ],
 )
-def test_an_own_copy_may_differ_in_its_stamps(tmp_path, monkeypatch, name, release, change, is_accepted):
+def test_an_own_copy_may_differ_in_its_stamps(tmp_path, monkeypatch, name, has_unstamped, change, is_accepted):
     config = {"eos_token_id": 2, "transformers_version": "4.42.3", "text_config": {"_name_or_path": "original"}}
     original = write(tmp_path / "original", WHOLE | {name: json.dumps(config)})
-    base = for_creation(files.describe(str(original)), str(original), {}, release)
-    assert for_creation(files.describe(str(original)), str(original), {"training": {"base": base}}, "0.9.0") == base
+    base = for_creation(files.describe(str(original)), str(original), {})
+    if not has_unstamped:
+        del base["unstamped"]
+    assert for_creation(files.describe(str(original)), str(original), {"training": {"base": base}}) == base
     copy = write(tmp_path / "copy", WHOLE | {name: json.dumps(config | change)})
     monkeypatch.setenv("FEDERATED_BASE", str(copy))
     with nullcontext() if is_accepted else pytest.raises(FederatedError, match=f"{name} differs"):

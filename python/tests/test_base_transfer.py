@@ -150,9 +150,7 @@ def test_the_hub_comes_last(creator, trial, tmp_path, move_to_site, monkeypatch,
     def unreachable():
         return nullcontext(federated.connect(f"host=127.0.0.1 port={closed_port}")._way)
 
-    old = SimpleNamespace(ask=lambda _, **arguments: creator._way.ask("function_of_a_later_release", **arguments))
-    old.extension_version = lambda: "0.6.0"
-    for connect in (lambda: nullcontext(creator._way), lambda: nullcontext(old), unreachable):
+    for connect in (lambda: nullcontext(creator._way), unreachable):
         download_base(connect, name, of_hub)
         assert files.fetch(of_hub) == tmp_path / name
     with pytest.raises(FederatedError) as caught:

@@ -48,9 +48,10 @@ def test_both_know_all_commands(programs: Path) -> None:
         "list",
         "delete",
     ]
-    for form in (["model", "export", "w", "d", "--as=peft"], ["export"]):
-        assert fed(*form, "-h").stdout.startswith("usage: fed model export WORKLOAD DIR --as FORMAT")
-    assert fed("keep", "-h").stdout.startswith("usage: fed install-model DIR")
+    assert fed("model", "export", "w", "d", "--as=peft", "-h").stdout.startswith(
+        "usage: fed model export WORKLOAD DIR --as FORMAT"
+    )
+    assert "--as FORMAT" in fed("model", "export", "-h").stdout
 
 
 @pytest.mark.parametrize(
@@ -176,6 +177,6 @@ def test_without_the_package() -> None:
     assert refused.returncode == 2 and "pip install" in refused.stderr
     listed = run(_program.path(), "--help").stdout
     assert "pip install" in listed
-    assert {*re.findall(r"^  (\w[\w-]*(?: [\w-]+)?)  .* \*$", listed, re.MULTILINE), "export", "keep"} == {
-        *COMMANDS
-    } - {"workload invite"}
+    assert {*re.findall(r"^  (\w[\w-]*(?: [\w-]+)?)  .* \*$", listed, re.MULTILINE), "model export"} == {*COMMANDS} - {
+        "workload invite"
+    }

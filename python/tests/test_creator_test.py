@@ -200,10 +200,10 @@ def test_recording_repeats_and_extends_but_never_replaces(ask, publish, server):
     assert kept["auc_difference"] == pytest.approx(kept["auc"] - stored(version, 1)["auc"])
     assert f"On the creator's test of 100 examples, AUC is {kept['auc']:.3f}" in version.card
 
-    # Release 0.9.0 stored slightly narrower intervals. The same test corrects them, and keeps the comparison.
     narrower = kept | {"auc_low": kept["auc_low"] + 1e-4}
     version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=narrower)
-    assert ask(version, PATIENTS, "--record") and stored(version) == kept
+    assert "figures of another test" in ask(version, PATIENTS, "--record", status=1) and stored(version) == narrower
+    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=kept)
 
     assert "figures of another test" in ask(version, PATIENTS[:50], "--record", status=1)
     server.version(version.workload)._note_held_out({"loss": 1})
@@ -234,7 +234,7 @@ def test_a_chat_model_is_compared_with_its_base_and_no_text_is_stored(ask, serve
     assert (result["scores"]["version 1"]["exact_matches"], result["scores"]["version 1"]["expected"]) == (3, 5)
     kept = stored(version)
     assert (kept["creator_test_rows"], kept["exact_match"], kept["valid_json_difference"]) == (4, 0.75, 1)
-    assert result["next_step"]["code"] == "untrained" and "scoring_rules" not in kept
+    assert result["next_step"]["code"] == "untrained"
     assert "secret" not in json.dumps(kept) and "from the base model" in version.card
 
 
@@ -314,74 +314,36 @@ def test_thresholds_and_unanswered_rows_are_recorded(ask, server, tmp_path, monk
     assert [line[:12] for line in table[1:4]] == ["| 0.80 | 2 |", "| 0.90 | 2 |", "| 0.95 | 2 |"]
     assert table[4:] == ["| 0.99 | 0 | none |"] and "unanswered rows (16) count as wrong" in version.card
 
-    # Release 0.9.0 recorded no thresholds.
-    released = {name: value for name, value in kept.items() if not name.startswith("threshold")}
-    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=released)
+    # A stored test without thresholds gains them.
+    partial = {name: value for name, value in kept.items() if not name.startswith("threshold")}
+    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=partial)
     assert ask(version, rows, "--record") and stored(version) == kept
 
     calls.clear()
     assert "figures of another test" in ask(version, rows.rpartition("\n")[0], "--record", status=1) and not calls
 
 
-def test_repeating_a_table_test_that_had_left_out_rows_keeps_its_figures(ask, publish):
-    version, unanswered = publish("table", columns=COLUMNS, target="ill"), "old,yes\n900,no\n"
-    # Release 0.9.0 stored the figures of the answered rows.
-    ask(version, PATIENTS, "--record")
-    released = stored(version)
-    said = ask(version, PATIENTS.to_csv(index=False) + unanswered, "--record")["said"]
-    assert "an earlier release" in said and "are recorded" not in said and stored(version) == released
-    other = PATIENTS.assign(ill="yes").to_csv(index=False) + unanswered
-    assert "figures of another test" in ask(version, other, "--record", status=1)
+def test_stored_figures_stay_if_a_repeat_differs(ask, server, tmp_path, monkeypatch):
+    version = declared(server, tmp_path, "turns")
+    rows = {"section_header": "A", "dialogue": ["Q0"], "text": '{"a": [], "b": [1]}'}
+    prescribe(monkeypatch, lambda _: completion('{"a": [], "b": []}'))
+    earlier = {"creator_test_rows": 1, "valid_json": 1, "exact_match": 0, "field_precision": 0.5, "field_recall": 0.5}
+    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=earlier)
+    assert "figures of another test" in ask(version, rows, "--record", "--compare", status=1)
+    assert stored(version) == earlier
 
 
-def test_repeating_a_chat_test_with_long_prompts_or_loops_keeps_its_figures(ask, server, tmp_path, monkeypatch):
-    version, rows = declared(server, tmp_path, "turns"), "section_header,dialogue,text\nA,Q0,No\nA,Q1,No pain\n"
-    prescribe(monkeypatch, lambda number: completion(["No", "No No No No"][number]))
-    ask(version, rows, "--record")
-    released = stored(version)
-    assert "an earlier release" in ask(version, f"{rows}A,{'z' * 700},No\n", "--record")["said"]
-    answers = [completion("No"), completion("No No No", cut_after=3, has_looped=True)]
-    prescribe(monkeypatch, answers.__getitem__)
-    assert "an earlier release" in ask(version, rows, "--record")["said"] and stored(version) == released
-    assert "figures of another test" in ask(version, rows.replace("Q0,No", "Q0,Yes"), "--record", status=1)
-    # Release 0.10.0 stopped such a loop, which now runs on.
-    answers[1] = completion("No " * 60, cut_after=180)
-    assert "an earlier release" in ask(version, rows, "--record")["said"] and stored(version) == released
-
-
-@pytest.mark.parametrize(
-    ("answer", "expected", "figures"),
-    [
-        ('{"a": [], "b": []}', '{"a": [], "b": [1]}', (0, 0.5, 0.5)),
-        ('{"a": []}', '{"a": []}', (1, 1, 1)),
-        (r'{"a": "{\"b\":1}", "z": 1}', r'{"a": "{\"b\": 1}", "z": 1}', (0, 0.5, 0.5)),
-        # Only 0.9.0 counted null as a field.
-        ('{"a": null, "b": 1}', '{"a": null, "b": 2}', (0, 0.5, 0.5)),
-    ],
-)
-def test_repeating_a_test_of_json_keeps_its_figures(ask, server, tmp_path, monkeypatch, answer, expected, figures):
-    version, rows = declared(server, tmp_path, "turns"), {"section_header": "A", "dialogue": ["Q0"], "text": expected}
-    prescribe(monkeypatch, lambda _: completion(answer))
-    released = dict(zip(("exact_match", "field_precision", "field_recall"), figures, strict=True))
-    released |= {"creator_test_rows": 1, "valid_json": 1}
-    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=released)
-    said = ask(version, rows, "--record", "--compare")["said"]
-    assert "rules of an earlier release" in said and "are recorded" not in said and stored(version) == released
-    assert "figures of another test" in ask(version, rows | {"text": '{"c": 1}'}, "--record", status=1)
-
-
-def test_figures_of_the_new_rules_are_marked_and_no_key_or_label_is_stored(ask, server, tmp_path, monkeypatch):
-    first = declared(server, tmp_path, "turns")
-    released = {"creator_test_rows": 2, "exact_match": 0, "valid_json": 1, "field_recall": 0.5}
-    first._way.call("set_held_out", version_id=first.facts["version_id"], metrics=released)
-    version = server.publish(first.workload, recipe_of(first.training).build())
+def test_no_key_or_label_is_stored_and_a_marked_test_can_be_extended(ask, server, tmp_path, monkeypatch):
+    version = declared(server, tmp_path, "turns")
     prescribe(monkeypatch, lambda _: completion('{"a": [], "Okafor": "twin"}'))
     rows = {"section_header": "A", "dialogue": ["Q0", "Q1"], "text": '{"a": [], "Okafor": "single"}'}
-    result = ask(version, rows, "--record")
-    assert "recorded tests of these versions: 1." in result["said"] and result["scores"]["version 2"]["confusions"]
+    assert ask(version, rows, "--record")["scores"]["version 1"]["confusions"]
     kept = stored(version)
-    assert (kept["scoring_rules"], kept["field_recall"]) == (11, 0) and not re.search("Okafor|twin|single", str(kept))
-    assert "are recorded" in ask(version, rows, "--record")["said"] and stored(version) == kept
+    assert kept["field_recall"] == 0 and not re.search("Okafor|twin|single|scoring_rules", str(kept))
+    marked = kept | {"scoring_rules": 11}
+    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=marked)
+    assert "are recorded" in ask(version, rows, "--record", "--compare")["said"]
+    assert stored(version).items() > marked.items()
 
 
 def test_a_comparison_continues_and_only_the_owner_may_start_it(ask, server, cluster, tmp_path, monkeypatch):

@@ -46,12 +46,14 @@ def test_the_option_restores_or_narrows_the_layers(server, tmp_path):
     base = str(write_family("Qwen3-MoE", tmp_path))
     new = server.create("experts", "chat", base=base).training
     restored = server.create("all experts", "chat", base=base, target_modules="all-linear").training
-    pinned = server.create("pinned experts", "chat", base=base, recipe_revision=2).training
+    unrecorded = {key: value for key, value in new.items() if key != "adapter"}
     narrow = server.create("queries", "chat", base=base, target_modules="q_proj").training
     assert new["adapter"] == {"target_modules": [f"model.layers.*.self_attn.{name}_proj" for name in "qkvo"]}
-    assert "adapter" not in pinned and adapted(pinned) == adapted(restored) > adapted(new) > adapted(narrow)
-    assert (restored["requires_fed"], restored["options"], narrow["requires_fed"]) == ("0.4.0", {}, "0.6.0")
-    assert server.create("pinned experts", "chat", base=base).training == pinned
+    assert adapted(unrecorded) == adapted(restored) > adapted(new) > adapted(narrow)
+    assert restored["options"] == {}
+    with pytest.raises(FederatedError, match="tensor"):
+        server.create("all experts", "chat", base=base)
+    assert server.version("all experts").training == restored
     for value, message in (("query", "any of: q_proj, k_proj, v_proj, o_proj"), (7, "is 7, but must be all-linear")):
         with pytest.raises(FederatedError, match=message):
             server.create("no layers", "chat", base=base, target_modules=value)

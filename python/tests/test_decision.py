@@ -39,7 +39,6 @@ def test_the_lowest_error_becomes_current_with_its_lineage(server, workload, sto
     run = stop_early(held_out)
     assert (run.status, run.document["outcome"]["code"], current(server, workload)) == ("cancelled", "accepted", [2])
     assert server.version(workload).number == run.best().number == run.document["result_version"] == 3
-    assert any("counts a lower" in notice for notice in run.notices) == (name != "loss")
     assert server.run(run.id, held_out=held_out).best().number == 3
 
 

@@ -73,9 +73,9 @@ def fed(capfd: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.M
 
     def run(*words: str, stdin: str = "") -> Done:
         capfd.readouterr()
-        if words[:2] == ("model", "export") and any(word.partition("=")[0] == "--as" for word in words):
-            words = words[1:]
-        if not commands.find(list(words)):
+        has_format = any(word.partition("=")[0] == "--as" for word in words)
+        name = commands.find(list(words))
+        if name is None or (name == "model export" and not has_format):
             code = subprocess.run([_program.path(), *words], input=stdin.encode(), timeout=600).returncode
         else:
             try:
@@ -382,7 +382,7 @@ def test_conventions_of_connecting(
         assert done.code == code if code else done.code in (0, 1), (extra, done)
     unverified = fed(*words, "--dsn", f"host=0.0.0.0 port={closed_port}")
     assert "sslmode=verify-full" in unverified.err
-    assert unverified.code == (3 if mode.command in ("trace", "workload invite") else 4), "0.3.0 let these connect"
+    assert unverified.code == (3 if mode.command in ("trace", "workload invite") else 4)
 
     assert fed("login", tls.url, "--ca-file", "ca.pem", stdin="from.the.login\n").code == 0
     monkeypatch.delenv("PGHOST")
@@ -441,7 +441,7 @@ def test_login(
         patch.setattr(_program, "run", lambda *words, **options: calls.append(words))
         patch.setattr("federated._connections.coordinator.Database.open", lambda self: None)
         federated.Island("north").fetch("toy", tmp_path / "toy.safetensors")
-        federated.connect().fed("session", "list")
+        federated.connect()._fed("session", "list")
     assert [words[-2:] for words in calls] == [("--dsn", "")] * 2
 
     (folder / "login.json").write_text("{")

@@ -17,6 +17,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import replace
+from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -228,9 +229,9 @@ def test_invited_logins_read_only_their_base(trial):
 def test_a_new_code_replaces_a_lost_key_once(trial: TrialCoordinator) -> None:
     for key in (b"a" * 32, b"b" * 32):
         site = enroll(trial, invite(trial, "forgetful")).connection.open()
-        site.tell("enroll_identity", host_id="forgetful", identity_pk=key)
+        site.call("enroll_identity", host_id="forgetful", identity_pk=key)
         with pytest.raises(FederatedError, match=r"already has a different identity key.*new invitation code"):
-            site.tell("enroll_identity", host_id="forgetful", identity_pk=b"c" * 32)
+            site.call("enroll_identity", host_id="forgetful", identity_pk=b"c" * 32)
 
 
 def test_an_invitation_installs_the_wheel(trial: TrialCoordinator, capsys: pytest.CaptureFixture[str]) -> None:
@@ -263,7 +264,8 @@ def test_a_site_waits_at_its_connection_limit(trial: TrialCoordinator, monkeypat
     site = enroll(trial, invite(trial, "crowded"))
     role = json.loads(site.folder.login.read_text())["role"]
     sql(trial, f'ALTER ROLE "{role}" CONNECTION LIMIT 0')
-    monkeypatch.setattr("federated._connections.trial.time", clock := SimpleNamespace(sleep=lambda _: None))
+    monkeypatch.setattr("federated._connections.retry.time", clock := SimpleNamespace(sleep=lambda _: None))
+    clock.monotonic = count().__next__
     with pytest.raises(FederatedError, match=r"too many connections .* other fed commands have finished"):
         site.connection.open()
     clock.sleep = lambda _: sql(trial, f'ALTER ROLE "{role}" CONNECTION LIMIT 8')
@@ -555,7 +557,9 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
             # A site does not have the creator's login.
             patch.setenv("XDG_CONFIG_HOME", str(common_path / "north"))
             patch.setenv("PGHOST", str(common_path / "north"))
-            assert "version 11 of mortality was exported" in fed("export", "mortality", "joint", "--as", "merged")
+            assert "version 11 of mortality was exported" in fed(
+                "model", "export", "mortality", "joint", "--as", "merged"
+            )
         north.stop()
         assert "notified" not in fed("leave", "north")
         assert re.search("north\tno\thas not accepted", terminals.run("fed island list --workload mortality"))

@@ -15,7 +15,7 @@ from support.waiting import PATIENCE, status_of, until
 
 import federated
 from federated import FederatedError, Task
-from federated._client.run import OVER
+from federated._connections.coordinator import OVER
 from federated._simulation.cluster import Cluster
 
 
@@ -38,10 +38,10 @@ def current(server: federated.Server, workload: str) -> Any:
 def test_refusals_come_in_the_words_of_the_server(server: federated.Server, workload: str) -> None:
     run = server.start(workload, 1)
     run.cancel()
-    connection = server.connection
+    connection = server._database.connection
     with pytest.raises(FederatedError, match=r'^session .* cannot be resumed\. Its status is "cancelled"$'):
         run.resume()
-    assert server.connection is connection and not connection.closed
+    assert server._database.connection is connection and not connection.closed
 
 
 def test_numbers_of_numpy_and_pytorch(server: federated.Server, workload: str) -> None:
@@ -125,7 +125,7 @@ def test_training_that_only_harms_leaves_the_model_as_it_was(
 def test_a_server_that_was_away_between_two_cells(cluster: Cluster, server: federated.Server, workload: str) -> None:
     run = server.start(workload, 1)
     with cluster.connect() as admin:
-        admin.execute("SELECT pg_terminate_backend(%s)", [server.connection.info.backend_pid])
+        admin.execute("SELECT pg_terminate_backend(%s)", [server._database.connection.info.backend_pid])
     run.cancel()
     assert run.status == "cancelled"
 
@@ -133,20 +133,20 @@ def test_a_server_that_was_away_between_two_cells(cluster: Cluster, server: fede
 def test_a_connection_that_is_lost_with_a_late_answer(
     cluster: Cluster, server: federated.Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert server.connection.info.get_parameters()["tcp_user_timeout"] == "30000"
+    assert server._database.connection.info.get_parameters()["tcp_user_timeout"] == "30000"
     monkeypatch.setattr("federated._connections.coordinator.PATIENCE", 0)
     with cluster.connect() as admin:
-        admin.execute("SELECT pg_terminate_backend(%s)", [server.connection.info.backend_pid])
+        admin.execute("SELECT pg_terminate_backend(%s)", [server._database.connection.info.backend_pid])
     assert server.query("SELECT * FROM (VALUES (1)) AS here (n)") == [{"n": 1}]
 
 
 def test_a_workload_by_its_id_and_however_its_accents_are_written(cluster: Cluster, server: federated.Server) -> None:
     server.publish("Größe", {"w": np.ones(1)})
-    number = server.workload("Größe")
+    number = server._workload("Größe")
     apart = unicodedata.normalize("NFD", "Größe")
     with cluster.connect() as admin:
         admin.execute("UPDATE federated.workloads SET name = %s WHERE id = %s", [apart, number])
-    assert server.workload("Größe") == server.workload(str(number)) == number
+    assert server._workload("Größe") == server._workload(str(number)) == number
 
 
 def test_a_wrong_config_publishes_nothing(server: federated.Server) -> None:
@@ -156,13 +156,13 @@ def test_a_wrong_config_publishes_nothing(server: federated.Server) -> None:
         with pytest.raises(FederatedError, match=words):
             server.create("never made", "table", config=config, **about)
     with pytest.raises(FederatedError, match='there is no workload "never made"'):
-        server.workload("never made")
+        server._workload("never made")
 
 
 def test_a_start_whose_answer_is_lost_is_not_sent_again(
     server: federated.Server, workload: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    connection = server.connection
+    connection = server._database.connection
     execute = connection.execute
 
     def lose_the_answer(sql: str, parameters: Any = None) -> Any:

@@ -113,16 +113,13 @@ def test_new_values_are_checked_and_nothing_else_changes(server, cluster, base, 
     assert workload["training"] == first | {"options": TASK | {"max_length": 900}}
     assert server.version("checked").training == first
 
-    monkeypatch.setattr(server._way, "extension_version", lambda: "0.9.0")
-    with pytest.raises(FederatedError, match=r"needs version 0\.10\.0 of the coordinator"):
-        server.set_options("checked", max_length=64)
-
 
 def test_other_workloads_change_only_what_they_have(server, base, tmp_path):
     def stored(name):
         return server._way.rows("workloads", name=name)[0]["training"]
 
-    first = server.create("revision-1", "chat", base=str(base), recipe_revision=1).training
+    first = {"recipe": "chat", "base": server.create("revision-1", "chat", base=str(base)).training["base"]}
+    server._way.call("set_training", workload_id=server._workload("revision-1"), training=first)
     server.set_options("revision-1", max_length=64)
     assert stored("revision-1") == first | {"options": {"longest": 64}}
     with pytest.raises(FederatedError, match="declares no task"):

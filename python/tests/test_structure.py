@@ -1,4 +1,4 @@
-"""The package's imports, its public API, and the names of released versions."""
+"""The package's imports and its public API."""
 
 from __future__ import annotations
 
@@ -19,7 +19,6 @@ from typing import Any
 import pytest
 
 import federated
-from federated._moved import MOVED, new_paths
 from federated._training import DESCRIPTORS
 from federated._version import VERSION
 
@@ -27,7 +26,7 @@ ROOT = Path(federated.__file__).parent
 # From the bottom up, as in ARCHITECTURE.md. Parts of one layer do not import each other.
 LAYERS = (
     "_notes _terminal",
-    "errors _cgroups _children _collector _metrics _moved _signals _tables _text _version",
+    "errors _cgroups _children _collector _metrics _signals _tables _text _version",
     "_declaration _progress",
     "_program _training _values",
     "_bases _connections _data",
@@ -40,6 +39,7 @@ LAYERS = (
     "_serve flower writers",
     "_doctor _study",
     "_commands",
+    "commands",
 )
 
 
@@ -98,6 +98,7 @@ def test_the_readers_of_conversations_do_without_pytorch() -> None:
 
 def test_only_documented_packages_are_public() -> None:
     assert {part for parts in LAYERS for part in parts.split() if part[0] != "_"} == {
+        "commands",
         "errors",
         "flower",
         "recipes",
@@ -132,7 +133,7 @@ def recipe_comparisons(source: str) -> Iterator[str]:
             yield f"match {ast.unparse(node.subject)}"
         elif isinstance(node, ast.Compare) and not isinstance(node.ops[0], ast.Is | ast.IsNot):
             sides = [one for side in (node.left, *node.comparators) for one in getattr(side, "elts", [side])]
-            names = {*map(repr, DESCRIPTORS), "DESCRIPTORS", "RECIPES", "RELEASES", "SUPERSEDED", "TABULAR"}
+            names = {*map(repr, DESCRIPTORS), "DESCRIPTORS", "RECIPES", "SUPERSEDED", "TABULAR"}
             if any(is_recipe_identity(side) or ast.unparse(side) in names for side in sides):
                 yield ast.unparse(node)
 
@@ -213,15 +214,6 @@ def test_a_run_offers_only_what_users_call() -> None:
     assert public(run) == [*offered.split(), "resume", "rounds", "server", "status", "wait"]
 
 
-def test_released_members_remain_as_aliases() -> None:
-    island = federated.Island("north")
-    island.options = {"poll": 5}
-    assert island.arguments("w", 3)[-2:] == ["--poll", "5"]
-    assert public(island) == ["host_id", "run"]
-    with pytest.raises(AttributeError, match="'Island' object has no attribute 'option'"):
-        _ = island.option
-
-
 @pytest.mark.parametrize("name", public(federated))
 def test_docstrings_describe_every_parameter_and_attribute(name: str) -> None:
     if name == "flower":
@@ -243,60 +235,6 @@ def test_docstrings_describe_every_parameter_and_attribute(name: str) -> None:
             assert described(part, "Args") == [one for one in inspect.signature(part).parameters if one != "self"], part
 
 
-@pytest.mark.parametrize(
-    ("module", "names"),
-    [
-        ("", "FederatedError Island ModelError Run Server SessionError Task Version connect simulate flower writers"),
-        (".cluster", "Cluster"),
-        (".errors", "FederatedError ModelError SessionError"),
-        (".flower", "FlowerModel run simulate"),
-        (".island", "Evaluate Island Train Worker"),
-        (".models", "ArrayModel Arrays Model adapt"),
-        (".modules", "AdapterModel ModuleModel module_model"),
-        (".run", "Judge Run"),
-        (".server", "Server connect"),
-        (".simulation", "Federation Site simulate"),
-        (".tables", "Table"),
-        (".task", "Task"),
-        (".trainers", "TrainerModel"),
-        (".versions", "Version"),
-        (".writers", "mlflow tensorboard"),
-    ],
-)
-def test_names_of_0_2_0(module: str, names: str) -> None:
-    for library in {"flower": ["flwr"], "modules": ["torch"], "trainers": ["transformers"]}.get(module[1:], []):
-        pytest.importorskip(library)
-    found = importlib.import_module(f"federated{module}")
-    assert [name for name in names.split() if not hasattr(found, name)] == []
-
-
-@pytest.mark.parametrize(
-    ("module", "names"),
-    [
-        ("home", "Home homes root"),
-        ("invitation", "address authority certificate_file digest look"),
-        ("rehearsal", "Rehearsal Trial rehearse"),
-    ],
-)
-def test_names_of_0_3_0(module: str, names: str) -> None:
-    if module == "rehearsal":
-        pytest.importorskip("torch")
-    found = importlib.import_module(f"federated.joining.{module}")
-    assert [name for name in names.split() if not hasattr(found, name)] == []
-
-
-@pytest.mark.parametrize("old", [*(old for old in MOVED if len(new_paths(old)) == 1), "data", "models.files"])
-def test_an_old_path_is_the_module_itself(old: str) -> None:
-    pytest.importorskip("torch")
-    (new,) = new_paths(old)
-    assert importlib.import_module(f"federated.{old}") is importlib.import_module(f"federated.{new}")
-
-
-def test_a_path_that_never_existed_is_not_found() -> None:
-    with pytest.raises(ModuleNotFoundError, match=r"federated\.data\.nothing"):
-        importlib.import_module("federated.data.nothing")
-
-
-def test_the_command_of_released_services_runs() -> None:
+def test_the_command_of_installed_services_runs() -> None:
     command = [sys.executable, "-m", "federated.commands", "leave", "--help"]
     assert subprocess.check_output(command, text=True).startswith("usage: fed leave")

@@ -29,10 +29,10 @@ from support.waiting import PATIENCE
 import federated
 from federated import FederatedError, Task, _program
 from federated import _commands as commands
-from federated._connections.coordinator import Database
 from federated._connections.web import Web
 from federated._island.group import write_members
 from federated._simulation.cluster import Cluster
+from federated._version import VERSION
 
 Weights = dict[str, Any]
 
@@ -133,6 +133,9 @@ class Recorder(http.server.BaseHTTPRequestHandler):
     cut_off = 0
 
     def do_GET(self) -> None:
+        if self.path == "/rpc/openapi":
+            self.describe()
+            return
         self.seen.append(self.path)
         self.send_response(307 if self.target else 200)
         if self.target:
@@ -142,6 +145,12 @@ class Recorder(http.server.BaseHTTPRequestHandler):
         Recorder.cut_off -= 1
         self.end_headers()
         self.wfile.write(b"[]")
+
+    def describe(self) -> None:
+        self.send_response(200)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps({"info": {"version": VERSION}}).encode())
 
     def log_message(self, *_: Any) -> None:
         pass
@@ -226,23 +235,23 @@ def test_pages_of_any_length(cluster: Cluster, url: str, monkeypatch: pytest.Mon
     server = federated.connect(url=url, token=token(cluster, "web-alice", "creator"))
     for _ in range(3):
         server.publish("web-pages", {"w": np.zeros(2)})
-    request = server.way.request  # type: ignore[attr-defined]
-    monkeypatch.setattr(server.way, "request", lambda path: request(f"{path}&limit=2"))
-    assert [row["version"] for row in server.way.rows("versions", workload="web-pages")] == [1, 2, 3]
+    request = server._way.request  # type: ignore[attr-defined]
+    monkeypatch.setattr(server._way, "request", lambda path: request(f"{path}&limit=2"))
+    assert [row["version"] for row in server._way.rows("versions", workload="web-pages")] == [1, 2, 3]
 
 
 def test_pages_have_an_order(cluster: Cluster, url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     server = federated.connect(url=url, token=token(cluster, "web-alice", "creator"))
     asked: list[str] = []
-    request = server.way.request  # type: ignore[attr-defined]
+    request = server._way.request  # type: ignore[attr-defined]
 
     def note(path: str) -> Any:
         asked.append(path)
         return request(path)
 
-    monkeypatch.setattr(server.way, "request", note)
+    monkeypatch.setattr(server._way, "request", note)
     for view in ("workloads", "versions", "sessions", "contributions", "events"):
-        server.way.rows(view)
+        server._way.rows(view)
     assert asked and all("order=" in path for path in asked)
 
 
@@ -380,6 +389,22 @@ def test_each_warning_is_shown_once(cluster: Cluster, url: str, over_http: bool)
 
 
 def test_a_database_without_the_extension_is_named(cluster: Cluster) -> None:
-    database = Database(make_conninfo(cluster.dsn(), dbname="template1"))
-    with database.connection, pytest.raises(FederatedError, match=r'"template1" is not a coordinator.* --dsn'):
-        database.require("0.3.0", "a recipe")
+    with pytest.raises(FederatedError, match=r'"template1" is not a coordinator.* --dsn'):
+        federated.connect(make_conninfo(cluster.dsn(), dbname="template1"))
+
+
+@pytest.mark.parametrize("over_http", [False, True])
+def test_only_a_coordinator_of_an_older_minor_version_is_refused(cluster, url, monkeypatch, over_http):
+    def connect_as(version):
+        monkeypatch.setattr("federated._connections.coordinator.VERSION", version)
+        monkeypatch.setattr("federated._connections.web.checked_urls", set())
+        if over_http:
+            return federated.connect(url=url, token=token(cluster, "ada", "creator"))
+        return federated.connect(cluster.dsn("alice"))
+
+    major, minor, patch = map(int, VERSION.split("."))
+    connect_as(f"{major}.{minor}.{patch + 1}")
+    connect_as("0.9.0")
+    newer = f"{major}.{minor + 1}.0"
+    with pytest.raises(FederatedError, match=f"{re.escape(VERSION)}.*{re.escape(newer)}"):
+        connect_as(newer)

@@ -108,7 +108,10 @@ class Web(Coordinator):
                 checked_urls.add(self.url)
 
     def extension_version(self) -> str:
-        return str(self.request("rpc/openapi")["info"]["version"])
+        description = self.request("rpc/openapi")
+        if not isinstance(description, dict) or "info" not in description:
+            raise FederatedError(f"{self.url} is not a coordinator: it does not describe its API. Check the address")
+        return str(description["info"]["version"])
 
     def fed(self, *arguments: str, on_line: Callable[[str], None] | None = None) -> str:
         # Of mode 0600, and gone afterwards.

@@ -1,0 +1,69 @@
+"""What a new workload stores, and what happens to an existing one that is created again or is closed."""
+
+import random
+
+import pytest
+
+from federated import FederatedError
+from federated import _commands as commands
+from federated._version import REQUIRES_FED
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+TABLE = {"columns": {"x": {"range": [0, 1]}, "y": {"values": ["a", "b"]}}, "target": "y"}
+
+
+def stored(server, name):
+    return server._way.rows("workloads", name=name)[0]["training"]
+
+
+def store(server, name, training):
+    server._way.call("set_training", workload_id=server._workload(name), training=training)
+
+
+@pytest.mark.parametrize(
+    ("recipe", "options", "revision"),
+    [
+        ("table", TABLE, 3),
+        ("table", {**TABLE, "epsilon": 3}, 3),
+        ("regression", TABLE, 1),
+        ("text", {"labels": ["a", "b"]}, 3),
+        ("test_loop:Line", {}, 1),
+    ],
+)
+def test_a_new_workload_has_the_newest_revision_and_one_required_version(server, tmp_path, recipe, options, revision):
+    training = server.create(tmp_path.name, recipe, **options).training
+    assert (training["recipe_revision"], training["requires_fed"]) == (revision, REQUIRES_FED)
+
+
+def test_a_revision_cannot_be_chosen(server):
+    with pytest.raises(FederatedError, match='has no option "recipe_revision"'):
+        server.create("pinned", "table", **TABLE, recipe_revision=2)
+
+
+def test_a_draft_puts_a_skewed_target_on_a_log_scale(server, tmp_path):
+    draw, sample = random.Random(0), tmp_path / "costs.csv"
+    sample.write_text("age,cost\n" + "".join(f"{n % 70},{draw.lognormvariate(5, 1.5):.2f}\n" for n in range(300)))
+    create = ["workload", "create", "costs", "--recipe", "table", "--target", "cost", "--yes", "--like"]
+    assert commands.run([*create, str(sample), "--dsn", server.dsn]) == 0
+    assert "scale" in server.version("costs").training["options"]["columns"][1]
+
+
+@pytest.mark.parametrize("privacy", [{}, {"epsilon": 3}])
+def test_a_repeated_command_keeps_the_required_version_but_a_new_definition_does_not(server, tmp_path, privacy):
+    name = tmp_path.name
+    earlier = server.create(name, "table", **TABLE, **privacy).training | {"requires_fed": "0.5.0"}
+    store(server, name, earlier)
+    server.create(name, "table", **TABLE, **privacy)
+    assert stored(server, name) == earlier
+    server.create(name, "table", **TABLE, **privacy, config={"keep_versions": "all"})
+    assert stored(server, name)["requires_fed"] == "0.5.0"
+    server.create(name, "table", **TABLE | {"columns": TABLE["columns"] | {"x": {"range": [0, 2]}}}, **privacy)
+    assert stored(server, name)["requires_fed"] == REQUIRES_FED
+
+
+def test_a_workload_of_another_revision_is_not_created_again(server):
+    earlier = server.create("second revision", "table", **TABLE).training | {"recipe_revision": 2}
+    store(server, "second revision", earlier)
+    with pytest.raises(FederatedError, match=r'revision 2 of the recipe "table", but .* choose another name'):
+        server.create("second revision", "table", **TABLE)
+    assert stored(server, "second revision") == earlier and server.version("second revision").number == 1
