@@ -16,7 +16,7 @@ from safetensors import safe_open
 
 from .._base_transfer.selection import for_creation
 from .._base_transfer.upload import NO_BASE, Upload
-from .._bases.files import weights_of
+from .._bases.contents import weights_of
 from .._bases.memory import free_memory
 from .._bases.vocabulary import require_tokenizer
 from .._connections.coordinator import Coordinator, Database
@@ -185,6 +185,7 @@ class Server(Aliased):
         privacy: Mapping[str, Any] | None = None,
         upload_base: bool = False,
         public_examples: str | Path | None = None,
+        answers: Mapping[str, str] | None = None,
         **options: Any,
     ) -> Version:
         """Create a workload that uses a built-in recipe, and return its first version.
@@ -205,6 +206,7 @@ class Server(Aliased):
             upload_base: Also store the base model on the coordinator, as `upload_base()` does.
             public_examples: For "chat" and "text", a file of examples on which the first version is trained. They get
                 no protection, so everybody must be allowed to see them.
+            answers: Answers to questions about the file of public examples, such as `{"encoding": "cp1252"}`.
             **options: Options of the recipe, such as `max_length=512`. For "chat", `inputs`, `target` and `system`
                 declare the task, and `schema` takes the JSON Schema of its answers, as a dict.
         """
@@ -223,9 +225,14 @@ class Server(Aliased):
 
         if upload_base and base is None:
             raise FederatedError(NO_BASE)
-        if public_examples is not None and "public_examples" in recipe_class(recipe).options:
-            # A custom recipe may have had an option of this name before the argument existed.
+        # A custom recipe can have options with the names of these arguments.
+        own_options = recipe_class(recipe).options
+        if public_examples is not None and "public_examples" in own_options:
             options["public_examples"], public_examples = public_examples, None
+        if answers is not None and "answers" in own_options:
+            options["answers"] = answers
+        elif answers is not None and public_examples is None:
+            raise FederatedError('"answers" applies only to a file of public examples; pass public_examples= too')
         if public_examples is not None:
             public.check_request(recipe, Path(public_examples))
         check_privacy_option(recipe, plain(privacy or {}), public_examples is not None)
@@ -246,7 +253,7 @@ class Server(Aliased):
             training["answer"] = self._drafted_answer
         start = None
         if public_examples is not None:
-            review = self._review_public or public.read_unattended
+            review = self._review_public or partial(public.read_unattended, answers=answers or {})
             requested = {**training, "privacy": privacy}
             start = review(partial(public.PublicExamples, requested, Path(public_examples)))
             training["public_examples"] = start.description

@@ -21,8 +21,9 @@ from .._results.cards import card_of, libraries
 from .._results.correction import NO_ADAPTER, is_corrected
 from .._results.forms import FORMS, open_model, template_of, unpack
 from .._results.origins import FACTS, refuse_strangers, replace_export, write_origin
-from .._results.predictor import RECIPE, table_predictor, write_training
+from .._results.predictor import table_predictor
 from .._results.text_predictor import NgramPredictor
+from .._results.training_file import RECIPE, write_training
 from .._results.unmerged import can_stay_unmerged, open_unmerged, write_unmerged
 from .._text import pip_command, warn
 from .._training import TrainingSpec, descriptor_of

@@ -26,10 +26,10 @@ from .._results.chat_predictor import ChatPredictor
 from .._results.forms import MEMORY_ADVICE
 from .._results.predict_options import PredictOptions
 from .._results.predictions import sheet_of_records
-from .._results.predictor import Predictor
 from .._results.scoring.answer_scorecard import AnswerScorecard
 from .._results.scoring.next_step import Advisor, NextStep
 from .._results.scoring.scorecard import BASE, Scorecard
+from .._results.table_predictor import Predictor
 from .._text import one_line, print_wrapped, warn
 from .._training import Input
 from ..errors import FederatedError

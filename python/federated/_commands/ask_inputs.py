@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 
 from .._data.documents.extractor import Extractor
@@ -15,6 +16,7 @@ from .._data.text_files import document_text
 from .._text import print_wrapped
 from .._training import Descriptor, Input
 from ..errors import FederatedError
+from .connection import answers_of
 
 TABLE_SUFFIXES = (".csv", ".tsv", ".json", ".jsonl", ".parquet", *WORKBOOKS)
 
@@ -24,7 +26,9 @@ def question_or_file(args: argparse.Namespace, recipe: Descriptor) -> str | Path
     question: str = args.question
     if recipe.input is Input.IMAGES:
         return image_or_file(question, args.workload, is_written=bool(args.out))
-    return question if recipe.is_tabular or not question else text_or_file(question, recipe.reads_documents)
+    if recipe.is_tabular or not question:
+        return question
+    return text_or_file(question, recipe.reads_documents, answers_of(args))
 
 
 def image_or_file(question: str, workload: str, is_written: bool) -> str | Path:
@@ -36,7 +40,7 @@ def image_or_file(question: str, workload: str, is_written: bool) -> str | Path:
     return path if is_written or not is_image(path) else question
 
 
-def text_or_file(question: str, expects_files: bool) -> str | Path:
+def text_or_file(question: str, expects_files: bool, answers: Mapping[str, str]) -> str | Path:
     """Take a question that names a document as its text, and one that names a folder or a table as a file."""
     path = Path(question)
     path = as_on_disk(path, {}) if len(path.parts) < 50 else path
@@ -49,6 +53,6 @@ def text_or_file(question: str, expects_files: bool) -> str | Path:
     if path.is_dir() or path.suffix.lower() in TABLE_SUFFIXES:
         return path
     with Extractor() as extractor:
-        text = document_text(path, extractor)
+        text = document_text(path, extractor, answers)
     print_wrapped(*extractor.notes(), file=sys.stderr)
     return text

@@ -15,8 +15,9 @@ from .._client.versions import Version, find_version
 from .._results.chat_predictor import ChatPredictor
 from .._results.forms import BASE_FILE, open_base_of, open_folder
 from .._results.origins import origin_of
-from .._results.predictor import classifier_of, training_of
+from .._results.predictor import classifier_of
 from .._results.scoring.scorecard import BASE
+from .._results.training_file import training_of
 from .._site.model.install import installed
 from .._site.model.loading import load_folder, local_model, name_clash, prompt_reader, saved_model
 from .._site.model.lookup import models_to_compare, site_of

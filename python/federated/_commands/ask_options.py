@@ -7,10 +7,10 @@ from pathlib import Path
 
 from .._bases.loading import DEVICES
 from .._results.predictions import ALLOWANCES
-from .._results.predictor import RECIPE
 from .._results.prompts import MAX_NEW_TOKENS
 from .._results.schema_checks import require_positions
 from .._results.scoring.scorecard import BASE
+from .._results.training_file import RECIPE
 from .._text import warn
 from ..errors import FederatedError
 from .answer_files import STREAM, format_named_by, refuse_other_format
@@ -133,8 +133,11 @@ def check_options(args: argparse.Namespace, models: Models, has_file: bool) -> N
     if args.positions:
         require_positions(spec.declaration, "--positions")
     if not has_file:
-        unused = () if args.coefficients else ("--out", "--format")
-        warn_ignored(args, "without --file", *unused, "--answer", "--allow")
+        unused = [] if args.coefficients else ["--out", "--format"]
+        # A question may name a document, which needs an encoding.
+        if not all(answer.startswith("encoding=") for answer in args.answer):
+            unused.append("--answer")
+        warn_ignored(args, "without --file", *unused, "--allow")
     elif not is_table:
         warn_ignored(args, "on a model that does not read columns", "--allow")
     if folder is not None and (folder / RECIPE).exists() and not (recipe.has_predictor or spec.declaration):

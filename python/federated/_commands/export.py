@@ -15,10 +15,10 @@ from .._client.server import Server
 from .._client.versions import Version
 from .._results.forms import FORMS
 from .._results.ollama import model_name
-from .._results.predictor import training_of, write_training
 from .._results.sql.script import TITLE, default_name, sql_script
 from .._results.system_message import write_system
 from .._results.table_predictor import SITE_ANSWERS, Predictor
+from .._results.training_file import training_of, write_training
 from .._site.model.install import export_tuned, site_answers
 from .._site.model.loading import load_folder, local_model, name_clash
 from .._site.model.lookup import tuned_model

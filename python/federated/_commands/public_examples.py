@@ -32,7 +32,9 @@ class NotConfirmed(Exception):
 def described(args: argparse.Namespace, read: Reader, shares_answers: bool = True) -> PublicExamples:
     """Read and describe the examples. If --answer also concerns other files, it only answers this one's questions."""
     given = dict(answer.partition("=")[::2] for answer in args.answer)
-    answers, public = {} if shares_answers else given, None
+    # The encoding holds for all files of a command.
+    answers = {key: text for key, text in given.items() if key == "encoding" or not shares_answers}
+    public = None
     while public is None:
         try:
             public = read(answers)

@@ -120,7 +120,8 @@ def advising_language_model(args: argparse.Namespace) -> Iterator[None]:
         yield
     except FederatedError as error:
         is_table = args.descriptor.is_tabular and not args.descriptor.is_exact
-        if is_table and reading.has_generated_answers(args.data[0], str(args.options["target"])):
+        answers = dict(answer.partition("=")[::2] for answer in args.answer)
+        if is_table and reading.has_generated_answers(args.data[0], str(args.options["target"]), answers):
             raise FederatedError(f"{str(error).rstrip('.')}. {language_advice(args)}") from None
         raise
 

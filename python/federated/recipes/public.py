@@ -141,12 +141,13 @@ class PublicExamples:
 Reader = Callable[[dict[str, str]], PublicExamples]
 
 
-def read_unattended(read: Reader) -> PublicExamples:
+def read_unattended(read: Reader, answers: Mapping[str, str]) -> PublicExamples:
     """Read the examples for a program, which gets warnings instead of questions."""
     try:
-        public = read({})
+        public = read(dict(answers))
     except Question as question:
-        raise FederatedError(f"{question}, using fed workload create --answer, or change the public file") from None
+        raise FederatedError(f"{question}, using answers=, or change the public file") from None
+    public.sheet.refuse_unused_answers(answers)
     for problem in public.problems():
         warnings.warn(problem, stacklevel=3)
     return public
