@@ -14,7 +14,8 @@ from huggingface_hub.errors import GatedRepoError
 from huggingface_hub.utils import filter_repo_objects
 from peft import LoraConfig, get_peft_model
 
-from federated import FederatedError, bases
+from federated import FederatedError
+from federated import _bases as bases
 from federated._bases import checksums, loading, widening
 from federated._results.forms import merge
 from federated._site.consent.dry_run import DryRunTask, dry_run

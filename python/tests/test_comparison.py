@@ -330,7 +330,7 @@ def test_a_site_compares_and_uses_its_tuned_model(
     patients(clinic.file, 700)
     clinic.start(*clinic.invitation(["--use", "tuned"]), "--yes")
     assert "Comparing with training alone takes about " in clinic.log.read_text()
-    assert "not ready yet" in clinic.fed("export", name, tmp_path / "out", "--as", "merged", status=1)
+    assert "not ready yet" in clinic.fed("model", "export", name, tmp_path / "out", "--as", "merged", status=1)
     version = clinic.train()
     clinic.until(lambda: "See fed status" in clinic.log.read_text())
     status = clinic.fed("status")
@@ -350,11 +350,11 @@ def test_a_site_compares_and_uses_its_tuned_model(
     joint = clinic.ask("--dsn", clinic.cluster.dsn("alice"))[1][1:]
     assert header[3] == f"ill ({name}-{version}-tuned)" and tuned != joint
     for _ in range(2):
-        assert "no privacy guarantee" in clinic.fed("export", name, tmp_path / "out", "--as", "merged")
+        assert "no privacy guarantee" in clinic.fed("model", "export", name, tmp_path / "out", "--as", "merged")
     with monkeypatch.context() as patch:
         # The site has no connection but its Island's.
         patch.setenv("PGHOST", str(tmp_path))
-        export = ("export", name, tmp_path / "joint", "--as", "merged")
+        export = ("model", "export", name, tmp_path / "joint", "--as", "merged")
         assert f"For the joint model, add --version {version}\n" in clinic.fed(*export)
         assert f"version {version} of {name} was exported" in clinic.fed(*export, "--version", str(version))
     assert "tuned at one site" not in (tmp_path / "joint/README.md").read_text()
@@ -502,7 +502,7 @@ def test_an_overtrained_chat_model(
     assert "Always predicting the most common label has an accuracy of 0.800." in with_labels.describe()
     assert "with redaction" in list(progress().describe())[-2]
     assert tuned["use"] == "ollama run desk" and tuned["ollama"] != joint["ollama"]
-    assert commands.run(["export", "desk", str(tmp_path / "adapter"), "--as", "peft"]) == 0
+    assert commands.run(["model", "export", "desk", str(tmp_path / "adapter"), "--as", "peft"]) == 0
     assert "It has no privacy guarantee" in (tmp_path / "adapter/README.md").read_text()
     assert (tmp_path / "adapter/adapter_model.safetensors").exists()
 

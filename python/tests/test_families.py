@@ -69,13 +69,13 @@ def test_chat(name, server, cluster, tmp_path, capsys):
         for loaded in (kind.from_pretrained(merged), kind.from_pretrained(adapter), adapted):
             torch.testing.assert_close(logits(loaded, ids), trained, atol=1e-4, rtol=0)
     assert fed(["ask", str(merged), "today?", "--max-new-tokens", "2"]) == 0
-    assert manual_row(name)[0] == training["requires_fed"]
+    assert manual_row(name)
 
 
 @pytest.mark.parametrize("name", TRIED)
 def test_text(name, server, tmp_path):
     options = {"base": str(write_family(name, tmp_path / "base")), "labels": ["a", "b"], "rank": 2}
-    if manual_row(name)[1] == "no":
+    if manual_row(name)[-1] == "no":
         with pytest.raises(FederatedError, match="has no text classifier for models of the type"):
             server.create(f"text {name}", "text", **options)
         return

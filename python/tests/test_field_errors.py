@@ -15,8 +15,9 @@ from federated._declaration import JSON, LABEL
 from federated._results.answer_scores import answer_measures
 from federated._results.answered_file import answer_file, scorecard_for
 from federated._results.predict_options import PredictOptions
-from federated._results.predictor import load, training_of
+from federated._results.predictor import load
 from federated._results.scoring.field_errors import ERRORS, ExpectedFields
+from federated._results.training_file import training_of
 from federated._text import fitted
 from federated._training import TrainingSpec
 

@@ -337,5 +337,5 @@ def test_a_site_never_holds_two_copies_of_its_base_model(in_4bit, clinic, worklo
     assert "joint" in model and "metrics" in model["held_out"] and not compare.pending_comparisons(clinic.site)
     assert getattr(federated.load(model["folder"]).net, "is_loaded_in_4bit", False) == in_4bit
     assert clinic.site.settings.device == "cpu"
-    clinic.fed("export", name, tmp_path / "merged", "--as", "merged")
+    clinic.fed("model", "export", name, tmp_path / "merged", "--as", "merged")
     assert (tmp_path / "merged/config.json").exists()

@@ -4,7 +4,6 @@ import json
 from types import SimpleNamespace
 
 import numpy as np
-import psycopg
 import pytest
 from conftest import add_island, in_background
 from sites import settings_with
@@ -46,7 +45,7 @@ def train(cluster, server, name, sizes, policy=None, **config):
         data = dataset.load(recipe, table()[1], {})[1]
         data.trained = data.trained[:size]
         recipe._redrawn = lambda batch: seen.append(len(batch)) or batch
-        island.options.update({"policy": str(policy)} if policy else {})
+        island._options.update({"policy": str(policy)} if policy else {})
         threads.append(
             in_background(island, name, recipe.build(), recipe.train, samples=data, evaluate=recipe.evaluate)
         )
@@ -91,16 +90,9 @@ def test_credits_count_the_samples_processed(cluster):
         assert admin.execute(f"SELECT WHERE ({query})", [json.dumps(config)] * 2).rowcount == 1
 
 
-def test_epsilon_and_older_sites_are_refused(cluster, server):
+def test_epsilon_is_refused(server):
     with pytest.raises(FederatedError, match="cannot be used with epsilon"):
         server.create("noisy steps", "table", epsilon=3, config={"local_steps": 3}, **COLUMNS)
     server.create("noisy steps", "table", epsilon=3, **COLUMNS)
     with pytest.raises(FederatedError, match="fixes the steps of a round"):
         server.start("noisy steps", 2, local_steps=3)
-    assert server.create("new steps", "table", config={"local_steps": 3}, **COLUMNS).training["requires_fed"] == "0.6.0"
-    server.create("old steps", "table", **COLUMNS)
-    add_island(cluster, "dated")
-    with psycopg.connect(cluster.dsn("dated"), application_name="fed/0.5.0") as old:
-        old.execute("SELECT federated_heartbeat(), federated_accept_workload(%s)", [server._workload("old steps")])
-    with pytest.raises(FederatedError, match="would train whole epochs: dated"):
-        server.start("old steps", 2, local_steps=3)

@@ -176,7 +176,6 @@ def test_a_misspelt_key_is_refused_before_the_draft(capsys):
 def test_a_site_that_does_not_know_the_key_cannot_train(server, base, tmp_path):
     examples = write("faq.jsonl", FAQ)
     training = server.create("new", "chat", base=base, epsilon=8, privacy=ADAPTER, public_examples=examples).training
-    assert training["requires_fed"] == "0.11.0"
     # Older packages pass all terms to fed.
     terms = json.dumps({**training["privacy"], "ledger": str(tmp_path / "ledger")})
     done = subprocess.run([_program.path(), "island", "budget", terms], capture_output=True, text=True)

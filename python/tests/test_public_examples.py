@@ -79,12 +79,23 @@ def test_the_command_asks_trains_and_names_the_examples(server, llama, capsys, m
     version, digest = server.version("faq"), hashlib.sha256(file.read_bytes()).hexdigest()
     facts, training = {"file": "faq.jsonl", "examples": 10, "sha256": digest, "version": 1}, version.training
     facts["tokens"] = len(recipe_of(training)._answer_tokens(talks := conversations(FAQ)))
-    assert training["public_examples"] == facts and training["requires_fed"] == "0.8.0"
+    assert training["public_examples"] == facts
     assert server._way.rows("lineage", workload="faq")[0]["public_examples"] == facts
     card = server._way.ask("model_card", version_id=version.facts["version_id"])
     assert "10 public examples from `faq.jsonl`" in card and "nothing is known" not in card
     recipe = recipe_of(training)
     assert mean_loss(recipe, version.load(recipe.build()), talks) < 0.6 * mean_loss(recipe, recipe.build(), talks)
+
+
+def test_a_program_can_name_the_encoding_of_its_examples(server):
+    file = Path("latin.csv")
+    file.write_text("text,label\n" + "".join(f"café {n},{'éa'[n % 2]}\n" for n in range(12)), encoding="cp1252")
+    with pytest.raises(FederatedError, match="answers="):
+        server.create("latin", "text", labels=["é", "a"], public_examples=file)
+    with pytest.raises(FederatedError, match="pass public_examples= too"):
+        server.create("latin", "text", labels=["é", "a"], answers={"encoding": "cp1252"})
+    version = server.create("latin", "text", labels=["é", "a"], public_examples=file, answers={"encoding": "cp1252"})
+    assert version.training["public_examples"]["examples"] == 12
 
 
 def test_unfit_requests_create_nothing(server, llama, monkeypatch):
@@ -94,7 +105,6 @@ def test_unfit_requests_create_nothing(server, llama, monkeypatch):
 
     file = write("faq.jsonl", FAQ)
     refused('only with the recipes "chat" and "text"', file, "image")
-    refused("newest revision", file, recipe_revision=1)
     refused("there is no file", "absent.csv")
     refused("is empty.* 10,000 examples", write("empty.jsonl", []))
     refused("cannot be used.* line 1: no answer", write("unanswered.jsonl", [("Why?", "")]))

@@ -55,7 +55,7 @@ class Clinic:
 
     def load(self, model, *options, **environment):
         """Export and load a model, and return what psql complains of."""
-        assert commands.run(["export", str(model), str(self.file), "--as", "sql", *options]) == 0
+        assert commands.run(["model", "export", str(model), str(self.file), "--as", "sql", *options]) == 0
         command = [self.psql, "-Xqf", self.file, self.dsn]
         done = subprocess.run(command, capture_output=True, text=True, env=os.environ | environment, check=True)
         return done.stdout + done.stderr
@@ -210,7 +210,7 @@ def test_only_an_export_of_the_same_workload_is_replaced(clinic, tmp_path, capsy
     assert clinic.load(model, "--schema", "models") == clinic.load(model, "--name", "score") == ""
     assert clinic(source) == before
     clinic.file.write_text("SELECT * FROM patients")
-    assert commands.run(["export", str(model), str(clinic.file), "--as", "sql"]) == 1
+    assert commands.run(["model", "export", str(model), str(clinic.file), "--as", "sql"]) == 1
     assert "is not an earlier export" in capsys.readouterr().err
 
 
@@ -251,13 +251,13 @@ def test_names_and_classes_stay_text(clinic, tmp_path, seed, hidden):
 
 def test_names_that_postgresql_cannot_tell_apart_are_refused(tmp_path, capsys):
     model = saved_model(tmp_path / "m", columns=[{"name": "x" * 63 + end, "range": [0, 1]} for end in "ab"])
-    assert commands.run(["export", str(model), "-", "--as", "sql"]) == 1
+    assert commands.run(["model", "export", str(model), "-", "--as", "sql"]) == 1
     assert "would be the same column" in capsys.readouterr().err
 
 
 def test_standard_output_has_either_the_script_or_the_event(tmp_path, capsys):
     model = str(saved_model(tmp_path / "m"))
-    assert commands.run(["export", model, "-", "--as", "sql"]) == 0
+    assert commands.run(["model", "export", model, "-", "--as", "sql"]) == 0
     assert capsys.readouterr().out.endswith("COMMIT;\n")
-    assert commands.run(["export", model, str(tmp_path / "a.sql"), "--as", "sql", "--json"]) == 0
+    assert commands.run(["model", "export", model, str(tmp_path / "a.sql"), "--as", "sql", "--json"]) == 0
     assert '"event": "exported"' in capsys.readouterr().out

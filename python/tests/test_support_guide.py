@@ -54,7 +54,7 @@ def test_three_companies_get_tuned_models_and_the_address_stays_at_the_bank(tria
     def run_here(block):
         """Let the shell expand a block's commands, and run them in this process, which has loaded PyTorch."""
         for line in bash(f'fed() {{ printf "%q " "$XDG_DATA_HOME" "$@"; echo; }}\n{block}').splitlines():
-            home, *words = shlex.split(line.replace("model export", "export"))
+            home, *words = shlex.split(line)
             monkeypatch.setenv("XDG_DATA_HOME", home)
             assert commands.run(words) == 0, capsys.readouterr().err
         return capsys.readouterr().out

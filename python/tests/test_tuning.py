@@ -62,5 +62,7 @@ def test_a_site_keeps_the_joint_model_if_tuning_raises_its_loss(clinic, tmp_path
     assert reason in clinic.fed("status") and not pending_comparisons(clinic.site)
     said, (header, *_) = clinic.ask()
     assert header[3] == f"ill ({name}-{version})" and "not ready" not in said
-    assert f"version {version} of {name} was exported" in clinic.fed("export", name, tmp_path / "out", "--as", "merged")
+    assert f"version {version} of {name} was exported" in clinic.fed(
+        "model", "export", name, tmp_path / "out", "--as", "merged"
+    )
     assert "joint" not in json.loads((clinic.home.models / "newest.json").read_text())

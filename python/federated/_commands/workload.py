@@ -96,6 +96,8 @@ def checked_options(cli: Parser, args: argparse.Namespace) -> dict[str, Any]:
         cli.error(f'--public-examples works only with the recipes "chat" and "text", not with "{args.recipe}"')
     if "public_examples" in recipe_args and descriptor_named(args.recipe).trainer:
         cli.error("public examples cannot be set with --option; use --public-examples FILE")
+    if "answers" in recipe_args and descriptor_named(args.recipe).trainer:
+        cli.error("answers cannot be set with --option; use --answer KEY=VALUE")
     args.privacy = recipe_args.pop("privacy", None)
     if args.privacy is not None and not (args.epsilon and isinstance(args.privacy, dict)):
         example = '{"trains": "adapter"}' if descriptor_named(args.recipe).generates_text else '{"delta": 1e-7}'
