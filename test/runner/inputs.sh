@@ -21,7 +21,7 @@ input_groups() {
 		javascript javascript/*
 		examples   examples/*
 		bench      bench/*
-		packaging  packaging/* debian/* docker/* compose.yaml test/get/* test/packages/* test/containers/*
+		packaging  packaging/* debian/* compose.yaml test/get/* test/packages/* test/containers/*
 		regress    sql/* expected/*
 		sanitizers test/sanitizers/*
 		specs      test/specs/* test/expected/*
@@ -59,8 +59,8 @@ part_inputs() {
 		demo                   | examples README.md
 		http                   | examples README.md http dashboard
 		chaos slow-chaos       | chaos secagg algorithms examples http
-		tap slow-tap citus hook | tap regress secagg algorithms examples http docs
-		versions versions-long | regress specs docs/reference/installation.md
+		tap slow-tap citus     | tap regress secagg algorithms examples http docs
+		versions versions-long | regress specs tap docs/reference/installation.md
 		upgrade compat         | releases regress secagg examples http python javascript
 		sites                  | releases examples http python pytest
 		quality slow-quality   | bench examples python

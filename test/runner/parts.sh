@@ -16,8 +16,7 @@ parts_table() {
 		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of each release, with this server and package; each release's Python names
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
 		regress    | quick | installed              | sql/*.sql test/specs/*.spec  | make installcheck on a default server
-		hook       | ci    | installed              |                              | the parser hook on PostgreSQL 18
-		versions   | ci    | installed              |                              | the quick regression and isolation tests on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
+		versions   | ci    | installed              |                              | the quick regression and isolation tests, and the test of other people's statements, on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
 		versions-long | ci | installed              |                              | the other regression tests on that version
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipe table on the public data sets in FEDERATED_DATA
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands

@@ -98,9 +98,6 @@ make_package_python() {
 use_release() {
 	local dir=${FEDERATED_RELEASES:-$1} version
 	export FEDERATED_PYTHON=$1.python/bin/python
-	for version in ${FEDERATED_LIVE_RELEASES:-}; do
-		[[ $'\n'$releases == *$'\n'"$version "* ]] || die "FEDERATED_LIVE_RELEASES names $version, which is no release"
-	done
 	if [ -d "$dir" ]; then export FEDERATED_RELEASES=$dir; fi
 	# The tests loop over the releases that are present, and would not notice a missing one.
 	while read -r version _; do

@@ -1,11 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # globals shared with the other files here
-# Selects the quick tests of plain `scripts/test`, and the tests of `scripts/test --rotate`.
-
-# These run whole in every rotation: the linters, the manual, and the cheap parts. So do the quick unit tests.
-always_parts="build layers lint dashboard regress hook docs trainer algorithms"
-# These are selected by file. Any other part is selected as a whole, because much of its time goes into its setup.
-divided_parts="python tap secagg browser sites client"
-recent_hours=12
+# Selects the quick tests of plain `scripts/test`, and the core that .ci/run runs. Both are the same for every commit.
 
 # The quick tests should take at most 400 CPU seconds after the build. Each of these takes more than 5. A new
 # regression or isolation test is quick unless it is listed here.
@@ -33,58 +27,16 @@ select_quick() {
 	needs_of[unit]+=' installed'
 }
 
-tree_git() { git -C "$top" -c safe.directory='*' "$@" 2>/dev/null; }
+# outside_core: prints the parts and files of --ci that --core leaves out.
+outside_core() { grep -v -e '^#' -e '^$' "$top/test/runner/outside-core.txt"; }
 
-count_commits() { tree_git rev-list --count HEAD || say 0; }
-
-# committed_files LOG_ARGUMENT...: prints "COMMIT  PATH" for each file of those commits, the newest first.
-committed_files() {
-	tree_git log --format=/%h --name-only "$@" | awk '/^\// { commit = substr($0, 2); next } NF { print commit "  " $0 }'
-}
-
-# recent_files: prints such lines for the uncommitted files, and then for the hours before the last commit.
-recent_files() {
-	local time
-	time=$(tree_git log -1 --format=%ct) || return 0
-	{ tree_git diff --name-only HEAD && tree_git ls-files --others --exclude-standard; } | sed 's/^/uncommitted  /'
-	committed_files --since="@$((time - recent_hours * 3600))"
-}
-
-# describe_changes < LINES: turns each "COMMIT  PATH" into a line for test/selection/choose.py.
-describe_changes() { add_groups | awk '{ print "changed", $NF, $1, $2 }'; }
-
-# describe_tests: prints the input of test/selection/choose.py.
-describe_tests() {
-	local part
-	for part in $(parts_of quick ci); do
-		say "part $part $(inputs_of "$part")"
-		if [[ " $divided_parts " == *" $part "* ]]; then say "divided $part"; fi
-		say "always $(quick_arguments "$part" | xargs)"
-	done
-	list_tests | grep -vFf <(slow_test_files) | sed 's/^/test /'
-	say "always $always_parts python/tests/test_chat_guides.py"
-	guarantee_rows "$top/docs/reference/guarantees.md" | cut -d '|' -f 4 | linked_tests | sed 's/^/always /'
-	example_comments "$top/README.md" | commented_tests | sed 's/^/always /'
-	recent_files | describe_changes
-}
-
-# live_releases COMMITS: prints the oldest release, the newest, and one other in turn.
-live_releases() {
-	local versions
-	mapfile -t versions < <(cut -d ' ' -f 1 <<<"$releases")
-	say "${versions[0]} ${versions[1 + $1 % (${#versions[@]} - 2)]} ${versions[-1]}"
-}
-
-# select_rotation: fills parts, tests_of and left_out. The selection goes to standard error, so that --dry-run still
-# prints only parts.
-select_rotation() {
-	local selection part files
-	selection=$(describe_tests | "$top/test/selection/choose.py" "$(count_commits)")
-	while read -r part files; do
+# select_core: fills parts and tests_of. A part gets arguments only if some of its files are left out.
+select_core() {
+	local part files kept
+	for part in $(parts_of quick ci | grep -vxFf <(outside_core)); do
 		add_part "$part"
-		tests_of[$part]=$files
-	done < <(head -n -1 <<<"$selection")
-	if [[ " ${parts[*]} " != *" unit "* ]]; then add_part unit && tests_of[unit]=$(quick_arguments unit); fi
-	export FEDERATED_LIVE_RELEASES=${FEDERATED_LIVE_RELEASES:-$(live_releases "$(count_commits)")}
-	left_out=$(tail -n 1 <<<"$selection")$'\n'"Of the released versions, only these trained live: $FEDERATED_LIVE_RELEASES."
+		files=$(list_tests | sed -n "s/^$part //p")
+		kept=$(grep -vxFf <(outside_core) <<<"$files" || true)
+		if [ "$kept" != "$files" ]; then tests_of[$part]=$(xargs <<<"$kept"); fi
+	done
 }

@@ -64,7 +64,7 @@ part_lint() {
 	for test in test/scripts/*; do "$test" || status=$?; done
 	shellcheck -x -S warning "${shell[@]}" || status=$?
 	"$kept/bin/ruff" check --no-cache . "${python[@]}" || status=$?
-	"$kept/bin/mypy" --strict --cache-dir="$kept/mypy" scripts/reference.py test/selection/{choose,replay}.py || status=$?
+	"$kept/bin/mypy" --strict --cache-dir="$kept/mypy" scripts/reference.py || status=$?
 	return "$status"
 }
 

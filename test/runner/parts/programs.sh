@@ -6,7 +6,7 @@ stems() { printf '%s\n' "$@" | sed 's|.*/||; s|\..*||' | paste -s -d ' '; }
 
 # part_unit [FILE... | --extension-objects]: the option needs the part build, and saves compiling src/core twice more.
 part_unit() {
-	if [[ ${1:-} == --extension-objects || $chosen == rotation ]]; then
+	if [[ ${1:-} == --extension-objects || $chosen == core ]]; then
 		make -j2 -O -C "$top/test/unit" check-extension
 	fi
 	[ "${1:-}" = --extension-objects ] || make -j2 -O -C "$top/test/unit" check ${1:+TESTS="$(stems "$@")"}

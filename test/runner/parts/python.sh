@@ -4,7 +4,7 @@
 # keep_environment: sets kept to the virtual environment with what the package and its tests need. Bytecode is kept there,
 # not beside the sources.
 keep_environment() {
-	local plugins="${top@Q}/test/timing ${top@Q}/test/selection"
+	local plugins=${top@Q}/test/timing
 	kept=$(find_package_environment)
 	OLLAMA=$(find_program ollama)
 	LLAMA_SERVER=$(find_program llama.cpp llama-server)
@@ -55,12 +55,12 @@ test_modules() {
 part_python() {
 	local dir=$work/python
 	use_pgbouncer
-	if [ $# != 0 ] && [ "$chosen" != rotation ]; then
+	if [ $# != 0 ] && [ "$chosen" != core ]; then
 		test_modules "$@"
 		return
 	fi
 	# A test that hangs ends the part, with its name and the stacks of its threads. The limit is above that of waiting.py.
-	test_package "$dir" --numprocesses 2 --dist loadfile --max-worker-restart 0 -p cheap_pytest "${@/#/--whole=}" \
+	test_package "$dir" --numprocesses 2 --dist loadfile --max-worker-restart 0 "${@#python/tests/}" \
 		-o faulthandler_timeout=1200 -o faulthandler_exit_on_timeout=true -m 'not slow'
 	cd "$top/python" || return
 	"$kept/bin/mypy" --cache-dir="$kept/mypy"

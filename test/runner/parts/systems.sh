@@ -94,7 +94,10 @@ with_newest_version() { conda_versions=${conda_versions##* } with_versions "$@";
 # shellcheck disable=SC2046 # a list of words
 check_quick_tests() { part_regress $(quick_arguments regress); }
 
-part_versions() { with_newest_version check_quick_tests; }
+part_versions() {
+	with_newest_version check_quick_tests
+	with_newest_version run_tap t test/t/018_other_statements.pl
+}
 
 # Its results have a folder of their own, because the part versions can run in the same tree at the same time.
 check_long_tests() {
@@ -103,8 +106,6 @@ check_long_tests() {
 }
 
 part_versions-long() { with_newest_version check_long_tests; }
-
-part_hook() { with_newest_version run_tap t test/t/018_other_statements.pl; }
 
 part_postgres() {
 	with_versions check_version
