@@ -61,7 +61,9 @@ part_inputs() {
 		chaos slow-chaos       | chaos secagg algorithms examples http
 		tap slow-tap citus     | tap regress secagg algorithms examples http docs
 		versions versions-long | regress specs tap docs/reference/installation.md
-		upgrade compat         | releases regress secagg examples http python javascript
+		upgrade                | releases regress secagg examples http python
+		compat                 | releases http python pytest javascript
+		javascript             | javascript
 		sites                  | releases examples http python pytest
 		quality slow-quality   | bench examples python
 		dashboard              | dashboard browser javascript examples bench releases server core docs

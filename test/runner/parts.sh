@@ -13,7 +13,7 @@ parts_table() {
 		build      | quick |                        |                              | extension and client, warnings as errors, installed into a private copy of PostgreSQL
 		browser    | ci    | installed http browser torch | test/browser/tests/*.spec.ts | the dashboard in Chromium, against a federation that trains
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
-		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of each release, with this server and package; each release's Python names
+		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of each release, with this server and package; a session with a site of the previous release
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
 		regress    | quick | installed              | sql/*.sql test/specs/*.spec  | make installcheck on a default server
 		versions   | ci    | installed              |                              | the quick regression and isolation tests, and the test of other people's statements, on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
@@ -32,7 +32,8 @@ parts_table() {
 		decision   | ci    | installed              | test/decision/test_*.py      | the current version after sequences of sessions, rollbacks and imports, against a model of the manual
 		fleet      | ci    | installed              | test/fleet/test_*.py         | two fleets that come and go and three sites, on a simulated clock: recruiting, pacing, deadlines, locks and cost
 		algorithms | quick | installed              | test/algorithms/test_*.py    | each rule and server step against plain float64 code
-		compat     | ci    | installed http browser | test/compat/*.pl             | what each released version promised; its fed and Python package with this server, and the other way round
+		compat     | ci    | installed http torch   | test/compat/test_*.py        | the interface that the user manual shows: SQL, HTTP, commands, Python and JavaScript
+		javascript | ci    | browser                |                              | the package federated-island against a mock of the coordinator
 		http       | ci    | installed http         |                              | scripts/demo --http --kill, and the same model as without
 		drift      | ci    | installed              |                              | FedProx against FedAvg on non-IID digits
 		trainer    | quick |                        | examples/*/test_*.py         | the examples by themselves

@@ -29,6 +29,16 @@ test_phones() (
 		"$cpu_time" stamp npx playwright test --config phones --output "$dir/playwright" "${@:3}"
 )
 
+# The package's own tests, against a mock of the coordinator. A copy keeps its dependencies out of the tree.
+part_javascript() {
+	use_new_node
+	mkdir "$work/javascript"
+	cp -r "$top"/javascript/{src,test,*.json} "$work/javascript"
+	cd "$work/javascript" || return
+	npm ci --no-audit --no-fund --prefer-offline --silent
+	npm test
+}
+
 part_phones() {
 	use_new_node
 	test_phones 2 3 "${@#test/browser/}"
@@ -45,6 +55,6 @@ lint_phones() {
 	local tools=$top/http/dashboard/node_modules/.bin
 	cd "$top" || return
 	"$tools/eslint" --config http/dashboard/eslint.config.js --rule 'no-undef: off' --max-warnings 0 \
-		javascript/src examples/phones bench/fleet.mjs test/compat/javascript
+		javascript/src examples/phones bench/fleet.mjs javascript/test
 	"$tools/tsc" --project examples/phones
 }

@@ -73,11 +73,11 @@ part_python() {
 part_sites() {
 	once release build_release "$work/release"
 	use_release "$work/release"
-	FEDERATED_GRIFFE=$(echo griffe | find_environment)
-	export FEDERATED_GRIFFE
 	if [ $# = 0 ]; then set -- "$top"/test/upgrade/test_*.py; fi
 	test_modules "$@"
 }
+
+part_compat() { test_modules "$top/test/compat/test_documented.py"; }
 
 part_examples() {
 	local dir=$work/examples

@@ -86,14 +86,3 @@ part_upgrade() {
 	find_newer_server "$work/newer"
 	run_tap upgrade "$@"
 }
-
-part_compat() {
-	once release build_release "$work/release"
-	use_release "$work/release"
-	run_tap compat "$@"
-	if [ $# = 0 ]; then
-		run_unittest parameters test/compat test_parameters
-		use_new_node
-		"$top/test/compat/javascript/run"
-	fi
-}
