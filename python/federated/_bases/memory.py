@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import ctypes
 import gc
-import resource
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path
+
+import psutil
 
 SAMPLE_SECONDS = 0.005
 
@@ -35,10 +34,8 @@ def free_memory() -> None:
 
 
 def resident_memory() -> int:
-    """Return the bytes of RAM that this process uses, or on macOS the most that it has used."""
-    if sys.platform == "darwin":
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    return int(Path("/proc/self/statm").read_text().split()[1]) * resource.getpagesize()
+    """Return the bytes of RAM that this process uses."""
+    return psutil.Process().memory_info().rss
 
 
 @contextmanager
