@@ -6,6 +6,7 @@ import math
 
 import numpy as np
 
+from ..recipes.metrics import midranks
 from .scores import Array
 from .statistics import Z_95, paired
 
@@ -43,8 +44,7 @@ def auc_figure(scores: Array, is_positive: Array, groups: Array) -> dict[str, fl
         return figure(math.nan, math.nan, math.nan)
     placements = np.empty(len(scores))
     for side, sign in ((is_positive, 1), (~is_positive, -1)):
-        own, others = sign * scores[side], np.sort(sign * scores[~side])
-        placements[side] = (others.searchsorted(own, "left") + others.searchsorted(own, "right")) / 2 / len(others)
+        placements[side] = midranks(sign * scores[side], sign * scores[~side]) / (~side).sum()
     auc, sizes = float(placements[is_positive].mean()), np.where(is_positive, is_positive.sum(), (~is_positive).sum())
     rarer = min(len(set(groups[side])) for side in (is_positive, ~is_positive))
     if auc in (0, 1) or rarer < MIN_AUC_CASES:

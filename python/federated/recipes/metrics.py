@@ -43,11 +43,17 @@ def mean_of_defined(values: Iterable[float]) -> float:
     return ratio(sum(defined), len(defined))
 
 
+def midranks(scores: Array, others: Array) -> Array:
+    """Return for each score how many of `others` are lower. Ties count half."""
+    others = np.sort(others)
+    ranks: Array = (np.searchsorted(others, scores, "left") + np.searchsorted(others, scores, "right")) / 2
+    return ranks
+
+
 def auc(scores: Array, is_positive: Array) -> float:
     """The probability that a positive example scores higher than a negative one. Ties count half."""
-    positives, negatives = scores[is_positive], np.sort(scores[~is_positive])
-    below = np.searchsorted(negatives, positives, "left") + np.searchsorted(negatives, positives, "right")
-    return ratio(below.sum() / 2, len(positives) * len(negatives))
+    positives, negatives = scores[is_positive], scores[~is_positive]
+    return ratio(midranks(positives, negatives).sum(), len(positives) * len(negatives))
 
 
 def confusion_matrix(probabilities: Array, labels: Array) -> Array:

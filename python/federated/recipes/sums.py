@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from .metrics import UNKNOWN, YES, Array, label_accuracies
+from .metrics import UNKNOWN, YES, Array, label_accuracies, midranks
 from .persons import person_numbers, persons_by_cell
 
 # The slots before these hold the products of ten features.
@@ -80,9 +80,8 @@ def auc_influence(scores: Array, is_positive: Array, groups: Array) -> Array:
     """
     influence = np.zeros((2, len(scores)))
     for side, sign in ((is_positive, 1), (~is_positive, -1)) if 0 < is_positive.sum() < len(scores) else ():
-        others = np.sort(scores[~side])
-        below = np.searchsorted(others, scores[side], "left") + np.searchsorted(others, scores[side], "right")
-        residuals = sign * (below - below.mean()) / (2 * len(others)) / side.mean()
+        below = midranks(scores[side], scores[~side])
+        residuals = sign * (below - below.mean()) / (~side).sum() / side.mean()
         leverage = np.bincount(groups[side])[groups[side]] / len(below)
         if leverage.max() < 1:
             influence[:, side] = residuals / np.sqrt(1 - leverage), residuals**2 / (1 - 1 / len(below))
