@@ -13,7 +13,7 @@ import numpy as np
 from .._comparison.scores import Array
 from .._data.conversations.prompts import Prompt
 from .._declaration import JSON, LABEL, TEXT
-from .scoring.json_values import RULES, Embedded, FieldPair, ScoringRules, field_pairs, is_structure, parse, rewritten
+from .scoring.json_values import Embedded, FieldPair, field_pairs, is_structure, parse, rewritten
 from .scoring.measures import Measure, defined, mean_score, share
 from .scoring.texts import chrf, composed, f1, is_same_text, rouge_l, word_f1
 
@@ -21,33 +21,33 @@ from .scoring.texts import chrf, composed, f1, is_same_text, rouge_l, word_f1
 Case = tuple[str | None, Sequence[str]]
 
 
-def expected_value(text: str, kind: str | None, rules: ScoringRules = RULES) -> Any:
+def expected_value(text: str, kind: str | None) -> Any:
     """Return an expected answer as a JSON value, or None if it is compared as text."""
     if kind == LABEL:
         return None
-    value = parse(text, rules) or parse(rewritten(text), rules)
+    value = parse(text) or parse(rewritten(text))
     # As text, the code 250.10 is not 250.1.
     return None if kind == TEXT and not is_structure(value) else value
 
 
-def given_value(text: str, kind: str | None, rules: ScoringRules = RULES) -> Any:
+def given_value(text: str, kind: str | None) -> Any:
     """Return an answer as a JSON value, or None. Unless JSON is declared, a file may have taught Python's notation."""
-    return parse(text, rules) if kind == JSON else expected_value(text, kind, rules)
+    return parse(text) if kind == JSON else expected_value(text, kind)
 
 
 def holds_structure(text: str, kind: str | None = None) -> bool:
     return is_structure(expected_value(text, kind))
 
 
-def is_exact(answer: str | None, expected: str, kind: str | None = None, rules: ScoringRules = RULES) -> bool:
+def is_exact(answer: str | None, expected: str, kind: str | None = None) -> bool:
     if answer is None:
         return False
-    wanted = expected_value(expected, kind, rules)
-    return is_same_text(answer, expected) if wanted is None else bool(given_value(answer, kind, rules) == wanted)
+    wanted = expected_value(expected, kind)
+    return is_same_text(answer, expected) if wanted is None else bool(given_value(answer, kind) == wanted)
 
 
-def exact_matches(cases: Sequence[Case], kind: str | None = None, rules: ScoringRules = RULES) -> Array:
-    return np.array([any(is_exact(answer, one, kind, rules) for one in references) for answer, references in cases])
+def exact_matches(cases: Sequence[Case], kind: str | None = None) -> Array:
+    return np.array([any(is_exact(answer, one, kind) for one in references) for answer, references in cases])
 
 
 def references_of(prompts: Mapping[int, Prompt], kind: str | None = None) -> dict[int, list[str]]:
@@ -73,26 +73,20 @@ def counts_of(pairs: Sequence[FieldPair]) -> tuple[int, int, int]:
     return sum(one.is_right for one in pairs), given, wanted
 
 
-def closest_fields(
-    answer: str, references: Sequence[str], kind: str | None, rules: ScoringRules = RULES
-) -> list[FieldPair]:
+def closest_fields(answer: str, references: Sequence[str], kind: str | None) -> list[FieldPair]:
     """Pair the fields of an answer with those of its closest reference."""
-    given = given_value(answer, kind, rules)
-    candidates = [field_pairs(given, expected_value(one, kind, rules)) for one in references]
+    given = given_value(answer, kind)
+    candidates = [field_pairs(given, expected_value(one, kind)) for one in references]
     return max(candidates, key=lambda pairs: (f1(*counts_of(pairs)), -counts_of(pairs)[2]), default=[])
 
 
-def field_counts(
-    answer: str, references: Sequence[str], kind: str | None = None, rules: ScoringRules = RULES
-) -> tuple[int, int, int]:
-    return counts_of(closest_fields(answer, references, kind, rules))
+def field_counts(answer: str, references: Sequence[str], kind: str | None = None) -> tuple[int, int, int]:
+    return counts_of(closest_fields(answer, references, kind))
 
 
-def answer_measures(
-    cases: Sequence[Case], groups: Array, kind: str | None = None, rules: ScoringRules = RULES
-) -> dict[str, Measure]:
+def answer_measures(cases: Sequence[Case], groups: Array, kind: str | None = None) -> dict[str, Measure]:
     """Measure each answer against its best reference. Structures are scored by field, and other answers as text."""
-    measures = defined(exact_match=share(exact_matches(cases, kind, rules), np.ones(len(cases)), groups))
+    measures = defined(exact_match=share(exact_matches(cases, kind), np.ones(len(cases)), groups))
     if kind == LABEL:
         # Programs rely on the keys of text, so labels keep them.
         measures = defined(accuracy=measures.get("exact_match")) | measures
@@ -103,7 +97,7 @@ def answer_measures(
     is_json[~is_read] = 2 * is_json.sum() > is_read.sum()
     if is_json.any():
         is_valid = np.array([is_structure(parse(answer)) for answer, _ in pairs])
-        right, given, wanted = np.array([field_counts(*pair, kind, rules) for pair in pairs], float).T
+        right, given, wanted = np.array([field_counts(*pair, kind) for pair in pairs], float).T
         wanted[is_json & ~is_read] = wanted[is_json & is_read].mean()
         measures |= defined(
             valid_json=share(is_valid & is_json, is_json, groups),
@@ -117,16 +111,16 @@ def answer_measures(
     return measures
 
 
-def as_released(value: Any, opens_lists: bool) -> Any:
+def as_whole_fields(value: Any, opens_lists: bool) -> Any:
     """Make one field of each part that the key "fields" counts as one: a string, an empty list, or any list."""
     if isinstance(value, Embedded) or (isinstance(value, list) and not (value and opens_lists)):
         return object, value
     if isinstance(value, dict):
-        return {name: as_released(part, opens_lists) for name, part in value.items()}
-    return [as_released(part, opens_lists) for part in value] if isinstance(value, list) else value
+        return {name: as_whole_fields(part, opens_lists) for name, part in value.items()}
+    return [as_whole_fields(part, opens_lists) for part in value] if isinstance(value, list) else value
 
 
-def released_names(pairs: Iterable[FieldPair]) -> Counter[str]:
+def field_names(pairs: Iterable[FieldPair]) -> Counter[str]:
     return Counter(".".join("*" if isinstance(step, int) else step for step in one.steps) for one in pairs)
 
 
@@ -137,12 +131,12 @@ def answer_scores(pairs: Sequence[tuple[str | None, str]], kind: str | None = No
         answer = given or ""
         # A list within an object is one field here.
         is_list = isinstance(value := expected_value(expected, kind), list)
-        fields = field_pairs(as_released(given_value(answer, kind), is_list), as_released(value, is_list))
-        expected_names = released_names(one for one in fields if one.wanted)
+        fields = field_pairs(as_whole_fields(given_value(answer, kind), is_list), as_whole_fields(value, is_list))
+        expected_names = field_names(one for one in fields if one.wanted)
         wanted += expected_names
-        right += released_names(one for one in fields if one.is_right)
+        right += field_names(one for one in fields if one.is_right)
         if is_structure(value):
-            invented += released_names(one for one in fields if one.given) - expected_names
+            invented += field_names(one for one in fields if one.given) - expected_names
         if is_list:
             # Words alone cannot tell which item of a list has which value.
             overlaps.append(f1(*counts_of(fields)))
