@@ -14,7 +14,7 @@ from safetensors import safe_open
 
 from ..errors import FederatedError
 from .chat_template import end_token
-from .files import weights_of
+from .contents import weights_of
 
 # A token is untrained if this many others lie within this share of its median distance to all tokens.
 # For SmolLM2-135M's end token, the share is 0.016 before instruction tuning and 0.15 after it.

@@ -128,7 +128,7 @@ def describe(name: str, revision: str | None = None) -> dict[str, Any]:
 
 
 def key_of(files: Mapping[str, str], other_files: Mapping[str, str] | None = None) -> str:
-    """Return a name for these files. Version 0.7.0 used only its first part."""
+    """Return a name for these files. Without `other_files` it has one part, with them two."""
     parts = [files] if other_files is None else [files, other_files]
     return "-".join(hashlib.sha256(json.dumps(part, sort_keys=True).encode()).hexdigest() for part in parts)
 
@@ -238,7 +238,7 @@ def difference(base: Mapping[str, Any], folder: Path) -> str | None:
     if not weights_of(folder):
         # transformers would load a pytorch_model.bin, which no digest covers.
         return "it has no file model.safetensors"
-    # Version 0.3.0 also recorded files that nothing loads.
+    # A workload may also record files that nothing loads.
     compared = {name: value for name, value in expected.items() if matches(name, COMPARED)}
     compared |= {name: value for name, value in settings_of(base).items() if is_other_file(name)}
     present = names_in(folder)

@@ -46,7 +46,7 @@ def differs_in_stamps(path: Path, expected: str, unstamped: Mapping[str, str]) -
         return False
     if expected in unstamped:
         return unstamped_digest(path) == unstamped[expected]
-    # A workload from before 0.9.0 has only the digest, so try the versions of transformers that it can have had.
+    # The workload records only the digest with stamps, so try the versions of transformers that it can have had.
     text = path.read_bytes()
     if not VERSION_STAMP.search(text):
         return False

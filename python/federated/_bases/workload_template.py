@@ -27,7 +27,7 @@ SYSTEM_START, SYSTEM_END = "{% set site_system = ", "{# end of the site's system
 
 
 def workload_template(tokenizer: Any, keeps_reasoning: bool, adapter: Mapping[str, Any] | None = None) -> Any:
-    """Return the template for a workload with this part "adapter". One without keeps the template of version 0.4.0."""
+    """Return the template for a workload with this part "adapter". Without one, only the opening is adapted."""
     if not tokenizer.chat_template:
         return ("{{ bos_token }}" if adds_bos(tokenizer) else "") + DEFAULT
     own = tokenizer.get_chat_template()

@@ -46,7 +46,7 @@ class LocalTask:
     host_id: str
     folder: Path
     trains = True
-    evaluates = has_term = _has_term = False
+    _has_term = False
     correction: Arrays = field(default_factory=dict)
 
     def __getattr__(self, name: str) -> Any:
@@ -261,7 +261,7 @@ class Alone:
     # After each round: the replica's held-out loss at each temperature.
     replica_losses: list[Array] = field(default_factory=list)
     validation_groups: float = math.inf
-    # The weights of the round with the lowest validation loss. Checkpoints of earlier releases lack them.
+    # The weights of the round with the lowest validation loss. A stored checkpoint may lack them.
     lowest: Arrays = field(default_factory=dict)
 
     @classmethod

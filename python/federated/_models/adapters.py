@@ -16,7 +16,7 @@ from numpy.typing import NDArray
 from safetensors import safe_open
 
 from .._bases.checksums import digest
-from .._bases.files import weights_of
+from .._bases.contents import weights_of
 from .._training import CORRECTION
 from ..errors import ModelError
 from .model import Arrays, Model, is_a, some
@@ -163,7 +163,7 @@ class AdapterModel(ModuleModel):
         name = plain_name(name)
         if not self.root or name.startswith(self.root):
             return name
-        # Convert the names that version 0.2.0 gave to tensors created by add_adapter().
+        # A stored name of a tensor from add_adapter() may lack the root, and contain the adapter's name.
         return self.root + re.sub(rf"\.{re.escape(self.adapter)}(?=\.|$)", "", name)
 
     def trained(self) -> set[int]:

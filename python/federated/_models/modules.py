@@ -110,7 +110,7 @@ class ModuleModel(Model):
         return {plain_name(name): value for name, value in state.items() if isinstance(value, torch.Tensor)}
 
     def own_name(self, name: str) -> str:
-        """Convert a tensor name from a workload that version 0.2.0 created."""
+        """Return the key in `tensors()` for a stored tensor name, which may have the prefix of a wrapper."""
         return plain_name(name)
 
     def take(self, values: Mapping[str, torch.Tensor]) -> None:

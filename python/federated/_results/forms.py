@@ -16,7 +16,7 @@ from safetensors import safe_open
 
 from .._bases import Base, fetch, load, load_tokenizer, quiet
 from .._bases.chat_template import stop_ids, takes_system
-from .._bases.files import weights_of
+from .._bases.contents import weights_of
 from .._bases.loading import from_files, load_image_processor
 from .._bases.workload_template import with_default_system, workload_template
 from .._data.memory import available_memory
@@ -67,7 +67,7 @@ def unpack(folder: Path, training: Mapping[str, Any] | None = None) -> None:
     elif "transformers_config" in metadata:
         (folder / CONFIG).write_text(metadata["transformers_config"])
     elif config := recipe_adapter_config(model, training) or json.loads(metadata.get("imported_adapter_config", "{}")):
-        # Programs written for 0.7.0 expect model.safetensors in the folder of an imported adapter.
+        # A copy, because a site recognises an imported adapter by its model.safetensors, and installs that file.
         separate_correction(Path(shutil.copy(model, folder / "adapter_model.safetensors")))
         (folder / ADAPTER).write_text(json.dumps(config, indent=2))
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from safetensors import safe_open
 
-from .._bases.files import weights_of
+from .._bases.contents import weights_of
 from .correction import UNTIED
 
 INDEX = "model.safetensors.index.json"

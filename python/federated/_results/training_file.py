@@ -21,14 +21,14 @@ SCHEMA = "schema.json"
 
 
 def training_of(folder: Path) -> dict[str, Any]:
-    """Return a saved model's training settings, or {} if it has none. Version 0.3.0 stored them beside the folder."""
-    path, legacy_path = folder / RECIPE, folder.parent / "newest.json"
+    """Return a saved model's training settings, or {} if it has none. They may lie beside the folder."""
+    path, beside = folder / RECIPE, folder.parent / "newest.json"
     try:
         if path.exists():
             return dict(json.loads(path.read_text()))
-        return json.loads(legacy_path.read_text()).get("training") or {} if legacy_path.exists() else {}
+        return json.loads(beside.read_text()).get("training") or {} if beside.exists() else {}
     except ValueError as error:
-        raise FederatedError(f'"{path if path.exists() else legacy_path}" is not valid JSON: {error}') from None
+        raise FederatedError(f'"{path if path.exists() else beside}" is not valid JSON: {error}') from None
 
 
 def write_training(folder: Path, training: Mapping[str, Any] | None) -> None:

@@ -22,7 +22,7 @@ def requested_targets(option: Any) -> list[str]:
 def resolve_targets(net: Any, candidates: Sequence[str], option: Any, all_linear: str | Sequence[str]) -> list[str]:
     """Return patterns for the layers to adapt in a skeleton, or [ALL_LINEAR] if that means the same layers.
 
-    `all_linear` is what the recipe passes to PEFT in that case. Sites of every release can train it.
+    `all_linear` is what the recipe passes to PEFT in that case.
     """
     requested, usual = requested_targets(option), adapter_shapes(net, all_linear)
     if requested == [ALL_LINEAR]:

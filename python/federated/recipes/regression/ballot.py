@@ -1,6 +1,6 @@
 """Carries the sites' terms and counts for the adjusted fit. sql/install/regression/adjusted.sql reads them too.
 
-A ballot is the difference between the marks of the two tensors. It is thus empty at a site of version 0.5.0.
+A ballot is the difference between the marks of the two tensors. It is empty if the second is a plain copy.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Ballot:
     def objection(self, sites: int) -> str | None:
         """Return why the sites do not send the new sums, or None."""
         if self.votes < 1 - TOLERANCE:
-            return "a site runs a version of fed before 0.6.0"
+            return "a site ran a version of fed that cannot adjust"
         if self.consents < 1 - TOLERANCE:
             return "a site withholds the necessary sums (fed join --adjust)"
         if self.needs_crowd and round(sites * self.informative) < CROWD:

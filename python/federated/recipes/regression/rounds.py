@@ -1,7 +1,7 @@
 """Runs the pooled fit and the fit that is adjusted for site in the same rounds.
 
 Under secure aggregation, a sum that only some sites fill would expose them. The second tensor therefore mirrors the
-first, as it does at a site of version 0.5.0, until a round's ballots show that all sites will send the new sums.
+first until a round's ballots show that all sites will send the new sums.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ def summary_of(design: Design, tensors: Mapping[str, Array], has_lost_sites: boo
         "left_out": left_out,
         "coefficients": list(coefficients_of(design, state)),
     }
-    tally, reason = Ballot(), "the workload was created before version 0.6.0"
+    tally, reason = Ballot(), "the workload was created without the adjusted fit"
     if ADJUSTED in tensors:
         adjusted, tally = read_adjusted(tensors, len(design.terms))
         reason = shortfall(tally, sites)
