@@ -9,9 +9,9 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import psycopg
-from federated._results.predictor import Predictor
 from federated._results.sql.script import sql_script
 from federated._results.sql.syntax import identifier, literal, number
+from federated._results.table_predictor import Predictor
 from federated._simulation.cluster import Cluster
 
 from lib.published import show

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import pandas as pd
 import torch
-from federated._results.predictor import Predictor
+from federated._results.table_predictor import Predictor
 from federated._simulation.federation import Federation
 from federated.recipes import Examples, recipe_of
 from federated.recipes.privacy import PrivateTrainer

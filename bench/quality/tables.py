@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 from federated._commands import run as fed
-from federated._results.predictor import Predictor
+from federated._results.table_predictor import Predictor
 from federated._study.consortium import Consortium
 from federated.recipes import new_training
 from federated.recipes.table.draft import Wishes, draft

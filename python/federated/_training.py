@@ -12,16 +12,16 @@ from enum import Enum, auto
 from typing import Any
 
 from ._declaration import Declaration
+from .errors import FederatedError
 
 # What the updates of a regression can also hold if it is adjusted for site.
 ADJUSTED_CONTENTS = ("adjusted_sums", "residual_sums")
-# The tensor for them. Version 0.5.0 refuses an unknown tensor, but strips this prefix, which is torch.compile()'s. Its
-# sites thus take it for the tensor "running_mean", which sorts later and wins, and return a copy of that.
+# The tensor for them. The prefix is torch.compile()'s, but belongs to the name in stored weights and must stay.
 ADJUSTED_TENSOR = "_orig_mod._orig_mod.running_mean"
 # Record-level sessions train this submodule of a chat model's output layer, if the workload has public examples.
 CORRECTION = "federated_correction"
 # With this among the terms of record-level privacy, such a workload has no correction, and sessions train its adapter.
-TRAINS, ADAPTER, ADAPTER_RELEASE = "trains", "adapter", "0.11.0"
+TRAINS, ADAPTER = "trains", "adapter"
 
 
 class Input(Enum):
@@ -37,14 +37,14 @@ class Input(Enum):
 class Descriptor:
     """Holds the traits of one revision. The defaults are those of a custom recipe, or of a workload without one."""
 
-    # The release that introduced the revision.
-    release: str = "0.3.0"
     # The classes that train and that encode a table's rows, as MODULE:CLASS relative to recipes/.
     trainer: str = ""
     schema: str = ""
     input: Input | None = None
-    # The revision has no trainer any more. Its models still load, predict and export.
+    # The trainer refuses this revision, whose network or split it lacks. The models still load, predict and export.
     is_closed: bool = False
+    # The trainer's options that this revision does not have.
+    absent_options: tuple[str, ...] = ()
     # The extra of the Python package that a site installs.
     extra: str = "recipes"
     # The consent screen's words for a model without a base, and for the unit of record-level privacy.
@@ -63,8 +63,10 @@ class Descriptor:
     # A question that names a file stands for the file's text.
     reads_documents: bool = False
     counts_missing_cells: bool = False
-    has_log_scale: bool = False
-    has_brightness_range: bool = False
+    # Each image is scaled by its own brightness, instead of all alike.
+    scales_each_image: bool = False
+    # The head's start is derived from its statistics whenever a model is loaded, so a revision keeps its formula.
+    has_uncalibrated_start: bool = False
     takes_public_examples: bool = False
     takes_declaration: bool = False
     # The variant that a workload without a base gets.
@@ -91,11 +93,6 @@ class Descriptor:
         return self.input is Input.CONVERSATIONS
 
     @property
-    def can_mask(self) -> bool:
-        """Return whether a workload can require masking. The options of version 0.3.0 cannot be extended."""
-        return self.generates_text and self.release != "0.3.0"
-
-    @property
     def uses_ngrams(self) -> bool:
         return self.input is Input.TEXTS and self.has_no_base
 
@@ -103,7 +100,6 @@ class Descriptor:
 CHAT_1 = Descriptor(trainer=".chat:Chat", input=Input.CONVERSATIONS, record="conversation", can_stay_unmerged=True)
 CHAT_2 = replace(
     CHAT_1,
-    release="0.4.0",
     trainer=".chat:ChatRevision2",
     correcting_trainer=".chat.corrected:CorrectedChat",
     private_adapter_trainer=".chat.private_adapter:PrivateAdapterChat",
@@ -112,13 +108,20 @@ CHAT_2 = replace(
     takes_declaration=True,
 )
 
-IMAGE_1 = Descriptor(
-    release="0.4.0", trainer=".image:ImageClassifier", input=Input.IMAGES, has_head=True, contents=("class_means",)
+IMAGE_2 = Descriptor(
+    trainer=".image:ImageClassifier",
+    input=Input.IMAGES,
+    has_head=True,
+    contents=("class_means",),
 )
-IMAGE_2 = replace(IMAGE_1, release="0.5.0", trainer=".image:ImageRevision2", has_brightness_range=True)
+IMAGE_1 = replace(
+    IMAGE_2,
+    absent_options=("multi_label", "pixel_range", "dicom_range"),
+    scales_each_image=True,
+    has_uncalibrated_start=True,
+)
 
 REGRESSION_1 = Descriptor(
-    release="0.5.0",
     trainer=".regression.recipe:Regression",
     schema=".regression.design:Design",
     input=Input.ROWS,
@@ -127,39 +130,40 @@ REGRESSION_1 = Descriptor(
     contents=("hessian",),
     has_no_base=True,
     is_exact=True,
-    has_log_scale=True,
     counts_missing_cells=True,
 )
 
-TABLE_1 = Descriptor(
-    trainer=".table:Numbers",
-    schema=".table.schema:SchemaRevision1",
+TABLE_3 = Descriptor(
+    trainer=".table.recipe:Tabular",
+    schema=".table.schema:TableSchema",
     input=Input.ROWS,
-    is_closed=True,
     extra="table",
-    has_no_base=True,
-)
-TABLE_2 = replace(
-    TABLE_1, release="0.4.0", trainer=".table:Tabular", schema=".table.schema:Schema", counts_missing_cells=True
-)
-TABLE_3 = replace(
-    TABLE_2,
-    release="0.5.0",
-    trainer=".table:ColumnarTabular",
-    schema=".table.schema:SchemaRevision3",
-    is_closed=False,
     private_contents=("calibration",),
-    has_log_scale=True,
+    has_no_base=True,
+    counts_missing_cells=True,
 )
+TABLE_2 = replace(TABLE_3, schema=".table.schema:Schema", is_closed=True, private_contents=())
+TABLE_1 = replace(TABLE_2, schema=".table.schema:SchemaRevision1", counts_missing_cells=False)
 
-TEXT_1 = Descriptor(
-    trainer=".text:Text", input=Input.TEXTS, is_closed=True, model="a linear model", can_stay_unmerged=True
+TEXT_3 = Descriptor(
+    trainer=".text:TextClassifier",
+    input=Input.TEXTS,
+    model="a linear model",
+    contents=("class_means",),
+    has_head=True,
+    can_stay_unmerged=True,
+    reads_documents=True,
+    takes_public_examples=True,
 )
 TEXT_2 = replace(
-    TEXT_1, release="0.4.0", trainer=".text:TextClassifier", is_closed=False, has_head=True, contents=("class_means",)
+    TEXT_3,
+    absent_options=("multi_label", "target_modules"),
+    has_uncalibrated_start=True,
+    reads_documents=False,
+    takes_public_examples=False,
 )
-TEXT_3 = replace(
-    TEXT_2, release="0.5.0", trainer=".text:TextRevision3", reads_documents=True, takes_public_examples=True
+TEXT_1 = replace(
+    TEXT_3, is_closed=True, contents=(), has_head=False, reads_documents=False, takes_public_examples=False
 )
 NGRAMS_3 = replace(TEXT_3, trainer=".text:NgramClassifier", has_no_base=True, contents=("word_counts",))
 
@@ -197,13 +201,13 @@ class TrainingSpec:
     config: Mapping[str, Any]
     base: Mapping[str, Any]
     privacy: Mapping[str, Any]
-    # The layers and the end token that suit the base, as resolved at creation. None in a workload from before 0.6.0.
+    # The layers and the end token that suit the base, as resolved at creation. A workload may have none.
     adapter: Mapping[str, Any] | None = None
     # Whether a regression is also fitted with an intercept for each site.
     is_adjusted: bool = False
     # The file name, count and digest of the examples on which the first version was trained.
     public_examples: Mapping[str, Any] | None = None
-    # The kind of a declared answer and the order of its keys. Version 0.9.0 would refuse them among the options.
+    # The kind of a declared answer and the order of its keys.
     answer: Mapping[str, Any] | None = None
 
     @classmethod
@@ -222,6 +226,15 @@ class TrainingSpec:
     def descriptor(self) -> Descriptor:
         found = descriptor_named(self.recipe, self.revision)
         return found if self.base else found.without_base or found
+
+    def check_revision(self) -> None:
+        """Raise if a saved model has a revision of a built-in recipe that this package does not know."""
+        newest = len(DESCRIPTORS.get(self.recipe, ()))
+        if 0 < newest < self.revision:
+            raise FederatedError(
+                f'the model needs revision {self.revision} of the recipe "{self.recipe}", but revision {newest} is'
+                " installed: update fed"
+            )
 
     @property
     def closed_reason(self) -> str | None:

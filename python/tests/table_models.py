@@ -5,7 +5,7 @@ import json
 import torch
 from safetensors.torch import save_file
 
-from federated.recipes import recipe_of
+from federated.recipes import schema_of
 
 COLUMNS = [
     {"name": "age", "range": [18, 100], "mean": 55, "sd": 10},
@@ -32,7 +32,7 @@ def saved_model(folder, target=TARGETS["binary"], hidden=8, revision=3, columns=
     random = torch.Generator().manual_seed(int(origin["version"]))
     weights = {
         name: torch.randn(tensor.shape, generator=random) * (0.02 if name.startswith("linear") else 0.15)
-        for name, tensor in recipe_of(training).build().state_dict().items()
+        for name, tensor in schema_of(training).build().state_dict().items()
     }
     folder.mkdir(exist_ok=True)
     save_file(weights, folder / "model.safetensors", {f"federated.{key}": value for key, value in origin.items()})

@@ -22,7 +22,7 @@ from federated.recipes import recipe_class
 
 def test_the_coordinator_knows_the_recipes_defaults(clinic):  # noqa: F811
     query = "SELECT defaults FROM federated.recipe_profile(jsonb_populate_record(NULL::federated.workloads, %s))"
-    for recipe, first in (("chat", 1), ("table", 2)):
+    for recipe, first in (("chat", 2), ("table", 3)):
         for revision in range(first, len(DESCRIPTORS[recipe]) + 1):
             known = clinic.sql(query, json.dumps({"training": {"recipe": recipe, "recipe_revision": revision}}))
             assert known == {

@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import chat_bases
+import old_revisions
 import pytest
 import test_image
 import test_text
@@ -25,8 +26,8 @@ OTHER_HEADS = [*OTHER_LABELS, {"rank": 0}, {"rank": 2}, {"multi_label": True}]
 CASES: dict[str, tuple[dict[str, Any], list[Any]]] = {
     "table": (TABLE, [*OTHER_TABLES, {"columns": COLUMNS | {"note": {"ignore": "text"}}}, {"target": "age"}]),
     "table private": (TABLE | {"epsilon": 3}, [*OTHER_TABLES, {"calibrate": False}]),
-    "table 1": (TABLE | {"recipe_revision": 1}, OTHER_TABLES),
-    "table 2": (TABLE | {"recipe_revision": 2}, OTHER_TABLES),
+    "table 1": (TABLE, OTHER_TABLES),
+    "table 2": (TABLE, OTHER_TABLES),
     "regression": (TABLE, OTHER_COLUMNS),
     "regression cox": (TABLE | {"time": "days"}, OTHER_COLUMNS),
     "regression poisson": (TABLE | {"target": "age", "exposure": "days"}, OTHER_COLUMNS),
@@ -34,7 +35,7 @@ CASES: dict[str, tuple[dict[str, Any], list[Any]]] = {
     "text": (LABELS | {"base": "bert"}, OTHER_HEADS),
     "text private": (LABELS | {"base": "bert", "epsilon": 3}, OTHER_LABELS),
     "text lora": (LABELS | {"base": "bert", "rank": 4, "target_modules": "query"}, OTHER_HEADS),
-    "text 1": (LABELS | {"base": "bert", "recipe_revision": 1}, [*OTHER_LABELS, {"rank": 2}]),
+    "text 1": (LABELS | {"base": "bert"}, [*OTHER_LABELS, {"rank": 2}]),
     "image": (LABELS | {"base": "dinov2"}, OTHER_HEADS),
     "chat": ({"base": "chat"}, [{"rank": 2}, {"max_length": 32}]),
 }
@@ -47,7 +48,7 @@ def write_base(folder: Path, name: str) -> str:
 
 
 def shapes(training: dict[str, Any]) -> dict[str, Any]:
-    return {name: tensor.shape for name, tensor in recipe_of(training).build().state_dict().items()}
+    return {name: tensor.shape for name, tensor in old_revisions.network(training).state_dict().items()}
 
 
 def is_accepted(server: federated.Server, workload: str, training: dict[str, Any]) -> bool:
@@ -64,8 +65,13 @@ def test_a_change_is_accepted_if_the_tensors_stay(server: federated.Server, case
     (arguments, changes), name = CASES[case], f"definition of {case}"
     if "base" in arguments:
         arguments = arguments | {"base": write_base(tmp_path, arguments["base"])}
-    first = server.create(name, case.split()[0], **arguments).training
-    others = [first | {"options": recipe_of(first).stored_options(first["options"] | change)} for change in changes]
+    recipe, _, variant = case.partition(" ")
+    if variant.isdigit():
+        first = old_revisions.create(server, name, recipe, int(variant), **arguments).training
+        others = [first | {"options": first["options"] | change} for change in changes]
+    else:
+        first = server.create(name, recipe, **arguments).training
+        others = [first | {"options": recipe_of(first).stored_options(first["options"] | change)} for change in changes]
     if "target_modules" in arguments:
         others += [first | {"adapter": {"target_modules": names}} for names in (["query"], ["query", "key"], ["key"])]
     expected = shapes(first)

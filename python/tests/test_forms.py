@@ -179,7 +179,7 @@ def test_with_its_libraries(trained: Any, tokenizer: Any, tmp_path: Path, monkey
     assert not torch.allclose(logits(base, tokenizer), expected, atol=0.5), "the adapter changes much"
     found = peft.PeftModel.from_pretrained(base, version.save(tmp_path / "peft", "peft"))
     assert torch.allclose(logits(found, tokenizer), expected, atol=1e-4)
-    merged = version.save(tmp_path / "merged", form="merged")
+    merged = version.save(tmp_path / "merged", format="merged")
     found = transformers.AutoModelForCausalLM.from_pretrained(merged)
     own = transformers.AutoTokenizer.from_pretrained(merged)
     assert torch.allclose(logits(found, own), expected, atol=1e-4)
@@ -275,7 +275,7 @@ def test_an_adapter_whose_base_is_a_folder(
     net = adapted(family, tokenizer, tmp_path / "base")
     version, expected = server.publish("forms of a folder", net), logits(net, tokenizer)
     training = {"recipe": "chat", "base": describe(str(tmp_path / "base")), "options": {}}
-    server.way.call("set_training", workload_id=version.facts["workload_id"], training=training)
+    server._way.call("set_training", workload_id=version.facts["workload_id"], training=training)
     monkeypatch.setenv("FEDERATED_BASE", str(tmp_path / "base"))
     found = peft.AutoPeftModelForCausalLM.from_pretrained(version.save(tmp_path / "peft", "peft"))
     assert torch.allclose(logits(found, tokenizer), expected, atol=1e-4)
@@ -320,7 +320,7 @@ def test_with_ollama(
 def test_the_command(trained: Any, cluster: Cluster, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     version, _ = trained
     where = ["--dsn", cluster.dsn("alice")]
-    assert fed(["export", version.workload, str(tmp_path / "out"), "--as", "ollama", *where]) == 0
+    assert fed(["model", "export", version.workload, str(tmp_path / "out"), "--as", "ollama", *where]) == 0
     assert f"-f {tmp_path}/out/Modelfile && ollama run forms-" in capsys.readouterr().out
     found = {
         "FEDERATED_PYTHON": str(package_programs(tmp_path / "bin") / "fed-python"),
@@ -438,7 +438,7 @@ def test_a_site_keeps_the_result(
     ):
         monkeypatch.setenv("FED_WORKLOAD", workload)
         monkeypatch.setenv("FED_VERSION", version)
-        assert fed(["keep", str(tmp_path / "models")]) == 0
+        assert fed(["install-model", str(tmp_path / "models")]) == 0
         assert capsys.readouterr().out == f"ollama run {name}\n"
     folder = tmp_path / "models"
     assert sorted(path.name for path in folder.iterdir()) == [
@@ -455,7 +455,7 @@ def test_a_site_keeps_the_result(
     (folder / "clinic-notes-11").mkdir()
     monkeypatch.setenv("FED_VERSION", "11")
     capsys.readouterr()
-    assert fed(["keep", str(folder)]) == 0
+    assert fed(["install-model", str(folder)]) == 0
     assert capsys.readouterr().out == "ollama run clinic-notes-3\n"
     assert models()["clinic-notes"] == own and list((folder / "clinic-notes-11").iterdir()) == []
     # Without Ollama, and with one that does not answer.
@@ -464,7 +464,7 @@ def test_a_site_keeps_the_result(
         monkeypatch.setenv("OLLAMA_HOST", f"127.0.0.1:{silent.getsockname()[1]}")
         for path, problem in ((os.environ["PATH"], "; Ollama could not import it: .*"), ("/usr/bin:/bin", "")):
             monkeypatch.setenv("PATH", path)
-            assert fed(["keep", str(folder)]) == 0
+            assert fed(["install-model", str(folder)]) == 0
             use = rf'the model is in (\S+/clinic-notes-2-11); try it with fed ask \1 "TEXT"{problem}\n'
             said = re.fullmatch(use, capsys.readouterr().out)
             assert said is not None and fed(["ask", said[1], "Fever", "--longest", "3"]) == 0
@@ -482,7 +482,7 @@ def test_labels(tokenizer: Any, server: federated.Server, cluster: Cluster, tmp_
     net.base_model.model.classifier.modules_to_save["default"].bias.data[1] = 100
     server.publish("triage", net)
     training = {"recipe": "text", "base": {"name": str(tmp_path)}, "options": {"labels": ["urgent", "soon", "later"]}}
-    server.way.call("set_training", workload_id=server.workload("triage"), training=training)
+    server._way.call("set_training", workload_id=server._workload("triage"), training=training)
     assert fed(["ask", "triage", "Fever", "--dsn", cluster.dsn("alice")]) == 0
     assert capsys.readouterr().out == "soon\n"
     assert "| Base model | " in server.version("triage").card

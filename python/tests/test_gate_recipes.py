@@ -27,7 +27,6 @@ CASES = [
     ("chat", {"inputs": ["question"], "target": "answer", "redact": True}),
     ("chat", {"inputs": ["question"], "target": "answer", "public_examples": "data.csv", "epsilon": 3}),
     ("image", {"epsilon": 3}),
-    ("table", {"recipe_revision": 2, "epsilon": 3}),
 ]
 
 

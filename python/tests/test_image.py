@@ -296,12 +296,6 @@ def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F8
         patch.setattr("builtins.input", lambda _: "n")
         assert "No workload was created" in clinic.fed(*create)
         assert "blue (1), green (1), red (1)" in clinic.fed(*create, "--yes")
-    older = clinic.creator.version("cells").training | {"recipe_revision": 1, "options": {"labels": LABELS}}
-    clinic.creator.publish("older-cells", recipe_of(older).build())
-    clinic.creator._way.call("set_training", workload_id=clinic.creator._workload("older-cells"), training=older)
-    assert clinic.creator.create("older-cells", "image", base=str(base), labels=LABELS).training["recipe_revision"] == 1
-    with pytest.raises(federated.FederatedError, match='is older than the option "pixel_range"'):
-        clinic.creator.create("older-cells", "image", base=str(base), labels=LABELS, pixel_range=[0, 4095])
     (scans / "red/smith.txt").write_text("text")
     invitation = clinic.invitation()
     said = clinic.fed("join", *invitation, "--dry-run")

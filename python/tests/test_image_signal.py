@@ -17,7 +17,7 @@ from federated._data.cache import Cache
 from federated._data.image_sheet import list_images, scan
 from federated._data.images import decode
 from federated._data.intensity import Scale, covering_range
-from federated._results.predictor import write_training
+from federated._results.training_file import write_training
 from federated._site import dataset
 from federated.recipes import new_training, recipe_of
 from federated.recipes.image.labels import read_sample

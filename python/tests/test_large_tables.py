@@ -15,7 +15,7 @@ from sites import settings_with
 
 from federated import FederatedError, _cgroups
 from federated._bases.loading import device_memory
-from federated._data import encodings, memory, read, separated
+from federated._data import decoding, memory, read, separated
 from federated._data.numbers import number
 from federated._site import dataset, lifecycle
 from federated._site.data import SiteData
@@ -26,6 +26,7 @@ torch = pytest.importorskip("torch")
 from federated._data.arrow import ArrowCells  # noqa: E402
 from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E402
 from federated.recipes.loop import mean_loss  # noqa: E402
+from federated.recipes.table.optimizer import FunctionalAdamW  # noqa: E402
 
 COLUMNS = [
     {"name": "amount", "range": [-1000, 9000], "mean": 100, "sd": 500, "missing": [-99]},
@@ -35,21 +36,23 @@ COLUMNS = [
 ]
 
 
-def table(revision=3, columns=COLUMNS, target="ill", salt="site", **options):
-    training = {**new_training("table", columns=columns, target=target, **options), "recipe_revision": revision}
-    return recipe_of(training, salt)
+def table(columns=COLUMNS, target="ill", salt="site", **options):
+    return recipe_of(new_training("table", columns=columns, target=target, **options), salt)
 
 
 def by_column(path, *arguments, sample_rows=4, block=2**12):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(separated, "SAMPLE_ROWS", sample_rows)
         patch.setattr(separated, "BLOCK", block)
+        patch.setattr(decoding, "MAX_UNDECODABLE_SHARE", 1)
         return read(path, *arguments)
 
 
 def by_row(path, *arguments):
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(separated, "find_spec", lambda _: None)
+        patch.setattr(separated, "SAMPLE_ROWS", 10**9)
+        patch.setattr(separated, "BLOCK", 10**9)
+        patch.setattr(decoding, "MAX_UNDECODABLE_SHARE", 1)
         return read(path, *arguments)
 
 
@@ -84,7 +87,7 @@ def test_odd_lines_give_the_same_rows_and_notes(tmp_path_factory, separator, hea
     path = tmp_path_factory.getbasetemp() / "odd.csv"
     lines = [header, *["x{0}2{0}3"] * 3, *map("{0}".join, rows), "x{0}2{0}3"]
     path.write_bytes("\n".join(lines).format(separator).encode(errors="surrogateescape"))
-    arguments = ["b"], {"separator": separator}, False
+    arguments = ["b"], {"separator": separator}
     try:
         expected = by_row(path, *arguments)
     except FederatedError:
@@ -124,18 +127,6 @@ def test_no_line_of_a_quoted_cell_becomes_a_row(tmp_path, record, cells):
         sheet = by_column(path, ["a", "b"], block=block)
         assert sheet._stored
         assert (sheet.rows, sheet.rejected) == (expected, []), block
-
-
-def test_the_code_page_is_found_and_verified_beyond_the_sample(tmp_path, monkeypatch):
-    monkeypatch.setattr(encodings, "SAMPLE_BYTES", 200)
-    names = ["Smith"] * 100 + ["Il est all\u00e9 \u00e0 la rivi\u00e8re", "La fen\u00eatre du p\u00e8re"] * 20
-    (path := tmp_path / "a.csv").write_text("name,n\n" + "".join(f"{name},1\n" for name in names), "cp1252")
-    sheet = read(path)
-    assert [row["name"] for _, row in sheet.rows] == names and "cp1252" in sheet.notes[0]
-    assert sheet.notes[0].count("in line 102") == 1
-    # This byte is not defined in cp1252.
-    path.write_bytes(path.read_bytes() + b"\x81\x41,1\n")
-    assert "cp1252" not in read(path).notes[0]
 
 
 @settings(max_examples=300)
@@ -187,9 +178,8 @@ def odd_file(path):
     return write(path, lines)
 
 
-@pytest.mark.parametrize("revision", [2, 3])
-def test_the_report_and_the_examples_are_the_same(tmp_path, revision):
-    path, recipe, results = odd_file(tmp_path / "a.csv"), table(revision), []
+def test_the_report_and_the_examples_are_the_same(tmp_path):
+    path, recipe, results = odd_file(tmp_path / "a.csv"), table(), []
     for sheet in (by_row(path), stored := by_column(path)):
         examples = examples_of(recipe, sheet)
         reading = Reading(path, sheet, examples)
@@ -209,23 +199,20 @@ def test_the_report_and_the_examples_are_the_same(tmp_path, revision):
     ]
 
 
-def test_revision_3_encodes_as_revision_2(tmp_path):
-    def texts(recipe):
-        examples = recipe.examples(by_column(odd_file(tmp_path / "a.csv")))
-        both = [*examples.trained, *examples.held_out]
-        return Counter(repr(np.array(inputs + target, np.float32).tolist()) for inputs, target in both), examples
-
-    (old, _), (new, examples) = texts(table(2)), texts(recipe := table(3))
-    assert old == new
+def test_an_array_of_rows_has_the_loss_of_its_single_rows(tmp_path):
+    recipe = table()
+    examples = recipe.examples(by_column(odd_file(tmp_path / "a.csv")))
     net = recipe.build()
     torch.nn.init.normal_(net.linear.weight, std=0.1)
     assert mean_loss(recipe, net, examples.trained) == pytest.approx(mean_loss(recipe, net, [*examples.trained]))
 
 
-def test_the_optimizer_takes_the_steps_of_adamw(tmp_path):
+def test_the_optimizer_takes_the_steps_of_adamw(tmp_path, monkeypatch):
     inputs, truth = table().tensors_of(table().examples(read(write(tmp_path / "a.csv", plain_lines(50)))).trained)
     weights = []
-    for recipe in (table(2), table(3)):
+    for kind in (torch.optim.AdamW, FunctionalAdamW):
+        monkeypatch.setattr("federated.recipes.table.network.FunctionalAdamW", kind)
+        recipe = table()
         torch.manual_seed(0)
         optimizer = recipe.make_optimizer(net := recipe.build(), 0.05, 50)
         for _ in range(20):
@@ -286,8 +273,8 @@ def test_epochs_and_batch_size_follow_from_the_rows(rows, config, given, expecte
     recipe = table()
     scaled = recipe._scaled_config({**recipe.config, **config}, rows, given)
     assert (scaled["local_epochs"], scaled["batch_size"]) == expected
-    for unscaled in (table(2), recipe_of(with_privacy(recipe.training, 3, {}))):
-        assert unscaled._scaled_config(recipe.config, rows) == recipe.config
+    unscaled = recipe_of(with_privacy(recipe.training, 3, {}))
+    assert unscaled._scaled_config(recipe.config, rows) == recipe.config
 
 
 @pytest.mark.parametrize(
@@ -298,7 +285,7 @@ def test_a_task_says_which_keys_the_session_has_set(tmp_path, monkeypatch, docum
         def __getattr__(self, name):
             return self.config.get(name)
 
-    monkeypatch.setattr("federated.recipes.table.revision3.MAX_STEPS", 1)
+    monkeypatch.setattr("federated.recipes.table.recipe.MAX_STEPS", 1)
     recipe, calls = table(), []
     data = recipe.examples(read(write(tmp_path / "a.csv", plain_lines(620))))
     task = Task(document=document, config=dict(recipe.config), data=data, log=dict, proximal=calls.append)
@@ -428,9 +415,8 @@ def test_a_file_that_cannot_fit_is_refused_before_it_is_read(system, tmp_path):
 def test_rows_that_cannot_fit_as_objects_are_refused(system, tmp_path, monkeypatch):
     sheet = by_column(path := write(tmp_path / "a.csv", plain_lines(100)))
     monkeypatch.setattr("federated._data.sheet.BYTES_PER_CELL", 10**8)
-    for use in (lambda: sheet.rows, lambda: table(2).examples(sheet)):
-        with pytest.raises(FederatedError, match=r"100 rows of 4 columns row by row needs at least 40\.0 GB"):
-            use()
+    with pytest.raises(FederatedError, match=r"100 rows of 4 columns row by row needs at least 40\.0 GB"):
+        list(sheet.rows)
     assert len(table().examples(sheet)) > 80
     monkeypatch.setattr(recipe := table(), "examples", lambda _: np.empty(2**50))
     with pytest.raises(FederatedError, match=r"do not fit in the available 8\.0 GB of memory"):

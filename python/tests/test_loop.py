@@ -13,9 +13,7 @@ import federated
 from federated import FederatedError
 from federated._data import Row, Sheet
 from federated.recipes import Examples, Recipe, new_training, recipe_of, split, steps
-from federated.recipes.chat import Chat
-from federated.recipes.loop import learning_rate_factor, micro_batches, within_memory
-from federated.recipes.table import Numbers
+from federated.recipes.loop import learning_rate_factor, micro_batches
 
 
 class Line(Recipe):
@@ -118,8 +116,8 @@ def test_losses_must_be_per_example():
         trained(recipe)
 
 
-class Earlier(Recipe):
-    """A recipe as version 0.3.0 wanted it, with a loop of its own."""
+class OwnLoop(Recipe):
+    """A recipe with a loop and a split of its own."""
 
     needs_base = False
 
@@ -151,10 +149,9 @@ def sheet_of(rows, **answers):
     return Sheet(list(rows[0]), [Row(line, row) for line, row in enumerate(rows, 2)], answers)
 
 
-def test_a_recipe_of_0_3_0_trains_as_before():
-    training = new_training("test_loop:Earlier")
-    assert training == {"recipe": "test_loop:Earlier", "recipe_revision": 1, "options": {}}
-    assert new_training("test_loop:Line")["requires_fed"] == "0.4.0"
+def test_a_recipe_with_its_own_loop_and_split_trains():
+    training = new_training("test_loop:OwnLoop")
+    assert (training["recipe_revision"], training["options"]) == (1, {})
     recipe = recipe_of(training, "a salt")
     data = recipe.examples(sheet_of([{"x": n / 50} for n in range(50)]))
     digests = {one: hashlib.sha256(json.dumps(one).encode()).digest() for one in [*data.trained, *data.held_out]}
@@ -165,23 +162,6 @@ def test_a_recipe_of_0_3_0_trains_as_before():
 
 
 COLUMNS = {"x": {"range": [0, 1000]}, "ill": {"values": ["yes", "no"]}}
-
-
-def test_a_subclass_of_0_3_0_keeps_its_own_loss():
-    class Doubled(Numbers):
-        def loss(self, net, examples):
-            loss, *rest = super().loss(net, examples)
-            return 2 * loss, *rest
-
-    class Constant(Chat):
-        def loss(self, net, conversations):
-            return torch.tensor(7.0)
-
-    training = {"recipe": "own", "options": {"columns": COLUMNS, "target": "ill"}}
-    net, rows = Numbers(training).build(), [([0.5], [1.0, 0.0]), ([0.1], [0.0, 1.0])]
-    plain, doubled = (trained(kind(training), copy.deepcopy(net), rows)[1]["loss"] for kind in (Numbers, Doubled))
-    assert doubled == pytest.approx(2 * plain)
-    assert Constant({"recipe": "own", "base": {}}).example_losses(None, [[], []]).tolist() == [7, 7]
 
 
 def table(salt, **options):
@@ -226,10 +206,3 @@ def test_a_text_stays_on_one_side_whatever_its_label():
     text.tokenizer = Mock(return_value={"input_ids": []})
     data = text.examples(sheet_of([{"text": f"t{n}", "label": label} for n in range(100) for label in "ab"]))
     assert not {words for words, _ in data.held_out} & {words for words, _ in data.trained}
-
-
-def test_within_memory_takes_the_arguments_of_each_release():
-    recipe, compute = Mock(), lambda: 7
-    assert within_memory(recipe, [], compute) == within_memory(recipe, [], compute=compute) == 7
-    assert within_memory(recipe, examples=[], compute=compute) == within_memory(recipe, "net", [], compute) == 7
-    recipe._try_packing.assert_called_once_with("net")

@@ -11,13 +11,14 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+import torch
 from sites import saved_site
-from table_models import ROW, TARGETS, saved_model
+from table_models import COLUMNS, ROW, TARGETS, saved_model
 
 import federated
 from federated._commands import run
 from federated._results.predictions import sheet_of_records
-from federated._results.predictor import training_of
+from federated._results.training_file import training_of
 from federated._site.model.hook import VersionHook
 from federated._site.model.install import ModelFile, install, refresh
 
@@ -59,10 +60,23 @@ def test_predictions_are_those_of_the_network(tmp_path, target, revision, hidden
     rows += [{**ROW, name: None} for name in ROW if revision > 1]
     keys = [f"p({name})" for name in predictor.class_names] or ["y"]
     found = np.squeeze([[row[key] for key in keys] for row in predictor.predict(rows)])
-    recipe = predictor._recipe
-    cells = zip(*recipe.read(sheet_of_records(rows, {}), with_target=False).by_column.values(), strict=True)
-    outputs = recipe.outputs(predictor.net, [[value for cell in row for value in cell.values] for row in cells])
-    np.testing.assert_allclose(found, recipe.in_own_terms(outputs), rtol=2e-5, atol=2e-5)
+    schema = predictor._schema
+    cells = zip(*schema.read(sheet_of_records(rows, {}), with_target=False).by_column.values(), strict=True)
+    inputs = torch.tensor([[value for cell in row for value in cell.values] for row in cells])
+    outputs, column = predictor.net(inputs).detach().double(), schema.target_column
+    expected = outputs.softmax(1) if predictor.class_names else column.unscaled(outputs[:, 0])
+    if revision == 3 and not predictor.class_names:
+        expected = expected.clip(column.low, column.high)
+    np.testing.assert_allclose(found, expected, rtol=2e-5, atol=2e-5)
+
+
+def test_the_columns_of_revision_1_have_no_order(tmp_path):
+    """The coordinator stores the keys of an object in an order of its own."""
+    first, second = (
+        federated.load(saved_model(tmp_path / name, revision=1, columns=columns))
+        for name, columns in (("a", COLUMNS), ("b", COLUMNS[::-1]))
+    )
+    assert first.predict([ROW]) == second.predict([ROW])
 
 
 def test_predictions_follow_changes_to_the_network(model):

@@ -10,7 +10,7 @@ torch = pytest.importorskip("torch")
 
 from test_record_privacy import COLUMNS, independent, task  # noqa: E402
 
-from federated.recipes import new_training, privacy, recipe_of, with_privacy  # noqa: E402
+from federated.recipes import new_training, privacy, recipe_of, schema_of, with_privacy  # noqa: E402
 from federated.recipes.table import calibration  # noqa: E402
 
 
@@ -82,8 +82,8 @@ def test_the_coordinator_announces_exactly_the_sessions_that_do_not_calibrate(re
 
 
 def test_existing_workloads_keep_their_tensors(recipe):
-    old = with_privacy({**new_training("table", columns=COLUMNS, target="ill"), "recipe_revision": 2}, 3, {})
-    assert recipe.build().state_dict().keys() - recipe_of(old).build().state_dict().keys() == {
+    old = {**recipe.training, "recipe_revision": 2}
+    assert recipe.build().state_dict().keys() - schema_of(old).build().state_dict().keys() == {
         "calibration.running_mean"
     }
 

@@ -1,10 +1,12 @@
 """Pairs each recipe with each algorithm of the coordinator: the session trains, or its start is refused."""
 
 import json
+from functools import partial
 from pathlib import Path
 
 import chat_bases
 import numpy as np
+import old_revisions
 import pytest
 import test_image
 import test_text
@@ -13,14 +15,15 @@ from conftest import add_island
 from federated import FederatedError
 from federated._models import adapt
 from federated._site import dataset
-from federated.recipes import RECIPES, SUPERSEDED, recipe_of
+from federated.recipes import RECIPES, recipe_of
 from federated.recipes.privacy import PrivateTrainer
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 COLUMNS = {"columns": {"age": {"range": [0, 100]}, "ill": {"values": ["yes", "no"]}}, "target": "ill"}
 # Only these ask something of the trainer. With the others, the variants of a recipe do what the recipe does.
 CLIENT_SIDE = ["fed_dyn", "fed_nova", "fed_prox", "q_fed_avg", "scaffold"]
-VARIANTS = [(name, {}) for name in RECIPES] + [(name, {"recipe_revision": number}) for name, number in SUPERSEDED]
+VARIANTS = [(name, {}) for name in RECIPES]
+VARIANTS += [("chat", {"revision": 1}), ("image", {"revision": 1}), ("text", {"revision": 2})]
 VARIANTS += [("text", {"base": None}), ("table", {"epsilon": 3}), ("text", {"base": None, "epsilon": 3})]
 
 
@@ -61,13 +64,14 @@ def expected_refusal(name, variant, algorithm):
 def test_each_algorithm_trains_or_is_refused(cluster, server, tmp_path, monkeypatch, name, variant):
     monkeypatch.chdir(tmp_path)
     workload, (options, file) = f"paired-{VARIANTS.index((name, variant))}", INPUTS[name]()
-    first = server.create(workload, name, **options | variant)
+    create = partial(old_revisions.create, server) if "revision" in variant else server.create
+    first = create(workload, name, **options | variant)
     trainer = recipe = recipe_of(first.training, "salt")
     island, data, net = add_island(cluster, workload), dataset.load(recipe, file, {})[1], recipe.build()
     config = {"min_participants": 1, "base_version": "1", "publish": "last", "make_current": "never"}
     if recipe.privacy:
         trainer, config["epsilon_budget"] = PrivateTrainer(recipe), 0.5
-        island.options["record_privacy"] = json.dumps({**recipe.privacy, "ledger": "ledger"})
+        island._options["record_privacy"] = json.dumps({**recipe.privacy, "ledger": "ledger"})
 
     def weights(version):
         model = adapt(version.load(net))

@@ -14,13 +14,13 @@ import torch
 from conftest import Desk
 
 import federated
-from federated import FederatedError, bases
+from federated import FederatedError
+from federated import _bases as bases
 from federated._data import read
 from federated._island.worker import Worker
 from federated._models.adapters import module_model
 from federated.recipes import RECIPES, new_training, recipe_of
 
-pytest.importorskip("charset_normalizer")
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
 CHAT = "question,answer\n" + "".join(f"Where is parcel {n}?,At desk {n}.\n" for n in range(10)) + "Why?,\n"
 TEXT = "text;label\n" + "".join(f"{word} {n};{word}\n" for n in range(6) for word in ("Red", "blue")) + "x;green\n"
@@ -113,6 +113,9 @@ def test_a_wrong_base_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         bases.describe("clinic/base")
 
 
+TABLE = {"recipe": "table", "recipe_revision": 3}
+
+
 @pytest.mark.parametrize(
     ("training", "message"),
     [
@@ -121,26 +124,26 @@ def test_a_wrong_base_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         ({"recipe": ":Thing"}, "cannot be loaded"),
         ({"recipe": "json:dumps"}, "is not a subclass of federated.recipes.Recipe"),
         ({"recipe": "federated.recipes:Recipe"}, "does not define build, example_losses, examples, show"),
-        ({"recipe": "table", "options": {"target": "x"}}, 'needs the option "columns"'),
-        ({"recipe": "table", "options": {"colour": 1}}, 'has no option "colour"'),
+        ({**TABLE, "options": {"target": "x"}}, 'needs the option "columns"'),
+        ({**TABLE, "options": {"colour": 1}}, 'has no option "colour"'),
         (
-            {"recipe": "table", "options": {"columns": {}, "target": "x", "hidden": "many"}},
+            {**TABLE, "options": {"columns": {}, "target": "x", "hidden": "many"}},
             "hidden\" is 'many', but must be",
         ),
         ({"recipe": "chat", "options": {"rank": 0}}, 'option "rank" is 0, but must be an integer of at least 1'),
-        ({"recipe": "table", "options": {"columns": {}, "target": ["x"]}}, "is not one of the columns"),
+        ({**TABLE, "options": {"columns": {}, "target": ["x"]}}, "is not one of the columns"),
         ({"recipe": "chat"}, "needs a base model"),
-        ({"recipe": "table", "options": {"columns": "a.json", "target": "x"}}, "recipe, but is 'a.json'"),
+        ({**TABLE, "options": {"columns": "a.json", "target": "x"}}, "but is 'a.json'"),
         (
-            {"recipe": "table", "options": {"columns": {"x": {"range": [1, 1]}}, "target": "x"}},
+            {**TABLE, "options": {"columns": {"x": {"range": [1, 1]}}, "target": "x"}},
             "is [1, 1], but must be [LOW, HIGH]",
         ),
         (
-            {"recipe": "table", "options": {"columns": {"x": {"range": ["1.1.2024", "2.1.2024"]}}, "target": "x"}},
+            {**TABLE, "options": {"columns": {"x": {"range": ["1.1.2024", "2.1.2024"]}}, "target": "x"}},
             '"2025-04-30"',
         ),
         (
-            {"recipe": "table", "options": {"columns": {"x": {"values": ["a b", "A-B"]}}, "target": "x"}},
+            {**TABLE, "options": {"columns": {"x": {"values": ["a b", "A-B"]}}, "target": "x"}},
             "two distinct names",
         ),
     ],
@@ -158,29 +161,18 @@ def test_a_base_of_another_kind(tmp_path: Path) -> None:
 
 def test_classes_as_workbooks_have_them(tmp_path: Path) -> None:
     columns = {"blood": {"values": ["A+", "A-"]}, "ill": {"values": [0, 1]}}
-    table: Any = recipe_of({"recipe": "table", "options": {"columns": columns, "target": "ill"}})
+    table: Any = recipe_of({**TABLE, "options": {"columns": columns, "target": "ill"}})
     rows = [{"blood": "a+" if n % 2 else "A-", "ill": float(n % 2)} for n in range(20)]
     (tmp_path / "data.json").write_text(json.dumps([*rows, {"blood": "A+", "ill": -1}, {"blood": "A", "ill": 1}]))
     data = table.examples(read(tmp_path / "data.json", table.columns))
-    assert data.left_out == {21: 'ill is "-1", but must be one of 0, 1', 22: 'blood is "A", but must be one of A+, A-'}
+    assert data.left_out == {21: 'ill is "-1", but must be one of 0, 1', 22: "all inputs are missing"}
     assert all(given == truth[::-1] for given, truth in [*data.trained, *data.held_out])
     assert {table.show(example) for example in data.trained} == {"blood A+  →  ill 1", "blood A-  →  ill 0"}
 
 
-def test_columns_have_no_order(tmp_path: Path) -> None:
-    """A server keeps them in its own, and a model trained there has to fit the creator's."""
-    columns = {"weight": {"range": [0, 200]}, "age": {"range": [0, 100]}, "ill": {"values": ["yes", "no"]}}
-    (tmp_path / "data.csv").write_text("age,weight,ill\n" + "".join(f"{n},{3 * n},yes\n{n},0,no\n" for n in range(9)))
-    found = []
-    for given in (columns, dict(reversed(columns.items()))):
-        recipe: Any = recipe_of({"recipe": "table", "options": {"columns": given, "target": "ill"}})
-        found.append(recipe.examples(read(tmp_path / "data.csv", recipe.columns)))
-    assert found[0] == found[1]
-
-
 def test_columns_of_dates(tmp_path: Path) -> None:
     columns = {"Admitted": {"range": ["2024-01-01", "2025-12-31"]}, "days": {"range": [0, 40]}}
-    table: Any = recipe_of({"recipe": "table", "options": {"columns": columns, "target": "days"}})
+    table: Any = recipe_of({**TABLE, "options": {"columns": columns, "target": "days"}})
     rows = "".join(f"{day}.2.2024;{day}\n" for day in range(1, 29))
     (tmp_path / "stays.csv").write_text(f"admitted;days\n{rows}1.2.1924;3\nsoon;3\n")
     data = table.examples(read(tmp_path / "stays.csv", table.columns))

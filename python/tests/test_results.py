@@ -27,7 +27,7 @@ def test_results_arrive_in_order(cluster: Cluster, server: federated.Server, tmp
     """The command fails for a while, and later results wait for the first one."""
     server.publish("ordered", {"w": np.zeros(1, np.float32)})
     island = add_island(cluster, "takes-results")
-    island.options["on_version"] = (
+    island._options["on_version"] = (
         f'cd {tmp_path}; echo "$FED_VERSION" >>tried; [ -e repaired ] || {{ echo "the disk is full" >&2; exit 1; }};'
         ' echo "$FED_VERSION $FED_SESSION $FED_CURRENT" >>got; cp "$FED_MODEL" "$FED_WORKLOAD-$FED_VERSION"'
     )
@@ -39,8 +39,8 @@ def test_results_arrive_in_order(cluster: Cluster, server: federated.Server, tmp
         thread.join(PATIENCE)
     assert set((tmp_path / "tried").read_text().split()) == {"2"}
     (tmp_path / "repaired").touch()
-    server.call("federated_rollback", server.workload("ordered"), 5)
-    island.options["once"] = str(runs[-1].id)
+    server._call("federated_rollback", server._workload("ordered"), 5)
+    island._options["once"] = str(runs[-1].id)
     island.run("ordered", {}, step, samples=1)
     expected = [f"{version} {run.id} {int(version == 5)}" for version, run in enumerate(runs, 2)]
     assert (tmp_path / "got").read_text().splitlines() == expected
@@ -62,10 +62,10 @@ def test_results_arrive_after_a_secure_session_was_refused(
             island = add_island(cluster, name)
             key = _program.run("island", "keygen", str(tmp_path / f"{name}.key")).strip()
             admin.execute("SELECT federated_enroll_identity(%s, %s)", (name, bytes.fromhex(key)))
-            island.options.update(identity=tmp_path / f"{name}.key", trust=tmp_path / "trust", train=train)
-            island.options.update(on_version=f'echo "$FED_SESSION" >>{tmp_path}/{name}.got', heartbeat=0.2)
+            island._options.update(identity=tmp_path / f"{name}.key", trust=tmp_path / "trust", train=train)
+            island._options.update(on_version=f'echo "$FED_SESSION" >>{tmp_path}/{name}.got', heartbeat=0.2)
             with (tmp_path / f"{name}.log").open("w") as log:
-                process = subprocess.Popen([_program.path(), *island.arguments("beside", 9)], stderr=log)
+                process = subprocess.Popen([_program.path(), *island._arguments("beside", 9)], stderr=log)
             stack.enter_context(process)
             stack.callback(process.terminate)
         masked = server.start("beside", 1, min_participants=3, secure_aggregation=True)
@@ -81,10 +81,10 @@ def test_fed_keep_does_not_replace_a_model_by_a_rejected_one(
     save_file({"w": np.zeros(1, np.float32)}, tmp_path / "file")
     monkeypatch.setenv("FED_MODEL", str(tmp_path / "file"))
     monkeypatch.setenv("FED_WORKLOAD", "toy")
-    # Version 0.3.0 of fed does not set FED_CURRENT.
+    # A script that runs the command by hand may not set FED_CURRENT.
     for version, current, kept in (("2", "0", "2"), ("3", "1", "3"), ("4", "0", "3"), ("5", None, "5")):
         monkeypatch.setenv("FED_VERSION", version)
         monkeypatch.setenv("FED_CURRENT", current) if current else monkeypatch.delenv("FED_CURRENT")
-        assert fed(["keep", str(tmp_path / "models")]) == 0
+        assert fed(["install-model", str(tmp_path / "models")]) == 0
         assert [folder.name for folder in tmp_path.glob("models/toy-*")] == [f"toy-{kept}"]
         assert ("is not the current version" in capsys.readouterr().out) == (current == "0")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import chat_bases
 import numpy as np
+import old_revisions
 import pytest
 import test_image
 import test_text
@@ -21,7 +22,11 @@ import torch
 from PIL import Image
 from safetensors.torch import load_file, save_file
 
+import federated
+from federated._bases import base_of
 from federated._models.adapters import module_model
+from federated._results.forms import unpack, write_merged
+from federated._results.training_file import write_training
 from federated._site import dataset
 from federated._site.consent.dry_run import DEFAULTS, DryRunTask
 from federated._training import DESCRIPTORS, descriptor_of
@@ -45,7 +50,7 @@ OPTIONS = {
     "text": {"labels": test_text.LABELS},
 }
 # CPUs round these differently. All other pins are exact.
-APPROXIMATE = ("buffers", "losses", "evaluation_loss")
+APPROXIMATE = ("buffers", "losses", "evaluation_loss", "probabilities")
 TOLERANCE = 1e-3
 
 
@@ -139,12 +144,37 @@ def describe_traits(descriptor):
     return {name: value for name in names if (value := getattr(descriptor, name))}
 
 
+def describe_closed(training, file, folder):
+    """Return the tensors of a closed revision, and what its exported model predicts with fixed weights."""
+    model = module_model(old_revisions.network(training))
+    weights = {name: fixed_values(name, model.tensors()[name].shape) for name in sorted(model.travels())}
+    (source := folder / "source").mkdir()
+    save_file(weights, source / "model.safetensors")
+    unpack(source, training)
+    exported = source
+    if base := base_of(None, training, source / "adapter_config.json"):
+        write_merged(source, exported := folder / "merged", base)
+    write_training(exported, training)
+    predictor = federated.load(exported)
+    rows = predictor.predict(file)
+    return {
+        "traits": describe_traits(descriptor_of(training)),
+        "tensors": {name: list(tensor.shape) for name, tensor in weights.items()},
+        "probabilities": [row[f"p({predictor.class_names[0]})"] for row in rows if row[predictor.target] is not None],
+        "notes": {line: row["note"] for line, row in enumerate(rows, 2) if row["note"]},
+    }
+
+
 def describe_revision(name, revision, has_base, folder):
-    options = recipe_class(name, revision).stored_options(OPTIONS[name])
+    is_stored_as_given = (name, revision) == ("table", 1)
+    options = OPTIONS[name] if is_stored_as_given else recipe_class(name).stored_options(OPTIONS[name])
     training = {"recipe": name, "recipe_revision": revision, "options": options}
     if has_base:
         training["base"] = write_base(name, folder / "base")
-    file, recipe, unsalted = write_data(name, folder), recipe_of(training, "salt"), recipe_of(training)
+    file = write_data(name, folder)
+    if descriptor_of(training).is_closed:
+        return describe_closed(training, file, folder)
+    recipe, unsalted = recipe_of(training, "salt"), recipe_of(training)
     data = dataset.load(recipe, file, {})[1]
     defaults = ("options", "config", "private_options", "private_training", "max_grad_norm", "anneals")
     return {
@@ -175,8 +205,17 @@ def test_a_revision_matches_its_pin(case, tmp_path, monkeypatch):
     (file := tmp_path / f"{case}.json").write_text(format_pin(actual))
     assert (PINS / file.name).exists(), f"{case} has no pin; review {file} and copy it to {PINS}"
     expected = json.loads((PINS / file.name).read_text())
-    expected |= {key: pytest.approx(expected[key], rel=TOLERANCE, abs=TOLERANCE / 10) for key in APPROXIMATE}
+    for key in expected.keys() & APPROXIMATE:
+        expected[key] = pytest.approx(expected[key], rel=TOLERANCE, abs=TOLERANCE / 10)
     assert actual == expected, f"{case} has changed; its new values are in {file}"
+
+
+@pytest.mark.parametrize(("name", "revision"), [("table", 1), ("table", 2), ("text", 1)])
+def test_a_closed_revision_says_how_to_go_on_instead_of_training(name, revision):
+    training = {"recipe": name, "recipe_revision": revision, "options": OPTIONS[name]}
+    message = f'revision {revision} of the recipe "{name}" can no longer be trained.*create a new workload'
+    with pytest.raises(federated.FederatedError, match=message):
+        recipe_of(training)
 
 
 def test_no_pinned_revision_is_removed():

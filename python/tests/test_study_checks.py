@@ -114,8 +114,7 @@ def test_measurements_that_are_unique_in_each_file_reveal_copies_between_files(t
     assert any("40 of 240 rows are copies" in warning for warning in warnings)
 
 
-@pytest.mark.parametrize("revision", [2, 3])
-def test_equal_test_rows_are_independent_unless_they_are_marked_as_copies(check, tmp_path, revision):
+def test_equal_test_rows_are_independent_unless_they_are_marked_as_copies(check, tmp_path):
     from federated._study.study import Study
     from federated.recipes import new_training, recipe_of
 
@@ -124,7 +123,7 @@ def test_equal_test_rows_are_independent_unless_they_are_marked_as_copies(check,
         for _, row in sheet.rows[:3]:
             row.update({"x1": "1", "y": "yes", IDENTITY: "copy 0"})
     columns = [{"name": "x1", "range": [0, 1]}, {"name": "y", "values": ["no", "yes"]}]
-    training = {**new_training("table", columns=columns, target="y"), "recipe_revision": revision}
+    training = new_training("table", columns=columns, target="y")
     study = Study("study", recipe_of(training), tmp_path, None, Notes())
     for name, sheet in args.sheets.items():
         study.add_site(name, sheet)

@@ -18,7 +18,7 @@ from federated import FederatedError
 from federated import _commands as commands
 from federated._data import Question, read
 from federated._data.mapping import as_answers, parse_maps
-from federated._results.predictor import Predictor
+from federated._results.table_predictor import Predictor
 from federated._site import dataset
 from federated._site.data import evaluation_of
 from federated._site.model.report import held_out
@@ -211,20 +211,22 @@ def test_descriptions_that_are_refused(change, message):
         table(**change)
 
 
-def test_revisions(loaded):
+def test_revisions():
     columns = {"pain": {"values": [1, 2]}, "age": {"range": [0, 100]}, "ill": {"values": [0, 1]}}
     old = {"recipe": "table", "options": {"columns": columns, "target": "ill"}}
-    first = recipe_of(old)
-    shapes = {name: tuple(tensor.shape) for name, tensor in first.build().state_dict().items()}
+    shapes = {name: tuple(tensor.shape) for name, tensor in Predictor(old).net.state_dict().items()}
     assert shapes == {"0.weight": (32, 3), "0.bias": (32,), "2.weight": (2, 32), "2.bias": (2,)}
-    # It has no input for "missing": training takes the site's median, and prediction does not guess.
-    assert loaded("age,pain,ill\n" + "30,1,0\n" * 9 + "?,1,1\n", first)[0] >= {"age 30, pain 1  →  ill 1"}
+    # It has no input for "missing", and prediction does not guess.
     assert Predictor(old).predict([{"age": None, "pain": 1}])[0]["note"] == "no age"
     new = new_training("table", **old["options"])
-    assert (new["recipe_revision"], new["requires_fed"]) == (3, "0.5.0")
+    assert new["recipe_revision"] == 3
     assert [about["name"] for about in new["options"]["columns"]] == ["pain", "age", "ill"]
     with pytest.raises(FederatedError, match=r'needs revision 4 of the recipe "table".*: update fed'):
         recipe_of({**new, "recipe_revision": 4})
+    with pytest.raises(FederatedError, match=r'needs revision 4 of the recipe "table".*: update fed'):
+        Predictor({**new, "recipe_revision": 4})
+    with pytest.raises(FederatedError, match="must be an object of column descriptions in revision 1"):
+        Predictor({**new, "recipe_revision": 1})
 
 
 def test_a_site_of_0_3_0_sends_only_the_metrics_that_it_was_shown():
@@ -389,20 +391,6 @@ def test_create_from_a_sample(server, cluster, tmp_path, monkeypatch, capsys):
     assert options["columns"][2]["range"] == [18, 120] and options["group"] == "PatientID"
 
 
-def test_where_only_revision_1_can_work(server, monkeypatch):
-    options = {"columns": {"x": {"range": [0, 1]}, "y": {"range": [0, 1]}}, "target": "y"}
-    with monkeypatch.context() as patch:
-        patch.setattr(server.way, "extension_version", lambda: "0.3.0")
-        with pytest.warns(UserWarning, match=r"runs version 0\.3\.0, so the workload gets the older"):
-            assert server.create("older", "table", **options).training.keys() == {"recipe", "options", "config"}
-        with pytest.raises(FederatedError, match=r"create a new workload on a coordinator of version 0\.4\.0"):
-            server.create("newer", "table", columns=COLUMNS, target="ill")
-    # After the upgrade the same command still corrects a workload that has not been trained.
-    with pytest.warns(UserWarning, match='"older" already uses revision 1'):
-        version = server.create("older", "table", **options)
-    assert "0.weight" in version.load(recipe_of(version.training).build()).state_dict()
-
-
 def fitted(columns, target, rows, **options):
     """A model that is trained on these rows for ten rounds."""
     predictor = Predictor(new_training("table", columns=columns, target=target, **options))
@@ -451,7 +439,7 @@ def test_a_saved_model_needs_no_coordinator(server, cluster, tmp_path, capsys):
     net.linear.weight.data[1, 0] = 4 / 16
     server.publish("saved", net)
     folder, file = tmp_path / "model", tmp_path / "new.csv"
-    assert commands.run(["export", "saved", str(folder), "--as", "merged", "--dsn", cluster.dsn("alice")]) == 0
+    assert commands.run(["model", "export", "saved", str(folder), "--as", "merged", "--dsn", cluster.dsn("alice")]) == 0
     file.write_text("age;pain;chol\n75;1;200\n37,5;1;?\n900;1;200\n5;1;2;200\n")
     assert commands.run(["ask", str(folder), "--file", str(file), "--threshold", "0.25"]) == 0
     assert (tmp_path / "new-answers.csv").read_text("utf-8-sig").splitlines()[:4] == [

@@ -5,6 +5,7 @@ import json
 import random
 from types import SimpleNamespace
 
+import old_revisions
 import pytest
 import tokenizers
 import torch
@@ -22,7 +23,7 @@ from federated._results.forms import FORMS
 from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.model.install import ModelFile, install
 from federated._site.model.report import held_out
-from federated.recipes import Examples, first_revision, new_training, recipe_of
+from federated.recipes import Examples, new_training, recipe_of
 from federated.recipes.classifier import Head
 
 TOPICS = {"heart": "pulse valve chest", "lung": "cough breath wheeze", "skin": "rash itch mole"}
@@ -308,18 +309,9 @@ def test_the_dry_run_says_what_the_first_round_reveals(bert, tmp_path):
 
 def test_revision_1_draws_a_missing_pooler_the_same_way_each_time(tmp_path):
     base = describe(str(write_base(tmp_path, "bert-without-pooler")))
-    recipe = recipe_of({"recipe": "text", "options": {"labels": LABELS}, "base": base})
-    first, second = (recipe.build().bert.pooler.dense.base_layer.weight for _ in range(2))
+    training = {"recipe": "text", "options": {"labels": LABELS}, "base": base}
+    first, second = (old_revisions.network(training).bert.pooler.dense.base_layer.weight for _ in range(2))
     assert torch.equal(first, second)
-
-
-def test_an_old_coordinator_gets_revision_1():
-    options = {"labels": LABELS, "max_length": 9}
-    with pytest.warns(match="older, less accurate model"):
-        stored = first_revision(new_training("text", **options), options, "it is old")
-    assert stored == {"recipe": "text", "options": {"labels": LABELS, "longest": 9}}
-    with pytest.raises(FederatedError, match="create a new workload"):
-        first_revision(new_training("text", **options), {**options, "pooling": "cls"}, "it is old")
 
 
 def test_a_site_evaluates_the_model_that_it_keeps(bert, tmp_path):

@@ -24,9 +24,9 @@ class ImagePredictor(ClassifierPredictor):
     def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         return images_to_classify(path, answers)
 
-    def _records(self, rows: Any) -> list[Any]:
+    def _records(self, rows: Any, answers: Mapping[str, str]) -> list[Any]:
         """Convert the rows to records, also accepting plain paths."""
-        return [row if isinstance(row, Mapping) else {"path": row} for row in super()._records(rows)]
+        return [row if isinstance(row, Mapping) else {"path": row} for row in super()._records(rows, answers)]
 
     def _paths(self, sheet: Sheet) -> dict[int, Any]:
         """Return each row's path, because the caller does not know the order of a folder's files."""
@@ -48,7 +48,9 @@ class ImagePredictor(ClassifierPredictor):
         return logits
 
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        from ..recipes.image.recipe import pixel_scale
+
         images = sheet if isinstance(sheet, ImageSheet) else of_table(sheet, Path())
         if not images.digest:
-            scan(images, Cache(None, "files"), self._recipe.pixel_scale)
+            scan(images, Cache(None, "files"), pixel_scale(self._spec))
         return self._classify_all(images.pictures, {row.line: reason for row, reason in images.rejected}, threshold)

@@ -18,6 +18,7 @@ from .._data.questions import TITLES
 from .._data.sheet import plain_name
 from .._models.model import is_a
 from .._tables import Table
+from .._training import TrainingSpec
 from ..errors import FederatedError
 from ..recipes import recipe_of
 from .frames import with_short_floats
@@ -38,7 +39,7 @@ class Prediction:
     note: str = ""
     # The probability of a generated answer that is JSON or a label.
     probability: float | None = None
-    # Whether a generated text repeats itself. Releases differ in whether they stop it, and thus in its scores.
+    # Whether a generated text repeats itself.
     has_looped: bool = False
     # The number of tokens after which an unfinished answer was stopped.
     cut_after: int | None = None
@@ -78,18 +79,18 @@ class BasePredictor(ABC):
     target: str
     class_names: list[str]
     _is_multi_label = False
+    # Describes the target, and a table's columns.
+    _schema: Any
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         self._training = training
+        self._spec = TrainingSpec.parse(training)
+        self._spec.check_revision()
 
     @cached_property
     def _recipe(self) -> Any:
+        """The trainer, with which a site reads its held-out rows. Predictions do without it."""
         return recipe_of(self._training)
-
-    @cached_property
-    def _schema(self) -> Any:
-        """The object that has the recipe's `columns` and its `positive` class."""
-        return self._recipe
 
     @abstractmethod
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
@@ -129,7 +130,7 @@ class BasePredictor(ABC):
         if isinstance(rows, (str, Path)):
             sheet = self._read(Path(rows), answers or {})
         else:
-            sheet = sheet_of_records(self._records(rows), answers or {})
+            sheet = sheet_of_records(self._records(rows, answers or {}), answers or {})
         sheet.allowed = allow
         predictions = self._predictions(sheet, threshold) if sheet.rows else {}
         columns: dict[str, list[Any]] = {}
@@ -159,7 +160,7 @@ class BasePredictor(ABC):
         """Return the path with which each line's result begins, or None if the rows are no files."""
         return None
 
-    def _records(self, rows: Any) -> list[Any]:
+    def _records(self, rows: Any, answers: Mapping[str, str]) -> list[Any]:
         if not is_a(rows, "pandas", "DataFrame"):
             return list(rows)
         for name in set(rows.columns[rows.columns.duplicated()]):
@@ -190,13 +191,16 @@ class ClassifierPredictor(BasePredictor):
     target = "label"
 
     def __init__(self, training: Mapping[str, Any], net: Any) -> None:
+        from ..recipes.classifier.labels import LabelSchema
+
         super().__init__(training)
+        self._schema = LabelSchema(self._spec.options)
         self.net = on_device(net.eval())
-        names = net.config.id2label if hasattr(net, "config") else self._recipe.class_names
+        names = net.config.id2label if hasattr(net, "config") else self._schema.class_names
         self.class_names = [str(names[index]) for index in range(len(names))]
-        self._is_multi_label = self._recipe._is_multi_label
+        self._is_multi_label = self._schema.is_multi_label
         # Labels that are numbers stay numbers.
-        labels = {str(label): label for label in self._recipe.given["labels"]}
+        labels = {str(label): label for label in self._schema.values}
         self._labels = [labels.get(name, name) for name in self.class_names]
 
     @abstractmethod

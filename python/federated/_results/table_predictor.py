@@ -74,7 +74,7 @@ class Predictor(BasePredictor):
         """The PyTorch module. It is built on first use, and predictions then follow changes to its weights."""
         import torch
 
-        net = self._recipe.build().eval()
+        net = self._schema.build().eval()
         net.load_state_dict({name: torch.tensor(array) for name, array in self._weights.items()}, strict=False)
         return net
 

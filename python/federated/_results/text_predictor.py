@@ -26,18 +26,21 @@ class BaseTextPredictor(ClassifierPredictor):
     """Classifies the texts of a table, or text files."""
 
     def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
-        return texts_to_classify(path, self._recipe.columns, answers)
+        from ..recipes.text.texts import COLUMNS
+
+        return texts_to_classify(path, COLUMNS, answers)
 
     def _read_file(self, path: Path, options: PredictOptions) -> Sheet:
         sheet = texts_to_classify(path, TITLES, options.answers)
         if isinstance(sheet, FileSheet):
             return sheet
-        return options.find_texts(sheet, asks=self._recipe._spec.descriptor.has_head)[0]
+        return options.find_texts(sheet, asks=self._spec.descriptor.has_head)[0]
 
-    def _records(self, rows: Any) -> list[Any]:
+    def _records(self, rows: Any, answers: Mapping[str, str]) -> list[Any]:
         """Convert the rows to records, also accepting plain strings, and documents as `Path` objects."""
+        items = super()._records(rows, answers)
         with Extractor() as extractor:
-            items = [document_text(row, extractor) if isinstance(row, Path) else row for row in super()._records(rows)]
+            items = [document_text(row, extractor, answers) if isinstance(row, Path) else row for row in items]
         return [row if isinstance(row, Mapping) else {"text": row} for row in items]
 
     def _paths(self, sheet: Sheet) -> dict[int, Any] | None:
@@ -51,9 +54,7 @@ class BaseTextPredictor(ClassifierPredictor):
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
         from ..recipes.text.texts import texts_of
 
-        column = (
-            None if isinstance(sheet, FileSheet) else question_column(sheet, self._recipe._spec.descriptor.has_head)
-        )
+        column = None if isinstance(sheet, FileSheet) else question_column(sheet, self._spec.descriptor.has_head)
         texts, empty = texts_of(sheet, column)
         if (note := self._length_note(list(texts.values()))) and note not in sheet.notes:
             sheet.notes.append(note)
@@ -84,9 +85,12 @@ class TextPredictor(BaseTextPredictor):
     """Classifies texts. `net` is a transformers model, and `tokenizer` is its tokenizer."""
 
     def __init__(self, training: Mapping[str, Any], net: Any, tokenizer: Any) -> None:
+        from ..recipes.text.texts import MAX_LENGTH
+
         super().__init__(training, net)
-        self.tokenizer, options = tokenizer, self._recipe.given
-        self._max_length = min(tokenizer.model_max_length, options.get("max_length") or options["longest"])
+        self.tokenizer, options = tokenizer, self._spec.options
+        max_length = options.get("max_length") or options.get("longest") or MAX_LENGTH
+        self._max_length = min(tokenizer.model_max_length, max_length)
 
     def _logits(self, texts: Sequence[str]) -> Any:
         import torch

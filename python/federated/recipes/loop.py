@@ -6,7 +6,7 @@ import math
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import accumulate, islice, takewhile
-from typing import Any, NamedTuple, Protocol, TypeVar, cast
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 import numpy as np
 import torch
@@ -175,19 +175,9 @@ def token_costs(recipe: Objective, part: Sequence[Any]) -> Array:
     return np.asarray(computed_lengths(recipe, part) + recipe._memory_budget.answer_cost * weights_of(recipe, part))
 
 
-def within_memory(
-    recipe: Objective, net: Any = None, examples: Any = None, compute: Callable[[], T] | None = None
-) -> T:
-    """Return `compute()`, repeating it with smaller micro-batches of these examples while it runs out of memory.
-
-    Callers that were written for version 0.6.0 leave out `net`.
-    """
-    if compute is None:
-        examples, compute = None, cast(Callable[[], T], examples)
-    if examples is None:
-        net, examples = None, net
-    if net is not None:
-        recipe._try_packing(net)
+def within_memory(recipe: Objective, net: Any, examples: Any, compute: Callable[[], T]) -> T:
+    """Return `compute()`, repeating it with smaller micro-batches of these examples while it runs out of memory."""
+    recipe._try_packing(net)
     while True:
         try:
             return compute()
@@ -197,7 +187,7 @@ def within_memory(
             if costs := [token_costs(recipe, part).sum() for part in micro_batches(recipe, examples) if len(part) > 1]:
                 recipe._memory_budget = recipe._memory_budget._replace(tokens=max(costs) // 2)
                 warn("the device ran out of memory, so the step is repeated with smaller micro-batches")
-            elif net is None or not recipe._make_room(net):
+            elif not recipe._make_room(net):
                 raise
         # Within the handler, the traceback would keep the failed attempt's tensors.
         free_memory()

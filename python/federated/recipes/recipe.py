@@ -27,17 +27,16 @@ from ..errors import FederatedError
 from .clipping import Descent, clipped_sum, trainable
 from .context import SiteContext
 from .examples import Examples, split
-from .loop import MemoryBudget, batches, mean_loss, steps, train_round
+from .loop import MemoryBudget, mean_loss, steps, train_round
 from .memory import fit, make_room, transformer_of
 from .persons import person_key
 from .sums import Predictions
 
-# Version 0.3.0 defined all of these here.
-__all__ = ["Examples", "Recipe", "batches", "split", "steps"]
+__all__ = ["Examples", "Recipe", "steps"]
 
 
 def renamed(given: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
-    """The options under the names that a recipe has for them. Version 0.3.0 called max_length "longest"."""
+    """Return the options under the names that a recipe has for them: "longest" and "max_length" are synonyms."""
     if given.keys() >= {"longest", "max_length"} and not {"longest", "max_length"} <= set(known):
         raise FederatedError('the option "longest" is an alias of "max_length"; give only max_length')
     other = {"longest": "max_length", "max_length": "longest"}
@@ -90,6 +89,11 @@ class Recipe(ABC):
         return renamed(options, cls.options)
 
     def __init__(self, training: Mapping[str, Any]) -> None:
+        self.training = training
+        if reason := self._spec.closed_reason:
+            raise FederatedError(reason)
+        if absent := self._spec.descriptor.absent_options:
+            vars(self)["options"] = {name: value for name, value in self.options.items() if name not in absent}
         given = renamed(training.get("options", {}), self.options)
         unknown = sorted(set(given) - set(self.options))
         lacking = sorted(name for name, value in self.options.items() if value is None and name not in given)
@@ -108,7 +112,6 @@ class Recipe(ABC):
                 raise FederatedError(f'option "group" is {value!r:.80}, but must be the name of a column')
         if self.needs_base and "base" not in training:
             raise FederatedError(f'recipe "{training["recipe"]}" needs a base model')
-        self.training = training
         self.given = {**self.options, **given}
         # The terms of record-level privacy, or None. A session can turn it on, so only `_spec` may shape the model.
         self.privacy: Mapping[str, Any] | None = training.get("privacy")
@@ -135,7 +138,7 @@ class Recipe(ABC):
 
     @property
     def split_salt(self) -> str | None:
-        """Makes each site hold out other examples. None at sites that joined with version 0.3.0."""
+        """Makes each site hold out other examples. None if the site has stored no salt."""
         return self._site_context.split_salt
 
     @split_salt.setter
@@ -345,6 +348,7 @@ class Recipe(ABC):
             unknown = {line for line, row in sheet.rows if line in examples and is_missing(row.get(column))}
             left_out = dict(sorted({**left_out, **dict.fromkeys(unknown, f"{column} is missing")}.items()))
             examples = {line: example for line, example in examples.items() if line not in unknown}
+        # Without a salt, the stored split of a first revision hashes the examples themselves, and has no keys.
         if column is None and self.split_salt is None and self.recipe_revision == 1 and not self._spec.privacy:
             return split(examples.values(), left_out, is_independent=self.privacy is not None)
         keys = dict(zip(examples, self.split_keys(examples.values()), strict=True))

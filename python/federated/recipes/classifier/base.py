@@ -12,16 +12,15 @@ import torch
 from torch import Tensor
 
 from ..._data import Sheet
-from ..._data.classes import classes, plain_class
+from ..._data.classes import plain_class
 from ..._data.lists import label_list
 from ..._models.task import Task
-from ...errors import FederatedError
-from ..metrics import YES, classification_report, multi_label_report, positive_class
+from ..metrics import YES, classification_report, multi_label_report
 from ..recipe import Recipe
 from ..sums import MAX_CURVES, Predictions
 from ..targets import label_losses
 from .label_sets import annotation_notes, label_sets
-from .labels import row_labels
+from .labels import LabelSchema, row_labels
 
 # The second item is the index of the label, or a LabelSet.
 Example = tuple[Any, Any]
@@ -32,17 +31,10 @@ class BaseClassifier(Recipe):
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
-        self.labels = classes("labels", self.given["labels"])
-        self.class_names = [str(name) for name in self.given["labels"]]
-        self._is_multi_label = self.given.get("multi_label", False)
-        if type(self._is_multi_label) is not bool:
-            raise FederatedError(f'option "multi_label" is {self._is_multi_label!r:.80}, but must be true or false')
-        if self._is_multi_label and self.given["positive"] != "":
-            raise FederatedError('option "positive" cannot be used with multi_label, where each label is yes or no')
-        found = f"the labels are {', '.join(self.class_names):.200}"
-        self.positive = positive_class(self.given["positive"], self.given["labels"], found)
+        schema = LabelSchema(self.given)
+        self.labels, self.class_names, self.positive = schema.lookup, schema.class_names, schema.positive
+        self._is_multi_label = schema.is_multi_label
         if self._is_multi_label:
-            self.positive = None
             # The loss is a mean over the labels, so an untrained model's gradients are smaller by this factor.
             clip_norm = self.private_training["clip_norm"] / (2 * math.sqrt(len(self.class_names)))
             vars(self)["private_training"] = {**self.private_training, "clip_norm": round(clip_norm, 2)}

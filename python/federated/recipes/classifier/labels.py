@@ -1,16 +1,35 @@
-"""The labels of a site's rows."""
+"""Describes a workload's labels, and finds them in a site's rows."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ..._data import Sheet
-from ..._data.classes import LABEL_COLUMNS, Lookup
+from ..._data.classes import LABEL_COLUMNS, Lookup, classes
 from ..._data.codes import shift_warning
 from ..._data.mapping import site_mapping
 from ..._data.sheet import text_of_cell
+from ...errors import FederatedError
+from ..metrics import positive_class
+
+
+class LabelSchema:
+    """Holds the labels that a workload's options declare. Training and prediction share it."""
+
+    def __init__(self, options: Mapping[str, Any]) -> None:
+        self.values: Any = options.get("labels")
+        self.lookup = classes("labels", self.values)
+        self.class_names = [str(value) for value in self.values]
+        self.is_multi_label = options.get("multi_label", False)
+        if type(self.is_multi_label) is not bool:
+            raise FederatedError(f'option "multi_label" is {self.is_multi_label!r:.80}, but must be true or false')
+        positive = options.get("positive", "")
+        if self.is_multi_label and positive != "":
+            raise FederatedError('option "positive" cannot be used with multi_label, where each label is yes or no')
+        found = f"the labels are {', '.join(self.class_names):.200}"
+        self.positive = None if self.is_multi_label else positive_class(positive, self.values, found)
 
 
 def row_labels(sheet: Sheet, labels: Lookup, names: Sequence[Any]) -> tuple[dict[int, int], dict[int, str]]:

@@ -42,8 +42,6 @@ class Classifier(BaseClassifier):
     smallest: ClassVar[Mapping[str, int]] = {"rank": 0}
     config: ClassVar[Mapping[str, Any]] = {"local_epochs": 2, "learning_rate": 1e-3, "batch_size": 32}
     private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.005, "clip_norm": LOGIT_SCALE}
-    # The start is derived whenever a model is loaded, so the revisions of version 0.4.0 keep theirs.
-    calibrates_start: ClassVar[bool] = False
     # Whether the embeddings are so nearly parallel that DP-SGD first estimates their centre.
     _needs_centre: ClassVar[bool] = False
 
@@ -65,9 +63,9 @@ class Classifier(BaseClassifier):
 
     @property
     def statistics(self) -> type[Statistics]:
-        return (
-            LabelSetStatistics if self._is_multi_label else CountedStatistics if self.calibrates_start else Statistics
-        )
+        if self._is_multi_label:
+            return LabelSetStatistics
+        return Statistics if self._spec.descriptor.has_uncalibrated_start else CountedStatistics
 
     @abstractmethod
     def network(self, for_export: bool) -> Network:

@@ -1,5 +1,5 @@
 """The recipe `image`: classifies images."""
 
-from .recipe import ImageClassifier, ImageRevision2
+from .recipe import ImageClassifier
 
-__all__ = ["ImageClassifier", "ImageRevision2"]
+__all__ = ["ImageClassifier"]

@@ -27,6 +27,7 @@ from ..._data.intensity import RANGE_OPTIONS, Scale, parse_range
 from ..._data.sheet import GROUP, WARNING, FileLine
 from ..._data.summary import NAMED_FILES
 from ..._text import one_line, print_wrapped
+from ..._training import TrainingSpec
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.centring import CentredHead
@@ -45,17 +46,30 @@ class ImageClassifier(Classifier):
     """A head on the embeddings of an image encoder."""
 
     columns = COLUMNS
-    options: ClassVar[Mapping[str, Any]] = {"labels": None, "rank": 0, "positive": "", "group": "", "scale": 0.0}
+    recipe_revision = 2
+    options: ClassVar[Mapping[str, Any]] = {
+        "labels": None,
+        "rank": 0,
+        "positive": "",
+        "group": "",
+        "scale": 0.0,
+        "multi_label": False,
+        **dict.fromkeys(RANGE_OPTIONS, ()),
+    }
     # The noisy estimate of the embeddings' spread is too high rather than too low, which makes gradients smaller.
     private_training: ClassVar[Mapping[str, float]] = {**Classifier.private_training, "clip_norm": LOGIT_SCALE / 2}
     _needs_centre = True
-    # Revision 1 scales each image by itself.
-    pixel_scale: Scale | None = None
+
+    @classmethod
+    def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
+        ranges = {name: list(parse_range(name, options[name]) or ()) for name in RANGE_OPTIONS if name in options}
+        return super().stored_options(options) | ranges
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
         if type(scale := self.given["scale"]) not in (int, float) or not 0 <= scale < math.inf:
             raise FederatedError(f'option "scale" is {scale!r:.80}, but must be a positive number')
+        self.pixel_scale = pixel_scale(self._spec)
 
     def resolved_options(self) -> dict[str, Any]:
         return {"scale": self.scale}
@@ -108,7 +122,7 @@ class ImageClassifier(Classifier):
         # Under record-level privacy no example may change sides because of another one.
         if not self.privacy and (column := self.group_column(sheet)):
             sheet = with_merged_patients(sheet, column)
-        # Without a salt, hold_out() would split like version 0.3.0, which ignores split_keys().
+        # The salt is hashed with each key, and the stored splits of images have "" in place of None.
         self.split_salt = self.split_salt or ""
         examples = self.hold_out(sheet, found, left_out)
         self.restore_embeddings(picture for picture, _ in found.values())
@@ -196,25 +210,11 @@ class ImageClassifier(Classifier):
             yield f"The contact sheet {path} shows images as the model will see them. It is not sent."
 
 
-class ImageRevision2(ImageClassifier):
-    """Scales all images alike, reads more formats, and leaves out files that are not examples."""
-
-    recipe_revision = 2
-    calibrates_start = True
-    options: ClassVar[Mapping[str, Any]] = {
-        **ImageClassifier.options,
-        "multi_label": False,
-        **dict.fromkeys(RANGE_OPTIONS, ()),
-    }
-
-    @classmethod
-    def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
-        ranges = {name: list(parse_range(name, options[name]) or ()) for name in RANGE_OPTIONS if name in options}
-        return super().stored_options(options) | ranges
-
-    def __init__(self, training: Mapping[str, Any]) -> None:
-        super().__init__(training)
-        self.pixel_scale = Scale(*(parse_range(name, self.given[name]) for name in RANGE_OPTIONS))
+def pixel_scale(spec: TrainingSpec) -> Scale | None:
+    """Return the scale that all images of a workload share, or None if each image is scaled by itself."""
+    if spec.descriptor.scales_each_image:
+        return None
+    return Scale(*(parse_range(name, spec.options.get(name, ())) for name in RANGE_OPTIONS))
 
 
 def pixel_values(processor: Any, pictures: Sequence[Picture]) -> Tensor:

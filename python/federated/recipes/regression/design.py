@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
@@ -19,7 +19,10 @@ from ..table.columns import Column
 from ..table.encoded import Cell
 from ..table.schema import Schema
 from .families import Sample
-from .state import TENSOR, Flag, read_state
+from .state import ADJUSTED, TENSOR, Flag, empty_tensor, read_state
+
+if TYPE_CHECKING:
+    from torch import nn
 
 FAMILIES = ("linear", "logistic", "poisson", "cox")
 MAX_TERMS, ROWS_AT_ONCE = 500, 2**16
@@ -68,6 +71,16 @@ class Design(Schema):
         self.is_class = np.array([term.value is not None for term in self.terms])
         self.penalty = float(self.ridge) * np.array([term.column is not None for term in self.terms])
         self.set_origin()
+
+    def build(self) -> nn.Module:
+        import torch
+
+        net = torch.nn.Module()
+        net.register_buffer(TENSOR, torch.from_numpy(empty_tensor(len(self.terms))))
+        if self._spec.is_adjusted:
+            # register_buffer() refuses a name with dots.
+            net._buffers[ADJUSTED] = torch.from_numpy(empty_tensor(len(self.terms)))
+        return net
 
     def checked_family(self) -> str:
         target, time, exposure = self.target_column, self.given.get("time"), self.given.get("exposure")

@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
 import numpy as np
-import torch
 
 from ..._data import Sheet
 from ..._data.cells import Array
@@ -30,7 +29,7 @@ from .families import Sample, concordance, derivatives
 from .pitfalls import uneven_loss
 from .rounds import SiteRound
 from .small_cells import CellBounds
-from .state import ADJUSTED, TENSOR, empty_tensor
+from .state import TENSOR
 
 
 class Regression(Design, Recipe, ExactFit):
@@ -60,14 +59,6 @@ class Regression(Design, Recipe, ExactFit):
 
     def resolved_options(self) -> dict[str, Any]:
         return {"family": self.family, "design": self.description()}
-
-    def build(self) -> torch.nn.Module:
-        net = torch.nn.Module()
-        net.register_buffer(TENSOR, torch.from_numpy(empty_tensor(len(self.terms))))
-        if self._spec.is_adjusted:
-            # register_buffer() refuses a name with dots.
-            net._buffers[ADJUSTED] = torch.from_numpy(empty_tensor(len(self.terms)))
-        return net
 
     def examples(self, sheet: Sheet) -> Examples:
         columns, lines = list(self.read(sheet, with_target=True).by_column.values()), sheet.lines

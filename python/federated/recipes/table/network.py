@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any
 
@@ -12,6 +12,7 @@ from torch import nn
 from . import calibration
 from .columns import Column
 from .formula import BINS, GROWTH, HIDDEN_SCALE, LINEAR_SCALE
+from .optimizer import FunctionalAdamW
 
 # Divided by a site's rows, these are its weight decay: few rows give an almost linear model, many a flexible one.
 LINEAR_DECAY, HIDDEN_DECAY = 10, 300
@@ -87,7 +88,7 @@ class TabularNetwork(nn.Module):
         # A scaled target lies within -1 to 1, which is narrow beside logits.
         return result if self.is_classifier else result / 2
 
-    def make_optimizer(self, learning_rate: float, rows: int, kind: Callable[..., Any] = torch.optim.AdamW) -> Any:
+    def make_optimizer(self, learning_rate: float, rows: int) -> FunctionalAdamW:
         """AdamW with a large epsilon, which makes it behave like SGD where gradients are small.
 
         Plain Adam scales each site's steps by that site's own gradients. The mean of such steps does not lead to the
@@ -105,8 +106,11 @@ class TabularNetwork(nn.Module):
         for group in groups:
             # A step must not take more than the whole weight.
             group["weight_decay"] = min(group["weight_decay"], 0.5 / max(learning_rate, 1e-12))
-        return kind(groups, learning_rate, eps=0.01 if self.is_classifier else 1e-8)
+        return FunctionalAdamW(groups, learning_rate, eps=0.01 if self.is_classifier else 1e-8)
 
 
-# The name up to version 0.4.0.
-Network = TabularNetwork
+def plain_network(inputs: Sequence[Column], target: Column, hidden: int) -> nn.Module:
+    """Return the network of revision 1, which has no input that marks a cell as missing."""
+    width = sum(column.width for column in inputs)
+    layers = [nn.Linear(width, hidden), nn.ReLU()] if hidden else []
+    return nn.Sequential(*layers, nn.Linear(hidden or width, target.width))

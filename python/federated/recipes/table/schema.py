@@ -1,15 +1,16 @@
-"""Describes the rows that a table model takes. Training and prediction share it, and it needs no PyTorch."""
+"""Describes the rows that a table model takes. Training and prediction share it, and only `build` needs PyTorch."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..._data import Sheet
 from ..._data.cells import Array
 from ..._data.sheet import text_of_cell
+from ..._training import TrainingSpec
 from ...errors import FederatedError
 from ..metrics import positive_class
 from .cells import EncodedTable, name_columns, read_cells
@@ -17,6 +18,10 @@ from .columns import Column, as_list, checked
 from .encoded import Cell
 from .formula import Formula, fold_network, fold_plain_network
 
+if TYPE_CHECKING:
+    from torch import nn
+
+HIDDEN_UNITS = 64
 # A column whose mean lies in the lowest quarter of its range has a long tail.
 SKEWED_MEAN = -0.5
 
@@ -29,7 +34,8 @@ class Schema:
     is_tolerant = True
 
     def __init__(self, training: Mapping[str, Any]) -> None:
-        self.given: dict[str, Any] = {"columns": None, "target": None, **training.get("options", {})}
+        self._spec = TrainingSpec.parse(training)
+        self.given: dict[str, Any] = {"columns": None, "target": None, **self._spec.options}
         self._set_columns()
 
     def _set_columns(self) -> None:
@@ -93,6 +99,12 @@ class Schema:
         """Return the function that a model with these weights computes."""
         return fold_network(self.input_columns, weights).predicting(self.target_column)
 
+    def build(self) -> nn.Module:
+        """Return the untrained PyTorch module, on the CPU."""
+        from .network import TabularNetwork
+
+        return TabularNetwork(self.input_columns, self.target_column, self.given.get("hidden", HIDDEN_UNITS))
+
 
 class SchemaRevision1(Schema):
     """Takes only complete rows within the ranges."""
@@ -130,8 +142,13 @@ class SchemaRevision1(Schema):
     def formula(self, weights: Mapping[str, Array]) -> Formula:
         return fold_plain_network(self.input_columns, weights).predicting(self.target_column)
 
+    def build(self) -> nn.Module:
+        from .network import plain_network
 
-class SchemaRevision3(Schema):
+        return plain_network(self.input_columns, self.target_column, self.given.get("hidden", 32))
+
+
+class TableSchema(Schema):
     """Takes the long tails of amounts, and keeps predictions within the target's range."""
 
     def _set_columns(self) -> None:
@@ -143,3 +160,11 @@ class SchemaRevision3(Schema):
 
     def formula(self, weights: Mapping[str, Array]) -> Formula:
         return replace(super().formula(weights), bounds=(self.target_column.low, self.target_column.high))
+
+    def build(self) -> nn.Module:
+        from .network import Calibration
+
+        net, spec = super().build(), self._spec
+        if spec.privacy and not spec.is_custom and self.given.get("calibrate") and len(self.class_names) == 2:
+            net.calibration = Calibration()
+        return net

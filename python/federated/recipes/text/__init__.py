@@ -1,7 +1,6 @@
 """The recipe `text`: classifies texts."""
 
 from .linear import NgramClassifier
-from .recipe import TextClassifier, TextRevision3
-from .revision1 import Text
+from .recipe import TextClassifier
 
-__all__ = ["NgramClassifier", "Text", "TextClassifier", "TextRevision3"]
+__all__ = ["NgramClassifier", "TextClassifier"]

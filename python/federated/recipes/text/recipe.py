@@ -20,7 +20,7 @@ from ..kinds import LoraRecipe
 from ..lora import resolve_targets
 from ..recipe import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
-from .texts import TextRecipe, length_note
+from .texts import MAX_LENGTH, TextRecipe, length_note
 
 # DP-SGD from a public start takes this learning rate, and this share of the usual clip norm: its errors are smaller.
 PUBLIC_RATE, PUBLIC_CLIP_SHARE = 0.0075, 0.5
@@ -29,15 +29,17 @@ PUBLIC_RATE, PUBLIC_CLIP_SHARE = 0.0075, 0.5
 class TextClassifier(TextRecipe, Classifier, LoraRecipe):
     """A head on the embeddings of a text encoder."""
 
-    recipe_revision = 2
+    recipe_revision = 3
     options: ClassVar[Mapping[str, Any]] = {
         "labels": None,
         "rank": 0,
-        "max_length": 256,
+        "max_length": MAX_LENGTH,
         "pooling": "",
         "load_in_4bit": False,
         "positive": "",
         "group": "",
+        "multi_label": False,
+        "target_modules": "",
     }
 
     def __init__(self, training: Mapping[str, Any]) -> None:
@@ -162,11 +164,3 @@ class TextClassifier(TextRecipe, Classifier, LoraRecipe):
         if given not in self.lengths:
             self.lengths[given] = max(1, len(self.tokenizer(given, truncation=True)["input_ids"]))
         return self.lengths[given]
-
-
-class TextRevision3(TextClassifier):
-    """Calibrates the head's start, and allows several labels for one text."""
-
-    recipe_revision = 3
-    calibrates_start = True
-    options: ClassVar[Mapping[str, Any]] = {**TextClassifier.options, "multi_label": False, "target_modules": ""}

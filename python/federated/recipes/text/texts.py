@@ -9,7 +9,7 @@ from typing import Any
 
 from ..._data import Sheet
 from ..._data.classes import LABEL_COLUMNS, class_name
-from ..._data.encodings import SURROGATE
+from ..._data.decoding import SURROGATE
 from ..._data.file_sheet import FileSheet
 from ..._data.identifiers import Detector
 from ..._data.numbers import is_missing
@@ -24,6 +24,7 @@ from ..loop import batches
 from ..recipe import Examples
 
 COLUMNS = (*TEXT_COLUMNS, *LABEL_COLUMNS)
+MAX_LENGTH = 256
 LAYOUT = "Put the text files in a subfolder for each label, or give a table with the columns path and label"
 
 
@@ -41,9 +42,7 @@ class TextRecipe(BaseClassifier):
         """Say how much of the texts the model reads, and what its updates reveal."""
 
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
-        # A site of an earlier release was told that its documents are left out.
-        defaults = {} if self._site_context.tidies else {"documents": "no"}
-        return read_labelled(path, self.columns, {**defaults, **answers}, self.cache_file)
+        return read_labelled(path, self.columns, answers, self.cache_file)
 
     def examples(self, sheet: Sheet) -> Examples:
         texts, empty = texts_of(sheet)
