@@ -23,8 +23,8 @@ from .white_space import as_written, untrimmed
 
 # These keys of --answer have another meaning.
 RESERVED = (*FILE_ANSWERS, "conversation", "person", "author", "role")
-# Under this prefix, a row has the fields of an object that version 0.9.0 parses differently. The split hashes those.
-EARLIER = "\0earlier "
+# Under this prefix, a row has the fields of an object that the split's key parses differently. See key_text().
+KEY_PREFIX = "\0key "
 
 
 def read_declared(path: Path, names: Iterable[str], answers: Mapping[str, str]) -> Sheet:
@@ -37,21 +37,21 @@ def answer_key(name: str) -> str:
     return f"column:{name}" if name in RESERVED else name
 
 
-def unnest(sheet: Sheet, names: Collection[str], reads_values: bool) -> None:
+def unnest(sheet: Sheet, names: Collection[str], has_kind: bool) -> None:
     """Replace each object that a name such as "translation.en" leads into by a column for each of its fields."""
     for name in names:
         for path in (name[:at] for at, char in enumerate(name) if char == "."):
             for column in () if sheet.matches(name) else sheet.matches(path):
-                add_fields(sheet, column, path in names, reads_values)
+                add_fields(sheet, column, path in names, has_kind)
 
 
-def add_fields(sheet: Sheet, column: str, keeps_object: bool, reads_values: bool) -> None:
+def add_fields(sheet: Sheet, column: str, keeps_object: bool, has_kind: bool) -> None:
     rows, added = [], dict[str, Any]()
     for line, row in sheet.rows:
-        earlier = fields_in(column, parsed(earlier_cell(row, column)))
-        fields = fields_in(column, decoded(row.get(column))) if reads_values else earlier
-        changed = [name for name in {**earlier, **fields} if repr(earlier.get(name)) != repr(fields.get(name))]
-        rows.append(Row(line, {**row, **fields, **{EARLIER + name: earlier.get(name) for name in changed}}))
+        key_fields = fields_in(column, parsed(key_cell(row, column)))
+        fields = fields_in(column, decoded(row.get(column))) if has_kind else key_fields
+        changed = [name for name in {**key_fields, **fields} if repr(key_fields.get(name)) != repr(fields.get(name))]
+        rows.append(Row(line, {**row, **fields, **{KEY_PREFIX + name: key_fields.get(name) for name in changed}}))
         added |= fields
     if added:
         at = sheet.columns.index(column)
@@ -63,15 +63,23 @@ def fields_in(column: str, cell: Any) -> dict[str, Any]:
     return {f"{column}.{key}": value for key, value in cell.items()} if isinstance(cell, dict) else {}
 
 
-def earlier_cell(row: Mapping[str, Any], column: str) -> Any:
-    return row.get(EARLIER + column, row.get(column))
+def key_cell(row: Mapping[str, Any], column: str) -> Any:
+    """Return the cell whose text enters the split's key."""
+    return row.get(KEY_PREFIX + column, row.get(column))
 
 
-def exact_text(cell: Any) -> str:
-    """Return a cell's text as version 0.9.0 reads it, or "" for a missing value. The split hashes this text."""
+def key_text(cell: Any) -> str:
+    """Return a cell as its file's format spells it, or "" for a missing value.
+
+    This is a stored format. The held-out split hashes it, so any change would move rows that a model was trained on
+    into the held-out set. A task without a kind of answer also learns this text.
+    """
     text = text_of(untrimmed(cell))
     is_missing = text.strip() in NULLS or (isinstance(cell, float) and math.isnan(cell))
     return "" if is_missing else text
+
+
+exact_text = key_text
 
 
 def find_columns(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[list[str], str | None]:
@@ -104,7 +112,7 @@ def written(cell: Any, name: str, task: Declaration) -> str:
     if name == task.target and task.schema:
         return parsed_schema(task.schema).written(cell)
     if task.kind is None:
-        return exact_text(cell)
+        return key_text(cell)
     if name == task.target:
         return cell_text(cell, task.kind == JSON, task.keys)
     return cell_text(cell, name in task.json_inputs)

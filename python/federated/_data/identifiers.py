@@ -160,10 +160,8 @@ class Detector:
 
     patterns: Sequence[str] = ()
     keep: Sequence[str] = ()
-    # Redaction spares amounts, dates, versions and product names in places where masking replaces them.
+    # Redaction spares amounts, dates, versions, product names and labels such as change_pin. Masking replaces them.
     is_sparing: bool = False
-    # Masking and the rules of version 0.7.0 take a label such as change_pin for the PIN that was asked for.
-    spares_labels: bool = False
 
     def candidates(self, text: str, lead: str) -> Iterator[Span]:
         for pattern in self.patterns:
@@ -179,7 +177,7 @@ class Detector:
             yield from self.unless_ordinary([*self.numbers(text), *codes(CODES, whole, offset)], whole, offset)
             yield from birth_dates(whole, offset)
         yield from codes([LETTER_CODE], whole, offset)
-        if self.spares_labels and lead.endswith("\n") and is_label(text, lead):
+        if self.is_sparing and lead.endswith("\n") and is_label(text, lead):
             return
         yield from (
             Span(start - offset, end - offset, "CODE") for start, end in named_secrets(whole) if start >= offset

@@ -93,7 +93,7 @@ def split(
 ) -> Examples:
     """Holds out about a tenth by a hash, so that an example stays on its side when the file grows.
 
-    Examples with equal `keys` stay together. Without keys the examples themselves are hashed, as in version 0.3.0.
+    Examples with equal `keys` stay together. Without keys the examples themselves are hashed.
     With `is_independent`, as differential privacy needs it, no example changes sides because of another one.
     """
     examples = list(examples)

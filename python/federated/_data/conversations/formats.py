@@ -13,7 +13,7 @@ from ..dates import first_part
 from ..lists import parsed
 from ..sheet import ONLY_NOTES, plain_name
 from . import missing_ids
-from .cleaning import Cleaner, is_blank, is_event
+from .cleaning import Cleaner, is_event
 from .decisions import decide, decide_whether
 from .grouping import Grouping, texts_of
 from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, note_fields, with_roles
@@ -36,7 +36,6 @@ from .messages import (
 from .notes import NoteFinder
 from .order import POSITIONS, TIMES, by_time, in_order, is_position, order_column, sort_key
 from .origins import origin_of
-from .rules import DEFAULT_RULES, Rules
 from .speakers import ask_about_customers, speaker_columns
 
 # From a row's cells to its messages.
@@ -58,39 +57,33 @@ MESSAGE_FIELDS |= {"reasoning", "reasoning_content", "thinking"}
 
 
 class Talk(list[Any]):
-    """Holds the messages to learn, and those by which a site splits its rows, so that no correction moves a row.
+    """Holds the messages to learn. `raw` has them before cleaning, so that no change in cleaning moves a row."""
 
-    New sites split by the `origin`. Those of version 0.5.0 split by the `uncorrected` messages, and those of 0.6.0 and
-    0.7.0 by `split_key`, which is cleaned as their release did it, and keeps the notes that 0.6.0 did not find.
-    """
-
-    def __init__(self, messages: Sequence[Any], uncorrected: Sequence[Any], split_key: Sequence[Any] = ()) -> None:
+    def __init__(self, messages: Sequence[Any], raw: Sequence[Any]) -> None:
         super().__init__(messages)
-        self.uncorrected, self.split_key = list(uncorrected), list(split_key or messages)
+        self.raw = list(raw)
+        # The key that the held-out split hashes: an ID, or raw texts.
         self.origin: list[str] | None = None
         # In a message log, the lines of the customer's messages.
         self.customer_lines: list[int] = []
-        # The messages by the earlier rules that the site still follows. What did not fit the model then stays out.
-        self.earlier: list[Any] | None = None
 
 
 def conversations(
     sheet: Sheet,
     person: str | None = None,
     is_private: bool = False,
-    tidies: bool = False,
     stored: Mapping[str, str] | None = None,
-    rules: Rules = DEFAULT_RULES,
     needs_replies: bool = True,
+    tidies: bool = True,
 ) -> tuple[dict[int, Talk], dict[int, str]]:
     """Return each conversation by its first line, and the reasons for those that cannot be read.
 
     Under differential privacy, a conversation must not depend on the rows of another conversation or `person`.
     `stored` is the layout of a site that has joined.
     """
-    sheet, layout = with_layout(sheet, stored if tidies else stored or {}, is_private, rules)
-    original, sheet = sheet, with_speakers(sheet, tidies, layout.is_open and tidies)
-    cleaner = Cleaner(sheet, tidies, rules)
+    sheet, layout = with_layout(sheet, stored, is_private)
+    original, sheet = sheet, with_speakers(sheet, may_infer=layout.is_open)
+    cleaner = Cleaner(sheet)
     if has_row_for_each_message(sheet):
         found, left_out = threads(sheet, layout, person, cleaner)
         role = sheet.found["role"]
@@ -107,12 +100,12 @@ def conversations(
     return {line: talk for line, talk in found.items() if line not in left_out}, left_out
 
 
-def with_speakers(sheet: Sheet, tidies: bool, may_infer: bool) -> Sheet:
+def with_speakers(sheet: Sheet, may_infer: bool) -> Sheet:
     """Return a view with the usual roles, also if a column of an unknown name has a helpdesk's words for them."""
-    view = with_roles(sheet, tidies)
+    view = with_roles(sheet)
     lacks_roles = may_infer and "role" not in sheet.answers and not has_whole_rows(view) and not role_column(view)
     if lacks_roles and (column := helpdesk_role_column(view)):
-        return with_roles(replace(sheet, answers={**sheet.answers, "role": column}), tidies)
+        return with_roles(replace(sheet, answers={**sheet.answers, "role": column}))
     return view
 
 
@@ -122,7 +115,7 @@ def suspected_speakers(sheet: Sheet) -> list[str]:
 
 
 def may_be_log(sheet: Sheet, original: Sheet) -> bool:
-    view = with_roles(replace(sheet, layout={}), True)
+    view = with_roles(replace(sheet, layout={}))
     return decide_whether(sheet, "log", bool(role_column(view) or suspected_speakers(original)))
 
 
@@ -146,7 +139,7 @@ def whole_rows(
             continue
         found[line] = Talk(messages, messages)
         if all(isinstance(part, dict) for part in messages):
-            messages = in_order(messages) if cleaner.tidies else messages
+            messages = in_order(messages)
             ordered[line] = unlearned(messages) if is_bad(row) else messages
             of_row = note_fields(sheet, row) if has_notes else []
             known[line] = [(of_row if part["role"] != "user" else []) + note_fields(sheet, part) for part in messages]
@@ -155,23 +148,10 @@ def whole_rows(
     unused = [name for name in fields if str(name).lower() not in MESSAGE_FIELDS]
     finder = NoteFinder(sheet, layout, list(views.values()), list(known.values()), unused)
     for line, messages in ordered.items():
-        are_notes, were_notes = finder.classify(views[line], known[line])
-        kept, key = cleaned(cleaner, line, messages, are_notes, were_notes)
-        found[line] = Talk(kept, talks[line], key)
-        if not layout.rules.reads_newest:
-            found[line].earlier = cleaner.as_released(layout.rules.reading, messages, are_notes)
+        are_notes = finder.classify(views[line], known[line])
+        found[line] = Talk(cleaner.clean(line, messages, are_notes), talks[line])
     sheet.notes += finder.report()
     return found, left_out
-
-
-def cleaned(
-    cleaner: Cleaner, line: int, messages: list[Message], are_notes: list[bool], were_notes: list[bool]
-) -> tuple[list[Message], list[Message]]:
-    """Return the messages to learn, and those of the split's key, whose cleaning is not counted."""
-    kept = cleaner.clean(line, messages, are_notes)
-    return kept, kept if cleaner.rules.splits_by_origin else cleaner.as_released(
-        cleaner.rules.split, messages, were_notes
-    )
 
 
 def reader(sheet: Sheet) -> Reader:
@@ -376,7 +356,7 @@ def threads(
     role, text = speakers_and_texts(sheet, layout)
     weight = optional(sheet, "weight", fits=lambda cell: weight_of({"weight": cell}) is not None)
     is_bad = bad_answers(sheet, layout.decisions)
-    groups, left_out = ordered_groups(sheet, layout, person, cleaner.tidies)
+    groups, left_out = ordered_groups(sheet, layout, person)
     unused = [name for name in sheet.columns if name not in ("role", "content", person, *sheet.found.values())]
     views = [
         [{**row, "role": role_of(row.get(role)), "content": row.get(text)} for _, row in rows]
@@ -387,11 +367,10 @@ def threads(
     for (line, rows), view, own in zip(groups.items(), views, known, strict=True):
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
         are_bad = [is_bad(row) for _, row in rows]
-        found[line] = thread_of(cleaner, line, cells, are_bad, *finder.classify(view, own))
+        found[line] = thread_of(cleaner, line, cells, are_bad, finder.classify(view, own))
         found[line].customer_lines = [at for at, row in rows if role_of(row.get(role)) == "user"]
-        if layout.rules.splits_by_origin:
-            ids = texts_of(rows, column) if (column := sheet.found.get("conversation")) else []
-            found[line].origin = origin_of(ids, (row.get(text) for _, row in rows))
+        ids = texts_of(rows, column) if (column := sheet.found.get("conversation")) else []
+        found[line].origin = origin_of(ids, (row.get(text) for _, row in rows))
     backwards = sum([one["role"] for one in talk[:1] + talk[-1:]] == ["assistant", "user"] for talk in found.values())
     if not sheet.found.get("order") and 2 * backwards > len(found):
         sheet.warn("most conversations begin with an answer. If the newest come first, add --answer order=COLUMN.")
@@ -401,34 +380,16 @@ def threads(
 
 
 def thread_of(
-    cleaner: Cleaner,
-    line: int,
-    cells: list[Message],
-    are_bad: list[bool | None],
-    are_notes: list[bool],
-    were_notes: list[bool],
+    cleaner: Cleaner, line: int, cells: list[Message], are_bad: list[bool | None], are_notes: list[bool]
 ) -> Talk:
     """Make a conversation from the speaker, text and weight of each of its rows."""
-
-    def turns(form: list[Message]) -> list[Message]:
-        return joined(without_events(form) if cleaner.tidies else form)
-
     messages = spoken(cells, "")
-    weighted = rated(messages, are_bad)
     # An export may write NULL for a missing speaker.
     missing = {role_of(one["role"]) for one in cells if is_empty(one["role"])}
-    kept, key = cleaned(cleaner, line, weighted, are_notes, were_notes)
-    if cleaner.tidies:
-        kept = without_events(kept)
-        if cleaner.rules.reads_newest:
-            kept = [part for part in kept if not is_event(part, missing)]
-        elif any(is_event(part, missing) and part["role"] != "system" for part in kept):
-            cleaner.sheet.withheld.add(line)
-        cleaner.event_count += are_notes.count(False) - len(kept)
-    talk = Talk(joined(kept), joined(messages), turns(key))
-    if not cleaner.rules.reads_newest:
-        talk.earlier = turns(cleaner.as_released(cleaner.rules.reading, weighted, are_notes))
-    return talk
+    cleaned = cleaner.clean(line, rated(messages, are_bad), are_notes)
+    kept = [part for part in cleaned if not is_event(part, missing)]
+    cleaner.event_count += are_notes.count(False) - len(kept)
+    return Talk(joined(kept), joined(messages))
 
 
 def speakers_and_texts(sheet: Sheet, layout: Layout) -> tuple[str, str]:
@@ -449,13 +410,11 @@ def speakers_and_texts(sheet: Sheet, layout: Layout) -> tuple[str, str]:
     return role, text
 
 
-def ordered_groups(
-    sheet: Sheet, layout: Layout, person: str | None, tidies: bool
-) -> tuple[dict[int, list[Row]], dict[int, str]]:
+def ordered_groups(sheet: Sheet, layout: Layout, person: str | None) -> tuple[dict[int, list[Row]], dict[int, str]]:
     """Return each conversation's rows in order by its first line, and the reasons for those that cannot be read."""
     position = None
     if "order" in sheet.answers or "order" not in layout.stored:
-        position = optional(sheet, "order", *POSITIONS, *(TIMES if tidies else ()), fits=is_position)
+        position = optional(sheet, "order", *POSITIONS, *TIMES, fits=is_position)
     grouping = Grouping(sheet, layout, person)
     if "order" not in sheet.found and layout.may_regroup:
         position = order_column(
@@ -481,7 +440,7 @@ def ordered_groups(
         else:
             # An event need not have a time, but may have the ticket's ID or rating.
             events = list(filter(grouping.is_event, rows))
-            groups[lines[0]] = by_time(messages, [time_of(row) for row in messages], tidies) + events
+            groups[lines[0]] = by_time(messages, [time_of(row) for row in messages], reverses_ties=True) + events
     return groups, left_out
 
 
@@ -503,11 +462,6 @@ def date_order(sheet: Sheet, position: str | None) -> str:
         problem = f'the dates in "{position}" are read with the day first.'
         sheet.doubt(question, f"{problem} Add --answer date-order=day or date-order=month.")
         return "day"
-
-
-def without_events(messages: list[Message]) -> list[Message]:
-    """Helpdesks record assignments and closings as an agent's empty messages."""
-    return [part for part in messages if not (part["role"] == "assistant" and is_blank(part))]
 
 
 def rated(messages: list[Message], are_bad: Sequence[bool | None]) -> list[Message]:

@@ -54,10 +54,10 @@ class Grouping:
         return [role_of(row.get(self.role)) for _, row in rows]
 
     def is_event(self, row: Row) -> bool:
-        """Return whether grouping and ordering ignore a row. At an earlier site, that could change the split."""
+        """Return whether a row is no message, so that grouping and ordering ignore it."""
         speaker, text = row.values.get(self.role), row.values.get(self.sheet.found["text"])
         part = {"role": "" if is_empty(speaker) else role_of(speaker), "content": text}
-        return self.layout.rules.splits_by_origin and is_event(part)
+        return is_event(part)
 
     def without_events(self, rows: list[Row]) -> list[Row]:
         return [row for row in rows if not self.is_event(row)]
@@ -80,14 +80,12 @@ class Grouping:
         missing_ids.report(self.sheet, self.column, lines)
         if not self.layout.is_private:
             return []
-        if lines and not self.layout.rules.splits_by_origin:
-            raise missing_ids.required_answer(self.column, lines)
         self.people[""] = [row for row in self.rows if not is_empty(row.values.get(self.column))]
         return lines
 
     def key_of(self, cell: object) -> str:
         """Return a conversation's key. Under privacy, 17 and 17.0 are one unit, as they are one ID for the split."""
-        return id_text(cell) if self.layout.is_private and self.layout.rules.splits_by_origin else text_of(cell)
+        return id_text(cell) if self.layout.is_private else text_of(cell)
 
     def choose_links(self) -> Links | None:
         sheet, given = self.sheet, self.sheet.answers.get("reply-to")

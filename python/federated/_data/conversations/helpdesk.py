@@ -64,7 +64,7 @@ def is_author_field(field: str, is_message: bool) -> bool:
     return bool(AUTHOR.fullmatch(name) or (is_message and WRITER.fullmatch(name)))
 
 
-def with_roles(sheet: Sheet, knows_helpdesks: bool) -> Sheet:
+def with_roles(sheet: Sheet) -> Sheet:
     """Return a view of the sheet with the site's --map applied, also to the fields of lists of messages."""
     maps = {tuple(map(plain_name, key.split(":", 2)[1:])): key for key in sheet.answers if key.startswith(MAP)}
     texts = {sheet.answers.get(key) for key in ("prompt", "completion", "text", "input")}
@@ -88,14 +88,12 @@ def with_roles(sheet: Sheet, knows_helpdesks: bool) -> Sheet:
                     found[field] = own
             elif value in keys:
                 found["role" if column else field] = sheet.answers[keys[value]]
-            elif knows_helpdesks and not (is_data(values) if column else field in texts):
+            elif not (is_data(values) if column else field in texts):
                 needs_role = is_role and (author or (column and name not in ROLE_FIELDS)) and role_of(value) in ROLES
                 if role := role_of(value) if needs_role else helpdesk_role(name, value, is_role):
                     found["role" if column else field] = role
         return found
 
-    if not maps and not knows_helpdesks:
-        return sheet
     return replace(sheet, rows=[Row(line, translated(row)) for line, row in sheet.rows])
 
 
@@ -215,7 +213,7 @@ def scale_of(sheet: Sheet, column: str, is_vague: bool) -> set[str] | None:
     if (good := good_ratings(values, is_vague)) is None and is_vague and plain_name(column) != "score":
         if values == {"0", "1"}:
             question = Question("label", f'Does 0 in the column "{column}" mark a bad answer?', [column, "none"])
-            # Version 0.5.0 did not ask about a row for each message, and its sites must resume.
+            # In a message log, such a column is less likely a rating, so the question stops no site.
             if "role" not in sheet.found:
                 raise question
             option = shell_words("--answer", f"label={column}")

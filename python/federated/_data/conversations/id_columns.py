@@ -126,7 +126,7 @@ def fields_of(rows: Sequence[Mapping[str, Any]], prefix: str = "") -> Iterator[t
 
 
 def question_fields(talk: Talk) -> dict[str, Any]:
-    questions = (part for part in talk.uncorrected if isinstance(part, dict) and part["role"] == "user")
+    questions = (part for part in talk.raw if isinstance(part, dict) and part["role"] == "user")
     fields: dict[str, Any] = next(questions, {})
     return {name: cell for name, cell in fields.items() if name in EITHER_SIDE or name not in MESSAGE_FIELDS}
 

@@ -16,7 +16,6 @@ from .decisions import decisions_in, with_decisions, without_decisions
 from .helpdesk import HELPDESK_ROLES, ROLE_COLUMNS, field_name
 from .messages import ROLES, is_empty, role_of, text_of
 from .order import is_position
-from .rules import DEFAULT_RULES, Rules
 
 COLUMN_KEYS = ("role", "text", "order", "conversation", "reply-to", "message-id")
 NONE = "none"
@@ -30,7 +29,6 @@ class Layout:
     # False once a site has joined. The values of later rows then cause warnings, but never stop it or regroup its rows.
     is_open: bool
     is_private: bool
-    rules: Rules = DEFAULT_RULES
     decisions: Mapping[str, str] = field(default_factory=dict)
 
     @property
@@ -39,17 +37,15 @@ class Layout:
         return self.is_open and not self.is_private
 
 
-def with_layout(
-    sheet: Sheet, stored: Mapping[str, str] | None, is_private: bool, rules: Rules = DEFAULT_RULES
-) -> tuple[Sheet, Layout]:
+def with_layout(sheet: Sheet, stored: Mapping[str, str] | None, is_private: bool) -> tuple[Sheet, Layout]:
     """Return a view that has the stored columns as answers. The layout of a file with other columns is open again."""
     decisions = decisions_in(stored or {})
     sheet = with_decisions(sheet, decisions, is_private)
     columns = {key: name for key, name in (stored or {}).items() if key in COLUMN_KEYS and name != NONE}
     has_other_format = columns and sheet.answers.keys() & {"messages", "prompt", "completion"}
     if stored is None or has_other_format or not all(map(sheet.matches, columns.values())):
-        return sheet, Layout({}, True, is_private, rules, decisions)
-    layout = Layout(without_decisions(stored), False, is_private, rules, decisions)
+        return sheet, Layout({}, True, is_private, decisions)
+    layout = Layout(without_decisions(stored), False, is_private, decisions)
     return replace(sheet, answers={**columns, **sheet.answers}), layout
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from .messages import Message
 from .quotes import BLOCKQUOTE, CITED, MARKS, History, without_quotes
-from .signatures import filled, is_prose, without_footer, without_signature, without_signature_and_contacts
+from .signatures import filled, is_prose, without_footer, without_signature_and_contacts
 
 MAIL_HTML = re.compile(
     r"(?is)\s*<(?:!doctype|(?:html|body|div|p)\b|table[^<>]*(?:presentation|cellpadding)).*</\w+>"
@@ -96,9 +96,7 @@ def is_wrapped(text: str) -> bool:
     return text.lstrip().startswith("<") and text.rstrip().endswith(">") and bool(MAIL_HTML.match(text))
 
 
-def stripped_text(
-    text: str, history: History, wants_markup: bool, wants_writing: bool, keeps_contacts: bool = False
-) -> tuple[str, set[str]]:
+def stripped_text(text: str, history: History, wants_markup: bool, wants_writing: bool) -> tuple[str, set[str]]:
     """Return a message as its writer typed it, and the kinds of parts that it has lost."""
     removed, is_mailed = set[str](), MAIL_PROGRAM.search(text) and "```" not in text
     is_code = PAGE.search(text) or (not is_wrapped(text) and ABOUT_MARKUP.search(text))
@@ -110,7 +108,7 @@ def stripped_text(
     lines = unsigned = (without_html(text, removed) if is_html else text).splitlines()
     if is_mailed or not wants_writing:
         unquoted = without_quotes(lines, history)
-        unsigned = without_signature(unquoted) if keeps_contacts else without_signature_and_contacts(unquoted)
+        unsigned = without_signature_and_contacts(unquoted)
         if unquoted != lines:
             removed.add("quoted replies")
         if unsigned != unquoted:
@@ -119,11 +117,8 @@ def stripped_text(
     return (re.sub(f"[{MARKS}{QUOTE_END}]", "", "\n".join(unsigned)).strip() if removed else text), removed
 
 
-def stripped(messages: list[Message], counts: Counter[str], keeps_contacts: bool = False) -> list[Message]:
-    """Return the conversation as its writers typed it, and count the messages that have lost each kind of part.
-
-    With `keeps_contacts` the result is that of version 0.7.0, whose sites hash it for their split.
-    """
+def stripped(messages: list[Message], counts: Counter[str]) -> list[Message]:
+    """Return the conversation as its writers typed it, and count the messages that have lost each kind of part."""
     found, history = [], History()
     wants_markup = wants_writing = False
     for part in messages:
@@ -136,7 +131,7 @@ def stripped(messages: list[Message], counts: Counter[str], keeps_contacts: bool
             if not is_wrapped(str(text)) and (asks_for_writing or ASKS_FOR_MARKUP.search(asked)):
                 wants_markup = True
         if part["role"] in ("user", "assistant") and isinstance(text, str):
-            text, removed = stripped_text(text, history, wants_markup, wants_writing, keeps_contacts)
+            text, removed = stripped_text(text, history, wants_markup, wants_writing)
             counts.update(removed)
         found.append({**part, "content": text})
     return found

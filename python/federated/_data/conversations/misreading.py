@@ -60,18 +60,18 @@ def phrases(text: str, length: int) -> set[tuple[str, ...]]:
 
 
 def stripped_phrases(role: str, talk: Talk, length: int) -> set[tuple[str, ...]]:
-    before, after = text_by(role, talk.uncorrected), text_by(role, talk)
+    before, after = text_by(role, talk.raw), text_by(role, talk)
     return set() if before == after else phrases(re.sub(r"<[^<>]*>", " ", before), length) - phrases(after, length)
 
 
 def is_parallel(talk: Talk) -> bool:
     """Return whether both sides had about as many lines, as a translated or rewritten mail has, but a reply seldom."""
-    asked, answered = (len(re.findall(r"\S.*", text_by(role, talk.uncorrected))) for role in ("user", "assistant"))
+    asked, answered = (len(re.findall(r"\S.*", text_by(role, talk.raw))) for role in ("user", "assistant"))
     return min(asked, answered) > 1 and abs(asked - answered) <= 1
 
 
 def lost_texts(talks: Collection[Talk]) -> Iterator[str]:
-    pairs = [talk for talk in talks if [part["role"] for part in talk.uncorrected].count("assistant") == 1]
+    pairs = [talk for talk in talks if [part["role"] for part in talk.raw].count("assistant") == 1]
     repeated = one_sided = 0
     for talk in pairs:
         answer = text_by("assistant", talk)

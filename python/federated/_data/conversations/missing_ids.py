@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from ..._notes import NoteCode, coded
 from ...errors import FederatedError
-from ..sheet import Question, Sheet
+from ..sheet import Sheet
 from ..summary import lines_of
 
 KEY = "missing-ids"
@@ -33,9 +33,3 @@ def report(sheet: Sheet, column: str, lines: Sequence[int]) -> None:
     if lines and KEY not in sheet.answers:
         problem = f'"{column}" is empty in {lines_of(lines)}. Record-level privacy leaves such a row out; {REMEDY}.'
         sheet.warn(coded(NoteCode.PRIVACY_UNIT, problem))
-
-
-def required_answer(column: str, lines: Sequence[int]) -> Question:
-    """Return the question for a site of 0.7.0 or earlier, where leaving out a message could move its conversation."""
-    text = f'"{column}" is empty in {lines_of(lines)}. Fill it in, unless each such row continues the row above.'
-    return Question(KEY, text, [CONTINUE])

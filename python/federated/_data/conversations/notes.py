@@ -68,9 +68,6 @@ class NoteFinder:
         self.marks |= {column: self.given_values(column) for column in self.given}
         self.check_answers()
         self.answered = {self.chosen, *self.given}
-        # Before layouts were stored, internal=COLUMN only added notes. Such a site has not agreed to learn more.
-        has_agreed = (layout.is_open or layout.stored) and layout.rules.reading != "0.6.0"
-        self.overruling = self.answered if has_agreed else {*self.given}
         self.unused = [] if is_off else [name for name in unused if name not in self.answered]
         flags = (name for name in self.fields if self.given.get(name) != NONE)
         self.flags = {name: values for name in flags if (values := public_values(name))}
@@ -202,23 +199,21 @@ class NoteFinder:
             for part, names in zip(thread, known, strict=True)
         ]
 
-    def classify(self, thread: Thread, known: Markers) -> tuple[list[bool], list[bool]]:
-        """Return which messages are notes, and which of them version 0.6.0 left out too. Count the others."""
-        are_notes, were_notes = [], []
+    def classify(self, thread: Thread, known: Markers) -> list[bool]:
+        """Return which messages are notes. Count those that no column of a known name marks."""
+        are_notes = []
         for part, columns, own in zip(thread, self.markers(thread, known), known, strict=True):
-            was_chosen = bool(columns and self.chosen) and value_of(part.get(str(self.chosen))) in YES | NOTES
-            if columns and part["role"] == "assistant" and self.overruling & self.public_flags(part):
+            if columns and part["role"] == "assistant" and self.answered & self.public_flags(part):
                 # The flag that the user has named overrules the columns that the user has not.
                 columns = [name for name in columns if name in self.answered]
             are_notes.append(bool(columns))
-            were_notes.append(bool(own) or was_chosen)
             if own and not columns and not self.public_flags(part):
                 # The answer may be older than these rows.
                 self.sheet.warn(f'messages that "{own[0]}" marks as internal are learned, because of an --answer.')
             if columns and not own:
                 self.sheet.found[f"{FILTER}{columns[0]}"] = columns[0]
                 self.note_counts[columns[0]] += 1
-        return are_notes, were_notes
+        return are_notes
 
     def report(self) -> list[str]:
         return [

@@ -18,7 +18,7 @@ def id_columns(sheet: Sheet) -> list[str]:
 
 
 def origin_of(ids: Iterable[str], texts: Iterable[Any]) -> list[str]:
-    """Return what the split hashes. The texts are sorted, because a later release may order the messages better."""
+    """Return what the split hashes. The texts are sorted, so that reordering the messages moves no row."""
     identifier = min(filter(None, ids), default=None)
     return ["id", identifier] if identifier else ["texts", *sorted(map(text_of, texts))]
 

@@ -69,15 +69,15 @@ def announce_guess(sheet: Sheet, column: str, has_answers: bool) -> None:
         sheet.notes.append(coded(NoteCode.TEXT_COLUMN, text, column))
 
 
-def prompts_of(sheet: Sheet, tidies: bool) -> tuple[dict[int, Prompt], dict[int, str]]:
+def prompts_of(sheet: Sheet, tidies: bool = True) -> tuple[dict[int, Prompt], dict[int, str]]:
     """Return the prompts by line, and the reason for each line that has none."""
     view = replace(sheet, answers={**sheet.answers, "label": "none"})
     has_lists = "messages" in sheet.answers or (not sheet.answers.keys() & set(TITLES) and message_columns(sheet))
-    roles = with_speakers(view, tidies, tidies)
+    roles = with_speakers(view, may_infer=True)
     has_threads = has_row_for_each_message(roles) and ("role" in roles.answers or role_column(roles))
     if not has_lists and not has_threads:
         view = as_pairs(replace(view, answers={"internal": "none", **view.answers}))
-    talks, reasons = conversations(view, tidies=tidies, needs_replies=False)
+    talks, reasons = conversations(view, needs_replies=False)
     sheet.found.update(view.found)
     found = {line: prompt for line, talk in talks.items() if (prompt := prompt_of(talk))}
     return found, reasons | {line: NO_QUESTION for line in talks if line not in found}

@@ -19,7 +19,7 @@ PERSON = "person"
 PERSON_SPLIT = "split-person"
 # Lists the columns by which redaction counts without that answer.
 COUNTED = "counted"
-# Whether the site's --group joins rows that version 0.8.0 had taken for whole conversations.
+# Whether the site's --group joins rows that the stored unit takes for whole conversations.
 GROUP_JOINS = f"{DECIDED}group-joins"
 
 EACH_ROW = "If each row is a whole conversation, add --answer conversation=none."

@@ -1,19 +1,7 @@
 """The recipe `chat`: teaches a language model to answer as in the conversations of the sites."""
 
-from ..._data.conversations.formats import ANSWERS, QUESTIONS, reader
-from ..._data.conversations.messages import ROLES, message, problem, spoken
-from .mask import IGNORED
-from .recipe import Chat, ChatRevision2
+from .recipe import Chat
 
-__all__ = [
-    "ANSWERS",
-    "IGNORED",
-    "QUESTIONS",
-    "ROLES",
-    "Chat",
-    "ChatRevision2",
-    "message",
-    "problem",
-    "reader",
-    "spoken",
-]
+ChatRevision2 = Chat
+
+__all__ = ["Chat"]

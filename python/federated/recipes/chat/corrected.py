@@ -27,7 +27,7 @@ from ..warm_start import warm_start
 from .correction import LOGIT_SCALE, add_correction, correction_of
 from .noise_rate import sgd_for_noise
 from .public_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task
-from .recipe import ChatRevision2
+from .recipe import Chat
 from .states import AnswerStates, StateCache, final_states
 
 # The whitening is fitted on at most so many public examples.
@@ -40,7 +40,7 @@ NEGLIGIBLE = 1e-12
 CACHES = WeakKeyDictionary[Any, StateCache]()
 
 
-class CorrectedChat(ChatRevision2):
+class CorrectedChat(Chat):
     # The learning rate is the standard deviation of the noise that a session leaves in a typical logit.
     private_training = {"learning_rate": 1.4, "clip_norm": 0.05 * LOGIT_SCALE}
 

@@ -14,7 +14,7 @@ from ..._data.conversations.id_columns import IdColumn
 from ..._data.conversations.layout import NONE
 from ..._data.conversations.messages import with_system
 from ..._data.conversations.units import PERSON
-from ..._data.declared import columns_found, declared_prompts, earlier_cell, exact_text, input_texts, unnest
+from ..._data.declared import columns_found, declared_prompts, input_texts, key_cell, key_text, unnest
 from ..._data.encodings import HALF_PAIR, has_half_pair
 from ..._data.schema import parsed_schema
 from ..._data.schema.rows import VIOLATION, doubtful_rows, violating_rows
@@ -43,12 +43,11 @@ def declared_talks(sheet: Sheet, task: Declaration) -> tuple[dict[int, Talk], di
         if has_half_pair(messages):
             left_out[line] = HALF_PAIR
             continue
-        # The split hashes the text of version 0.9.0, so that no row changes its side when a site reads by the kind.
-        *inputs, reply = (exact_text(earlier_cell(rows[line], column)) for column in columns)
-        earlier = [*task.prompt(inputs), {"role": "assistant", "content": reply}] if any(inputs) else messages
-        talks[line] = Talk(messages, earlier)
-        # The several answers to one input stay on one side of the split.
-        talks[line].origin = ["input", *earlier[-2]["content"].split()]
+        *inputs, reply = (key_text(key_cell(rows[line], column)) for column in columns)
+        raw = [*task.prompt(inputs), {"role": "assistant", "content": reply}] if any(inputs) else messages
+        talks[line] = Talk(messages, raw)
+        # The split's key ignores how a kind writes the cells. The several answers to one input stay on one side.
+        talks[line].origin = ["input", *raw[-2]["content"].split()]
     left_out |= dict.fromkeys(check_schema(sheet, task, talks), VIOLATION)
     talks = {line: talk for line, talk in talks.items() if line not in left_out}
     warn_of_spelling(sheet, task, talks)
@@ -106,7 +105,7 @@ class DeclaredExampleMaker(ExampleMaker):
         sheet.found.update({key: "" for key in ("conversation", PERSON) if key in sheet.answers})
         if not talks:
             return RowSources()
-        columns, ids = source_columns(sheet, talks, self.task, self.context.redacts_fields)
+        columns, ids = source_columns(sheet, talks, self.task)
         self.id_columns = id_columns(sheet, columns, self.task)
         sources = RowSources()
         if answer := sheet.answers.get("conversation"):
@@ -124,9 +123,7 @@ class DeclaredExampleMaker(ExampleMaker):
             return prose_notes
         protection = FieldProtection(self.recipe, self.redactor, self.task, examples)
         with_fields = {line for line, talk in found.items() if protection.has_fields(talk)}
-        if not with_fields or not self.context.redacts_fields:
-            protection.mark_hidden_values()
-            sheet.withheld |= with_fields
+        if not with_fields:
             return prose_notes
         notes = protection.apply(sheet, lines, found, self.id_columns)
         return notes if len(with_fields) == len(found) else list(dict.fromkeys([*prose_notes, *notes]))

@@ -5,17 +5,15 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from ..._data import Sheet
 from ..._data.answer_kinds import drafted_kind, kind_description
-from ..._data.conversations.formats import Talk
 from ..._data.conversations.helpdesk import field_name
 from ..._data.conversations.id_columns import fields_of
-from ..._data.declared import EARLIER, exact_text, read_declared, unnest
+from ..._data.declared import KEY_PREFIX, key_text, read_declared, unnest
 from ..._data.schema import schema_caveats
 from ..._data.sheet import WARNING
 from ..._data.summary import by_cause
@@ -53,7 +51,7 @@ class TaskDraft:
     example: str
     # The memory that a site needs at this max_length.
     costs: list[str]
-    # The part "answer" of the workload's `training`. It is no option, because version 0.9.0 would refuse it.
+    # The part "answer" of the workload's `training`.
     answer: dict[str, Any]
     # If it was asked for, a schema that fits the sample, and what the creator must know about it.
     schema: dict[str, Any] | None = None
@@ -92,8 +90,7 @@ def draft(
     task, loop_notes = drafted_loops(recipe, task, talks)
     lines = sorted(lengths, key=lengths.__getitem__)
     if not options.keys() & {"max_length", "longest"}:
-        longer = sorted(max(lengths[line], earlier_length(recipe, talks[line])) for line in lines)
-        needed = max(MIN_LENGTH, longer[math.ceil(COVERAGE * len(lines)) - 1])
+        needed = max(MIN_LENGTH, lengths[lines[math.ceil(COVERAGE * len(lines)) - 1]])
         options["max_length"] = int(min(2 ** math.ceil(math.log2(needed)), recipe.context_length))
     recipe = recipe_with(options, task.answer)
     limit = recipe.given["max_length"]
@@ -119,13 +116,6 @@ def draft(
         result.schema, schema_notes = drafted_schema(recipe, sheet, task, sorted(lines))
         result.schema_notes = [*schema_notes, *(f"Left out: {cause}" for cause in causes), *sheet.warnings]
     return result
-
-
-def earlier_length(recipe: Any, talk: Talk) -> int:
-    """Return a row's length at a site of version 0.9.0, whose rows must fit too, or 0 if its text is the same."""
-    with suppress(Unlearnable):
-        return 0 if talk.uncorrected == talk else int(recipe.example_length(talk.uncorrected))
-    return 0
 
 
 def identifier_warnings(sheet: Sheet, inputs: Iterable[str]) -> Iterator[str]:
@@ -157,13 +147,13 @@ def with_columns(sheet: Sheet, options: Mapping[str, Any], ignored: Sequence[str
     def column(name: str) -> str:
         if not sheet.matches(name):
             fields = fields_of([row for _, row in sheet.head(1)])
-            names = [field for field, _ in fields if field not in sheet.columns and not field.startswith(EARLIER)]
+            names = [field for field, _ in fields if field not in sheet.columns and not field.startswith(KEY_PREFIX)]
             raise FederatedError(f'there is no column "{name}"; the columns are {short_list(sheet.columns + names)}')
         return replace(sheet, answers={name: name}).answered(name)
 
     given = input_names(options["inputs"]) if "inputs" in options else ()
     others = [str(options["target"]), *ignored, *filter(None, [options.get("group")])]
-    unnest(sheet, [*given, *others], reads_values=True)
+    unnest(sheet, [*given, *others], has_kind=True)
     target, *unused = map(column, others)
     rest = [name for name in sheet.columns if name not in (target, *unused) and not is_bookkeeping(sheet, name)]
     if not (inputs := list(map(column, given)) or rest):
@@ -177,7 +167,7 @@ def with_columns(sheet: Sheet, options: Mapping[str, Any], ignored: Sequence[str
 
 def is_bookkeeping(sheet: Sheet, column: str) -> bool:
     """Return whether a column is empty, is pandas' index or is named as an ID. The draft lists it as unused."""
-    texts = [exact_text(row.get(column)) for _, row in sheet.rows]
+    texts = [key_text(row.get(column)) for _, row in sheet.rows]
     numbers_rows = column in RESET_INDEX and all(map(str.isdecimal, texts)) and len(set(texts)) == len(texts)
     is_index = numbers_rows or bool(PANDAS_INDEX.fullmatch(column))
     return not any(texts) or is_index or field_name(column).split()[-1:] == ["id"]

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import hashlib
+from abc import abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
 from typing import Any
 
-from ..._bases import PLAIN, load_tokenizer
+from ..._bases import load_tokenizer
 from ..._bases.layers import (
     load_config,
 )
@@ -42,15 +43,21 @@ class ChatEncoding(Recipe):
         found.chat_template = self.template_for(found)
         return found
 
+    @abstractmethod
     def template_for(self, tokenizer: Any) -> Any:
-        return tokenizer.chat_template or PLAIN
+        """Return the chat template with which the workload trains."""
+
+    @property
+    def _keeps_reasoning(self) -> bool:
+        """Return whether the model learns its reasoning. Only an adapted template can switch that off."""
+        return bool(self.given["reasoning"]) if self._spec.descriptor.adapts_chat_template else True
 
     @cached_property
     def encoder(self) -> Encoder:
         """Refuse a base whose chat template would put the loss anywhere but on the answers."""
         tokenizer = self.tokenizer
         try:
-            encoder = Encoder(tokenizer, self.given.get("reasoning", True))
+            encoder = Encoder(tokenizer, self._keeps_reasoning)
             encoder.verify()
         except Exception as error:
             raise FederatedError(

@@ -5,8 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Sequence
-from functools import cached_property
-from typing import Any, cast
+from typing import Any
 
 from ..._data import Sheet
 from ..._data.conversations import missing_ids
@@ -19,7 +18,7 @@ from ..._notes import join_notes
 from ...errors import FederatedError
 from ..examples import RowSources
 from ..privacy import as_part_of
-from ..recipe import Examples, copy_of
+from ..recipe import Examples
 from .encoding import ChatEncoding, TooLong
 from .mask import Unlearnable
 from .passages import passages_of
@@ -34,16 +33,9 @@ CUT = "Conversations that are too long, and keep only the answers that fit"
 FIRST_ANSWERS = 16
 
 
-def reads_as_built_in(recipe: ChatEncoding) -> bool:
-    """Return False for a subclass at a site that joined before version 0.8.0, which keeps its plainer reading."""
-    return recipe.is_built_in or recipe._site_context.rules.reads_newest
-
-
 class ExampleMaker:
     def __init__(self, recipe: ChatEncoding, redactor: Redactor) -> None:
         self.recipe, self.redactor, self.context = recipe, redactor, recipe._site_context
-        # Without a salt, this is a site of version 0.3.0 or a program of the user's own.
-        self.tidies = self.context.tidies and reads_as_built_in(recipe) and recipe.split_salt is not None
 
     def from_documents(self, sheet: FileSheet) -> Examples:
         """Split whole documents into the two sides, and then each document into passages."""
@@ -84,20 +76,18 @@ class ExampleMaker:
         left_out |= {line: missing_ids.REASON for line, key in units.items() if key == ""}
         read = {line: talk for line, talk in read.items() if line not in left_out}
         recipe.encoded.clear()
-        found, keys, remarks = {}, {}, Counter[str]()
+        found, remarks = {}, Counter[str]()
         for line, talk in read.items():
             try:
                 messages, changes = self.fitted(talk)
-                if talk.earlier is not None and talk.earlier != talk:
-                    messages, changes = self.cut_as_before(sheet, line, talk.earlier, messages, changes)
             except Unlearnable as reason:
                 left_out[line] = str(reason)
                 continue
             found[line] = messages
             remarks.update(changes)
-            keys[line] = self.split_key(talk, self.split_skips_greeting(talk, changes))
-        examples, line_of = recipe.hold_out(sheet, keys, left_out), {id(keys[line]): line for line in found}
-        lines, held_lines = ([line_of[id(key)] for key in side] for side in (examples.trained, examples.held_out))
+        talks = {line: read[line] for line in found}
+        examples, line_of = recipe.hold_out(sheet, talks, left_out), {id(talk): line for line, talk in talks.items()}
+        lines, held_lines = ([line_of[id(talk)] for talk in side] for side in (examples.trained, examples.held_out))
         stored = {line: redactor.stored(found[line]) for line in (*lines, *held_lines)}
         stored |= {line: as_part_of(units[line], stored[line]) for line in units.keys() & stored.keys()}
         examples.trained, examples.held_out = ([stored[line] for line in side] for side in (lines, held_lines))
@@ -105,9 +95,7 @@ class ExampleMaker:
         notes = self.notes(sheet, list(found.values()), remarks)
         notes += system_notes(read.values()) if self.context.system else ()
         examples.note = join_notes([*notes, *self.protect(sheet, examples, lines, found)])
-        # A program that uses the recipe without a site keeps its held-out rows.
-        is_site = self.context.layout is not None or self.context.rules.splits_by_origin
-        if units or (is_site and not recipe.protects_persons):
+        if not recipe.protects_persons:
             # A session that chooses record-level privacy evaluates no chat model.
             is_evaluated = not recipe.privacy or bool(recipe._spec.privacy)
             drop_trained_conversations(sheet, examples, lines, held_lines, is_evaluated)
@@ -137,32 +125,10 @@ class ExampleMaker:
             # A sheet is read again for a session with privacy, and a column that seems taken would be passed over.
             sheet.found.clear()
         person = recipe.group_column(sheet) if recipe.protects_persons else None
-        read, left_out = conversations(sheet, person, bool(recipe.privacy), self.tidies, layout, self.context.rules)
-        if self.tidies and layout is None:
+        read, left_out = conversations(sheet, person, bool(recipe.privacy), layout)
+        if layout is None:
             sheet.refuse_unused_answers(sheet.refusals)
         return read, left_out
-
-    def split_key(self, talk: Talk, skips_greeting: bool) -> list[Any]:
-        """Return the messages by which a conversation is split. Neither masking nor a correction changes them."""
-        if talk.origin:
-            return talk
-        key = talk.split_key if self.tidies and self.recipe.is_built_in else talk.uncorrected
-        return (skips_greeting and without_greeting(key)) or key
-
-    def split_skips_greeting(self, talk: Talk, remarks: Sequence[str]) -> bool:
-        """Return whether a conversation lost its greeting at the site's first max_length, which decides its side."""
-        if self.context.split_max_length is None or not without_greeting(list(talk)):
-            return GREETING in remarks
-        try:
-            return GREETING in self.split_maker.fitted(talk)[1]
-        except Unlearnable:
-            return False
-
-    @cached_property
-    def split_maker(self) -> ExampleMaker:
-        recipe = cast(ChatEncoding, copy_of(self.recipe))
-        recipe.given["longest" if "longest" in recipe.given else "max_length"] = self.context.split_max_length
-        return ExampleMaker(recipe, self.redactor)
 
     def fitted(self, talk: Sequence[Any]) -> tuple[list[Any], list[str]]:
         """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""
@@ -177,24 +143,10 @@ class ExampleMaker:
             if not reasons[-1]:
                 return form, remarks
         for (form, remarks), reason in zip(forms, reasons, strict=True):
-            ends = learned(form) if self.tidies and isinstance(reason, TooLong) else []
+            ends = learned(form) if isinstance(reason, TooLong) else []
             if count := bisect_left(ends, True, key=lambda end: bool(self.encoding_problem(form[: end + 1]))):
                 return form[: ends[count - 1] + 1], [*remarks, CUT]
         raise Unlearnable(str(reasons[0]))
-
-    def cut_as_before(
-        self, sheet: Sheet, line: int, earlier: list[Any], messages: list[Any], remarks: list[str]
-    ) -> tuple[list[Any], list[str]]:
-        """Leave out the answers that only fit because a later release strips more."""
-        try:
-            count = len(self.fitted(earlier)[0])
-        except Unlearnable:
-            sheet.withheld.add(line)
-            raise
-        if count >= len(messages):
-            return messages, remarks
-        sheet.withheld.add(line)
-        return messages[:count], remarks if CUT in remarks else [*remarks, CUT]
 
     def encoding_problem(self, messages: list[Any]) -> str | None:
         """Explain why the base cannot learn a conversation, either as it is or with its surrogates."""

@@ -21,7 +21,7 @@ from ..privacy import frozen
 from ..warm_start import warm_start
 from .noise_rate import sgd_for_noise
 from .public_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task
-from .recipe import ChatRevision2
+from .recipe import Chat
 
 # The constants suit an adapter of this rank on SmolLM2-135M, whose weights have this RMS.
 REFERENCE_RMS, REFERENCE_RANK = 0.188, 8
@@ -40,7 +40,7 @@ def base_scale(net: Any) -> float:
     return math.sqrt(size * min(1, REFERENCE_WIDTH / width))
 
 
-class PrivateAdapterChat(ChatRevision2):
+class PrivateAdapterChat(Chat):
     # The learning rate is the standard deviation of the noise that a session leaves in a weight of B, before scaling.
     # A step passes each sampled row through the whole model, so a round has few of them.
     private_training = {"learning_rate": 0.04, "clip_norm": 1.0, "steps": 2}

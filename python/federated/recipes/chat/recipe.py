@@ -15,7 +15,7 @@ from peft import LoraConfig, get_peft_model
 from torch.utils.checkpoint import checkpoint
 from transformers.pytorch_utils import Conv1D
 
-from ..._bases import load_tokenizer
+from ..._bases import PLAIN, load_tokenizer
 from ..._bases.end_token import substitute_end
 from ..._bases.layers import (
     ALL_LINEAR,
@@ -40,7 +40,6 @@ from ..._declaration import OPTIONS as DECLARATION_OPTIONS
 from ..._models.task import Task
 from ..._progress import tracked
 from ..._text import one_line
-from ..._version import is_older
 from ...errors import FederatedError
 from ..context import SiteContext
 from ..kinds import LoraRecipe
@@ -50,7 +49,7 @@ from ..public import MAX_CORRECTED_TOKENS
 from ..recipe import Examples
 from .declared import DeclaredExampleMaker
 from .encoding import ChatEncoding
-from .examples import CUT, FIRST_ANSWERS, GREETING, ExampleMaker, reads_as_built_in, without_greeting
+from .examples import ExampleMaker
 from .fused import fuse_layers
 from .mask import IGNORED, Tokens, stretches
 from .packing import ScoredRow, UnpackableError, logits_at, packed_lengths, packed_logits
@@ -58,19 +57,37 @@ from .packing_trial import max_packed_length
 from .redaction.masking import identifiers
 from .redaction.redactor import Redactor
 
-# Released versions defined all of these here.
-__all__ = ["CUT", "FIRST_ANSWERS", "GREETING", "Chat", "ChatRevision2", "padded", "scored_rows", "without_greeting"]
-
+# Only the built-in recipe applies these options, from revision 2 on.
+SAFEGUARD_OPTIONS = ("mask", "redact")
+BUILT_IN_OPTIONS = (*SAFEGUARD_OPTIONS, *DECLARATION_OPTIONS, "reasoning", "target_modules")
 # The result of each model's trial, which the recipes of all members share.
 MAX_PACKED_LENGTHS = WeakKeyDictionary[Any, float]()
 
 
 class Chat(ChatEncoding, LoraRecipe):
-    """Revision 1, and the class to extend. It prompts with the base's chat template as it is."""
+    """Fine-tunes a language model on conversations or on a declared task. A custom recipe can extend this class.
+
+    Revision 1 and custom recipes prompt with the base's chat template as it is.
+    """
 
     columns: Sequence[str] = (*CONVERSATIONS, "prompt", "completion", "text", "role", *QUESTIONS, *ANSWERS)
-    options = {"rank": 8, "longest": 512, "group": ""}
-    config = {"local_epochs": 3, "learning_rate": 5e-4, "batch_size": 8}
+    recipe_revision = 2
+    options = {
+        "rank": 8,
+        "max_length": DEFAULT_MAX_LENGTH,
+        "reasoning": False,
+        "load_in_4bit": False,
+        "group": "",
+        "mask": False,
+        "redact": False,
+        "target_modules": "",
+        "inputs": (),
+        "target": "",
+        "system": "",
+        "schema": "",
+    }
+    # With more local epochs each site overfits its own data before the updates are averaged.
+    config = {"local_epochs": 1, "learning_rate": 5e-4, "batch_size": 4}
     _tuning_rate = 2e-4
     # Rows up to this length are packed. _try_packing() sets it.
     _max_packed_length: float = 0
@@ -78,13 +95,45 @@ class Chat(ChatEncoding, LoraRecipe):
     # The mean loss of each example in the last evaluation. Paired sums need no second pass with it.
     _evaluated_losses: Sequence[float] = ()
 
+    @classmethod
+    def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
+        stored = super().stored_options(options)
+        if "schema" in stored and cls.options is Chat.options:
+            stored["schema"] = stored_text(stored["schema"])
+        return stored
+
+    def __init__(self, training: Mapping[str, Any]) -> None:
+        super().__init__(training)
+        if not self._spec.descriptor.adapts_chat_template:
+            self._refuse_built_in_options()
+            return
+        if task := self._spec.declaration:
+            self.columns = task.columns
+            check_kind(task)
+        for name in (*SAFEGUARD_OPTIONS, "reasoning"):
+            if not isinstance(self.given[name], bool):
+                raise FederatedError(f'option "{name}" is {self.given[name]!r:.80}, but must be true or false')
+
+    def _refuse_built_in_options(self) -> None:
+        """Refuse an inherited option that would have no effect."""
+        if not self.options.keys() >= Chat.options.keys():
+            return
+        # A subclass that adds options may give these names a meaning of its own, but it must not seem to redact.
+        for name in BUILT_IN_OPTIONS if self.options is Chat.options else SAFEGUARD_OPTIONS:
+            if self.given[name] != self.options[name]:
+                recipe = "revision 1 of the recipe" if self.is_built_in else "a custom recipe"
+                raise FederatedError(
+                    f'option "{name}" is {self.given[name]!r:.80}, but {recipe} cannot apply it;'
+                    ' leave it out, or create a new workload with the recipe "chat"'
+                )
+
     def _bind_context(self, context: SiteContext) -> None:
         super()._bind_context(context)
         self._redactor = Redactor(self._site_context, bool(self.privacy), self._redactor.hidden, context.public_answers)
 
     def build(self) -> torch.nn.Module:
         assert self.encoder, "a base without a usable chat template fails here, before there are sites"
-        net = self.load_base(language_model_class(self.folder), may_lack=lambda _: self.recipe_revision == 1)
+        net = self.load_base(language_model_class(self.folder), may_lack=lambda _: self._spec.revision == 1)
         rank, targets = self.given["rank"], self._target_layers(net)
         adapter = LoraConfig(r=rank, lora_alpha=2 * rank, target_modules=targets, task_type="CAUSAL_LM")
         # GPT-2 stores its weights transposed. PEFT would correct this setting itself, but with a warning.
@@ -106,17 +155,39 @@ class Chat(ChatEncoding, LoraRecipe):
         # new_training() leaves it empty, because it does not know the base.
         return self._resolved_adapter() if self._spec.adapter == {} else self._spec.adapter
 
+    def _resolved_adapter(self) -> dict[str, Any] | None:
+        if not self._spec.descriptor.adapts_chat_template:
+            return None
+        net = self._skeleton
+        layers = [name for name in linear_layers(net) if net.get_submodule(name) is not net.get_output_embeddings()]
+        targets = resolve_targets(net, layers, self.given["target_modules"], ALL_LINEAR)
+        end = substitute_end(load_tokenizer(self.folder), net, self.folder)
+        return {"target_modules": targets, **({"end_token": end} if end else {})}
+
+    def template_for(self, tokenizer: Any) -> Any:
+        if not self._spec.descriptor.adapts_chat_template:
+            return tokenizer.chat_template or PLAIN
+        keeps_reasoning, adapter = self._keeps_reasoning, self._adapter
+        try:
+            return workload_template(tokenizer, keeps_reasoning, adapter)
+        except Exception:
+            # The encoder reports why the template fails.
+            return tokenizer.chat_template
+
     def _target_layers(self, net: Any) -> str | list[str]:
         patterns = (self._adapter or {}).get("target_modules", [ALL_LINEAR])
         return ALL_LINEAR if patterns == [ALL_LINEAR] else matching(linear_layers(net), patterns)
 
     def _creation_notes(self) -> Iterator[str]:
+        assert self.encoder, "a base without a usable chat template fails before any note is shown"
         shapes = adapter_shapes(self._skeleton, self._target_layers(self._skeleton), self.given["rank"])
         trained = sum(shape.numel() for shape in shapes.values())
         if self._spec.correction_tokens:
             trained += self._spec.correction_tokens * self._skeleton.get_output_embeddings().weight.shape[1]
         tokens = min(self.given.get("longest") or self.given["max_length"], self.context_length)
         yield from size_notes(self._skeleton, trained, int(tokens), self.given.get("load_in_4bit", False))
+        if end := (self._adapter or {}).get("end_token"):
+            yield f'The base was never trained to write its template\'s end token, so answers end with "{end}".'
 
     def _answer_tokens(self, examples: Iterable[Any]) -> list[int]:
         """Return the tokens that a correction gets from these examples: the most frequent ones of their answers."""
@@ -134,8 +205,6 @@ class Chat(ChatEncoding, LoraRecipe):
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         if self._spec.declaration:
             return read_declared(path, self.columns, answers)
-        if not reads_as_built_in(self):
-            return super()._read_rows(path, answers)
         return without_copies(read_texts(path, self.columns, answers, self.cache_file))
 
     def examples(self, sheet: Sheet) -> Examples:
@@ -185,7 +254,7 @@ class Chat(ChatEncoding, LoraRecipe):
         return [sum(lengths)] if self._spec.declaration else lengths
 
     def show(self, example: Any) -> str:
-        if self._redactor.drops_rare_phrases or (self._spec.declaration and self._site_context.redacts_fields):
+        if self._redactor.drops_rare_phrases or self._spec.declaration:
             example = self._redactor.redrawn(self, example, Random(0))
         return "\n".join(map(one_line, self.shown_lines(example)))
 
@@ -210,19 +279,7 @@ class Chat(ChatEncoding, LoraRecipe):
         # The logits and their log-softmax, both in float32.
         return 8 * len(net.get_output_embeddings().weight)
 
-    def loss(self, net: Any, conversations: list[Any]) -> torch.Tensor:
-        """The mean over all learned tokens."""
-        losses = self.conversation_losses(net, conversations)
-        weights = losses.new_tensor([self.example_weight(messages) for messages in conversations])
-        return losses @ weights / weights.sum()
-
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
-        if type(self).loss is not Chat.loss:
-            # A subclass written for version 0.3.0 has replaced the mean loss.
-            return self.loss(net, list(examples)).expand(len(examples))
-        return self.conversation_losses(net, examples)
-
-    def conversation_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
         losses = torch.nn.functional.cross_entropy(*self.logits_and_labels(net, examples), reduction="none")
         parts = losses.split([int(self.example_weight(messages)) for messages in examples])
         return torch.stack([part.sum() / max(1, len(part)) for part in parts])
@@ -270,78 +327,6 @@ class Chat(ChatEncoding, LoraRecipe):
             # The model treats long sequences differently from those of the trial.
             self._max_packed_length = MAX_PACKED_LENGTHS[net] = 0
             return None
-
-
-class ChatRevision2(Chat):
-    """Its generation prompt ends where the answer begins, and a base without a template gets a better one."""
-
-    recipe_revision = 2
-    options = {
-        "rank": 8,
-        "max_length": DEFAULT_MAX_LENGTH,
-        "reasoning": False,
-        "load_in_4bit": False,
-        "group": "",
-        "mask": False,
-        "redact": False,
-        "target_modules": "",
-        "inputs": (),
-        "target": "",
-        "system": "",
-        "schema": "",
-    }
-    # With more local epochs each site overfits its own data before the updates are averaged.
-    config = {"local_epochs": 1, "learning_rate": 5e-4, "batch_size": 4}
-
-    @classmethod
-    def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
-        """Leave out mask=false and redact=false, which older sites would refuse."""
-        stored = super().stored_options(options)
-        if "schema" in stored and cls.options is ChatRevision2.options:
-            stored["schema"] = stored_text(stored["schema"])
-        return {name: one for name, one in stored.items() if name not in ("mask", "redact") or one is not False}
-
-    def __init__(self, training: Mapping[str, Any]) -> None:
-        super().__init__(training)
-        if task := self._spec.declaration:
-            self.columns = task.columns
-            check_kind(task)
-        elif self.options is ChatRevision2.options and self._spec.options.keys() & DECLARATION_OPTIONS:
-            raise FederatedError("a custom recipe reads its own rows, so it cannot declare a task")
-        for name in ("mask", "redact") if self.options is ChatRevision2.options else ():
-            if (value := self.given[name]) is not False and not (value is True and self.is_built_in):
-                allowed = "true or false" if self.is_built_in else "false in a custom recipe"
-                raise FederatedError(f'option "{name}" is {value!r:.80}, but must be {allowed}')
-
-    def template_for(self, tokenizer: Any) -> Any:
-        if not isinstance(self.given["reasoning"], bool):
-            raise FederatedError(f'option "reasoning" is {self.given["reasoning"]!r:.80}, but must be true or false')
-        adapter = self._adapter
-        try:
-            return workload_template(tokenizer, self.given["reasoning"], adapter)
-        except Exception:
-            # The encoder reports why the template fails.
-            return tokenizer.chat_template
-
-    def _resolved_adapter(self) -> dict[str, Any] | None:
-        net = self._skeleton
-        layers = [name for name in linear_layers(net) if net.get_submodule(name) is not net.get_output_embeddings()]
-        targets = resolve_targets(net, layers, self.given.get("target_modules", ""), ALL_LINEAR)
-        end = substitute_end(load_tokenizer(self.folder), net, self.folder)
-        return {"target_modules": targets, **({"end_token": end} if end else {})}
-
-    def _creation_notes(self) -> Iterator[str]:
-        template = self.encoder.tokenizer.chat_template
-        yield from super()._creation_notes()
-        if end := (self._adapter or {}).get("end_token"):
-            yield f'The base was never trained to write its template\'s end token, so answers end with "{end}".'
-        if not is_older(release := self.training.get("requires_fed", "0.3.0"), "0.6.0"):
-            yield f"Sites before fed {release} cannot join."
-        elif template != workload_template(load_tokenizer(self.folder), self.given["reasoning"]):
-            yield (
-                "Sites before fed 0.6.0 can join, but mishandle this base's reasoning, tool calls or end token."
-                " Ask them to update."
-            )
 
 
 def scored_rows(sequences: Iterable[Tokens]) -> list[ScoredRow]:

@@ -31,7 +31,7 @@ def is_role(name: str) -> bool:
     return role_of(name) in (*ROLES, *HELPDESK_ROLES)
 
 
-def author_names(sheet: Sheet, talks: Iterable[list[Message]], tidies: bool) -> dict[str, set[str]]:
+def author_names(sheet: Sheet, talks: Iterable[list[Message]]) -> dict[str, set[str]]:
     """Return the agents' names by the column or field that has them. The answer "author" names another column."""
     if (chosen := sheet.answers.get("author")) is not None:
         sheet.found["author"] = ""
@@ -43,7 +43,7 @@ def author_names(sheet: Sheet, talks: Iterable[list[Message]], tidies: bool) -> 
         name for name in sheet.columns if name not in texts and (name == role or is_author_field(name, bool(role)))
     ]
     columns += [sheet.answered("author")] if chosen else []
-    views = with_roles(replace(sheet, answers={**sheet.answers, "role": role}), tidies).rows if role else sheet.rows
+    views = with_roles(replace(sheet, answers={**sheet.answers, "role": role})).rows if role else sheet.rows
     found: dict[str, set[str]] = {}
 
     def add(values: Mapping[str, Any], fields: Iterable[str]) -> None:

@@ -31,7 +31,7 @@ COSTLY_SHARE = 0.25
 MIN_ROW_SHARE = 0.02
 # A row can have a loss on other values in each step, so a small site's rows are drawn several times.
 MAX_REPEATS = 8
-# A site of version 0.9.0 may learn an object in Python's notation.
+# A task without a kind of answer may learn an object in Python's notation.
 KEY = re.compile(r"""["'](?P<name>[^"'\n]+)["']: ?""")
 
 

@@ -22,7 +22,7 @@ from .copies import origins
 from .fields.rule import RowRule
 from .fields.scalars import scalars_of
 from .fields.secrets import has_any, pattern_matches
-from .masking import MaskedTalk, identifiers, masked, masking_notes
+from .masking import MaskedTalk, masked, masking_notes
 from .phrases import Sources
 from .public import PublicAnswers
 from .rule import Redaction, readers_of, rule_notes
@@ -50,10 +50,7 @@ class Redactor:
     ) -> None:
         self.public = PublicAnswers(public_answers)
         self.context, self.is_private = context, is_private
-        spares_labels = context.redacts and context.rules.reads_newest
-        self.detector = Detector(
-            context.mask_patterns, context.keep, is_sparing=context.redacts, spares_labels=spares_labels
-        )
+        self.detector = Detector(context.mask_patterns, context.keep, is_sparing=context.redacts)
         self.hide(hidden)
 
     def hide(self, strings: Iterable[str]) -> None:
@@ -79,19 +76,15 @@ class Redactor:
             return ["Names and rare phrases are learned too. Only the noise protects them."] if context.redacts else []
         sources, column = sources_of(sheet, examples, lines)
         are_documents = all(talk[0]["role"] == "text" for talk in talks)
-        authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), context.tidies)
+        authors = None if are_documents else author_names(sheet, (talk.original for talk in talks))
         if authors and task:
             # A declared column of answers may be called "agent".
             authors.pop(sheet.found[answer_key(task.target)], None)
         # A site's own model may sign with the site's names.
         names = set[str]().union(*authors.values()) if authors and not context.is_tuning else set[str]()
-        spares_values = context.rules.reads_newest
-        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public, spares_values, task)
+        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public, task)
         for warning in redaction.name_warnings:
             sheet.warn(warning)
-        if not spares_values:
-            pairs = zip(lines, talks, strict=True)
-            sheet.withheld.update(line for line, talk in pairs if self.withholds(talk, redaction))
         # A fold of a cross-validation also trains on held-out rows.
         for talk in (*talks, *examples.held_out):
             talk.redaction = redaction
@@ -100,15 +93,6 @@ class Redactor:
                 talk[:] = unsigned
         unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
         return [*redaction.notes(), *rule_notes(redaction.learned_share, unit, authors, column)]
-
-    def withholds(self, talk: MaskedTalk, redaction: Redaction) -> bool:
-        """Return whether the newest rules would spare something that the site's own rules replace."""
-        if redaction.substitution.has_rare_values(talk):
-            return True
-        newest = replace(self.detector, spares_labels=True)
-        return bool(talk.replacements) and identifiers(talk.original, newest) != identifiers(
-            talk.original, self.detector
-        )
 
     def detector_for(self, talk: list[Any]) -> Detector:
         """Return the detector that spares a stored row's frequent codes, unless a model has begun to memorise them."""
@@ -119,7 +103,7 @@ class Redactor:
         return RowRule(task, self.detector_for(talk), self.public, readers_of(recipe.encoder)[1])
 
     def draw(self, recipe: ChatEncoding, talk: MaskedTalk, random: Random) -> MaskedTalk:
-        task = recipe._spec.declaration if self.context.redacts_fields else None
+        task = recipe._spec.declaration
         if task and scalars_of(talk.original[-1]["content"], task) is not None:
             rule = talk.field_rule if self.drops_rare_phrases else self.row_rule(recipe, talk, task)
             assert isinstance(rule, RowRule), "examples() counts the values"

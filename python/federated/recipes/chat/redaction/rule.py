@@ -50,7 +50,6 @@ class Redaction:
         names: Collection[str],
         keep: Sequence[str],
         public: PublicAnswers = NO_PUBLIC_ANSWERS,
-        spares_values: bool = True,
         task: Declaration | None = None,
     ) -> None:
         self.encoder, self.keep, self.public, self.task = encoder, keep, public, task
@@ -67,7 +66,6 @@ class Redaction:
             names=name_pattern(names, lambda word: word in spellings and word in lexicon.ordinary),
             keep=keep,
             public=public,
-            spares_values=spares_values,
         )
         random, hashes, sample = Random(0), [], list[tuple[MaskedTalk, list[Tokens]]]()
         for talk, start in zip(talks, shared, strict=True):
@@ -88,13 +86,12 @@ class Redaction:
             "" if self.replaced_share is None else f" That changes {self.replaced_share:.1%} of your questions' words."
         )
         yield f"Rare names and unusual words are replaced by made-up ones, and rare numbers by placeholders.{share}"
-        if self.substitution.spares_values:
-            yield (
-                "The model reads quantities, dates, versions and product codes unchanged if fed recognises them. It"
-                " knows symbols such as mg, but mostly English words for units and months."
-                ' A date of birth is replaced only beside a word such as "born", or if it is a rare full date that'
-                f" stands beside a capitalised name or lies before {FIRST_RECENT_YEAR}."
-            )
+        yield (
+            "The model reads quantities, dates, versions and product codes unchanged if fed recognises them. It"
+            " knows symbols such as mg, but mostly English words for units and months."
+            ' A date of birth is replaced only beside a word such as "born", or if it is a rare full date that'
+            f" stands beside a capitalised name or lies before {FIRST_RECENT_YEAR}."
+        )
         yield "A rare name of a drug or a product is replaced too. If answers depend on it, add --keep TEXT."
         if self.public.answers:
             yield "An answer that equals one of the workload's public answers is learned, however rare it is."

@@ -166,8 +166,6 @@ class Substitution:
     names: re.Pattern[str] | None
     keep: Collection[str]
     public: PublicAnswers
-    # Without this, rare values get placeholders.
-    spares_values: bool
 
     def texts(self, talk: MaskedTalk) -> Texts:
         return Texts(talk, {*talk.replacements, *self.keep}, self.lexicon.ordinary)
@@ -203,11 +201,9 @@ class Substitution:
             return set(words)
         return set() if compound_key(run[1:]) in self.frequent_compounds else set(words[1:])
 
-    def rare_words(
-        self, talk: MaskedTalk, texts: Texts, spares_values: bool, possible_names: Collection[str] = ()
-    ) -> RareWords:
+    def rare_words(self, talk: MaskedTalk, texts: Texts, possible_names: Collection[str] = ()) -> RareWords:
         found, prompted, answered = self.rare_compounds(texts), set[str](), set[str]()
-        public, searched = self.public.indexes(talk), texts.without_values if spares_values else texts.whole
+        public, searched = self.public.indexes(talk), texts.without_values
         for part in (part for index, part in enumerate(talk) if index not in public):
             for text in (searched[one] for one in texts_of([part])):
                 rare = [word for word in WORDS.finditer(text) if self.is_rare(word, found.name_parts)]
@@ -225,17 +221,10 @@ class Substitution:
         found.names |= answered & found.name_parts
         return found
 
-    def has_rare_values(self, talk: MaskedTalk) -> bool:
-        """Return whether sparing the values makes a difference to a conversation."""
-        texts = self.texts(talk)
-        if texts.whole == texts.without_values:
-            return False
-        return self.rare_words(talk, texts, spares_values=True) != self.rare_words(talk, texts, spares_values=False)
-
     def apply(self, talk: MaskedTalk, random: Random, possible_names: Collection[str] = ()) -> MaskedTalk:
         """Replace the rare words. Those in `possible_names` are taken for names wherever they stand."""
         texts = self.texts(talk)
-        rare = self.rare_words(talk, texts, self.spares_values, possible_names)
+        rare = self.rare_words(talk, texts, possible_names)
         return Rewriter(self, talk, texts, random, rare).rewritten()
 
     def without_own_names(self, talk: MaskedTalk) -> MaskedTalk:
@@ -278,7 +267,7 @@ class Rewriter:
 
     def edits(self, original: str, is_answer: bool, is_public: bool) -> Iterator[tuple[re.Match[str], str]]:
         whole = self.texts.whole[original]
-        text = self.texts.without_values[original] if self.site.spares_values else whole
+        text = self.texts.without_values[original]
         names = list(self.site.names.finditer(whole)) if self.site.names else []
         for name in names:
             is_prompted = not is_answer or all(word.casefold() in self.drawn for word in WORDS.findall(name[0]))

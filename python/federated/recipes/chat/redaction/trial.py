@@ -22,7 +22,7 @@ def redacted(recipe: Any, sheet: Sheet) -> Examples | None:
     """Return the examples that redaction would make, or None if it cannot. Neither argument changes."""
     rebind(trial := copy_of(recipe), masks=True, redacts=True)
     own = copy.copy(sheet)
-    own.notes, own.doubts, own.withheld = [], [], set()
+    own.notes, own.doubts = [], []
     own.found, own.layout, own.refusals = dict(sheet.found), dict(sheet.layout), dict(sheet.refusals)
     try:
         with progress("measuring the cost of redaction"):

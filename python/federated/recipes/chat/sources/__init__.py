@@ -16,7 +16,7 @@ from .customers import rows_per_person, split_by_person, with_counted_columns
 
 
 def find_sources(recipe: Recipe, sheet: Sheet, talks: Mapping[int, Talk]) -> RowSources:
-    """Return the sources of the rows, record the choices in the layout, and set the origins that a new site splits."""
+    """Return the sources of the rows, record the choices in the layout, and set the origins for the split."""
     context = recipe._site_context
     recipe.group_column(sheet)
     sheet.found.update({key: sheet.found.get(key, "") for key in ("conversation", PERSON) if key in sheet.answers})
@@ -43,7 +43,7 @@ def with_customers(
 ) -> RowSources:
     """Add the persons behind the rows to their conversations."""
     context = recipe._site_context
-    if context.rules.splits_by_origin and recipe.group_column(sheet) is None:
+    if recipe.group_column(sheet) is None:
         split_by_person(sheet, talks, columns, context.layout)
     others = [one for one in unused if one.name != sources.conversation_key]
     if context.redacts:

@@ -61,7 +61,7 @@ class ConversationFinder:
         unused: Sequence[IdColumn],
         context: SiteContext,
     ) -> None:
-        self.sheet, self.talks, self.columns, self.rules = sheet, talks, columns, context.rules
+        self.sheet, self.talks, self.columns = sheet, talks, columns
         self.stored, self.answer = context.layout or {}, sheet.answers.get("conversation")
         # A site that replaces its message log by such a file has to consent again.
         self.is_open = context.layout is None or "role" in self.stored
@@ -74,8 +74,7 @@ class ConversationFinder:
 
     def sources(self) -> RowSources:
         unit = self.chosen_unit()
-        if self.rules.splits_by_origin:
-            self.set_origins(unit)
+        self.set_origins(unit)
         if unit is None or not self.has_evidence(unit):
             return self.unsettled()
         was_settled, fits = self.stored.get(fit_key(unit)) == "yes", self.fits(unit)
@@ -143,7 +142,7 @@ class ConversationFinder:
         if column := self.column(unit):
             return filled(column) if self.fills_down else column.cells
         if unit == OPENING:
-            return {line: tuple(opening_of(talk.uncorrected)) for line, talk in self.talks.items()}
+            return {line: tuple(opening_of(talk.raw)) for line, talk in self.talks.items()}
         return {line: (line,) for line in self.talks}
 
     @cached_property
@@ -220,5 +219,5 @@ class ConversationFinder:
         if column := self.column(split):
             self.sheet.found[f"{FILTER}{column.name}"] = column.name
         for line, talk in self.talks.items():
-            texts = opening_of(talk.uncorrected) if split == OPENING else raw_texts(talk.uncorrected)
+            texts = opening_of(talk.raw) if split == OPENING else raw_texts(talk.raw)
             talk.origin = origin_of([column.cells[line]] if column else [], texts)

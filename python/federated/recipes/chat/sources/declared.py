@@ -22,17 +22,15 @@ MAX_ID_WORDS = 5
 
 
 def source_columns(
-    sheet: Sheet, talks: Mapping[int, Talk], task: Declaration, redacts_fields: bool
+    sheet: Sheet, talks: Mapping[int, Talk], task: Declaration
 ) -> tuple[dict[str, IdColumn], list[IdColumn]]:
     """Return all columns with the fields of their objects, and those that may identify the source of a row."""
     *inputs, target = (sheet.found[answer_key(name)] for name in task.columns)
     # An object has the same fields, whether the file stores it as such or as text.
     rows = [Row(line, {**row, **{one: parsed(row.get(one)) for one in (*inputs, target)}}) for line, row in sheet.rows]
-    columns = columns_of(replace(sheet, rows=rows) if redacts_fields else sheet, talks)
-    found = candidates(sheet, columns)
-    if redacts_fields:
-        # The values of an answer's field repeat as IDs do, but counted as persons they could never be frequent.
-        found = [one for one in found if not one.name.startswith(f"{target}.") or is_person_field(one)]
+    columns = columns_of(replace(sheet, rows=rows), talks)
+    # The values of an answer's field repeat as IDs do, but counted as persons they could never be frequent.
+    found = [one for one in candidates(sheet, columns) if not one.name.startswith(f"{target}.") or is_person_field(one)]
     return columns, found + [columns[name] for name in inputs if may_be_id_input(columns[name])]
 
 

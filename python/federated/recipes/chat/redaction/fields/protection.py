@@ -35,12 +35,6 @@ class FieldProtection:
     def has_fields(self, messages: list[Any]) -> bool:
         return scalars_of(messages[-1]["content"], self.task) is not None
 
-    def mark_hidden_values(self) -> None:
-        """Mark the rows whose expected answer has a placeholder that the input lacks, and change nothing else."""
-        for talk in (talk for talk in self.talks if talk.replacements):
-            example = self.redactor.row_rule(self.recipe, talk, self.task).example(talk.original)
-            talk.hides_value = example.hides_value
-
     def apply(
         self, sheet: Sheet, lines: Sequence[int], rows: Mapping[int, list[Any]], id_columns: Sequence[IdColumn]
     ) -> list[str]:

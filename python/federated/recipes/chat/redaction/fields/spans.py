@@ -73,12 +73,12 @@ def rare_spans(row: FieldRow, site: Substitution, identifiers: Iterable[Span]) -
     talk = MaskedTalk([{"role": "user", "content": question}, {"role": "assistant", "content": answer}])
     talk.replacements = set()
     texts = site.texts(talk)
-    rare = site.rare_words(talk, texts, site.spares_values, possible_names(row.task, row.messages))
+    rare = site.rare_words(talk, texts, possible_names(row.task, row.messages))
     hidden, searched = rare.prompted | rare.names | rare.codes, texts.without_values
     for text, offset in ((question, 0), (answer, row.answer.start)):
         dates = FULL_DATES.finditer(texts.whole[text]) if rare.dates else ()
         spans = [Span(*date.span(), "DATE") for date in dates if date[0] in rare.dates]
-        for term in TERMS.finditer((searched if site.spares_values else texts.whole)[text]) if hidden else ():
+        for term in TERMS.finditer(searched[text]) if hidden else ():
             if not any(map(str.isnumeric, key := term[0].casefold())):
                 if key in hidden and site.is_rare(term, rare.name_parts):
                     spans.append(Span(*term.span(), "NAME"))
