@@ -14,8 +14,6 @@ from unittest.mock import patch
 
 from federated import recipes
 from federated._bases import describe, fetch
-from federated._data.conversations.rules import NEW_SITE_RULES
-from federated.recipes.context import rebind
 
 from lib.published import BENCH, record
 from quality.answering import BASE, released_package
@@ -52,9 +50,9 @@ def letter(random: Random) -> dict[str, Any]:
 def seconds(base: Path, file: Path, by_field: bool) -> tuple[float, float]:
     """Return the time to read a letter, and to redact and tokenise it for one step."""
     training = recipes.new_training("chat", inputs=["letter"], target="answer", max_length=2048, redact=True)
-    answer = {"kind": "json", "keys": []}
+    # Free text is redacted by the rule for conversations.
+    answer = {"kind": "json" if by_field else "text", "keys": []}
     recipe: Any = recipes.recipe_of({**training, "base": {"name": str(base)}, "answer": answer}, "salt")
-    rebind(recipe, rules=NEW_SITE_RULES, redacts_fields=by_field)
     sheet = recipe.read_data(file, {})
     # The tokenizer and the base's configuration are loaded only once.
     assert recipe.encoder and recipe.context_length

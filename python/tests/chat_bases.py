@@ -90,3 +90,10 @@ def write_base(folder: Path, template: str | None, is_sentencepiece: bool = Fals
 
 def chat_on(folder: Path, **options: Any) -> Any:
     return recipe_of({**new_training("chat", **options), "base": {"name": str(folder)}})
+
+
+def token_loss(chat: Any, net: Any, talks: list[Any]) -> torch.Tensor:
+    """Return the mean loss over the learned tokens of all conversations."""
+    losses = chat.example_losses(net, talks)
+    weights = losses.new_tensor([chat.example_weight(talk) for talk in talks])
+    return losses @ weights / weights.sum()

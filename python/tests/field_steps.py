@@ -2,23 +2,24 @@
 
 import json
 import re
-from importlib import import_module
 from random import Random
+
+from federated import recipes
+from federated.recipes.context import rebind
 
 GAP = "\1"
 
 
 class Steps:
-    """Reads rows with the present package or a release's, and draws them as a site's steps do."""
+    """Reads rows, and draws them as a site's steps do."""
 
-    def __init__(self, base, folder, rows, protection="redact", schema=None, package="federated", **context):
-        recipes, rules = import_module(f"{package}.recipes"), import_module(f"{package}._data.conversations.rules")
+    def __init__(self, base, folder, rows, protection="redact", schema=None, **context):
         options = {"mask" if protection == "mask" else "redact": True} | ({"schema": schema} if schema else {})
         training = recipes.new_training("chat", inputs=["note"], target="out", max_length=600, **options)
         training |= {"base": {"name": str(base)}, "answer": {"kind": "json", "keys": []}}
         training = recipes.with_privacy(training, 3, {}) if protection == "epsilon" else training
         self.recipe = recipes.recipe_of(training, "salt")
-        import_module(f"{package}.recipes.context").rebind(self.recipe, rules=rules.NEW_SITE_RULES, **context)
+        rebind(self.recipe, **context)
         (file := folder / "rows.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
         self.examples = self.recipe.examples(self.recipe.read_data(file, {}))
         self.note = self.examples.note

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 import torch
 import transformers
-from chat_bases import TOOLS, write_base
+from chat_bases import TOOLS, token_loss, write_base
 from tickets import exchange, read, said, site_recipe, write_tickets
 
 from federated._commands import ask
@@ -30,7 +30,7 @@ def test_the_metrics_agree_with_generation(base):
     optimizer = torch.optim.Adam(net.parameters(), 0.01)
     for _ in range(60):
         optimizer.zero_grad()
-        chat.loss(net, [taught]).backward()
+        token_loss(chat, net, [taught]).backward()
         optimizer.step()
     talks = [taught, exchange("Where", "it left"), [*taught[:3], said("assistant", "No")]]
     answerer, hits, matches = Answerer(net, chat.tokenizer), [], []
@@ -49,7 +49,7 @@ def test_the_metrics_agree_with_generation(base):
         many = Examples([], [exchange(f"Q{number}", "?" * length) for number in range(80)], {})
         assert len(AnswerSample(chat, net, many).prompts) == count
     assert metrics["token_accuracy"] == sum(hits) / len(hits)
-    assert metrics["loss"] == pytest.approx(chat.loss(net, talks).item(), rel=1e-4)
+    assert metrics["loss"] == pytest.approx(token_loss(chat, net, talks).item(), rel=1e-4)
 
 
 @pytest.mark.parametrize(

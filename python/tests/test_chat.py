@@ -15,8 +15,9 @@ from hypothesis import strategies as st
 from federated import FederatedError
 from federated._data import Question
 from federated._site import dataset
-from federated.recipes import recipe_of, split
-from federated.recipes.chat import IGNORED, Chat
+from federated.recipes import recipe_of
+from federated.recipes.chat import Chat
+from federated.recipes.chat.mask import IGNORED
 
 
 @pytest.fixture(scope="module")
@@ -137,18 +138,37 @@ def test_the_loss_is_that_of_transformers_with_fewer_logits(base):
     assert shapes == [(1, 6)]
 
 
-def test_workloads_of_0_3_0_keep_their_prompt_and_their_split(base, tmp_path):
-    chat = recipe_of({"recipe": "chat", "base": {"name": str(base(None))}, "options": {"longest": 64}})
-    assert chat.show(TALK[:2]).startswith("user: Where?\nassistant: ⟦Yes</s>⟧")
-    talks = [[{"from": "human", "value": f"Where is {n}?"}, {"from": "gpt", "value": "Yes"}] for n in range(50)]
-    (tmp_path / "a.json").write_text(json.dumps([{"conversations": talk} for talk in talks]))
-    before = [
-        [{**a, "role": "user", "content": a["value"]}, {**b, "role": "assistant", "content": "Yes"}] for a, b in talks
-    ]
-    assert dataset.load(chat, tmp_path / "a.json", {})[1].held_out == split(before, {}).held_out
+@pytest.mark.parametrize(
+    "training",
+    [{"recipe": "chat"}, *({"recipe": "federated.recipes.chat:Chat", "recipe_revision": number} for number in (1, 2))],
+)
+def test_revision_1_and_custom_recipes_keep_the_template_of_the_base(base, training):
+    plain, reasoning = (
+        recipe_of({**training, "base": {"name": str(base(template))}, "options": {"longest": 64}})
+        for template in (None, TEMPLATES["rewrites"][0])
+    )
+    assert plain.show(TALK[:2]).startswith("user: Where?\nassistant: ⟦Yes</s>⟧") and plain.given["max_length"] == 64
+    assert reasoning.tokenizer.chat_template == TEMPLATES["rewrites"][0] and "⟦<think>" in reasoning.show(TALK[:2])
 
 
-def test_subclasses_of_0_3_0(base):
+@pytest.mark.parametrize("recipe", ["chat", "federated.recipes.chat:Chat"])
+@pytest.mark.parametrize("option", [{"redact": True}, {"mask": True}, {"reasoning": True}, {"target_modules": "q"}])
+def test_revision_1_and_custom_recipes_refuse_the_options_that_they_would_ignore(recipe, option):
+    with pytest.raises(FederatedError, match="cannot apply it"):
+        recipe_of({"recipe": recipe, "base": {}, "options": option})
+
+
+def test_a_subclass_can_add_options_but_cannot_seem_to_redact():
+    class Prompted(Chat):
+        options = {**Chat.options, "system": ""}  # noqa: RUF012
+
+    training = {"recipe": "own:Prompted", "base": {}}
+    assert Prompted({**training, "options": {"system": "Be brief"}}).given["system"] == "Be brief"
+    with pytest.raises(FederatedError, match='"redact" is True, but a custom recipe cannot apply it'):
+        Prompted({**training, "options": {"redact": True}})
+
+
+def test_a_subclass_can_replace_the_prompt_and_the_labels(base):
     class Polite(Chat):
         def render(self, messages, asks):
             return super().render([said("system", "Be brief"), *messages], asks)

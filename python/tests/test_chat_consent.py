@@ -33,7 +33,7 @@ def screen_of(chat, tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(SiteData, "dry_run", lambda _: DryRun(1, 1, {}, []))
 
     def show(rows, options, **answers):
-        values = {"tidies": True, "layout": None, "split_salt": "a", "redact": True, "answers": answers}
+        values = {"layout": None, "split_salt": "a", "redact": True, "answers": answers}
         file = write_units(tmp_path / "rows.jsonl", [rows])
         site = saved_site("north", training=chat.training, file=str(file), **values)
         site.settings = apply_options(site.settings, options, {})

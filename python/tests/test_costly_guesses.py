@@ -12,7 +12,6 @@ from sites import saved_site
 from test_field_redaction import training_of, word, write
 
 from federated import _commands as commands
-from federated._data.conversations.rules import NEWEST
 from federated._site import lifecycle, runner, service
 from federated._site.gate import Gate, as_agreed
 from federated._site.report import SiteReport
@@ -28,12 +27,8 @@ ANSWERS = {
     "text": lambda team, n: f"Thank you for writing to us. Please contact the {team} office about this matter.",
     "json": lambda team, n: {"team": team, **{f"tag{at}": COLOURS[(n // 12 + at) % 3] for at in range(4)}},
 }
-# Version 0.10.0 stores its guess when a restart script repeats the file, although nobody has seen a screen.
-HISTORIES = {
-    "0.9.0": {},
-    "0.10.0 unattended": {"layout": {"counted": '["sku"]'}},
-    "0.10.0 by field": {"layout": {"counted": '["sku"]'}, "reads_values": True},
-}
+# A site also stores its guess when a restart script repeats the file, although nobody has seen a screen.
+LAYOUTS = {"new guess": {}, "stored guess": {"counted": '["sku"]'}}
 
 
 def tickets(kind="label", team=lambda n: TEAMS[n % 12 // 3], **columns):
@@ -54,8 +49,8 @@ class Owner:
         self.base, self.file, self.capsys = base, folder / "rows.jsonl", capsys
 
     def start(self, rows, kind="label", inputs=("sku", "text"), **values):
-        values = {"training": training_of(self.base, kind, inputs), "redact": True, "tidies": True, **values}
-        site = saved_site("north", file=str(write(self.file, rows)), split_salt="a", reading_rules=NEWEST, **values)
+        values = {"training": training_of(self.base, kind, inputs), "redact": True, **values}
+        site = saved_site("north", file=str(write(self.file, rows)), split_salt="a", **values)
         site.settings = as_agreed(site.settings)
         site.save()
         return self.fed("join", "--resume", "north")
@@ -95,12 +90,9 @@ def printed_commands(said):
     return re.findall(r"If .* run fed (join .*)", said)
 
 
-@pytest.mark.parametrize(
-    ("kind", "history"),
-    [*product(ANSWERS, ["0.9.0"]), ("text", "0.10.0 unattended"), *product(["label", "json"], ["0.10.0 by field"])],
-)
-def test_the_check_fails_until_the_guess_is_rejected(owner, kind, history):
-    _, reject = found = printed_commands(owner.start(tickets(kind), kind, **HISTORIES[history]))
+@pytest.mark.parametrize(("kind", "layout"), list(product(ANSWERS, LAYOUTS)))
+def test_the_check_fails_until_the_guess_is_rejected(owner, kind, layout):
+    _, reject = found = printed_commands(owner.start(tickets(kind), kind, layout=LAYOUTS[layout]))
     assert printed_commands(owner.fed("status")) == printed_commands(owner.fed("status", "--check", status=1)) == found
     assert not owner.learned_teams()
     assert owner.settle(reject) == TEAMS

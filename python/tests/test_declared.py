@@ -167,7 +167,7 @@ def test_a_draft_fits_nearly_all_rows(base, tmp_path, long_rows, size, max_lengt
         ("chat", {**OPTIONS, "inputs": ["a", "a"]}, "different column names"),
         ("chat", {**OPTIONS, "target": "mail"}, "not an input"),
         ("chat", {**OPTIONS, "system": 3}, "must be a text"),
-        ("federated.recipes.chat:ChatRevision2", OPTIONS, "cannot declare a task"),
+        ("federated.recipes.chat:Chat", OPTIONS, "a custom recipe cannot apply it"),
     ],
 )
 def test_a_wrong_declaration_is_refused(base, recipe, options, message):
@@ -204,7 +204,7 @@ def test_a_guessed_task_gets_a_warning(load, row_of, sign, suffix):
 def test_a_column_that_may_be_the_answer_is_no_prompt(tmp_path):
     def notes(first, second, **answers):
         rows = [{first: f"What brings you here {n}?", second: f"The patient has a cough {n}."} for n in range(3)]
-        prompts_of(sheet := read(write(tmp_path / "rows.jsonl", rows), (), answers), tidies=True)
+        prompts_of(sheet := read(write(tmp_path / "rows.jsonl", rows), (), answers))
         return " ".join(sheet.notes)
 
     with pytest.raises(Question, match="prompt=dialogue or prompt=note"):

@@ -232,7 +232,6 @@ def test_a_dataframe_gives_the_texts_of_its_parquet_file(tmp_path):
 def test_a_uuid_keeps_the_split_of_its_bytes(base, tmp_path, answers):
     training = {**new_training("chat", inputs=["text"], target="out"), "base": {"name": str(base)}}
     ids, held_out = [uuid.uuid5(uuid.NAMESPACE_DNS, str(n)).bytes for n in range(60)], []
-    # Version 0.10.0 read a UUID as it reads plain bytes.
     for kind in (pa.binary(16), pa.uuid()):
         table = pa.table({"text": pa.array(ids, kind), "out": [f"answer {n}" for n in range(60)]})
         parquet.write_table(table, file := tmp_path / "rows.parquet")
@@ -394,11 +393,6 @@ def test_an_identifier_stays_with_a_warning(drafted):
     assert named == ["mrn", "nhs_number", "Patientennummer", "from"]
 
 
-def test_the_drafted_length_also_fits_an_older_site(drafted):
-    rows = with_answers(lambda n: {f"field {n % 20}": n})
-    assert drafted(rows, "parquet").options["max_length"] > drafted(rows).options["max_length"]
-
-
 def test_a_changed_kind_needs_consent_unless_the_site_ignores_it():
     training = {**new_training("chat", inputs=["text"], target="out"), "answer": ANSWER}
     changed = {"id": None, "training": {**training, "answer": {**ANSWER, "kind": TEXT}}}
@@ -422,22 +416,13 @@ def create(server, cluster, base, tmp_path, capsys):
 
 
 def test_the_kind_is_stored_beside_the_options(create):
-    training, said = create()
-    assert training["answer"] == ANSWER and training["requires_fed"] == "0.9.0"
-    assert "Sites with fed 0.9.0 can join, but read cells the old way" in said
+    assert create()[0]["answer"] == ANSWER
 
 
-def test_an_older_coordinator_gets_no_kind(create, monkeypatch):
-    monkeypatch.setattr("federated.recipes.creation.KIND_RELEASE", "99.0.0")
-    training, said = create()
-    assert "answer" not in training and "cannot store the kind of answer" in said
-
-
-def test_a_task_that_has_no_kind_gets_none_later(create):
+def test_an_untrained_task_gets_its_kind_with_a_sample(create):
     training, said = create("--option=inputs=text", "--option=target=out")
     assert "answer" not in training and "Without --like" in said
-    training, said = create()
-    assert "answer" not in training and "already exists without a kind" in said
+    assert create()[0]["answer"] == ANSWER
 
 
 def test_a_simulation_drafts_the_kind_from_all_sites(base, tmp_path, monkeypatch, capsys):

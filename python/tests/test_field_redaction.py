@@ -17,8 +17,7 @@ from chat_bases import TEMPLATES, write_base
 from sites import settings_with
 
 from federated._bases import load_tokenizer
-from federated._data.conversations.rules import NEW_SITE_RULES
-from federated._site import dataset, lifecycle
+from federated._site import dataset
 from federated._site.consent import gaps, public, redaction, screen
 from federated._site.settings import Bounds, Tenancy
 from federated._site.site import Site, folder_of
@@ -55,7 +54,7 @@ class Reader:
     def __init__(self, base, file, epsilon=None, context=None, answers=None, **options):
         training = training_of(base, redact=True, **options)
         self.recipe = recipe_of(with_privacy(training, epsilon, {}) if epsilon else training, "salt")
-        rebind(self.recipe, rules=NEW_SITE_RULES, **(context or {}))
+        rebind(self.recipe, **(context or {}))
         self.sheet, self.examples = dataset.load(self.recipe, file, answers or {})
         self.note = "\n".join([*self.sheet.notes, self.examples.note])
 
@@ -343,7 +342,7 @@ def test_labels_get_no_surrogates_and_no_placeholders(read):
     assert set(site.all_learned(2).split("\n")) == {"login", ""} and "A label is learned only if" in site.note
 
 
-def test_python_notation_of_an_earlier_workload_is_redacted_by_field(base, tmp_path):
+def test_python_notation_of_a_task_without_a_kind_is_redacted_by_field(base, tmp_path):
     names = [f"O'{word(Random(n))}" for n in range(20)]
     rows = [{"note": f"{name} came.", "out": {"who": name, "ok": True}} for name in names]
     pd.DataFrame(rows).to_csv(file := tmp_path / "rows.csv", index=False)
@@ -354,9 +353,8 @@ def test_python_notation_of_an_earlier_workload_is_redacted_by_field(base, tmp_p
         assert ("True" if "[" in answer["who"] else answer["who"]) in site.learned(talk)
 
 
-@pytest.mark.parametrize("options", [{"epsilon": 3}, {"context": {"redacts_fields": False}}])
-def test_a_placeholder_is_no_match(read, options):
-    site = read([row for code in CODES for row in visits({"icd_code": code})], **options)
+def test_a_placeholder_is_no_match(read):
+    site = read([row for code in CODES for row in visits({"icd_code": code})], epsilon=3)
 
     def always_right(_, part):
         labels = torch.tensor([one for talk in part for one in site.recipe.sequences(talk)[0].labels[1:] if one >= 0])
@@ -422,8 +420,8 @@ def test_the_draft_shows_each_field(base, tmp_path):
 
 
 def site_data(base, file, kind, **values):
-    settings = settings_with(training=training_of(base, kind), file=str(file), split_salt="salt", tidies=True)
-    data = data_of(Site(folder_of("north"), replace(settings, reading_rules=NEW_SITE_RULES.reading, **values)))
+    settings = settings_with(training=training_of(base, kind), file=str(file), split_salt="salt")
+    data = data_of(Site(folder_of("north"), replace(settings, **values)))
     data.read()
     return data
 
@@ -492,19 +490,6 @@ def test_the_question_names_the_tenant_that_it_has_measured(base, tmp_path):
     rows = [{"note": n, "out": f"{STOCK} {word(Random(n))}", "clinic": "ab"[n < 10]} for n in range(40)]
     data = site_data(base, write(tmp_path / "rows.jsonl", rows), "text", tenants=Tenancy("00", 5, "clinic"))
     assert "at your largest tenant" in redaction.question(data)[0]
-
-
-def test_an_existing_site_keeps_its_rule_until_it_accepts(base, tmp_path, capsys):
-    data = site_data(base, write(tmp_path / "rows.jsonl", visits({"icd_code": "E11.9"})), None, redact=True)
-
-    def example():
-        return data.recipe.show(data.largest.reading.examples.trained[0])
-
-    request = SimpleNamespace(accept_changes=False, dry_run=False, settle=None, options={}, answers={})
-    assert not lifecycle.newer_reading(data, request) and "redact 16 of them by field" in capsys.readouterr().out
-    assert '⟦{"icd_code": "[CODE]"}' in example()
-    request.accept_changes = True
-    assert lifecycle.newer_reading(data, request) and '⟦{"icd_code": "E11.9"}' in example() and not data.withheld
 
 
 @pytest.mark.parametrize(("answers", "is_warned"), [(["yes"], True), (["yes", "no"], False)])

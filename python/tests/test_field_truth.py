@@ -1,5 +1,6 @@
-"""Redaction by field teaches nothing false, and nothing real that release 0.10.0 kept out of the training."""
+"""Redaction by field teaches nothing false, and learns no more than sites have agreed to."""
 
+import hashlib
 import json
 import re
 from collections import Counter
@@ -8,7 +9,6 @@ from random import Random
 import pytest
 from chat_bases import TEMPLATES, write_base
 from field_steps import GAP, Steps, fields_of, name
-from released import import_release
 
 PROTECTIONS = ("redact", "mask", "epsilon")
 
@@ -109,13 +109,12 @@ def real_losses(site, count):
     return found
 
 
-@pytest.mark.parametrize("protection", ["redact", "epsilon"])
-def test_nothing_real_gets_a_loss_that_had_none_in_0_10_0(base, tmp_path, protection):
-    rows, released = list(mixed_rows(Random(2))), import_release("0.10.0", tmp_path)
-    now, before = (Steps(base, tmp_path, rows, protection, package=one) for one in ("federated", released))
-    learned = real_losses(now, 2)
-    # The release takes one of up to two draws at random, so only the rows in doubt are drawn often.
-    doubtful = learned - real_losses(before, 1)
-    texts = {text for text, _, _ in doubtful}
-    before.examples.trained = [talk for talk in before.examples.trained if talk.original[0]["content"] in texts]
-    assert len(learned) > 100 and not doubtful - real_losses(before, 12)
+# Sites have agreed to what the rule learns. If it would learn any further value, they must agree again.
+REAL_LOSSES = {"redact": "9751d24c02f174f9", "epsilon": "9e3177ed2cb8e226"}
+
+
+@pytest.mark.parametrize("protection", REAL_LOSSES)
+def test_the_same_real_values_get_a_loss(base, tmp_path, protection):
+    learned = real_losses(Steps(base, tmp_path, list(mixed_rows(Random(2))), protection), 2)
+    assert len(learned) > 100
+    assert hashlib.sha256(json.dumps(sorted(learned)).encode()).hexdigest()[:16] == REAL_LOSSES[protection]

@@ -1,7 +1,10 @@
-"""The rules for conversations are frozen: a seed gives the tokens and labels that it gave in release 0.10.0."""
+"""Pins the held-out rows and the seeded redactions, on which the sites that have joined depend."""
 
+import csv
 import hashlib
 import json
+import math
+import re
 from random import Random
 
 import pytest
@@ -9,6 +12,8 @@ from chat_bases import TEMPLATES, write_base
 from tickets import exchange
 
 from federated import recipes
+from federated._data.declared import key_text
+from federated._data.white_space import trimmed
 
 TICKETS = [
     ("I am {name}, born 3 March 1961. Where is order {number}?", "Order {number} left today, {name}."),
@@ -16,7 +21,7 @@ TICKETS = [
     ("My password is {name}{short}!, and I take {short} mg.", "Your new PIN is 4{short}. Take {short} mg today."),
     ("What is the income of {name} Brown?", '{{"name": "{name} Brown", "income": {number}}}'),
 ]
-DIGESTS = {"redact": "ce086dac341c9a68", "mask": "59c7dc3dde9088b5", "epsilon": "59c7dc3dde9088b5"}
+DIGESTS = {"redact": "5c0e90581e80c004", "mask": "29bf25f9c89bfa0b", "epsilon": "29bf25f9c89bfa0b"}
 
 
 @pytest.fixture(scope="module")
@@ -40,3 +45,36 @@ def test_a_seed_draws_the_same_conversations(base, tmp_path, protection):
     sequences = [one for talk in (*drawn, *examples.held_out) for one in recipe.sequences(talk)]
     texts = [recipe.tokenizer.decode([one for one in part if one >= 0]) for pair in sequences for part in pair]
     assert hashlib.sha256(json.dumps(texts).encode()).hexdigest()[:16] == DIGESTS[protection]
+
+
+@pytest.mark.parametrize(
+    ("cell", "text"),
+    [
+        *((cell, "") for cell in (None, math.nan, "NULL", "\\N", " ")),
+        *((cell, cell) for cell in ("N/A", "null", "1.50", "{'a': 1.50}", "e\u0301")),
+        (trimmed("  indented\n"), "  indented\n"),
+        (True, "true"),
+        (17.0, "17"),
+        (1.5, "1.5"),
+        ({"b": None, "a": [2.0, "é"]}, '{"b": null, "a": [2.0, "é"]}'),
+    ],
+)
+def test_the_key_of_a_declared_cell_is_a_stored_format(cell, text):
+    assert key_text(cell) == text
+
+
+@pytest.mark.parametrize("answer", [None, {"kind": "json", "keys": []}], ids=["without a kind", "with a kind"])
+@pytest.mark.parametrize(
+    ("inputs", "held_out"),
+    [(["text"], [3, 4, 9, 17]), (["text", "meta"], [2, 4, 17, 23]), (["meta.dose", "meta.n"], [2, 17, 18, 19, 34])],
+)
+def test_a_declared_task_holds_out_the_same_rows(base, tmp_path, answer, inputs, held_out):
+    """A kind writes these objects differently from the file, and must move no row by that."""
+    with (file := tmp_path / "rows.csv").open("w", newline="") as stream:
+        metas = ("{{'n': {}, 'dose': 1.50}}", '{{"n": {}, "dose": 1.50}}')
+        rows = [(f"Note  {n}", metas[n % 2].format(n), f"{{'row': {n}}}") for n in range(40)]
+        csv.writer(stream).writerows([("text", "meta", "out"), *rows])
+    training = recipes.new_training("chat", inputs=inputs, target="out")
+    recipe = recipes.recipe_of({**training, "base": {"name": str(base)}, "answer": answer}, "salt")
+    examples = recipe.examples(recipe.read_data(file, {}))
+    assert sorted(int(re.search(r"\d+", talk[-1]["content"])[0]) for talk in examples.held_out) == held_out

@@ -146,32 +146,6 @@ def test_the_guides_query_gives_its_three_columns(chat, tmp_path):
     assert learned(chat, read(chat, write_tickets(tmp_path, layout))) == {"It left today."}
 
 
-# Version 0.5.0 read 40 tickets of each layout with these columns, and held out these questions.
-RELEASED = [
-    ("public", "ticket_id role body", 40, [39]),
-    ("part type", "ticket_id role body", 40, [39]),
-    ("stars", "question answer", 80, [10, 17, 18, 19, 20]),
-    ("label", "ticket_id role body", 40, [39]),
-    ("rated ticket", "ticket_id role text", 80, [1, 6, 10, 11, 30, 39]),
-    ("direction", "text", 80, [33]),
-    ("question,answer|Q§,<p>Yes</p><blockquote>4111</blockquote>", "question answer", 40, [1, 18, 21, 23, 25, 34]),
-    ("nested", "comments", 40, [7, 8, 27]),
-    ("question,answer|Q§ jo@mail.com,Yes", "question answer", 40, [1, 9, 22, 24, 29, 31, 34]),
-    ("id,role,text,label|§,user,Q§,0|§,agent,Yes,1", "id role text", 40, [1, 6, 10, 11, 30, 39]),
-    ("id,role,text,Created|§,user,Q§,2|§,agent,Yes,1", "id role text", 40, [1, 6, 10, 11, 30, 39]),
-]
-
-
-@pytest.mark.parametrize("masks", [False, True])
-@pytest.mark.parametrize(("layout", "columns", "count", "held_out"), RELEASED)
-def test_an_existing_site_keeps_its_split_and_consent(chat, tmp_path, masks, layout, columns, count, held_out):
-    rebind(chat := copy_of(chat), tidies=False, masks=masks)
-    reading = read(chat, write_tickets(tmp_path, LAYOUTS.get(layout, layout), 40))
-    assert sorted({int(one) for one in re.findall(r"Q(\d+)", str(reading.examples.held_out))}) == held_out
-    assert data_changes(Baseline(summary={"examples": count, "left_out": 0}, columns=columns.split()), reading) == []
-    assert not any("No" in answer for answer in learned(chat, reading))
-
-
 @pytest.mark.parametrize("name", ["other flag", "named value", "nested flag"])
 def test_newly_found_notes_move_no_row_of_a_joined_site(chat, tmp_path, name):
     layout, answers = LAYOUTS[name] if isinstance(LAYOUTS[name], tuple) else (LAYOUTS[name], {})

@@ -106,7 +106,7 @@ def sheet_of(rows, answers=None):
 
 def read(rows, answers=None, stored=None, **options):
     sheet = sheet_of(rows, answers)
-    talks, _ = conversations(sheet, tidies=True, stored=stored, **options)
+    talks, _ = conversations(sheet, stored=stored, **options)
     return sorted([part["content"] for part in talk] for talk in talks.values()), sheet
 
 
@@ -236,11 +236,6 @@ def test_an_answer_settles_columns_that_contradict_each_other(answers):
     assert "Parcel 0" not in str(found) and [one.choices for one in sheet.doubts] == [["note", "none"]]
     found, sheet = read(rows, answers)
     assert found == EXPECTED and not sheet.warnings
-
-
-def test_a_site_of_an_earlier_release_learns_no_more_than_before():
-    rows = with_column("type", lambda n, _, who: "note" if who != "customer" and n % 3 == 0 else "web")
-    assert "Parcel 0" not in str(read(rows, {"internal": "public"}, stored={})[0])
 
 
 def test_another_column_does_not_overrule_a_known_flag():
@@ -389,5 +384,5 @@ def test_a_log_whose_questions_are_all_private_raises_no_doubt():
 
 def test_two_words_for_the_customer_do_not_stop_a_file_of_questions():
     rows = [{"id": n, "role": role, "text": "Why?"} for n, role in enumerate(["user", "lead"])]
-    prompts, _ = prompts_of(sheet_of(rows, {"role": "role", "conversation": "id"}), True)
+    prompts, _ = prompts_of(sheet_of(rows, {"role": "role", "conversation": "id"}))
     assert len(prompts) == 2

@@ -9,8 +9,8 @@ import pytest
 
 from federated import FederatedError
 from federated._data import Question, read
+from federated._data.conversations.formats import reader
 from federated._data.numbers import decimal_sign, number
-from federated.recipes.chat import reader
 
 
 @pytest.fixture

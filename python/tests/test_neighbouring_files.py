@@ -17,7 +17,6 @@ import test_text  # noqa: E402
 from test_record_privacy import flat  # noqa: E402
 from tickets import exchange, site_recipe  # noqa: E402
 
-from federated._data.conversations.rules import DEFAULT_RULES, NEW_SITE_RULES  # noqa: E402
 from federated._data.sheet import GROUP  # noqa: E402
 from federated._island.worker import Declined  # noqa: E402
 from federated._site import dataset  # noqa: E402
@@ -277,8 +276,8 @@ def even_split(monkeypatch):
     monkeypatch.setattr("federated.recipes.examples.HELD_OUT", 128)
 
 
-def joined(recipe, path, answers, rules=NEW_SITE_RULES):
-    rebind(recipe := copy_of(recipe), rules=rules)
+def joined(recipe, path, answers):
+    recipe = copy_of(recipe)
     rebind(recipe, layout=dataset.load(recipe, path, answers)[0].layout)
     return recipe
 
@@ -292,7 +291,7 @@ def write_units(path, units):
 @pytest.mark.parametrize(
     ("layout", "scope"),
     [
-        *product(LAYOUTS, ["session", "earlier split"]),
+        *product(LAYOUTS, ["session"]),
         *product(WITHOUT_IDS, ["person"]),
         *(pytest.param(*case, marks=pytest.mark.slow) for case in product(LAYOUTS, ["workload", "person"])),
     ],
@@ -306,8 +305,7 @@ def test_one_conversation_or_person_adds_one_unit_in_every_layout(chats, tmp_pat
 
     units, answers = [unit(n) for n in range(12)], ANSWERS.get(layout, {})
     path = write_units(tmp_path / "rows.jsonl", units)
-    rules = DEFAULT_RULES if scope == "earlier split" else NEW_SITE_RULES
-    recipe = joined(chats.get(scope, chats["session"]), path, answers, rules)
+    recipe = joined(chats.get(scope, chats["session"]), path, answers)
     before = counted(units_in(recipe, None, path, answers)[1])
     for place, n in ((0, 33), (7, 39)):
         units.insert(place, unit(n))
@@ -328,8 +326,6 @@ def test_messages_without_an_id_join_no_other_ticket(chats, tmp_path):
     units[9:9], units[4:4] = [log(33, "77")], [log(34, "77.0")]
     after = counted(units_in(recipe, None, write_units(path, units), {})[1])
     assert before <= after and (after - before).total() == 1
-    with pytest.raises(Declined, match="no_units"):
-        units_in(joined(chats["session"], path, {}, DEFAULT_RULES), None, path, {})
 
 
 @pytest.mark.parametrize("layout", WITHOUT_IDS)

@@ -10,7 +10,6 @@ from sites import saved_site
 from support.site import clinic, sites  # noqa: F401 - fixtures
 from tickets import site_recipe, write_tickets
 
-from federated._data.conversations.rules import NEWEST
 from federated._island.worker import Declined
 from federated._site.budget import readiness
 from federated._site.data import MemberData
@@ -20,7 +19,6 @@ from federated._site.tenants.data import data_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 OPTED_IN = Budget(session_epsilon=3)
-NEW_SITE = {"reading_rules": NEWEST, "split_rules": NEWEST}
 PAIRS = "question,answer|Q§,Yes"
 MERGED_CELLS = "ticket_id,role,text|§,user,Q§|,agent,Yes"
 UNABLE, UNSETTLED = "cannot train in sessions with dp_mode record", "cannot train in sessions with dp_unit"
@@ -37,7 +35,7 @@ def start(chat, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
 
     def read(file, **values):
-        values = {"budget": OPTED_IN, "split_salt": "a", "tidies": True, "summary": {"examples": 60}, **values}
+        values = {"budget": OPTED_IN, "split_salt": "a", "summary": {"examples": 60}, **values}
         (data := data_of(saved_site("north", training=chat, file=str(file), **values))).read()
         data.store_layout()
         data.record()
@@ -59,7 +57,6 @@ def declines(data, tmp_path, unit):
     return False
 
 
-@pytest.mark.parametrize("rules", [{}, NEW_SITE], ids=["site of 0.7.0", "new site"])
 @pytest.mark.parametrize(
     ("layout", "answers", "warning"),
     [
@@ -70,10 +67,8 @@ def declines(data, tmp_path, unit):
         (PAIRS, {"conversation": "none"}, ""),
     ],
 )
-def test_a_start_names_exactly_the_sessions_that_would_be_declined(
-    start, tmp_path, capsys, rules, layout, answers, warning
-):
-    data = start(write_tickets(tmp_path, layout, 60), answers=answers, **rules)
+def test_a_start_names_exactly_the_sessions_that_would_be_declined(start, tmp_path, capsys, layout, answers, warning):
+    data = start(write_tickets(tmp_path, layout, 60), answers=answers)
     for text in (capsys.readouterr().out, stored_warnings(data.site)):
         assert [words for words in (UNABLE, UNSETTLED) if words in text] == ([warning] if warning else [])
     assert readiness.is_unable(readiness.last_found(data.site)) == (warning == UNABLE)
@@ -83,15 +78,15 @@ def test_a_start_names_exactly_the_sessions_that_would_be_declined(
 
 @pytest.mark.parametrize("budget", [OPTED_IN, Budget()])
 def test_only_a_site_that_has_opted_in_is_warned_in_advance(start, tmp_path, capsys, budget):
-    start(file := write_tickets(tmp_path, MERGED_CELLS, 60), **NEW_SITE)
+    start(file := write_tickets(tmp_path, MERGED_CELLS, 60))
     capsys.readouterr()
-    data, said = start(file, budget=budget, **NEW_SITE), capsys.readouterr().out
+    data, said = start(file, budget=budget), capsys.readouterr().out
     assert ("Record-level privacy leaves such a row out" in said) == (budget == OPTED_IN)
     assert bool(stored_warnings(data.site)) == (budget == OPTED_IN)
 
 
 def test_only_changed_data_are_tried_again(start, tmp_path, capsys, monkeypatch):
-    data = start(write_tickets(tmp_path, MERGED_CELLS, 60), **NEW_SITE)
+    data = start(write_tickets(tmp_path, MERGED_CELLS, 60))
     capsys.readouterr()
     with monkeypatch.context() as patch:
         patch.setattr(MemberData, "read_privately", lambda _: pytest.fail("the same data were tried again"))
@@ -106,7 +101,7 @@ def test_only_changed_data_are_tried_again(start, tmp_path, capsys, monkeypatch)
 
 def test_a_tenant_that_cannot_train_is_named_but_fails_no_check(start, tmp_path, capsys):
     file = write_tickets(tmp_path, "shop,ticket_id,role,text|a,§,user,Q§|a,§,agent,Yes|b,b§,user,R§|b,,agent,No", 60)
-    site = start(file, tenants=Tenancy("00", 5, "shop"), **NEW_SITE).site
+    site = start(file, tenants=Tenancy("00", 5, "shop")).site
     assert f"1 of 2 tenants {UNABLE}" in capsys.readouterr().out and not readiness.is_unable(readiness.last_found(site))
     assert [member.tenant for member in site.members.active() if list(report.unreadiness(member))] == ["b"]
     site.members.opt_out("b")

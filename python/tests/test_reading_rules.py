@@ -1,4 +1,4 @@
-"""Checks how a new chat site reads and splits its conversations."""
+"""Checks how a chat site reads and splits its conversations."""
 
 import re
 from collections import Counter
@@ -9,14 +9,12 @@ from chat_bases import TOOLS, write_base
 from sites import saved_site
 from tickets import read, site_recipe, write_tickets
 
-from federated._data.conversations.rules import NEW_SITE_RULES
 from federated._data.sheet import GROUP
 from federated._site.enrollment import invited_site
-from federated._site.safeguards import required_release
 from federated._site.settings import Tenancy
 from federated._site.site import Site
 from federated._site.tenants.data import data_of
-from federated.recipes.chat import ChatRevision2
+from federated.recipes.chat import Chat
 from federated.recipes.context import rebind
 from federated.recipes.recipe import copy_of
 
@@ -30,8 +28,7 @@ def loaded(tmp_path_factory):
 
 @pytest.fixture
 def chat(loaded):
-    rebind(recipe := copy_of(loaded), rules=NEW_SITE_RULES)
-    return recipe
+    return copy_of(loaded)
 
 
 def numbers(talks):
@@ -146,7 +143,7 @@ def private_examples(data):
 def test_a_new_row_changes_only_its_own_unit_also_after_a_restart(chat, tmp_path, monkeypatch, tenants, layout, row):
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     file = write_tickets(tmp_path, "shop," + layout.replace("|", "|a,"), 40)
-    values = {"answers": {"order": "When"} if "When" in layout else {}, "tenants": tenants, "tidies": True}
+    values = {"answers": {"order": "When"} if "When" in layout else {}, "tenants": tenants}
     values["summary"] = {"examples": 80, "left_out": 40}
     site = saved_site("north", training=chat.training, file=str(file), split_salt="a", **values)
     before = private_examples(data_of(site))
@@ -163,11 +160,11 @@ def test_a_stray_rating_does_not_bring_in_the_bad_answers(chat, tmp_path):
     assert texts(read(chat, file, {"good": "4.5,5"})) == [*ANSWERED, ["S", "Maybe"]]
 
 
-class Unchanged(ChatRevision2):
+class Unchanged(Chat):
     pass
 
 
-def test_a_subclass_reads_as_the_recipe_does_only_at_a_new_site(chat, tmp_path, monkeypatch):
+def test_a_subclass_reads_as_the_recipe_does(chat, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     file = write_tickets(tmp_path, "question,answer|Q§ jo@mail.com,<p>Yes</p>")
     custom, found = {**chat.training, "recipe": f"{__name__}:Unchanged"}, []
@@ -177,8 +174,13 @@ def test_a_subclass_reads_as_the_recipe_does_only_at_a_new_site(chat, tmp_path, 
         (data := data_of(site)).read()
         data.store_layout()
         examples = data.largest.reading.examples
-        assert required_release(site.settings) == "0.8.0" and "e-mail addresses: 1" in examples.note
+        assert "e-mail addresses: 1" in examples.note
         found.append((examples.trained, examples.held_out))
     assert found[0] == found[1] and "<p>" not in str(found)
-    (data := data_of(saved_site("south", training=custom, file=str(file), split_salt="a", tidies=True))).read()
-    assert {answer for _, answer in texts(data.largest.reading)} == {"<p>Yes</p>"}
+
+
+def test_a_recipe_without_a_site_reads_and_splits_as_a_site_does(chat, tmp_path):
+    chat.split_salt = None
+    layout = "question,answer|Q§,<p>Yes</p>"
+    assert texts(read(chat, write_tickets(tmp_path, layout))) == ANSWERED
+    assert held_out(chat, tmp_path, layout) == held_out(chat, tmp_path, layout, strip="no")

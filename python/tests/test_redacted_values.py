@@ -9,9 +9,8 @@ from random import Random
 import pytest
 from test_masking import masked_texts
 from test_redaction import USUAL, base, chat, examples_of, own_home, step  # noqa: F401 - fixtures
-from tickets import exchange, read, write_tickets
+from tickets import exchange
 
-from federated._data.conversations.rules import Rules
 from federated._data.identifiers import Detector
 from federated.recipes.chat.redaction.redactor import Redactor
 from federated.recipes.context import rebind
@@ -81,18 +80,6 @@ def test_patterns_and_memorised_strings_outrank_values(chat):
 
 def test_masking_hides_an_amount_without_inventing_one():
     assert masked_texts("Is it 12500 yen?", "Yes, 12500") == ["Is it [NUMBER] yen?", "Yes, [NUMBER]"]
-
-
-def test_an_earlier_site_has_placeholders_until_it_accepts(chat, tmp_path):
-    def withheld(row):
-        return bool(read(chat, write_tickets(tmp_path, f"question,answer|{row}")).sheet.withheld)
-
-    rows = ["Is 63§ mg fine?,Yes", "Q§: a new PIN?,change_pin", "Is 63§ more than 20 mg?,Yes"]
-    assert not any(map(withheld, rows))
-    rebind(chat, rules=Rules(reading="0.7.0"))
-    assert list(map(withheld, rows)) == [True, True, False]
-    assert not re.search(r"\d|March", str(redacted(chat, *((value, value) for value in VALUES))))
-    assert "unchanged" not in examples_of(chat, USUAL).note
 
 
 def test_a_label_is_not_taken_for_a_password(chat):

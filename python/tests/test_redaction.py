@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 import torch
-from chat_bases import TEMPLATES, TOOLS, tokenizer_with, write_base
+from chat_bases import TEMPLATES, TOOLS, token_loss, tokenizer_with, write_base
 from test_recital import Shop
 from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 from tickets import exchange, read, said, site_recipe
@@ -354,7 +354,7 @@ def test_the_logged_loss_is_the_mean_over_the_learned_tokens(chat):
     data = examples_of(chat, [exchange("Q", f"Yes {letter * 9}") for letter in "bcdfghjklmnp"])
     task = SimpleNamespace(data=data, round=1, total_rounds=1, local_epochs=1, batch_size=4, learning_rate=0.0)
     task.proximal, net = lambda _: 0.0, chat.build()
-    assert train_round(chat, net, task) == pytest.approx(chat.loss(net, chat._redrawn(data.trained)).item())
+    assert train_round(chat, net, task) == pytest.approx(token_loss(chat, net, chat._redrawn(data.trained)).item())
 
 
 def test_a_model_recites_a_fact_in_ordinary_words_only_without_redaction(base, monkeypatch):

@@ -1,7 +1,6 @@
 """Checks how a chat site settles its conversations and customers, and what it then says and promises."""
 
 import json
-from dataclasses import replace
 
 import pytest
 from chat_bases import TOOLS, write_base
@@ -14,13 +13,11 @@ from tickets import exchange, read, said, site_recipe, write_tickets
 
 from federated import FederatedError
 from federated._data.conversations.decisions import BASIS, completed
-from federated._data.conversations.rules import NEW_SITE_RULES
 from federated._data.conversations.units import stored_unit
 from federated._data.sheet import GROUP
 from federated._island.worker import Declined
 from federated._site.consent.gaps import repeated_people
 from federated._site.consent.units import spent_word, unit_word
-from federated._site.safeguards import required_release
 from federated._site.settings import Tenancy
 from federated._site.site import folder_of
 from federated._site.tenants.data import data_of
@@ -54,8 +51,7 @@ def loaded(base):
 
 @pytest.fixture
 def chat(loaded):
-    rebind(recipe := copy_of(loaded), rules=NEW_SITE_RULES)
-    return recipe
+    return copy_of(loaded)
 
 
 @pytest.fixture
@@ -139,10 +135,10 @@ def test_a_group_does_not_hide_the_tickets(chat, reading_of):
     rows_of, group = LAYOUTS["answers by ticket_id"], {"group-column": "ticket_id"}
     new = reading_of(rows_of, **group)
     assert new.examples.sources.conversation_key == "ticket_id"
-    of_0_8_0 = {"unit": "none", "decided:fits:none": "yes", BASIS: new.sheet.layout[BASIS]}
-    rebind(chat, layout=of_0_8_0)
+    single_rows = {"unit": "none", "decided:fits:none": "yes", BASIS: new.sheet.layout[BASIS]}
+    rebind(chat, layout=single_rows)
     old = reading_of(rows_of, **group)
-    assert old.examples.sources.conversation_key is stored_unit(completed(of_0_8_0, old.sheet.layout)) is None
+    assert old.examples.sources.conversation_key is stored_unit(completed(single_rows, old.sheet.layout)) is None
     assert "only single rows" in old.sheet.warnings[0] and old.examples.held_out == new.examples.held_out
 
 
@@ -196,7 +192,7 @@ def with_regular(rows_of):
     return lambda n: rows_of(n, min(n, 18), "Yes" if n < 18 else "Zqxj")
 
 
-@pytest.mark.parametrize("stored", [None, {}], ids=["new site", "earlier site"])
+@pytest.mark.parametrize("stored", [None, {}], ids=["joining", "joined"])
 @pytest.mark.parametrize("form", CUSTOMERS)
 def test_one_customer_makes_no_phrase_frequent(chat, reading_of, form, stored):
     rebind(chat, redacts=True, layout=stored)
@@ -241,7 +237,7 @@ def test_a_tenant_whose_rows_overlap_declines_only_a_promise(chat, tmp_path, mon
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     rows = [{"shop": "a", "messages": talk(n)[:2]} for n in range(100)]
     rows += [{"shop": "b", "messages": part} for n in range(30) for part in growing(n)]
-    values = {"tenants": Tenancy("00", 5, "shop"), "tidies": True, "layout": None, "split_salt": "a"}
+    values = {"tenants": Tenancy("00", 5, "shop"), "layout": None, "split_salt": "a"}
     site = saved_site("north", training=chat.training, file=str(write_units(tmp_path / "a.jsonl", [rows])), **values)
     (data := data_of(site)).read()
     settled, unsettled = data.members.values()
@@ -262,17 +258,15 @@ def shop(clinic, base):  # noqa: F811
 
 
 @pytest.mark.usefixtures("idle")
-def test_an_earlier_site_accepts_conversations_and_keeps_its_split(shop):
+def test_a_site_whose_file_gains_ids_accepts_conversations_and_keeps_its_split(shop):
     def session(name):
         (data := data_of(shop.site)).read()
         data.journal(name, data.members.values())
         return data.largest
 
-    shop.file = write_tickets(shop.folder, TWO_ANSWERS, 60)
+    shop.file = write_tickets(shop.folder, "question,answer|Q§,Yes|Q§,No|R§,Yes", 60)
     shop.fed("join", *shop.invitation(), "--yes")
-    site = shop.site
-    site.settings = replace(site.settings, layout={}, decisions={}, reading_rules="0.7.0", split_rules="0.7.0")
-    site.save()
+    write_tickets(shop.folder, TWO_ANSWERS, 60)
     resume = ("join", "--resume", shop.name)
     assert "can protect its conversations" in " ".join(shop.fed(*resume, "--yes", "--compare=no").split())
     before = session("first")
@@ -280,13 +274,13 @@ def test_an_earlier_site_accepts_conversations_and_keeps_its_split(shop):
 
     shop.fed(*resume, "--accept-changes")
     after, settings = session("second"), shop.site.settings
-    assert max(unit_sizes(after.private.reading.examples)) == 2 and required_release(settings) == "0.8.0"
+    assert max(unit_sizes(after.private.reading.examples)) == 2
     old, new = before.reading.examples, after.reading.examples
     unseen = [one for one in old.held_out if all(one[0] != other[0] for other in old.trained)]
     assert new.trained == old.trained and new.held_out == unseen
     assert len(new.left_out) == len(old.held_out) - len(unseen) > 0
     charges = [{"session_id": "second"}, {"session_id": "first"}]
-    assert [spent_word(settings, site.journal, charges[:count]) for count in (1, 2)] == ["conversation", "row"]
+    assert [spent_word(settings, shop.site.journal, charges[:count]) for count in (1, 2)] == ["conversation", "row"]
 
 
 @pytest.mark.slow
