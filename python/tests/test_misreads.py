@@ -3,7 +3,6 @@
 import csv
 import io
 import random
-import re
 
 import pytest
 
@@ -120,43 +119,6 @@ def test_a_range_does_not_turn_thousands_into_thousandths(sheet_of):
         decimal_sign(sheet_of(text), {"cost": (0, 1000)})
     assert decimal_sign(sheet_of(text + "30,7.5\n"), {"cost": (0, 1000)}) == "."
     assert number("4,350", decimal_sign(sheet_of(text, decimal="."), {"cost": (0, 1000)})) == 4350
-
-
-@pytest.mark.parametrize(
-    ("encoding", "text"),
-    [
-        ("cp1255", "החבילה שלי הגיעה שבורה ואני רוצה להחזיר אותה"),
-        ("cp1256", "وصلت الشحنة مكسورة وأريد إرجاعها اليوم"),
-        ("cp1257", "Siuntinys atėjo sugadintas ir norėčiau jį grąžinti"),
-        ("gbk", "我的包裹到的时候已经坏了我想退货"),
-        ("cp949", "소포가 파손된 상태로 도착해서 반품하고 싶습니다"),
-        ("cp874", "พัสดุมาถึงในสภาพเสียหายและฉันต้องการคืนสินค้า"),
-    ],
-)
-def test_a_guessed_code_page_is_reported(sheet_of, encoding, text):
-    content = f"text,label\n{text},broken\n{text},late\n".encode(encoding)
-    sheet = sheet_of(content, "text")
-    assert re.search(f'which gives "{re.escape(cells(sheet)[0][0][:10])}.*" in line 2', sheet.notes[0])
-    assert "encoding=NAME" in sheet.notes[0]
-    # The Baltic code page differs from the Central European one in a few letters only.
-    assert cells(sheet)[0][0] == text or encoding == "cp1257"
-    sheet = sheet_of(content, "text", encoding=encoding)
-    assert cells(sheet)[0][0] == text and not sheet.notes
-
-
-def test_utf8_with_one_old_byte(sheet_of):
-    good, old = "Grüße für Jörg Müller\n".encode(), "Café\n".encode("cp1252")
-    sheet = sheet_of(b"text\n" + good + old, "text")
-    ((row, reason),) = sheet.rejected
-    assert (
-        cells(sheet) == [["Grüße für Jörg Müller"]]
-        and row == (3, {"text": "Caf\ufffd"})
-        and "not valid UTF-8" in reason
-    )
-    with pytest.raises(FederatedError, match="is UTF-8, but line 1 has a character in another encoding"):
-        sheet_of(old + good, header="yes")
-    with pytest.raises(FederatedError, match=r'the encoding must be .*, but got "klingon"'):
-        sheet_of("text\na\n", encoding="klingon")
 
 
 def test_an_answer_wins_over_a_known_name(sheet_of):

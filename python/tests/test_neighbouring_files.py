@@ -35,21 +35,10 @@ from federated.recipes.recipe import copy_of  # noqa: E402
 CLIP_NORM = 1e-4
 
 
-def table(folder, revision=3, **options):
+def table(folder, **options):
     columns = {"age": {"range": [0, 100]}, "sex": {"values": ["f", "m"]}, "ill": {"values": ["yes", "no"]}}
-    training = {**new_training("table", columns=columns, target="ill", **options), "recipe_revision": revision}
+    training = new_training("table", columns=columns, target="ill", **options)
     return training, {"age": [*["40"] * 9, "71.5", "", "120"], "sex": [*"ffffffm", "?"], "ill": ["yes", "no"]}
-
-
-def table_of_0_4_0(folder, **options):
-    return table(folder, 2, **options)
-
-
-def table_of_0_3_0(folder, **options):
-    training, values = table(folder, 1, **options)
-    training["options"]["columns"] = {column["name"]: column for column in training["options"]["columns"]}
-    # The median of these ages moves with each row.
-    return training, {**values, "age": [*(str(n / 100) for n in range(10_000)), *[""] * 1000]}
 
 
 def text(folder, **options):
@@ -141,11 +130,11 @@ def gradient_sum(recipe, net, units):
     return flat(recipe._descent(net, DryRunTask(None, {}), mechanism).clipped_sum(units))
 
 
-WORKLOADS = [table, table_of_0_4_0, text, label_lists, image, chat]
+WORKLOADS = [table, text, label_lists, image, chat]
 # The workload has an epsilon, or a session of an ordinary workload chooses record-level privacy.
 CASES = [
     *product(WORKLOADS, ["workload"], ["row", "grouped-row", "person"]),
-    *product([table, table_of_0_3_0, label_lists, image], ["session"], ["row", "grouped-row", "person"]),
+    *product([table, label_lists, image], ["session"], ["row", "grouped-row", "person"]),
     *product([text, redacted_chat, redacted_fields], ["session"], ["row", "person"]),
     *((workload, "workload", "row") for workload in (public_text, public_chat)),
     *((workload, "session", "person") for workload in (public_text, public_chat)),

@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from ..encodings import HALF_PAIR, has_half_pair
+from ..decoding import HALF_PAIR, has_half_pair
 from ..lists import parsed
 from ..sheet import BAD_ANSWER, plain_name, text_of_cell
 

@@ -15,7 +15,7 @@ from ..._data.conversations.layout import NONE
 from ..._data.conversations.messages import with_system
 from ..._data.conversations.units import PERSON
 from ..._data.declared import columns_found, declared_prompts, input_texts, key_cell, key_text, unnest
-from ..._data.encodings import HALF_PAIR, has_half_pair
+from ..._data.decoding import HALF_PAIR, has_half_pair
 from ..._data.schema import parsed_schema
 from ..._data.schema.rows import VIOLATION, doubtful_rows, violating_rows
 from ..._declaration import Declaration
