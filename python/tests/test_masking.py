@@ -213,7 +213,7 @@ def test_a_conversation_depends_on_no_other(base, tmp_path):
 def test_each_epoch_trains_on_new_surrogates(base, tmp_path, is_private):
     chat = site_recipe(base, mask=True)
     chat = recipe_of(with_privacy(chat.training, 8, {}), "salt") if is_private else chat
-    data = read(chat, write_tickets(tmp_path, "question,context,answer|Q§,marit.oxley@mail.com,Yes")).examples
+    data = read(chat, write_tickets(tmp_path, "question,context,answer|Q§,marit.oxley@mail.com,Yes", 40)).examples
     net, seen = chat.build(), []
     net.get_input_embeddings().register_forward_pre_hook(
         lambda _, ids: seen.extend(chat.tokenizer.batch_decode(ids[0]))
