@@ -7,7 +7,7 @@ from itertools import product
 from sites import settings_with
 
 from federated import _program
-from federated._site.gate import Gate, as_agreed, with_tenant_labels
+from federated._site.gate import Gate, as_agreed
 from federated._site.options import apply_options, with_default_share
 from federated._site.settings import Bounds, Tenancy, read_settings, write_settings
 
@@ -25,11 +25,9 @@ RECIPES = {
 }
 # Each consent has the release with which the site joined, and its --share.
 CONSENTS = {
-    "0.3.0": ("0.3.0", None),
     "0.4.0": ("0.4.0", None),
     "0.5.0": ("0.5.0", None),
     "0.5.0 with --share": ("0.5.0", ("counts", "validation")),
-    "0.6.0": ("0.6.0", None),
     "default": ("current", None),
     "all": ("current", ALL),
     "none": ("current", ()),
@@ -133,20 +131,15 @@ class Case:
 
     @property
     def is_before_share(self):
-        return self.consent in ("0.3.0", "0.4.0")
+        return self.consent == "0.4.0"
 
     @property
     def is_before_gate(self):
-        return CONSENTS[self.consent][0] in ("0.3.0", "0.4.0", "0.5.0")
-
-    @property
-    def was_promised_totals(self):
-        """Return whether the site's screen said that label counts leave only for all tenants together."""
-        return self.tenants and self.consent.startswith("0.") and self.recipe != "chat" and not self.epsilon
+        return CONSENTS[self.consent][0] in ("0.4.0", "0.5.0")
 
     @property
     def has_default_share(self):
-        return self.consent in ("0.5.0", "0.6.0", "default")
+        return self.consent in ("0.5.0", "default")
 
     @property
     def share(self):
@@ -187,7 +180,7 @@ class Case:
 def sites():
     """Cross consents, policies and epsilon in full. Recipes and tenants rotate, because each site costs processes."""
     for (i, consent), (j, policy), epsilon in product(enumerate(CONSENTS), enumerate(POLICIES), (False, True)):
-        # fed join refuses --share with epsilon, and version 0.3.0 had no epsilon.
+        # fed join refuses --share with epsilon.
         if not epsilon or consent in ("0.4.0", "0.5.0", "default"):
             yield Case(consent, policy, epsilon, list(RECIPES)[(i + j) % len(RECIPES)], (i + j // 2) % 2 == 0)
 
@@ -195,7 +188,7 @@ def sites():
 def settings_of(site, folder):
     """Write the settings as the site's release did, and read them as this one does."""
     (policy := folder / "policy.json").write_text(json.dumps(POLICIES[site.policy]))
-    (release, share), file = CONSENTS[site.consent], folder / "settings.json"
+    (_, share), file = CONSENTS[site.consent], folder / "settings.json"
     settings = settings_with(
         training=RECIPES[site.recipe][0] | ({"privacy": {"epsilon": 3}} if site.epsilon else {}),
         policy=str(policy) if POLICIES[site.policy] else None,
@@ -207,16 +200,13 @@ def settings_of(site, folder):
     )
     if not site.is_before_gate:
         options = {"--share": share, "--validate-only": site.consent == "validate only" or None}
-        settings = as_agreed(with_default_share(with_tenant_labels(apply_options(settings, options, {}))))
+        settings = as_agreed(with_default_share(apply_options(settings, options, {})))
         agreed = set(settings.agreed) - (NOT_AGREED if site.consent == "narrow" else set())
-        if release == "0.6.0":
-            agreed.discard("tenant_labels")
         write_settings(file, replace(settings, agreed=tuple(agreed)))
     else:
         write_settings(file, replace(settings, share=site.share or None))
-        later = ["agreed", "chose_share"] + ["format", "sends_all_metrics"] * site.is_before_share
-        later += ["split_salt"] * (release == "0.3.0")
-        saved = json.loads(file.read_text())
+        saved = json.loads(file.read_text()) | {"format": 2}
+        later = ["agreed", "chose_share"] + ["format"] * site.is_before_share
         file.write_text(json.dumps({key: saved[key] for key in saved.keys() - later}))
     # A site of any release can add record-noise to the consent that it has.
     return replace(read_settings(file), bounds=Bounds(require=REQUIRED.get(site.policy, ())))

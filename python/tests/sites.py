@@ -8,13 +8,15 @@ from typing import Any
 
 from federated._site.folder import Folder, write_json
 from federated._site.gate import Gate
-from federated._site.migrate import unguard
+from federated._site.migrate import FIRST_CONTENTS
 from federated._site.settings import Settings
 from federated._site.site import Site, folder_of
 
 
 def settings_with(**values: Any) -> Settings:
-    return Settings(**{"url": "https://127.0.0.1:9", "workload": "risk", "training": {}, **values})
+    """Return the settings of a site that has agreed to the usual contents."""
+    consent = {"agreed": FIRST_CONTENTS, "layout": {}}
+    return Settings(**{"url": "https://127.0.0.1:9", "workload": "risk", "training": {}, **consent, **values})
 
 
 def released_metrics(metrics: Any, **settings: Any) -> Any:
@@ -31,8 +33,19 @@ def saved_site(name: str, **values: Any) -> Site:
 
 def keep_only(folder: Folder, *keys: str) -> None:
     """Remove all other settings, as an earlier release did not have them."""
-    values = unguard(json.loads(folder.settings.read_text()))
-    write_json(folder.settings, {key: values[key] for key in keys})
+    values = json.loads(folder.settings.read_text())
+    write_json(folder.settings, {key: values.get(key) for key in keys})
+
+
+def write_format_3(folder: Folder, **changes: Any) -> None:
+    """Rewrite a folder's settings as version 0.11.0 stored those of a new site, with some changes."""
+    values = json.loads(folder.settings.read_text())
+    for key in ("pending_changes", "has_obsolete_split", "is_encoding_unchecked"):
+        del values[key]
+    values |= {"format": 3, "tidies": True, "reading_rules": "0.8.0", "split_rules": "0.8.0", "reads_values": True}
+    values["agreed"] += ["tenant_labels", "loss_sums", "paired_sums"]
+    values["guarded"] = {"url": values.pop("url")}
+    write_json(folder.settings, values | changes)
 
 
 def snapshot(folder: Path) -> dict[Path, tuple[int, int]]:
@@ -41,6 +54,7 @@ def snapshot(folder: Path) -> dict[Path, tuple[int, int]]:
 
 
 SETTINGS_OF_0_3_0 = ("url", "workload", "training", "file", "answers", "policy")
+SETTINGS_OF_0_4_0 = (*SETTINGS_OF_0_3_0, "split_salt", "summary", "columns")
 
 
 def set_tuning_harm(site, harm):

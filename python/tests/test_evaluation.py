@@ -20,7 +20,6 @@ from federated._client.display import picture, words
 from federated._data import read
 from federated._island.worker import with_count
 from federated._site.data import evaluation_of
-from federated._site.migrate import migrate_settings
 from federated._tables import Table
 from federated._training import TrainingSpec
 from federated.recipes import Examples, add_evaluation, recipe_of
@@ -85,18 +84,13 @@ def test_a_recipe_of_ones_own_reports_loss_and_count() -> None:
 
 
 @pytest.mark.parametrize("name", ["table", "ward:Line"])
-def test_a_site_of_0_3_0_sends_no_count(name: str) -> None:
-    def sent(**settings: Any) -> Any:
-        recipe = Line()
-        recipe.training = {"recipe": name}
-        recipe._spec = TrainingSpec.parse(recipe.training)
-        sends_all = migrate_settings({"summary": {}, **settings}, None)["sends_all_metrics"]
-        task = SimpleNamespace(data=Examples([], POINTS[:1], {}))
-        metrics = with_count(evaluation_of(recipe, sends_all))(recipe.build(), task)
-        return released_metrics(metrics, training=recipe.training, sends_all_metrics=sends_all)
-
-    assert sent() == {"loss": 1}
-    assert sent(split_salt=None) == {"loss": 1, "num_examples": 1}, "unless it has consented again"
+def test_a_site_sends_the_count_of_evaluated_examples(name: str) -> None:
+    recipe = Line()
+    recipe.training = {"recipe": name}
+    recipe._spec = TrainingSpec.parse(recipe.training)
+    task = SimpleNamespace(data=Examples([], POINTS[:1], {}))
+    metrics = with_count(evaluation_of(recipe))(recipe.build(), task)
+    assert released_metrics(metrics, training=recipe.training) == {"loss": 1, "num_examples": 1}
 
 
 def test_a_regression_brings_the_bound_of_its_error(server: federated.Server) -> None:

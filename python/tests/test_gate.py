@@ -70,7 +70,6 @@ def promised(case):
         case.policy == "hidden" and not case.hides_samples and not case.is_noisy,
         # These tensors hold counts of rows or labels.
         case.policy == "hidden" and not case.is_masked and fields & {"hessian", "class_means"},
-        case.was_promised_totals and fields & {"hessian", "class_means"},
     ]
     if case.task and any(declines):
         return DECLINED
@@ -78,10 +77,8 @@ def promised(case):
         (case.is_noisy or case.policy == "record noise", fields - WITHIN_EPSILON),
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"} if case.is_before_share else COHORT),
-        (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated", "noisy_evaluated"}),
         (case.recipe != "custom" and (case.recipe != "chat" or case.is_before_gate), ANSWER_SCORES),
         (case.consent == "narrow", NOT_AGREED),
-        (case.was_promised_totals, {*LABEL_COUNTS, "noisy_accuracy"}),
         (case.hides_samples and not case.is_masked, {"samples"}),
         (case.hides_samples and not case.hides_metrics, SIZES),
         (case.policy == "hidden" and not case.hides_metrics, {*SIZES, *ROW_COUNTS, *COHORT, "steps"}),
@@ -108,7 +105,6 @@ def released_by_0_5_0(case):
         # Turn.evaluation, Settings.shared_summary and consented_evaluation
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"}),
-        (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated"}),
         # No built-in recipe computed these. A new chat site agrees to them on its screen.
         (case.recipe != "custom" and (case.recipe != "chat" or case.is_before_gate), ANSWER_SCORES),
         # clean_metrics, withhold and fed_accept_workload
@@ -138,7 +134,6 @@ def corrections(case):
         "shares none of them unless it passes `--share`": (is_noisy, {"counts", *COHORT, *DECLINED}),
         "`cohort` | the count of each label": ("cohort" not in case.share and not case.is_before_share, {"labels"}),
         "with record-level privacy never sends it": (case.tenants and case.epsilon, {"trainer_error"}),
-        "withholds each tenant's label counts": (case.was_promised_totals, LABEL_COUNTS | DECLINED),
     }
 
 
@@ -179,7 +174,7 @@ def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
             unexplained.append((case, rest))
     assert not unexplained[:5]
     assert seen == set(corrections(case))
-    pages = ("reference/policy.md", "reference/validation.md", "reference/upgrades.md")
+    pages = ("reference/policy.md", "reference/validation.md")
     manual = "".join((TREE / "docs" / page).read_text() for page in pages)
     assert [words for words in seen if words not in manual] == []
 

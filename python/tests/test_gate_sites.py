@@ -4,11 +4,10 @@
 import json
 import re
 import signal
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from sites import SETTINGS_OF_0_3_0, keep_only
+from sites import SETTINGS_OF_0_4_0, keep_only, write_format_3
 from support.coordinator import token
 from support.site import COLUMNS, FED, UPDATES, clinic, idle, journalled, patients, sites  # noqa: F401 - fixtures
 from support.waiting import status_of
@@ -183,7 +182,7 @@ def test_an_island_keeps_its_own_limit_after_another_has_raised_the_cap(sites):
 def limits_after_gaining_an_epsilon(idle, *options):
     idle.fed("join", *idle.invitation(), "--yes", "--max-epsilon=2")
     private = {**idle.training, "privacy": {**TERMS, "epsilon": 6}}
-    idle.creator.way.call("set_training", workload_id=idle.creator.workload(idle.name), training=private)
+    idle.creator._way.call("set_training", workload_id=idle.creator._workload(idle.name), training=private)
     idle.fed("join", "--resume", idle.name, "--accept-changes", *options)
     terms = accounts.terms(idle.site.settings, "")
     return terms["own_epsilon"], terms["site_epsilon"]
@@ -242,11 +241,6 @@ def divide(file):
     file.write_text(f"{header},ward\n" + "".join(f"{row},w{n % 2}\n" for n, row in enumerate(rows)))
 
 
-def forget_corrected_screen(site):
-    site.settings = replace(site.settings, agreed=tuple(set(site.settings.agreed) - {"tenant_labels"}))
-    site.save()
-
-
 def test_tenants_declare_hessians_within_the_sites_terms(sites):
     sites.workload = "gate-regression"
     sites.owner.creator.create(sites.workload, "regression", columns=COLUMNS, target="ill")
@@ -260,27 +254,17 @@ def test_tenants_declare_hessians_within_the_sites_terms(sites):
     sites.check_screen(name, run)
 
 
-def test_tenants_send_label_counts_only_after_the_corrected_screen(sites):
+def test_tenants_send_what_their_screens_show(sites):
     divide(sites.owner.file)
     name = sites.join("gate-shops", "--by=ward", max_islands=2)
     run = sites.train(2, publish="last")
     assert "sums" in sites.received(run)
     sites.check_screen(name, run)
-
-    (process := sites.processes.pop()).terminate()
-    process.wait()
-    forget_corrected_screen(open_site(name))
-    sites.launch(name, "join", "--resume", name, "--yes")
-    sites.until(lambda: "counts" not in sites.summary(name)["terms"]["share"])
-    run = sites.train(2, publish="last")
-    assert sites.received(run) == {"samples", "training", "local_steps", "loss", "evaluation"}
     private = sites.train(2, **RECORD)
-    assert journalled(name, private).keys() == WITHIN_EPSILON - {"noisy_accuracy"}
+    assert journalled(name, private).keys() == WITHIN_EPSILON
     assert "have spent epsilon 2.00 per row" in sites.owner.fed("status", name, "--tenant=w0")
     # The screen of one tenant shows the terms in force.
     sites.check_screen(name, run, screen=sites.owner.fed("join", "--resume", name, "--tenant=w0", "--dry-run"))
-    for said in (sites.log(name).read_text(), sites.owner.fed("status", name)):
-        assert "withholds each tenant's label counts" in said and "--accept-changes" in said
 
 
 def test_yes_does_not_accept_the_corrected_screen(idle):
@@ -289,23 +273,23 @@ def test_yes_does_not_accept_the_corrected_screen(idle):
     invitation = create_invitation(admin._way, admin._workload(idle.name), idle.name, None, 2)
     (code := idle.folder / "code").write_text(invitation["code"])
     idle.fed("join", idle.api.url, idle.file, "--code-file", code, "--by=ward", "--yes")
-    forget_corrected_screen(idle.site)
+    write_format_3(idle.home, agreed=[*idle.site.settings.agreed, "paired_sums"])
     resume, reveals = ("join", "--resume", idle.name), "reveal each tenant's label counts"
 
     assert reveals in idle.fed(*resume, "--dry-run")
     idle.redefine(age={"range": [0, 120]})
-    said = idle.fed(*resume, "--yes")
-    assert idle.events("agreed")[-1]["changes"] and "withholds each tenant's" in said and reveals not in said
-    assert "counts" not in Gate(idle.site.settings).contents
+    assert "label counts would be sent" in idle.fed(*resume, "--yes", status=1)
+    assert "label counts would be sent" in idle.fed(*resume, "--tenant=w0", "--yes", status=1)
+    assert len(idle.events("agreed")) == 1
 
     assert reveals in idle.fed(*resume, "--accept-changes")
     assert "label counts" in idle.events("agreed")[-1]["changes"][0]
-    assert "counts" in Gate(idle.site.settings).contents and "withholds" not in idle.fed(*resume)
+    assert "counts" in Gate(idle.site.settings).contents and "consent" not in idle.fed(*resume)
 
 
 def test_yes_turns_on_no_counts_at_a_site_of_0_4_0(idle):
     idle.fed("join", *idle.invitation(), "--yes")
-    keep_only(idle.home, *SETTINGS_OF_0_3_0, "split_salt", "summary", "columns")
+    keep_only(idle.home, *SETTINGS_OF_0_4_0)
     idle.redefine(age={"range": [0, 120]})
     screen = idle.fed("join", "--resume", idle.name, "--yes")
     assert idle.events("agreed")[-1]["changes"] and "Sent in each evaluation" in screen

@@ -44,7 +44,6 @@ from federated._tables import Table
 from federated.recipes import Examples, recipe_of
 
 torch = pytest.importorskip("torch")
-pytest.importorskip("charset_normalizer")
 NUMBERS = itertools.count()
 COLUMNS = {"age": {"unit": "years", "range": [0, 100]}, "dose": {"range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
 # This program is fed, except that a task lasts until the site is stopped.
@@ -154,7 +153,7 @@ def clinics(cluster: Cluster, url: str, tmp_path_factory: pytest.TempPathFactory
 def session(clinics: Study) -> federated.Run:
     """Train with the documented request body alone, and wait until clinic-a has installed the result."""
     creator, body = clinics.creator, {"name": "Risk", "total_rounds": 3, "config": {"batch_size": 16}}
-    run = creator.run(creator.way.call("start_session", base_workload_id=creator.workload("risk"), **body))
+    run = creator.run(creator._way.call("start_session", base_workload_id=creator._workload("risk"), **body))
     assert run.wait(show=False).document["result_version"] == 4
     clinics.until(lambda: "uses version 4 now" in clinics.sites["clinic-a"].log.read_text())
     return run
@@ -233,7 +232,7 @@ def test_a_site_leaves_during_a_task_and_rejoins(study: Study, cluster: Cluster)
     for peer in (peers := {"idle_peer_1", "idle_peer_2"}):
         add_island(cluster, peer)
         with psycopg.connect(cluster.dsn(peer), application_name=f"fed/{federated.__version__}") as database:
-            database.execute("SELECT federated_accept_workload(%s, 60)", [study.creator.workload(study.workload)])
+            database.execute("SELECT federated_accept_workload(%s, 60)", [study.creator._workload(study.workload)])
     assert study.ready_islands() == {name, *peers}
     run = study.creator.start(study.workload, 1, min_participants=3, heartbeat_timeout=PATIENCE)
     study.until(lambda: "the task has begun" in log.read_text())
@@ -282,7 +281,7 @@ def test_a_start_says_how_long_the_session_should_take(
     assert f"INFO:  {sentence}\n" in done.stderr and f"{sentence}\n" in capsys.readouterr().err
     assert run.expected_seconds is None
     # Other tests read the sites' last session.
-    clinics.admin.way.call("delete_session", id=run.id)
+    clinics.admin._way.call("delete_session", id=run.id)
 
 
 def test_a_session_trains_with_the_recipes_defaults(session: federated.Run) -> None:
@@ -465,7 +464,7 @@ def test_a_full_disk_leaves_no_half_files(tmp_path: Path, monkeypatch: pytest.Mo
 
 def test_the_first_step_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
     """It takes long, as libraries load what they need."""
-    recipe = recipe_of({"recipe": "table", "options": {"columns": COLUMNS, "target": "ill"}})
+    recipe = recipe_of({"recipe": "table", "recipe_revision": 3, "options": {"columns": COLUMNS, "target": "ill"}})
     now, steps = [0], [2, 60]
     monkeypatch.setattr("time.monotonic", lambda: now[0])
     monkeypatch.setattr(type(recipe), "train", lambda self, net, task: now.append(now.pop() + steps.pop()))
@@ -527,11 +526,11 @@ def test_a_program_runs_only_if_the_site_names_it(tmp_path: Path, monkeypatch: p
 
 
 @pytest.mark.parametrize("options", [{}, {"rank": 4}])
-@pytest.mark.parametrize(("recipe", "revision"), [("image", 1), ("image", 2), ("text", 1), ("text", 2), ("text", 3)])
+@pytest.mark.parametrize(("recipe", "revision"), [("image", 1), ("image", 2), ("text", 2), ("text", 3)])
 def test_a_frozen_encoder_is_not_called_fine_tuned(recipe, revision, options) -> None:
     from federated.recipes import recipe_class
 
-    rank = {**recipe_class(recipe, revision).options, **options}["rank"]
+    rank = {**recipe_class(recipe).options, **options}["rank"]
     training = {"recipe": recipe, "recipe_revision": revision, "base": {"name": "x/small"}, "options": options}
     invitation = {"host_id": "clinic-a", "workload": "cells", "owner": "carol", "training": training}
     assert ("fine-tunes" if rank else "trains a classifier on top of") in offer(invitation)

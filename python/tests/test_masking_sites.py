@@ -3,21 +3,20 @@
 import json
 import re
 import signal
+from dataclasses import replace
 
 import pytest
 import torch
 from forked import Forked
-from sites import keep_only, set_tuning_harm, settings_with
+from sites import set_tuning_harm, settings_with
 from support.site import FED, NO_MODEL, clinic, idle, journalled, sites  # noqa: F401 - fixtures
 from support.waiting import has_ended
 from test_recital import ADDRESS, CONFIG, PLANTED, STREET, USUAL, base  # noqa: F401 - a fixture
 
 from federated import FederatedError
 from federated._client.invitations import create_invitation
-from federated._site.data import SiteData
 from federated._site.folder import read_json
 from federated._site.gate import Gate
-from federated._site.migrate import unguard
 from federated._site.model.compare import pending_comparisons
 from federated._site.options import apply_options
 from federated._site.site import folder_of
@@ -45,15 +44,6 @@ def shop(clinic, base):  # noqa: F811
 
 def unwrapped(text):
     return " ".join(text.split())
-
-
-def test_only_masking_and_redaction_need_a_newer_fed(shop, base):  # noqa: F811
-    query = "SELECT federated.too_old_for_workload(training, 'fed/0.5.0') FROM federated.workloads WHERE name = %s"
-    shop.creator.create("masked-chat", "chat", base=base, mask=True)
-    assert "requires version 0.6.0" in shop.sql(query, "masked-chat")
-    assert shop.sql(query, shop.name) is None and not {"mask", "redact"} & shop.training["options"].keys()
-    shop.creator.create("redacted-chat", "chat", base=base, redact=True)
-    assert "requires version 0.7.0" in shop.sql(query.replace("0.5.0", "0.6.0"), "redacted-chat")
 
 
 @pytest.mark.parametrize(
@@ -114,14 +104,15 @@ def test_masking_less_needs_consent(shop):
 
 
 @pytest.mark.usefixtures("idle")
-def test_an_existing_site_must_accept_the_scores(shop):
+def test_a_consent_without_the_scores_withholds_them(shop):
     def released():
         message = {"evaluation": dict.fromkeys(("loss", *SCORES), 1)}
         return Gate(shop.site.settings).ask(message=message)["message"]["evaluation"].keys()
 
     shop.fed("join", *shop.invitation(), "--yes")
-    later = {"reading_rules", "split_rules", "agreed", "tidies", "mask", "mask_patterns", "keep"}
-    keep_only(shop.home, *unguard(read_json(shop.home.settings)).keys() - later)
+    site = shop.site
+    site.settings = replace(site.settings, agreed=tuple(set(site.settings.agreed) - {"answer_scores"}))
+    site.save()
     assert "does not send token accuracy and exact matches" in shop.fed("join", "--resume", shop.name, "--yes")
     assert released() == {"loss"}
     shop.fed("join", "--resume", shop.name, "--accept-changes")
@@ -129,20 +120,13 @@ def test_an_existing_site_must_accept_the_scores(shop):
 
 
 @pytest.mark.usefixtures("idle")
-def test_a_site_stores_its_layout_and_an_earlier_one_is_warned(shop):
+def test_a_site_stores_its_layout(shop):
     rows = (f"T{n},{row}" for n in range(12) for row in (f"user,Q{n},a", "agent,No,b", "agent,Yes,a"))
     shop.file.write_text("\n".join(["Vorgang,role,text,Art", *rows]))
     shop.fed("join", *shop.invitation(), "--yes")
     assert shop.site.settings.layout["conversation"] == "Vorgang"
     resume = ("join", "--resume", shop.name)
     assert "matches no row" in unwrapped(shop.fed(*resume, "--answer", "internal:Art=c", status=1))
-
-    keep_only(shop.home, *unguard(read_json(shop.home.settings)).keys() - {"layout"})
-    shop.file.write_text(f"{shop.file.read_text()}\nT0,user,Thanks,a")
-    (data := SiteData(shop.site)).read()
-    data.record()
-    status = unwrapped(shop.fed("status"))
-    assert not data.changes and "--answer conversation=Vorgang" in status and "--answer internal:Art=b" in status
 
 
 @pytest.mark.usefixtures("idle")

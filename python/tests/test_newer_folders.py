@@ -7,7 +7,9 @@ import federated
 from federated._commands import run
 from federated._site.budget import repair
 from federated._site.consent import gaps
-from federated._site.settings import NewerSettings, Tenancy, write_settings
+from federated._site.folder import read_json, write_json
+from federated._site.migrate import FORMAT
+from federated._site.settings import NewerSettings, Tenancy
 from federated._site.site import open_site, open_sites
 from federated._site.status import State
 
@@ -16,7 +18,7 @@ PRIVATE = {"recipe": "table", "privacy": {"unit": "row", "epsilon": 3, "delta": 
 
 def newer_site(name, **values):
     site = saved_site(name, workload="later", **values)
-    write_settings(site.folder.settings, site.settings, "99.0.0")
+    write_json(site.folder.settings, read_json(site.folder.settings) | {"format": FORMAT + 1})
 
 
 @pytest.fixture(autouse=True)

@@ -16,7 +16,7 @@ from test_recipe_algorithms import INPUTS
 
 from federated._site import base_losses, dataset
 from federated._site.folder import Folder
-from federated._site.gate import LOSS_SUMS, Gate, as_agreed, not_agreed, unshown_sums
+from federated._site.gate import Gate, as_agreed, not_agreed
 from federated._site.settings import SHARES
 from federated._site.validation import Turn
 from federated.recipes import recipe_of
@@ -80,14 +80,13 @@ def test_changes_are_summed_by_person(site: PairingSite) -> None:
 
 def test_pairs_need_a_request_and_consent(site: PairingSite) -> None:
     assert "97" in site.sums("train") and Gate(site.settings).summary()["terms"]["pairs"]
-    # An older coordinator asks for this many, and so does a masked session with an older site.
+    # A masked session asks for this many if one of its sites offers no pairs.
     assert "91" not in site.sums("train", sum_slots=site.slots - 1)
 
-    # The screen of version 0.7.0 showed sums for tables, but not for chat.
-    current, has_shown = site.settings, site.recipe._has_sums
-    site.settings = replace(current, agreed=tuple(set(current.agreed) - {LOSS_SUMS}))
-    assert ("91" in site.sums("train")) == ("pairs" in Gate(site.settings).summary()["terms"]) == has_shown
-    assert not not_agreed(site.settings) and bool(unshown_sums(site.settings)) != has_shown
+    current = site.settings
+    site.settings = replace(current, agreed=tuple(set(current.agreed) - {"counts"}))
+    assert not site.sums("train") and "pairs" not in Gate(site.settings).summary()["terms"]
+    assert not_agreed(site.settings)
 
     site.settings = replace(current, share=("cohort",))
     assert not site.sums("train") and "pairs" not in Gate(site.settings).summary()["terms"]

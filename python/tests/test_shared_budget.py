@@ -4,7 +4,6 @@ import json
 import re
 import shutil
 import subprocess
-from dataclasses import replace
 from itertools import product
 from pathlib import Path
 
@@ -12,7 +11,7 @@ import numpy as np
 import psycopg
 import pytest
 from conftest import add_island
-from sites import saved_site, snapshot
+from sites import saved_site, snapshot, write_format_3
 from support.coordinator import TREE
 from support.site import clinic, idle  # noqa: F401 - fixtures
 from support.waiting import until
@@ -23,9 +22,10 @@ from federated._data.sheet import GROUP
 from federated._site.budget import accounts, caps, describe, ledger, repair
 from federated._site.consent import gaps, guarantees
 from federated._site.folder import root, write_json
-from federated._site.gate import Gate, as_agreed, sends_unnamed_pairs
+from federated._site.gate import Gate
 from federated._site.options import apply_options
 from federated._site.settings import Budget, Tenancy
+from federated._site.site import Site
 from federated._site.status import State
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -33,8 +33,8 @@ TABLE = {"recipe": "table"}
 PERSONS = {**TABLE, "options": {"group": "patient"}}
 PRIVATE = {**TABLE, "privacy": {**TERMS, "epsilon": 6}}
 RECORD = {"dp_mode": "record", "epsilon_budget": 3}
-CHARGE_OF_0_7_0 = {"workload": "", "session_id": "s", "round": 1, "unit": "row", "dataset": ""}
-CHARGE_OF_0_7_0 |= {"noise_multiplier": 2.0, "sampling_rate": 0.2, "steps": 10}
+CHARGE = {"workload": "", "session_id": "s", "round": 1, "unit": "row", "dataset": ""}
+CHARGE |= {"noise_multiplier": 2.0, "sampling_rate": 0.2, "steps": 10}
 
 
 @pytest.fixture(autouse=True)
@@ -54,7 +54,7 @@ def charge(site, host_id=None, **values):
     host_id = host_id or site.host_id
     site.folder.session_ledgers.mkdir(parents=True, exist_ok=True)
     with ledger.own_ledger(site.folder, host_id).open("a") as file:
-        print(json.dumps({**CHARGE_OF_0_7_0, "host_id": host_id, **values}), file=file)
+        print(json.dumps({**CHARGE, "host_id": host_id, **values}), file=file)
 
 
 def total(site, member=None):
@@ -63,6 +63,9 @@ def total(site, member=None):
 
 def test_the_last_cap_holds_for_its_dataset_and_unit():
     old = [saved_site(f"old{cap}", training=TABLE, budget=Budget(session_epsilon=cap)) for cap in (5, 3)]
+    for site in old:
+        write_format_3(site.folder)
+    old = [Site(site.folder) for site in old]
     sites = [*old, joined("plain"), joined("ward", 2, "ward"), joined("persons", training=PERSONS)]
     assert [caps.limit(site.settings) for site in sites] == [3, 3, 3, 2, 3]
     raising = joined("raising", 7)
@@ -157,17 +160,16 @@ def test_a_used_up_limit_is_named_unless_the_workload_has_nothing_left():
     low, high = joined("low", 2, training=PRIVATE), joined("high", 50, training=PRIVATE)
     assert "declines all" not in " ".join(describe.at_start(low))
     for site, steps in ((low, 40), (high, 400)):
-        ledger.add_lacking([{**CHARGE_OF_0_7_0, "host_id": site.name, "workload": site.name, "steps": steps}])
+        ledger.add_lacking([{**CHARGE, "host_id": site.name, "workload": site.name, "steps": steps}])
     for lines in (describe.at_start(low), description(low)):
         assert "is spent and you have approved 2 in total" in " ".join(lines)
     assert not list(describe.at_start(high))
 
 
-def test_a_site_is_told_of_paired_sums_until_it_has_seen_them():
-    settings = as_agreed(joined("site", share=("counts",), summary={"sum_slots": 9}).settings)
-    of_0_8_0 = replace(settings, agreed=[name for name in settings.agreed if name != "paired_sums"])
-    assert sends_unnamed_pairs(of_0_8_0) and not sends_unnamed_pairs(settings)
-    assert not sends_unnamed_pairs(replace(of_0_8_0, share=()))
+def test_a_renamed_dataset_keeps_the_sites_own_cap():
+    site = joined("site", 3, "ward")
+    site.settings = caps.save_limit(apply_options(site.settings, {"--dataset": "lab"}, {}))
+    assert caps.limit(joined("neighbour", None, "lab").settings) == 3
 
 
 def test_earlier_charges_count_once_and_outlive_their_folder():
@@ -218,7 +220,7 @@ def test_both_kinds_have_the_same_warnings_and_name_both_totals():
     assert (lines := description(fixed)[1:]) == description(chosen)[1:]
     assert all(words in " ".join(lines) for words in ("next to nothing", "rare phrases", "created with --group"))
     charge(chosen)
-    ledger.add_lacking([{**CHARGE_OF_0_7_0, "workload": "fixed", "steps": 40}])
+    ledger.add_lacking([{**CHARGE, "workload": "fixed", "steps": 40}])
     figures = [set(re.findall(r"\d\.\d\d\b", " ".join(description(site)))) for site in (fixed, chosen)]
     assert figures[0] == figures[1] and len(figures[0]) == 3
     low, high, both = sorted(map(float, figures[0]))
@@ -260,14 +262,12 @@ def test_each_config_with_noise_in_the_manual_names_its_mode():
 def island(machine, tmp_path):  # noqa: F811
     """Return a function that starts fed as a site with a cap of 3 does, but with a shell script as its trainer."""
 
-    def start(name, workload=None, dataset=None, is_held=False, is_of_0_7_0=False):
+    def start(name, workload=None, dataset=None, is_held=False):
         name = f"{tmp_path.name}-{name}"
         if workload is None:
             machine.server.publish(workload := name, {"weights": np.zeros(4, np.float32)})
         site, client = joined(name, 3, dataset, workload=workload), add_island(machine.cluster, name)
         policy = Gate(site.settings).write_policy(site.folder)
-        if is_of_0_7_0:
-            write_json(policy, Gate(site.settings).rules)
         accounts.write_terms(site, site.members.known())
         client.options.update(policy=policy, dp_sgd="row", state_dir=site.folder.fed_state)
         machine.commands[name] = [_program.path(), *client._arguments(workload), "--train", TRAINER]
@@ -304,20 +304,6 @@ def test_a_cancelled_session_releases_its_share(machine, island):  # noqa: F811
     assert ledger.reservations(ledger.session_path())
     run.cancel()
     until(lambda: not ledger.reservations(ledger.session_path()))
-
-
-def test_rounds_that_0_7_0_has_reserved_finish(machine, island):  # noqa: F811
-    sites = [island(name, is_held=True, is_of_0_7_0=True) for name in "ab"]
-    runs = [begin(machine, site) for site in sites]
-    for site in sites:
-        machine.kill(site.name)
-        Path(f"{site.name}.held").unlink()
-        Gate(site.settings).write_policy(site.folder)
-        repair.catch_up()
-        machine.start(site.name)
-    assert [ended(run)["status"] for run in runs] == ["completed"] * 2
-    assert len(ledger.entries(ledger.session_path())) == 8 and total(sites[0]) > 4
-    assert "budget for all workloads" in ended(machine.session(island("c").name, **RECORD))["reason"]
 
 
 def test_neighbours_decline_before_any_charge(machine, island):  # noqa: F811

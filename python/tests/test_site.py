@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from sites import SETTINGS_OF_0_3_0, keep_only, saved_site, snapshot
+from sites import saved_site, snapshot
 from support.coordinator import token
 from support.site import FED, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
 from support.waiting import status_of
@@ -72,7 +72,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     data = clinic.events("data")[-1]
     assert (data["examples"], data["sha256"]) == (80, hashlib.sha256(clinic.file.read_bytes()).hexdigest())
     declared = "SELECT num_samples FROM federated.consents WHERE workload_id = %s"
-    workload = clinic.creator.workload(name)
+    workload = clinic.creator._workload(name)
     assert 80 > clinic.events("sending")[-1]["num_samples"] == clinic.sql(declared, workload)
 
     # An export loses most diagnoses, the next one fails, and the third is complete.
@@ -190,57 +190,31 @@ def test_resume_applies_or_refuses_each_option(joined: Clinic, tmp_path: Path) -
     assert (joined.site.settings.policy, joined.site.settings.answers) == (str(policy), {"map:ill:y": "yes"})
 
 
-def test_yes_accepts_changes_unless_the_site_joined_with_0_3_0(joined: Clinic) -> None:
-    resume, file = ["join", "--resume", joined.name], joined.home.settings
+def test_yes_accepts_changes(joined: Clinic) -> None:
     joined.redefine(dose={"unit": "g"})
-    assert 'dose, unit: from "mg" to "g"' in joined.fed(*resume, "--yes")
+    assert 'dose, unit: from "mg" to "g"' in joined.fed("join", "--resume", joined.name, "--yes")
     assert 'dose, unit: from "mg" to "g"' in joined.events("agreed")[-1]["changes"][0]
 
-    keep_only(joined.home, *SETTINGS_OF_0_3_0)
-    assert "started" in joined.fed(*resume, "--yes")
-    # The setting outlasts a consent to a change, and a new invitation.
-    for unit in ("kg", "t", "mg"):
-        joined.redefine(dose={"unit": unit})
-        before = json.loads(file.read_text())["training"]
-        assert "add --accept-changes" in joined.fed(*resume, "--yes", status=1)
-        assert json.loads(file.read_text())["training"] == before
-        assert "started" in joined.fed(*resume, "--accept-changes")
-        assert f'to "{unit}"' in joined.events("agreed")[-1]["changes"][0]
-        if unit == "t":
-            joined.fed("join", *joined.invitation(), "--yes")
 
-
-def test_an_old_folder_is_migrated_once_and_only_by_a_start(joined: Clinic) -> None:
-    resume, summary = ["join", "--resume", joined.name], joined.events("agreed")[-1]["told"]
-    keep_only(joined.home, *SETTINGS_OF_0_3_0)
-    joined.home.status.unlink()
+def test_looking_at_a_site_writes_nothing(joined: Clinic) -> None:
     joined.redefine(dose={"unit": "g"})
     before = snapshot(joined.home.path.parent)
     for command in (
         ["status"],
         ["status", "--json"],
-        [*resume, "--dry-run"],
+        ["join", "--resume", joined.name, "--dry-run"],
         ["join", *joined.invitation(), "--dry-run"],
     ):
         joined.fed(*command)
     assert snapshot(joined.home.path.parent) == before
-    joined.redefine()
-    joined.fed(*resume)
-    explicit = {"format": 2, "compare": False, "use": "joint", "summary": summary}
-    explicit |= {"sends_all_metrics": False, "yes_accepts_changes": False}
-    assert json.loads(joined.home.settings.read_text()).items() >= explicit.items()
-    before = snapshot(joined.home.path)
-    joined.fed(*resume)
-    assert snapshot(joined.home.path)[joined.home.settings] == before[joined.home.settings]
 
 
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ({"yes_accepts_changes": "no"}, 'is damaged: "yes_accepts_changes" has the wrong type: "no"'),
+        ({"compare": "no"}, 'is damaged: "compare" has the wrong type: "no"'),
         ({"bounds": {"require": "noise"}}, 'is damaged: "require" has the wrong type'),
-        ({"format": 4}, "was written by a newer version of fed"),
-        ({"requires_fed": "0.100.0"}, "was written by a newer version of fed"),
+        ({"format": 5}, "was written by a newer version of fed"),
     ],
 )
 def test_settings_are_checked(change: Any, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -408,14 +382,14 @@ def test_a_failed_installation_is_reported_once(joined: Clinic, monkeypatch: pyt
     attempts, install = [], follower.install
     monkeypatch.setattr(follower, "install", lambda *given: attempts.append(now[0]) or install(*given))  # type: ignore[func-returns-value]
     for now[0] in (0, 29, 30, 89, 90):
-        follower.follow(creator.way, creator.way.rows("workloads", name=joined.name)[0])  # type: ignore[arg-type]
+        follower.follow(creator._way, creator._way.rows("workloads", name=joined.name)[0])  # type: ignore[arg-type]
     (said,) = joined.capsys.readouterr().out.splitlines()
     assert attempts == [0, 30, 90] and "version 1 could not be installed: [Errno 17] File exists" in said
     assert "Problem: version 1 could not be installed: [Errno 17] File exists" in joined.fed("status")
     (joined.home.models / ".new").unlink()
     monkeypatch.setattr(follower.background, "resume", lambda _: None)
     now[0] = 210
-    follower.follow(creator.way, creator.way.rows("workloads", name=joined.name)[0])  # type: ignore[arg-type]
+    follower.follow(creator._way, creator._way.rows("workloads", name=joined.name)[0])  # type: ignore[arg-type]
     assert "uses version 1 now" in joined.capsys.readouterr().out and not joined.site.status.install_problem
 
 

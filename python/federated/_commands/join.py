@@ -90,9 +90,6 @@ def make_parser() -> Parser:
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")
     add("--resume", metavar="ISLAND", help="restart an Island that has joined, optionally with a new FILE or options")
     add("--address", metavar="ADDRESS", help="with --resume: the coordinator's new address")
-    # Releases took these prefixes for --address and --answer.
-    add("--ad", dest="address", help=argparse.SUPPRESS)
-    add("--a", dest="answer", action="append", help=argparse.SUPPRESS)
     add = parser.add_argument_group("For conversations").add_argument
     choice: dict[str, Any] = {"choices": ("yes", "no"), "metavar": "yes|no"}
     add("--redact", **choice, nargs="?", const="yes", help="keep identifiers and rare phrases out of training")
@@ -100,8 +97,6 @@ def make_parser() -> Parser:
     add("--redact-tuning", **choice, help="with no, your tuned model also learns rare phrases (default: yes)")
     add("--mask", **choice, help="only replace identifiers, and learn rare phrases; prefer --redact")
     add("--system", metavar="TEXT", type=str.strip, help="your system message for training, fed ask and exports")
-    # Releases took this prefix for --share.
-    add("--s", dest="share", type=shares, help=argparse.SUPPRESS)
     add = parser.add_argument_group("For many tenants").add_argument
     add("--by", metavar="COLUMN", help="make an Island of each value of this column, such as tenant_id")
     add(

@@ -158,9 +158,7 @@ def verify_issuer(url: str, token: str) -> str | None:
     except FederatedError as error:
         if error.exit_code == NO_CONNECTION:
             raise
-        raise FederatedError(
-            f"{url} {NOT_THE_SAME}. Coordinators before 0.5.0 cannot give this proof ({error})"
-        ) from None
+        raise FederatedError(f"{url} {NOT_THE_SAME} ({error})") from None
     except (ValueError, LookupError):
         raise FederatedError("this Island's token is damaged; ask for a new invitation") from None
     own_url, ca, mac = (str(proof.get(key) or "") if isinstance(proof, dict) else "" for key in ("url", "ca", "mac"))

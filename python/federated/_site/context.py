@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from .._data.conversations.rules import Rules
 from ..errors import FederatedError
 from ..recipes.context import SiteContext
 from .gate import Gate
@@ -15,17 +14,13 @@ from .settings import Baseline, Settings
 def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContext:
     adjusts, needs_crowd = adjustment_of(settings)
     return SiteContext(
-        rules=Rules(settings.reading_rules, settings.split_rules),
-        tidies=settings.tidies,
         layout=layout_of(settings, settings),
         system=settings.system,
         cache_file=cache_file,
         split_salt=settings.split_salt,
-        split_max_length=settings.split_max_length,
         masks=settings.masks,
         redacts=settings.redacts,
         has_always_redacted=settings.has_always_redacted,
-        redacts_fields=settings.reads_values,
         freed_fields=frozenset(settings.freed_fields),
         mask_patterns=settings.mask_patterns,
         keep=settings.keep,

@@ -19,6 +19,7 @@ from .._collector import freeze_imports
 from .._connections.coordinator import Coordinator
 from .._data import Question
 from .._data.conversations.decisions import completed, decisions_in, without_decisions
+from .._data.decoding import EncodingError
 from .._data.memory import memory_errors_explained
 from .._data.tenant_ids import true_id
 from .._island.island import show_event
@@ -51,7 +52,6 @@ if TYPE_CHECKING:
     from .shared_model import SharedModel
 
 MAX_WARNINGS = 10
-TRAINED_SHARE = 0.9
 
 
 class MissingFile(FederatedError):
@@ -126,11 +126,10 @@ def is_private(task: Mapping[str, str]) -> bool:
     return "charge" in task
 
 
-def evaluation_of(recipe: Recipe, sends_all_metrics: bool) -> Evaluate:
+def evaluation_of(recipe: Recipe) -> Evaluate:
     """Return the function that computes a recipe's metrics."""
     if not recipe.is_built_in:
-        # A worker adds num_examples to the plain method, which version 0.3.0 did not.
-        return recipe.evaluate if sends_all_metrics else partial(recipe.evaluate)
+        return recipe.evaluate
 
     def evaluate(net: Any, task: Task) -> dict[str, float]:
         return {name: value for name, value in recipe.session_metrics(net, task).items() if not math.isnan(value)}
@@ -166,7 +165,7 @@ class SiteData:
         """The recipe, on the site's device."""
         choose_device(self.site.settings.device)
         settings = self.site.settings
-        recipe = recipe_in(context_of(settings, self.site.folder.cache), settings.applied(settings.training))
+        recipe = recipe_in(context_of(settings, self.site.folder.cache), settings.training)
         freeze_imports()
         return recipe
 
@@ -192,11 +191,6 @@ class SiteData:
         return self.largest.changes if all(data.changes for data in self.members.values()) else []
 
     @property
-    def withheld(self) -> int:
-        """The number of conversations of which the newest rules for reading would learn more."""
-        return sum(len(data.reading.sheet.withheld) for data in self.members.values())
-
-    @property
     def samples(self) -> int:
         """The number of training examples of all members."""
         return sum(len(data.reading.examples) for data in self.members.values())
@@ -218,6 +212,10 @@ class SiteData:
         while True:
             try:
                 return self.load(file, in_session)
+            except EncodingError as error:
+                if not self.site.folder.settings.exists():
+                    raise
+                raise FederatedError(f"{str(error).rstrip('.')}. Give that option to {resume}") from None
             except Question as question:
                 if settle is None:
                     raise FederatedError(f"{question}, using {resume} --answer") from None
@@ -248,18 +246,6 @@ class SiteData:
         self.site.settings = replace(self.site.settings, connection=dataset.query_connection(reading.file), **facts)
         self.store_layout()
 
-    def store_timed_samples(self) -> None:
-        """Give a site of an earlier release the number of samples that it was timed with, as far as that is known."""
-        settings = self.site.settings
-        if settings.timed_samples or not (examples := usable(settings.summary)):
-            return
-        # The usual share is an estimate that tells the coordinator nothing about the rows that have changed.
-        samples = self.samples if self.growth == 1 else round(TRAINED_SHARE * examples)
-        self.site.settings = replace(settings, timed_samples=samples)
-        # An Island can restart on a full disk.
-        with contextlib.suppress(OSError):
-            self.site.save()
-
     def store_layout(self) -> None:
         """Fix the last reading's layout for all later ones, in the unsaved settings."""
         found = self.largest.reading.sheet.layout
@@ -267,7 +253,7 @@ class SiteData:
         self.apply_settings()
 
     def store_decisions(self) -> None:
-        """Save the decisions that the last reading was the first to make, as at a site of an earlier release."""
+        """Save the decisions that the last reading was the first to make."""
         decisions = completed(self.site.settings.decisions, self.largest.reading.sheet.layout)
         if decisions != self.site.settings.decisions and not self.changes:
             self.site.settings = replace(self.site.settings, decisions=decisions)
@@ -323,7 +309,7 @@ class SiteData:
         if self.site.settings.reads_conversations:
             warnings = dict.fromkeys(line for data in self.members.values() for line in data.reading.sheet.warnings)
             with contextlib.suppress(OSError):
-                self.site.update_status(warnings=list(warnings)[:MAX_WARNINGS] or None, withheld=self.withheld or None)
+                self.site.update_status(warnings=list(warnings)[:MAX_WARNINGS] or None)
         identity, text = self.announcement()
         if identity != self.last_announced:
             say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")
@@ -413,7 +399,7 @@ class SiteData:
         masks = data.recipe._site_context.masks
         if not data.recipe.privacy:
             train = data.guard.train if masks else data.recipe.train
-            return train, evaluation_of(data.recipe, self.site.settings.sends_all_metrics)
+            return train, evaluation_of(data.recipe)
         from ..recipes.privacy import PrivateTrainer
 
         trainer = PrivateTrainer(data.recipe, self.paid[data.member.host_id])

@@ -8,7 +8,6 @@ from dataclasses import replace
 from typing import Any
 
 from .._connections import trial
-from .._data.conversations.rules import NEW_SITE_RULES
 from .._text import one_line, shell_words
 from .._training import TrainingSpec
 from ..errors import FederatedError
@@ -45,14 +44,17 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
     folder, joined = folder_of(host_id), sites_of(host_id)
     if (site := next((one for one in joined if one.settings.workload == workload), None)) is None:
         new = Settings(
-            url=url, workload=workload, training=training, bounds=Bounds(limit), tenants=tenancy, tidies=True
+            url=url,
+            workload=workload,
+            training=training,
+            public_answers=public,
+            split_salt=f"{workload}/{host_id}",
+            bounds=Bounds(limit),
+            tenants=tenancy,
+            # Tenants get the joint model too, from fed ask without --tenant.
+            use="tuned" if cap else "joint",
         )
-        # Tenants get the joint model too, from fed ask without --tenant.
-        new = replace(new, split_salt=f"{workload}/{host_id}", use="tuned" if cap else "joint", merges_4bit=False)
-        if new.spec.descriptor.generates_text or new.spec.is_custom:
-            new = replace(new, layout=None, reading_rules=NEW_SITE_RULES.reading, split_rules=NEW_SITE_RULES.split)
-            new = replace(new, reads_values=True, always_redacted=True)
-        return Site(folder_of(full_name(host_id, workload)) if joined else folder, replace(new, public_answers=public))
+        return Site(folder_of(full_name(host_id, workload)) if joined else folder, new)
     saved = site.settings
     if saved.url != url and not trial.is_trial(saved.url):
         raise FederatedError(

@@ -20,16 +20,6 @@ from .consent import policy, units
 from .folder import Folder, write_json
 from .settings import SHARES, Settings
 
-# The metrics that the consent screen of version 0.3.0 named.
-BASIC_METRICS = ("loss", "accuracy", "error")
-# A consent has this name besides its contents if the screen said that each tenant's label counts can leave. The
-# screens of versions 0.4.0 to 0.6.0 denied it.
-TENANT_LABELS = "tenant_labels"
-# A chat site's consent has this name if its screen listed sums. Up to version 0.7.0 it had "counts" without them.
-LOSS_SUMS = "loss_sums"
-# Any other site's consent has this name if its screen named the paired sums, which version 0.8.0 sent unannounced.
-PAIRED_SUMS = "paired_sums"
-
 
 class GateRefusal(FederatedError):
     """Says why the gate lets nothing of a message out. Unlike an outage, this does not pass by itself."""
@@ -57,17 +47,6 @@ class Disclosure:
         return self.action in ("allow", "mask")
 
 
-def hides_labels(settings: Settings) -> bool:
-    """Return whether the site has yet to accept that each tenant's label counts leave. With epsilon they never do."""
-    has_labels = "labels" in settings.summary and not settings.has_record_privacy
-    return settings.tenants is not None and has_labels and TENANT_LABELS not in settings.agreed
-
-
-def with_tenant_labels(settings: Settings) -> Settings:
-    """Return the settings from which a consent screen proposes to send each tenant's label counts."""
-    return replace(settings, agreed=(*settings.agreed, TENANT_LABELS)) if settings.tenants else settings
-
-
 def has_only_loss_sums(settings: Settings) -> bool:
     """Return whether the site's recipe reports paired losses, but no counts."""
     return not settings.spec.is_custom and settings.spec.descriptor.generates_text
@@ -76,51 +55,20 @@ def has_only_loss_sums(settings: Settings) -> bool:
 def offers_pairs(settings: Settings) -> bool:
     """Return whether paired losses are among the sums that the site was shown. fed decides whether sums leave."""
     if has_only_loss_sums(settings):
-        return LOSS_SUMS in settings.agreed
+        return "counts" in settings.agreed
     return bool(settings.summary.get("sum_slots")) and not settings.spec.descriptor.is_exact
-
-
-def sends_unnamed_pairs(settings: Settings) -> bool:
-    is_named = has_only_loss_sums(settings) or PAIRED_SUMS in settings.agreed
-    return not is_named and offers_pairs(settings) and "counts" in Gate(settings).shared
-
-
-def pairs_notice(name: str) -> str:
-    return (
-        f"{name} sends paired sums of its held-out losses, which its consent screen did not name. With few held-out"
-        f" rows or persons, they can reveal each one's change in loss. To agree, run fed join --resume {name}"
-        ' --accept-changes. To stop them, pass --share without "counts".'
-    )
-
-
-def labels_notice(name: str) -> str:
-    return (
-        f"{name} withholds each tenant's label counts, because the screen that you accepted wrongly said that they are"
-        " sent only for all tenants together. It sends no metric except the loss, and declines rounds that would"
-        f" reveal them. To see the corrected screen, run fed join --resume {name} --dry-run. To accept it, restart"
-        f" with fed join --resume {name} --accept-changes"
-    )
-
-
-def agreed(settings: Settings) -> list[str]:
-    # A custom recipe could report metrics of these names before they were a content of their own.
-    if settings.spec.is_custom and "metrics" in settings.agreed:
-        return [*settings.agreed, "answer_scores"]
-    return list(settings.agreed)
 
 
 def consent_of(settings: Settings, is_proposal: bool) -> dict[str, Any]:
     consent = {
-        "agreed": None if is_proposal else agreed(settings),
+        "agreed": None if is_proposal else settings.agreed,
         "share": settings.share,
         "chose_share": settings.chose_share or settings.validate_only,
-        "metrics": None if is_proposal or settings.sends_all_metrics or settings.spec.is_custom else BASIC_METRICS,
         "validate_only": settings.validate_only,
         "record_privacy": settings.has_record_privacy,
         "record_noise": settings.requires_record_noise or None,
         "min_cell": settings.min_class_rows,
         "unadjusted": not settings.adjusts,
-        "hides_labels": hides_labels(settings),
     }
     return {key: value for key, value in consent.items() if value is not None}
 
@@ -149,7 +97,7 @@ class Gate:
     def table(self, keys: Mapping[str, Sequence[str]], **terms: bool) -> list[Disclosure]:
         """Return the gate's table for the metrics in `keys`, by content. `terms` replace those of the consent."""
         reply = self.ask(keys=keys, policy={**self.rules, "consent": {**self.rules["consent"], **terms}})
-        return [Disclosure(**row, **reply["details"][row["name"]]) for row in reply["contents"]]
+        return [Disclosure(**row, **reply.get("details", {}).get(row["name"], {})) for row in reply["contents"]]
 
     @cached_property
     def contents(self) -> dict[str, Disclosure]:
@@ -230,9 +178,9 @@ class Gate:
 
     def send_samples(self, coordinator: Coordinator, folder: Folder, workload: Mapping[str, Any], samples: int) -> None:
         if self.release({"samples": samples}, folder):
-            # A call without the unit would withdraw it. Only a coordinator whose workloads have a dp_mode stores it.
-            unit = {"privacy_unit": self.dp_sgd_unit} if "dp_mode" in workload else {}
-            coordinator.call("accept_workload", workload_id=workload["id"], num_samples=samples, **unit)
+            # A call without the unit would withdraw it.
+            unit = self.dp_sgd_unit
+            coordinator.call("accept_workload", workload_id=workload["id"], num_samples=samples, privacy_unit=unit)
 
 
 def replace_summary(coordinator: Coordinator, host_id: str, workload: str, summary: Mapping[str, Any]) -> None:
@@ -257,23 +205,12 @@ def not_agreed(settings: Settings) -> list[str]:
     ]
     if policy.exceeds_approval(settings, proposal.rules):
         relaxed.append(f"updates with a record-level epsilon of {proposal.rules['record_epsilon']:g}")
-    return [one.label for one in proposal.contents.values() if one.name not in agreed(settings)] + relaxed
-
-
-def unshown_sums(settings: Settings) -> list[str]:
-    """Describe the sums that a new consent screen would add at a site of an earlier release."""
-    if sends_unnamed_pairs(settings):
-        return ["the paired sums that its last screen did not name"]
-    is_new = has_only_loss_sums(settings) and not offers_pairs(settings)
-    return ["sums of held-out losses"] if is_new and offers_pairs(as_agreed(settings)) else []
+    return [one.label for one in proposal.contents.values() if one.name not in settings.agreed] + relaxed
 
 
 def as_agreed(settings: Settings) -> Settings:
     """Return the settings with a consent to all that a consent screen lists now."""
     proposal = Gate(settings, is_proposal=True)
     limits = policy.limits_of(proposal.rules)
-    names = (*proposal.contents, *({TENANT_LABELS} & set(settings.agreed)))
-    if "counts" in names:
-        names = (*names, LOSS_SUMS if has_only_loss_sums(settings) else PAIRED_SUMS)
     budget = replace(settings.budget, agreed_epsilon=policy.replacing_epsilon(settings, proposal.rules))
-    return replace(settings, agreed=names, agreed_limits=limits, budget=budget, sends_all_metrics=True)
+    return replace(settings, agreed=tuple(proposal.contents), agreed_limits=limits, budget=budget, pending_changes=())

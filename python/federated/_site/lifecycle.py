@@ -13,30 +13,19 @@ from typing import Any, NoReturn
 from .._bases.files import with_other_files
 from .._connections import trial
 from .._data import Question
-from .._data.conversations.rules import NEWEST
+from .._data.conversations.decisions import decisions_in
 from .._data.sheet import GROUP, MAP
 from .._notes import NoteCode, has_code
 from .._text import WARNING_FILTER, one_line, print_wrapped, say, warn
 from ..errors import NO_CONNECTION, FederatedError
-from . import enrollment, new_rows, runner, service
+from . import encoding, enrollment, new_rows, runner, service
 from .budget import accounts, caps, describe, ledger
 from .consent import fields, gaps, policy, redaction, screen, units
 from .consent.changes import is_replaced, sharing_changes, source_changes, workload_change
 from .data import SiteData
 from .deadline import round_seconds
 from .folder import write_file
-from .gate import (
-    Gate,
-    as_agreed,
-    hides_labels,
-    labels_notice,
-    not_agreed,
-    pairs_notice,
-    sends_unnamed_pairs,
-    unshown_sums,
-    with_tenant_labels,
-    withdraw_summary,
-)
+from .gate import Gate, as_agreed, not_agreed, withdraw_summary
 from .invitation import fetch_ca, normalize_address
 from .options import apply_options, with_default_share, with_own_epsilon
 from .settings import Settings, with_options
@@ -72,11 +61,18 @@ class Request:
     def is_attended(self) -> bool:
         return self.confirm is not None and not self.yes and not self.dry_run
 
+    @property
+    def is_deliberate(self) -> bool:
+        """Return whether the owner sees or accepts any change. --yes does not count, as restart scripts have it."""
+        return self.accept_changes or self.dry_run or self.is_attended
+
 
 def join(url: str, code: str, request: Request) -> None:
     ca = request.ca or fetch_ca(url, code)
     invitation = enrollment.find_invitation(url, code, ca)
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
+    if site.settings.closed_reason:
+        raise FederatedError(f"{runner.Closed(site)}. {NOT_JOINED}")
     site.settings = apply_options(site.settings, request.options, request.answers)
     asks_about_redaction = request.is_attended and redaction.is_undecided(site.settings)
     if asks_about_redaction:
@@ -85,7 +81,7 @@ def join(url: str, code: str, request: Request) -> None:
     else:
         site.settings = fields.with_answers(site.settings, request.answers)
     site.settings = caps.with_lowered_cap(site, request.options.get("--max-epsilon"), is_deliberate=True)
-    site.settings = with_default_share(with_tenant_labels(site.settings))
+    site.settings = with_default_share(site.settings)
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
     policy.refuse_unnamed(site.settings.spec.recipe, request.recipe)
     if not request.dry_run:
@@ -143,19 +139,49 @@ def expects_secure_aggregation(settings: Settings) -> bool:
 def resume(site: Site, request: Request) -> None:
     if not service.is_service():
         return review_and_start(site, request)
-    service.back_off(site)
-    if site.status.state is not State.LEFT:
-        with runner.noting_failure(site):
+    # A service ends without a failure if only its owner can help, because systemd would restart it for ever.
+    if site.status.state is State.LEFT:
+        return None
+    if site.settings.pending_changes and not site.settings.closed_reason and not request.accept_changes:
+        return say(f"{waiting_notice(site)}.")
+    if not site.settings.closed_reason:
+        service.back_off(site)
+    with runner.noting_failure(site):
+        try:
             review_and_start(site, request)
+        except runner.Closed as closed:
+            say(f"{closed}.")
+    return None
+
+
+def waiting_notice(site: Site) -> str:
+    """Say why a site with pending changes does not start, and how to agree to them."""
+    command = f"fed join --resume {site.name}"
+    background = " --background" if service.unit_of(site).exists() else ""
+    return (
+        f'{site.name} needs new consent for "{one_line(site.settings.workload)}":'
+        f" {', and '.join(site.settings.pending_changes)}. Preview that with {command} --dry-run, and agree with"
+        f" {command} --accept-changes{background}"
+    )
+
+
+def stop_closed(site: Site, request: Request) -> NoReturn:
+    """Bring the model of a closed site up to date, and refuse to train."""
+    if not request.dry_run and site.status.state is not State.LEFT and not site.folder.is_running():
+        runner.follow_once(site)
+    raise runner.Closed(site)
 
 
 def review_and_start(site: Site, request: Request) -> None:
     """Start a site again, after its consent to whatever has changed."""
     if not request.dry_run and not request.background:
         ensure_not_running(site, request)
-        site.save_migrated()
     if request.address is not None:
         request = follow_move(site, request.address, request)
+    if site.settings.closed_reason:
+        stop_closed(site, request)
+    if site.settings.pending_changes and not request.is_deliberate:
+        raise FederatedError(waiting_notice(site))
     saved, data = site.settings, data_of(site)
     site.settings = apply_options(saved, request.options, request.answers)
     workload = adopt_workload(site, request)
@@ -218,6 +244,8 @@ def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
         if is_replaced(site.settings, workload) or not workload["training"]:
             raise FederatedError(f"{change}. Ask for a new invitation, or run fed leave {site.name}")
         site.settings = site.settings.with_training(workload["training"])
+        if site.settings.closed_reason:
+            raise runner.Closed(site)
     elif workload:
         training = with_other_files(dict(site.settings.training), workload["training"] or {})
         site.settings = replace(site.settings, training=training)
@@ -234,18 +262,15 @@ def moving_advice(site: Site) -> str:
 def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, request: Request) -> list[str] | None:
     """Read the data, and ask for consent to any changes. Return them, or None if the owner has not agreed."""
     site = data.site
-    may_accept = request.accept_changes or (saved.yes_accepts_changes if request.yes else request.confirm is not None)
+    may_accept = request.accept_changes or request.yes or request.confirm is not None
     of_workload = workload_change(saved, workload, limit=None if may_accept else 3) if workload else None
-    changes = [*filter(None, [of_workload]), *source_changes(saved, site.settings)]
-    changes += sharing_changes(saved, site.settings) + newer_values(site, workload, request)
+    changes = [*saved.pending_changes, *filter(None, [of_workload]), *source_changes(saved, site.settings)]
+    changes += sharing_changes(saved, site.settings)
     if site.settings.validate_only:
         site.settings = with_default_share(site.settings)
     # Reading may download a base model, so it waits until the owner has been told of a change.
     if not changes:
-        site.obtain_base(request.ca)
-        read(data, request)
-        changes = newer_reading(data, request) + newer_unit(data, request) + data.changes + new_losses(data, request)
-    changes += corrected_screen(site, request, is_asked=bool(changes))
+        changes = read_changes(data, saved, request)
     changes += wider_consent(site, is_asked=bool(changes), is_wanted=request.accept_changes or request.dry_run)
     if not changes and not request.dry_run:
         if request.options.get("--compare") is not None or request.options.get("--use"):
@@ -257,44 +282,21 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     if workload:
         say(screen.offer({**workload, "workload": saved.workload, "host_id": site.host_id}))
     if not data.members:
-        site.obtain_base(request.ca)
-        read(data, request)
-        of_data = newer_reading(data, request) + newer_unit(data, request) + data.changes + new_losses(data, request)
+        of_data = read_changes(data, saved, request)
         say(*(f"{site.name} needs new consent: {change}." for change in of_data))
         changes += of_data
     return changes if ask_consent(data, request) else None
 
 
-def newer_values(site: Site, workload: Mapping[str, Any] | None, request: Request) -> list[str]:
-    """Propose the workload's kind of answer to a site that joined with version 0.9.0. More rows may fit with it."""
-    answer = ((workload or {}).get("training") or site.settings.training).get("answer")
-    if site.settings.reads_values or not answer:
-        return []
-    if not request.accept_changes and not request.dry_run:
-        say(
-            f"{site.name} reads its cells as fed 0.9.0 did, but newer sites write them in one way for all formats."
-            f" Preview that with fed join --resume {site.name} --dry-run, and agree with --accept-changes."
-        )
-        return []
-    site.settings = replace(site.settings, reads_values=True, training={**site.settings.training, "answer": answer})
-    by_field = ", and redact JSON answers and labels by field" if site.settings.masks else ""
-    return [f"it would write its cells in one way for all formats{by_field}"]
-
-
-def newer_reading(data: SiteData, request: Request) -> list[str]:
-    """Propose the newest rules for reading if they would learn more. Unless it asks for them, a site keeps its own."""
-    site, count = data.site, data.withheld
-    if not count:
-        return []
-    if not request.accept_changes and not request.dry_run:
-        say(reading_offer(site, count))
-        return []
-    site.settings = replace(site.settings, reading_rules=NEWEST, reads_values=True)
-    data.apply_settings()
+def read_changes(data: SiteData, saved: Settings, request: Request) -> list[str]:
+    """Read the data, and return their changes that need consent."""
+    data.site.obtain_base(request.ca)
     read(data, request)
-    if site.settings.spec.declaration:
-        return [f"it would redact {count:,} of its answers by field, and learn values that it has left out so far"]
-    return [f"it would learn text that it has left out so far, in {count:,} of its conversations"]
+    encoding.refuse_undecodable(data)
+    changes = encoding.encoding_changes(data, saved)
+    if changes and not request.is_deliberate:
+        raise runner.NeedsConsent(data.site, changes[0])
+    return changes + newer_unit(data, request) + data.changes + new_losses(data, request)
 
 
 def new_losses(data: SiteData, request: Request) -> list[str]:
@@ -323,39 +325,11 @@ def newer_unit(data: SiteData, request: Request) -> list[str]:
     return ["record-level privacy would protect its conversations instead of single rows"]
 
 
-def reading_offer(site: Site, count: int) -> str:
-    if site.settings.spec.declaration:
-        offer = (
-            f"{site.name} redacts its answers as prose, as fed 0.9.0 did, so it can lose their values or learn"
-            f" placeholders instead. This version can redact {count:,} of them by field."
-        )
-    else:
-        offer = (
-            f"{site.name} leaves out the text that fed {site.settings.reading_rules} left out. This version can learn"
-            f" more from {count:,} of its conversations."
-        )
-    return f"{offer} Preview that with fed join --resume {site.name} --dry-run, and agree with --accept-changes."
-
-
-def corrected_screen(site: Site, request: Request, is_asked: bool) -> list[str]:
-    """Propose to send each tenant's label counts. --yes never does, because nobody reads a restart script's screen."""
-    if not hides_labels(site.settings):
-        return []
-    if request.accept_changes or request.dry_run or (is_asked and not request.yes):
-        site.settings = with_tenant_labels(site.settings)
-        return ["each tenant's label counts would be sent, which your earlier screen denied"]
-    say(labels_notice(site.name))
-    return []
-
-
 def wider_consent(site: Site, is_asked: bool, is_wanted: bool) -> list[str]:
     """Name what a consent screen would add to the stored consent. Without a screen the site goes on without it."""
-    more = not_agreed(site.settings) + (unshown_sums(site.settings) if is_asked or is_wanted else [])
+    more = not_agreed(site.settings)
     if is_asked or (more and is_wanted):
-        more += ["all metrics of the recipe"] * (not site.settings.sends_all_metrics)
         return [f"it would also send {', '.join(more)}"] if more else []
-    if sends_unnamed_pairs(site.settings):
-        say(pairs_notice(site.name))
     if more:
         say(
             f"{site.name} does not send {', '.join(more)}, because your consent does not cover that."
@@ -380,6 +354,13 @@ def read(data: SiteData, request: Request) -> None:
         data.recipe.cache_file = None
     data.read(request.settle)
     site, sheet = data.site, data.largest.reading.sheet
+    if site.settings.has_obsolete_split and (decisions := decisions_in(sheet.layout)):
+        # Only now does a custom recipe turn out to read conversations. The decisions record that for fed status.
+        stored = Site(site.folder)
+        stored.settings = replace(stored.settings, decisions=decisions)
+        if not request.dry_run:
+            stored.save()
+        raise runner.Closed(stored)
     if request.options.get("--dataset"):
         gaps.refuse_second_name(site, data.largest.reading)
     for other in data.members.values():
@@ -485,7 +466,7 @@ def save_consent(site: Site, changes: Sequence[str] = ()) -> None:
         site.settings = replace(site.settings, always_redacted=site.settings.has_always_redacted)
     settings = site.settings
     site.save()
-    site.update_status(state=State.JOINED, leave_pending=None, problem=None, withheld=None, costly_guess=None)
+    site.update_status(state=State.JOINED, leave_pending=None, problem=None, costly_guess=None)
     facts = {"told": Gate(settings).summary(), **({"changes": changes} if changes else {})}
     facts |= {"freed_fields": settings.freed_fields} if settings.personal else {}
     site.journal.record("agreed", workload=settings.workload, file=settings.file, **facts)
@@ -503,6 +484,10 @@ def ensure_not_running(site: Site, request: Request) -> None:
 
 
 def start(data: SiteData, request: Request) -> None:
+    data.site.settings = replace(data.site.settings, is_encoding_unchecked=False)
+    # An Island can restart on a full disk.
+    with contextlib.suppress(OSError):
+        data.site.save()
     accounts.store_approval(data.site)
     say(*describe.at_start(data.site), *fields.reminders(data.site.name, data.site.settings))
     return service.install(data.site) if request.background else runner.run(data)

@@ -66,9 +66,9 @@ class Members:
             # By name, because a workload in the trash is not listed.
             coordinator.call("refuse_workload", workload_id=None, workload=workload)
         except FederatedError:
-            # A coordinator of version 0.3.0 takes only the id.
-            for row in coordinator.rows("workloads", name=workload):
-                coordinator.call("refuse_workload", workload_id=row["id"])
+            # A deleted workload has no consent left to withdraw.
+            if coordinator.rows("workloads", name=workload):
+                raise
         for session in coordinator.rows("sessions"):
             if session["workload"] == workload and session["status"] not in OVER:
                 coordinator.call("leave", session_id=session["id"], reason="consent withdrawn")

@@ -1,82 +1,198 @@
-"""Reads the folders of earlier releases, and writes folders that they refuse. No other module knows their formats."""
+"""Migrates the folders of earlier releases to the present format. No other module of the package knows a release.
+
+Each step can be repeated, and a folder's settings are replaced last, so an interrupted migration ends as an
+undisturbed one does. Ledgers are never written.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import contextlib
+import fcntl
+import json
+import os
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
-from .._version import VERSION, is_older
+from .._training import Input, TrainingSpec
+from .folder import Folder, joined_folders, read_json, root, write_file
 from .journal import Journal
 
-# Versions 0.3.0 and 0.4.0 neither write nor read a format. Versions 0.5.0 and 0.6.0 refuse any above SHARED_FORMAT.
-FORMAT, SHARED_FORMAT = 3, 2
-# Format 3 has these keys under "guarded", because versions 0.3.0 and 0.4.0 fail without them.
-GUARDED = ("url", "answers")
-# What a consent before version 0.6.0 covers, as far as the site's other terms allow it. This list never grows.
-EARLIER_CONTENTS = (
+# Versions 0.3.0 and 0.4.0 wrote no format, and versions 0.5.0 to 0.11.0 wrote 2 or 3.
+FORMAT = 4
+# The contents that a consent from before version 0.6.0 covers, as far as the site's other terms allow them.
+FIRST_CONTENTS = (
     *("weights", "hessian", "class_means", "word_counts", "samples", "steps", "settings", "training_metrics"),
     *("metrics", "evaluated", "counts", "calibration", "noisy_accuracy", "noisy_evaluated"),
     *("validation", "folds", "site_results", "row_counts", "labels", "missing", "round_time", "tenant_count"),
     *("pseudonyms", "reason", "trainer_error"),
 )
+# Keys and entries of "agreed" that selected the behaviour of a release.
+OBSOLETE_KEYS = (
+    *("requires_fed", "tidies", "reading_rules", "split_rules", "split_max_length", "reads_values"),
+    *("sends_all_metrics", "yes_accepts_changes"),
+)
+OBSOLETE_CONSENTS = ("tenant_labels", "loss_sums", "paired_sums")
+TRAINED_SHARE = 0.9
 
 
-def is_too_new(values: Mapping[str, Any]) -> bool:
-    return bool(values.get("format", FORMAT) > FORMAT or is_older(VERSION, str(values.get("requires_fed", VERSION))))
+def migrate_folders() -> None:
+    """Migrate all folders of this user, because sites share ledgers, caps and opt-outs.
+
+    A failure is ignored, so that models stay usable on a full or read-only disk. Readers apply `migrated()` themselves.
+    """
+    if not old_folders():
+        return
+    with contextlib.suppress(OSError, ValueError), locked(root()):
+        folders = old_folders()
+        store_session_caps(folders.values())
+        for folder in folders:
+            store_departure(folder)
+        # A running site of an earlier release reads its neighbours too, and would decline its tasks if it could not.
+        if not any(folder.is_running() for folder in folders):
+            for folder, settings in folders.items():
+                store(folder.settings, settings)
 
 
-def guard(values: Mapping[str, Any], release: str | None) -> dict[str, Any]:
-    """Return the content of a settings file that all versions before a release refuse."""
-    # Version 0.4.0 takes a null for a value, and sends all metrics if "split_salt" is there at all.
-    values = {key: value for key, value in values.items() if value is not None and key != "format"}
-    if release is None:
-        return {"format": SHARED_FORMAT, "policy": None, **values}
-    stored = {"requires_fed": release, **{key: value for key, value in values.items() if key != "answers" or value}}
-    # Versions 0.3.0 and 0.4.0 fail without "answers" or "policy", although --policy lets the latter go on.
-    stops_earlier = "answers" not in stored or ("policy" not in stored and release == "0.4.0")
-    if stops_earlier and is_older(release, "0.6.0"):
-        return {"format": SHARED_FORMAT, **stored}
-    guarded = {key: stored.pop(key) for key in GUARDED if key in stored}
-    return {"format": FORMAT, **stored, "guarded": guarded}
+def old_folders() -> dict[Folder, dict[str, Any]]:
+    """Return the migrated settings of each folder that still has an earlier format."""
+    found = {}
+    for folder in joined_folders():
+        # A damaged file is reported by the command that needs it.
+        with contextlib.suppress(OSError, ValueError, TypeError, LookupError, AttributeError):
+            stored = json.loads(folder.settings.read_text())
+            if stored.get("format", 1) < FORMAT:
+                found[folder] = migrated(stored, Journal(folder.journal))
+    return found
 
 
-def unguard(stored: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the content of a settings file with the keys that guard() has left out or moved."""
-    values = {"answers": {}, "policy": None, **stored}
-    guarded = values.pop("guarded", {})
-    return {**values, **guarded}
+@contextlib.contextmanager
+def locked(path: Path) -> Iterator[None]:
+    """Lock an existing file or folder."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        # NFS cannot lock a read-only descriptor. Two migrations still agree there, because they write the same bytes.
+        with contextlib.suppress(OSError):
+            fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
 
 
-def migrate_settings(values: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
-    """Give explicit values to what the settings of earlier releases leave implicit."""
-    if "format" in values:
+def store(path: Path, value: object) -> None:
+    for leftover in path.parent.glob(f"{path.name}.*.new"):
+        leftover.unlink(missing_ok=True)
+    write_file(path, json.dumps(value, indent=2) + "\n", is_durable=True)
+
+
+def store_session_caps(sites: Iterable[Mapping[str, Any]]) -> None:
+    """Store the shared caps that version 0.7.0 left implicit: it promised each site its --max-epsilon as the total."""
+    lowest: dict[str, dict[str, float]] = {}
+    for settings in sites:
+        budget = settings.get("budget") or {}
+        if epsilon := budget.get("session_epsilon"):
+            caps = lowest.setdefault(TrainingSpec.parse(settings["training"]).privacy_unit, {})
+            dataset = budget.get("dataset", "")
+            caps[dataset] = min(epsilon, caps.get(dataset, epsilon))
+    if not lowest:
+        return
+    file, ledger = root() / "session-budgets.json", root() / "session-ledger.jsonl"
+    # Other writers of the caps hold the ledger's lock.
+    with locked(ledger) if ledger.exists() else contextlib.nullcontext():
+        stored = read_json(file)
+        merged = stored | {unit: caps | stored.get(unit, {}) for unit, caps in lowest.items()}
+        if merged != stored:
+            store(file, merged)
+
+
+def store_departure(folder: Folder) -> None:
+    """Write the status of a site that left under version 0.3.0, which recorded that only in the journal."""
+    if not folder.status.exists():
+        events = Journal(folder.journal).events()
+        if events and events[-1].get("event") == "left":
+            store(folder.status, {"state": "left"})
+
+
+def migrated(stored: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
+    """Return the content of a settings file in the present format. A present or newer one is returned as it is."""
+    if stored.get("format", 1) >= FORMAT:
+        return dict(stored)
+    old = with_implicit_values(stored, journal)
+    spec = TrainingSpec.parse(old.get("training"))
+    new = {key: value for key, value in old.items() if key not in OBSOLETE_KEYS}
+    new["format"] = FORMAT
+    new["pending_changes"] = list(pending_changes(old, spec))
+    # A custom recipe may be a subclass of the chat recipe, which only its first reading shows.
+    may_be_chat = spec.descriptor.generates_text or spec.is_custom
+    new["has_obsolete_split"] = may_be_chat and old.get("split_rules") != "0.8.0"
+    # Up to version 0.11.0, the encoding of a file was guessed.
+    new["is_encoding_unchecked"] = "encoding" not in old["answers"]
+    new["agreed"] = [name for name in old["agreed"] if name not in OBSOLETE_CONSENTS]
+    if spec.is_custom and "metrics" in old["agreed"] and "answer_scores" not in old["agreed"]:
+        # A custom recipe could report these metrics before they were a content of their own.
+        new["agreed"].append("answer_scores")
+    may_read_documents = spec.descriptor.input is Input.TEXTS or spec.is_custom
+    if may_read_documents and not old.get("tidies"):
+        # Before version 0.6.0, a site was told that its PDF and Word documents are left out.
+        new["answers"] = {"documents": "no", **old["answers"]}
+    return new
+
+
+def with_implicit_values(stored: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
+    """Add the values that a missing key stood for, wherever they differ from the defaults of `Settings`."""
+    # Format 3 moved some keys under "guarded", so that versions 0.3.0 and 0.4.0 would fail.
+    given = {**stored, **stored.get("guarded", {})}
+    values = {key: value for key, value in given.items() if value is not None and key != "guarded"}
+    if "format" in stored:
         # Version 0.5.0 did not record whether --share was given. Its defaults were counts alone, or had these two.
         share = set(values.get("share", ["counts"]))
-        return {
-            "chose_share": share != {"counts"} and not share >= {"validation", "cohort"},
-            **implicit_rules(values),
-            **values,
-        }
-    summaries = [] if "summary" in values else [line["told"] for line in journal.events() if "told" in line]
-    implicit = {
+        values.setdefault("chose_share", share != {"counts"} and not share >= {"validation", "cohort"})
+    else:
         # Version 0.3.0 kept the summary only in the journal, and did no training between sessions.
-        "summary": summaries[-1] if summaries else {},
-        "compare": False,
+        summaries = [line["told"] for line in journal.events() if "told" in line]
+        values.setdefault("summary", summaries[-1] if summaries else {})
+        values.setdefault("compare", False)
         # It had no salt, and 0.4.0 stored a null when such a site saw its consent screen, which names more metrics.
-        "sends_all_metrics": "split_salt" in values,
-        # Its --resume ignored --yes, so the site's restart scripts may have that option without meaning it.
-        "yes_accepts_changes": values.get("split_salt") is not None,
-    }
-    return {**implicit, **values}
+        values.setdefault("sends_all_metrics", "split_salt" in stored)
+        values.setdefault("yes_accepts_changes", "split_salt" in values)
+    summary = values.setdefault("summary", {})
+    values.setdefault("answers", {})
+    values.setdefault("layout", {})
+    values.setdefault("agreed", FIRST_CONTENTS)
+    # Programs at a site from before version 0.5.0 may read the merged model.
+    values.setdefault("merges_4bit", True)
+    values.setdefault("always_redacted", bool(TrainingSpec.parse(values.get("training")).options.get("redact")))
+    if not values.get("timed_samples"):
+        values["timed_samples"] = round(TRAINED_SHARE * (summary.get("examples", 0) - summary.get("left_out", 0)))
+    return values
 
 
-def implicit_rules(values: Mapping[str, Any]) -> dict[str, str]:
-    """Recognise a site that version 0.6.0 ran last. Version 0.7.0 wrote a layout into each folder that it started."""
-    if values.get("tidies") and "layout" not in values:
-        return {"reading_rules": "0.6.0", "split_rules": "0.6.0"}
-    return {}
+def pending_changes(old: Mapping[str, Any], spec: TrainingSpec) -> Iterator[str]:
+    """Describe what the present release would learn, send or accept beyond a site's consent."""
+    if spec.declaration and not old.get("reads_values"):
+        # The site joined with version 0.9.0.
+        if spec.answer:
+            yield "it would write its cells in one way for all formats, so more rows may fit"
+        if any(old.get(key) or spec.options.get(key) for key in ("redact", "mask")):
+            yield "it would redact JSON answers and labels by field, and learn values that it has left out so far"
+    # The screens of versions 0.4.0 to 0.6.0 said that label counts are sent only for all tenants together.
+    if old.get("tenants") and "labels" in old["summary"] and not spec.privacy and "tenant_labels" not in old["agreed"]:
+        yield "each tenant's label counts would be sent, which your earlier screen denied"
+    if lacks_consent_to_pairs(old, spec):
+        yield "it would send paired sums of its held-out losses, which your earlier screen did not name"
+    if not old.get("sends_all_metrics", True):
+        yield "it would send all metrics of the recipe"
+    # Version 0.3.0 ignored --yes with --resume, so a restart script may have that option without meaning it.
+    if not old.get("yes_accepts_changes", True):
+        yield "from now on, fed join --resume --yes would also accept changes"
 
 
-def implicit_status(journal: Journal) -> dict[str, Any]:
-    """Return the status of a folder that has no status file, as version 0.3.0 left it."""
-    return {"state": "left"} if [line.get("event") for line in journal.events()[-1:]] == ["left"] else {}
+def lacks_consent_to_pairs(old: Mapping[str, Any], spec: TrainingSpec) -> bool:
+    """Return whether the site shares sums, but its screen did not name the paired ones, which came with 0.8.0."""
+    is_always_noisy = bool(spec.privacy) or "record-noise" in old.get("bounds", {}).get("require", ())
+    if is_always_noisy or "counts" not in old.get("share", ()) or "counts" not in old["agreed"]:
+        return False
+    if spec.descriptor.generates_text:
+        return "loss_sums" not in old["agreed"]
+    has_pairs = bool(old["summary"].get("sum_slots")) and not spec.descriptor.is_exact
+    return has_pairs and "paired_sums" not in old["agreed"]

@@ -109,6 +109,16 @@ def fingerprints_of(rows: Iterable[Iterable[Any]]) -> Array:
     return np.array([zlib.crc32("\0".join(map(str, row)).encode(errors="replace")) for row in rows], np.uint32)
 
 
+def unpacked(fingerprints: str) -> Array:
+    return np.frombuffer(base64.b64decode(fingerprints), "<u4")
+
+
+def count_new(folder: Folder, reading: Reading) -> int:
+    """Count the rows that equal none of the known ones."""
+    known = unpacked(load(folder, "known").get("fingerprints", ""))
+    return int(np.isin(CheckedRows(reading).fingerprints, known, invert=True).sum())
+
+
 def find_new(fingerprints: Array, known: Array) -> Array:
     """Return a mask of the rows that are not among the sorted `known` ones. Of equal rows, the last ones are new."""
     order = np.argsort(fingerprints, kind="stable")
@@ -167,7 +177,7 @@ def shortened(lines: list[str]) -> list[str]:
 
 
 def judge(folder: Folder, reading: Reading) -> tuple[Findings, KnownRows]:
-    """Return the findings and what is known afterwards. The first reading at an older site stands for its consent."""
+    """Return the findings and what is known afterwards. Without known rows, this reading becomes the baseline."""
     rows = CheckedRows(reading)
     packed = rows.packed()
     if not (stored := load(folder, "known")):
@@ -176,7 +186,7 @@ def judge(folder: Folder, reading: Reading) -> tuple[Findings, KnownRows]:
     known = KnownRows(**stored)
     if packed == known.fingerprints:
         return Findings(notes=known.notes), known
-    is_new = find_new(rows.fingerprints, np.frombuffer(base64.b64decode(known.fingerprints), "<u4"))
+    is_new = find_new(rows.fingerprints, unpacked(known.fingerprints))
     findings = compare(rows, is_new, known)
     if is_new.sum() >= ENOUGH_TO_PASS and not findings.alerts:
         known = replace(known, fingerprints=packed, notes=findings.notes)

@@ -13,11 +13,10 @@ from .._client.display import basis_words, lost, metric_words
 from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
-from . import guesses, keys, lifecycle, memorised, new_rows
+from . import guesses, keys, lifecycle, memorised, new_rows, runner
 from .budget import accounts, describe, readiness, repair
 from .consent import fields, gaps, guarantees, wording
 from .consent.changes import workload_change
-from .gate import hides_labels, labels_notice, pairs_notice, sends_unnamed_pairs
 from .members import Member
 from .model.compare import Comparison, pending_comparisons
 from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
@@ -188,6 +187,12 @@ class SiteReport:
     def state(self, change: str | None) -> str:
         name, workload = self.site.name, self.site.settings.workload
         resume = f"fed join --resume {name}"
+        if self.site.settings.closed_reason:
+            self.current_state = State.CLOSED
+            return self.alert(f"{runner.Closed(self.site)}.")
+        if self.site.settings.pending_changes:
+            self.current_state = State.NEEDS_CONSENT
+            return self.alert(f"{lifecycle.waiting_notice(self.site)}.")
         if change:
             self.current_state = State.NEEDS_CONSENT
             return self.alert(f'{name} needs new consent for "{workload}": {change}. Review it with {resume}.')
@@ -253,16 +258,8 @@ class SiteReport:
             # The Island reports a schema that cannot be used here.
             with contextlib.suppress(FederatedError):
                 yield from fields.reminders(site.name, site.settings)
-        if self.status.withheld and self.status.state is not State.LEFT:
-            yield lifecycle.reading_offer(site, self.status.withheld)
         yield from repair.stale_ledger(site)
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
-        if hides_labels(site.settings) and site.status.state is not State.LEFT:
-            yield labels_notice(site.name)
-        # Other lines report a policy that cannot be read.
-        with contextlib.suppress(FederatedError):
-            if site.status.state is not State.LEFT and sends_unnamed_pairs(site.settings):
-                yield pairs_notice(site.name)
         if site.status.state is not State.LEFT:
             yield from (*describe.abstention(site), *readiness.warnings(site, readiness.last_found(site)))
         yield from self.budget_lines()

@@ -54,6 +54,14 @@ class NeedsConsent(FederatedError):
         )
 
 
+class Closed(FederatedError):
+    """Reports that a site can never train its workload again."""
+
+    def __init__(self, site: Site) -> None:
+        workload = one_line(site.settings.workload)
+        super().__init__(f'{site.name} cannot train "{workload}": {site.settings.closed_reason}')
+
+
 class Terminated(BaseException):
     """SIGTERM has arrived, for example from systemd."""
 
@@ -63,10 +71,6 @@ def run(data: SiteData) -> None:
     site = data.site
     with noting_failure(site), site.folder.lock(), stopping_cleanly(site):
         site.update_status(state=State.JOINED, problem=None)
-        if site.settings.columns is None:
-            data.take_baseline(site.settings.summary)
-            site.save()
-        data.store_timed_samples()
         data.record()
         data.journal(None, data.members.values())
         repair.repair_ledger(site)
@@ -85,6 +89,17 @@ def run(data: SiteData) -> None:
         tasks = CheckedTasks(data)
         say(f"{site.name} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.")
         tasks.worker.serve(tasks)
+
+
+def follow_once(site: Site) -> None:
+    """Install the current version at a site that does not train, so that a rollback reaches it."""
+    with site.folder.lock(), tolerating_outage():
+        coordinator, follower = site.connection.open(), Follower(site)
+        with site.members.acting(coordinator):
+            workload = site.fetch_workload(coordinator)
+            if workload and not workload_change(site.settings, workload):
+                follower.follow(coordinator, workload)
+        follower.hook.wait()
 
 
 def update_budget(data: SiteData, with_charges: bool = False) -> None:

@@ -66,7 +66,7 @@ def systemctl(*arguments: str) -> bool:
 
 
 def is_service() -> bool:
-    """Return whether systemd has started this process. Older units do not set our variable."""
+    """Return whether systemd has started this process. Not every installed unit sets our variable."""
     return "FEDERATED_SERVICE" in os.environ or os.environ.get("SYSTEMD_EXEC_PID") == str(os.getpid())
 
 

@@ -1,7 +1,7 @@
 """A site's consent and choices, as stored in its settings.json.
 
 A field that is declared with `option()` is set by that option of `fed join`, and kept until the option is given again.
-Each field also needs its place in safeguards.py.
+A field that an earlier format would ignore at a site's cost needs a new format number. See migrate.py.
 """
 
 from __future__ import annotations
@@ -16,20 +16,22 @@ from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
 from .._comparison.protection import Protection
-from .._data.conversations.rules import NEWEST
 from .._data.schema import parsed_schema
-from .._declaration import DEFAULT_MAX_LENGTH
 from .._results.unmerged import can_stay_unmerged
 from .._training import TrainingSpec
 from ..errors import FederatedError
 from .folder import Folder, write_json
 from .journal import Journal
-from .migrate import EARLIER_CONTENTS, guard, is_too_new, migrate_settings, unguard
+from .migrate import FORMAT, migrate_folders, migrated
 
 # The values of --share.
 SHARES = ("counts", "validation", "site-results", "cohort")
 # A value of --require.
 RECORD_NOISE = "record-noise"
+OBSOLETE_SPLIT = (
+    "its conversations were split by a rule that no longer exists, so this site is closed: to go on, ask the creator"
+    " for an invitation to a new workload that has another name and starts from the original base model"
+)
 
 
 def option(name: str, default: Any = None) -> Any:
@@ -99,11 +101,8 @@ class Settings(Baseline):
     # The PG* variables with which a query was run.
     connection: Mapping[str, str] | None = None
     split_salt: str | None = None
-    # The workload's max_length when the site joined. It is stored when that option first changes.
-    split_max_length: int | None = None
-    # The extra time of a first round. It is not in `summary`, because version 0.9.0 refuses unknown keys there.
+    # The extra time of a first round, and the number of training examples for which the site's times hold.
     startup_seconds: int = 0
-    # The training examples for which both times hold, or 0 until this version has started the site.
     timed_samples: int = 0
     policy: str | None = option("--policy")
     bounds: Bounds = Bounds()
@@ -113,37 +112,29 @@ class Settings(Baseline):
     on_version: str | None = option("--on-version")
     # Where fed join was run with that option. A service starts somewhere else.
     on_version_directory: str | None = option("DIRECTORY")
-    # None if the site agreed before version 0.5.0, and has not passed --share since.
+    # None if the site has neither chosen nor agreed to any, as with record-level privacy.
     share: Sequence[str] | None = option("--share")
     # False if `share` is only the default, which a policy that demands noise overrides.
     chose_share: bool = False
     # The contents of the gate's table that the last consent covers.
-    agreed: Sequence[str] = EARLIER_CONTENTS
+    agreed: Sequence[str] = ()
     # The rules of the policy that limited these contents then.
     agreed_limits: Mapping[str, Any] = field(default_factory=dict)
     validate_only: bool = option("--validate-only", False)
     max_evaluations: int = option("--max-evaluations", 100)
     device: str | None = option("--device")
-    # Sites that joined before version 0.5.0 may have programs that read the merged model.
-    merges_4bit: bool = True
+    # Whether the site installs a merged model although its base is quantized, because its programs may read that.
+    merges_4bit: bool = False
     min_class_rows: int = option("--min-class-rows", 3)
     min_rows_per_term: int = option("--min-rows-per-term", 3)
     # None if the site has not chosen whether it sends the sums that adjust a regression for site.
     adjust: bool | None = option("--adjust")
-    # Sites that joined before version 0.6.0 go on reading their conversations and folders as they did.
-    tidies: bool = False
-    # How a message log was read at the last consent, so that no later row regroups the others. None until a new site
-    # has agreed. Sites that joined before version 0.7.0 have an empty one, and go on grouping by the names of columns.
-    layout: Mapping[str, str] | None = field(default_factory=dict)
-    # The releases by whose rules conversations are read and split. Only the first can change, with the site's consent.
-    reading_rules: str = "0.7.0"
-    split_rules: str = "0.7.0"
-    # Whether a declared answer is written by its kind and redacted by field. A site of version 0.9.0 must accept that.
-    reads_values: bool = False
+    # How a message log was read at the last consent, so that no later row regroups the others. None before a consent.
+    layout: Mapping[str, str] | None = None
     # None if the site has not chosen. The workload can turn redaction or masking on too.
     redact: bool | None = option("--redact")
-    # Whether each consent so far has included redaction. None if an earlier release has saved the site last.
-    always_redacted: bool | None = None
+    # Whether each consent so far has included redaction.
+    always_redacted: bool = True
     redact_tuning: bool = option("--redact-tuning", True)
     mask: bool | None = option("--mask")
     mask_patterns: Sequence[str] = option("--mask-pattern", ())
@@ -154,28 +145,31 @@ class Settings(Baseline):
     tenants: Tenancy | None = None
     # A random token that changes with each consent, and so outdates the members' own baselines.
     consent: str | None = None
-    sends_all_metrics: bool = True
-    yes_accepts_changes: bool = True
+    # The changes beyond the last consent. The site does not start until its owner has accepted them explicitly.
+    pending_changes: Sequence[str] = ()
+    # Whether the site's conversations were split by a rule that no longer exists.
+    has_obsolete_split: bool = False
+    # True until a reading has shown that the file can be decoded without an answer about its encoding.
+    is_encoding_unchecked: bool = False
 
     @cached_property
     def spec(self) -> TrainingSpec:
-        return TrainingSpec.parse(self.applied(self.training))
+        return TrainingSpec.parse(self.training)
 
-    def applied(self, training: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return a workload's `training` without the kind of answer, unless the site has agreed to read by it."""
-        return {key: value for key, value in training.items() if key != "answer" or self.reads_values}
+    @property
+    def closed_reason(self) -> str | None:
+        """Say why the site can never train this workload again, and how to go on. Return None if it can."""
+        is_split_lost = self.has_obsolete_split and self.reads_conversations
+        return self.spec.closed_reason or (OBSOLETE_SPLIT if is_split_lost else None)
 
     def with_training(self, training: Mapping[str, Any]) -> Settings:
-        """Adopt another definition. Conversations are still split at the first max_length, so none changes its side."""
+        """Adopt another definition of the workload."""
         adopted = replace(self, training=training)
         if self.personal:
             # A field that is proposed again later, or whose values come from another column, needs a new answer.
             is_same = adopted.spec.options.get("target") == self.spec.options.get("target")
             kept = {path: self.personal[path] for path in adopted.proposed_fields if is_same and path in self.personal}
             adopted = replace(adopted, personal=kept)
-        before, after = max_length_of(self.spec), max_length_of(adopted.spec)
-        if before != after and self.spec.descriptor.generates_text and not self.spec.declaration:
-            return replace(adopted, split_max_length=self.split_max_length or before)
         return adopted
 
     @property
@@ -204,7 +198,7 @@ class Settings(Baseline):
     @property
     def reads_conversations(self) -> bool:
         """Return whether the recipe is chat, or a subclass that reads as it does. Only their reader makes decisions."""
-        return self.spec.descriptor.generates_text or (bool(self.decisions) and self.reading_rules == NEWEST)
+        return self.spec.descriptor.generates_text or bool(self.decisions)
 
     @property
     def redacts(self) -> bool:
@@ -217,8 +211,7 @@ class Settings(Baseline):
     @property
     def has_always_redacted(self) -> bool:
         """Return whether the site's training has never had rare phrases, as far as that is known."""
-        before = self.spec.options.get("redact") if self.always_redacted is None else self.always_redacted
-        return bool(before) and self.redacts and not self.is_always_noisy
+        return self.always_redacted and self.redacts and not self.is_always_noisy
 
     @property
     def masks(self) -> bool:
@@ -235,7 +228,7 @@ class Settings(Baseline):
     @property
     def can_free_fields(self) -> bool:
         """Return whether the site trains by the rule that keeps a field's rare values out."""
-        return self.redacts and self.reads_values and not self.is_always_noisy and not self.validate_only
+        return self.redacts and not self.is_always_noisy and not self.validate_only
 
     @property
     def freed_fields(self) -> list[str]:
@@ -259,12 +252,6 @@ class Settings(Baseline):
     def small_cells(self) -> tuple[int, int]:
         """The bounds that guard the Hessian of a regression. A site that only validates sends none."""
         return (0, 0) if self.validate_only else (self.min_class_rows, self.min_rows_per_term)
-
-
-def max_length_of(spec: TrainingSpec) -> int:
-    """Return the token limit of a chat workload."""
-    limit: int = spec.options.get("longest") or spec.options.get("max_length") or DEFAULT_MAX_LENGTH
-    return limit
 
 
 def options_of(record: Any) -> dict[str, Any]:
@@ -314,6 +301,7 @@ def settings_in(
     folders: Iterable[Folder], is_needed: Callable[[NewerSettings], bool]
 ) -> Iterator[tuple[Folder, Settings]]:
     """Yield the settings of each folder. One that is too new is skipped, or raises its error if it is needed."""
+    migrate_folders()
     for folder in folders:
         try:
             yield folder, read_settings(folder.settings)
@@ -323,18 +311,17 @@ def settings_in(
 
 
 def read_settings(path: Path, **defaults: Any) -> Settings:
-    """Read a settings file of any release. This changes nothing on disk."""
+    """Read a settings file of the present or an earlier format. This changes nothing on disk."""
     try:
-        values = migrate_settings(unguard(json.loads(path.read_text())), Journal(path.with_name("journal")))
-        if is_too_new(values):
+        values = migrated(json.loads(path.read_text()), Journal(path.with_name("journal")))
+        if values["format"] > FORMAT:
             raise NewerSettings(path, values)
         settings: Settings = parse(Settings, {**defaults, **values})
-    except (ValueError, TypeError) as error:
+    except (ValueError, TypeError, AttributeError) as error:
         raise FederatedError(f'"{path}" is damaged: {error}. Correct it, or restore it from a backup') from None
     return settings
 
 
-def write_settings(path: Path, settings: Settings, requires_fed: str | None = None) -> None:
-    """Write a settings file that all versions before `requires_fed` refuse."""
+def write_settings(path: Path, settings: Settings) -> None:
     values = asdict(settings, dict_factory=lambda items: {key: value for key, value in items if value is not None})
-    write_json(path, guard(values, requires_fed))
+    write_json(path, {"format": FORMAT, **values})

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import re
 from collections.abc import Callable
 from functools import partial
@@ -19,7 +18,7 @@ from .consent import policy
 from .folder import Folder, full_name, joined_folders, root
 from .journal import Journal
 from .members import Members
-from .safeguards import required_release
+from .migrate import locked, migrate_folders
 from .settings import NewerSettings, Settings, read_settings, settings_in, write_settings
 from .status import Status, read_status, update_status
 from .tenants.members import Tenants
@@ -32,7 +31,10 @@ class Site:
         if settings is None and not folder.settings.exists():
             joined = ", ".join(one.name for one in joined_folders()) or "none yet"
             raise FederatedError(f'no Island "{folder.name}" has joined from this machine; Islands here: {joined}')
-        self.folder, self.settings = folder, settings or read_settings(folder.settings)
+        if settings is None:
+            migrate_folders()
+            settings = read_settings(folder.settings)
+        self.folder, self.settings = folder, settings
         self.name, self.host_id = folder.name, folder.host_id
         self.journal = Journal(folder.journal)
 
@@ -62,14 +64,9 @@ class Site:
         update_status(self.folder, **changes)
 
     def save(self) -> None:
-        write_settings(self.folder.settings, self.settings, required_release(self.settings))
-
-    def save_migrated(self) -> None:
-        """Write what was read, so that the folder of an earlier release has explicit values and is guarded."""
-        # An Island can restart on a full disk.
-        with contextlib.suppress(OSError):
-            self.update_status()
-            self.save()
+        # A migration in another process must not put back the settings that it has read.
+        with locked(self.folder.path.parent):
+            write_settings(self.folder.settings, self.settings)
 
     def obtain_base(self, ca: str | None = None, code: str | None = None) -> None:
         """Download the base model from the coordinator if this machine lacks it. `code` is that of an invitation."""
@@ -103,7 +100,7 @@ def folders_of(host_id: str) -> list[Folder]:
 
 
 def sites_of(host_id: str) -> list[Site]:
-    return [Site(folder) for folder in folders_of(host_id)]
+    return list(starmap(Site, settings_in(folders_of(host_id), lambda _: True)))
 
 
 def open_sites(name: str) -> list[Site]:

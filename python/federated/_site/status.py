@@ -9,8 +9,6 @@ from enum import Enum
 from typing import Any
 
 from .folder import Folder, write_json
-from .journal import Journal
-from .migrate import implicit_status
 from .settings import parse
 
 
@@ -21,6 +19,8 @@ class State(str, Enum):
     TRAINING = "training"
     NEEDS_CONSENT = "needs consent"
     LEFT = "left"
+    # Only reported. It follows from the settings, and is never stored.
+    CLOSED = "closed"
 
 
 @dataclass(frozen=True)
@@ -67,8 +67,6 @@ class Status:
     examples: int | None = None
     # The warnings of the last reading of conversations.
     warnings: Sequence[str] | None = None
-    # The number of conversations of which the newest rules for reading would learn more.
-    withheld: int | None = None
     # None unless the site has opted into record-level privacy.
     readiness: Readiness | None = None
     costly_guess: CostlyGuess | None = None
@@ -78,7 +76,7 @@ def read_status(folder: Folder) -> Status:
     try:
         values = json.loads(folder.status.read_text())
     except (FileNotFoundError, ValueError):
-        values = implicit_status(Journal(folder.journal))
+        values = {}
     status: Status = parse(Status, {**values, "state": State(values.get("state", "joined"))})
     return status
 

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from forked import Forked
 from screens import check_screen
-from sites import SETTINGS_OF_0_3_0, keep_only
+from sites import SETTINGS_OF_0_4_0, keep_only
 
 import federated
 from federated import _commands as commands
@@ -26,7 +26,6 @@ from support.coordinator import Coordinator
 from support.waiting import has_ended, status_of, until, while_running
 
 pytest.importorskip("torch")
-pytest.importorskip("charset_normalizer")
 COLUMNS = {"age": {"range": [0, 100]}, "dose": {"unit": "mg", "range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
 # fed, with an Island that looks at its workload more often.
 FED = "import federated._site.runner as r, federated._commands as c; r.POLL_SECONDS = 0.5; c.main()"
@@ -109,10 +108,10 @@ class Clinic:
         options = self.training["options"]
         changed = [{**column, **columns.get(column["name"], {})} for column in options["columns"]]
         training = {**self.training, "options": {**options, "columns": changed}}
-        self.creator.way.call("set_training", workload_id=self.creator.workload(self.name), training=training)
+        self.creator._way.call("set_training", workload_id=self.creator._workload(self.name), training=training)
 
     def roll_back(self, version: int) -> None:
-        self.sql("SELECT federated_rollback(%s, %s)", self.creator.workload(self.name), version)
+        self.sql("SELECT federated_rollback(%s, %s)", self.creator._workload(self.name), version)
 
     def events(self, kind: str) -> list[dict[str, Any]]:
         return [line for line in self.site.journal.events() if line["event"] == kind]
@@ -141,13 +140,8 @@ class Clinic:
         }
 
     def make_folder_old(self) -> None:
-        """As version 0.3.0 would have left it. test/upgrade has folders that the release itself made."""
-        keep_only(self.home, *SETTINGS_OF_0_3_0)
-        # The migration takes the summary from the journal, where that version wrote no terms.
-        lines = self.site.journal.events()
-        for line in lines:
-            line.get("told", {}).pop("terms", None)
-        self.home.journal.write_text("".join(json.dumps(line) + "\n" for line in lines))
+        """Remove what the first releases did not store. test/upgrade has folders that the releases themselves made."""
+        keep_only(self.home, *SETTINGS_OF_0_4_0)
         model = json.loads((file := self.home.models / "newest.json").read_text())
         file.write_text(json.dumps({key: value for key, value in model.items() if key not in ("digest", "previous")}))
         (self.home.models / "current").unlink()

@@ -41,12 +41,11 @@ def stored_caps(settings: Settings, proposal: Settings | None) -> dict[str, dict
 
 
 def session_caps(settings: Settings, unit: str, proposal: Settings | None) -> dict[str, float]:
-    known: dict[str, float] = {}
-    # Version 0.7.0 stored the option only with each site, and promised each its own figure as the total.
-    for one in (settings, *(site.settings for site in readable_sites())):
-        if (approved := one.budget.session_epsilon) and one.spec.privacy_unit == unit:
-            known[one.budget.dataset] = min(approved, known.get(one.budget.dataset, approved))
-    return known | stored_caps(settings, proposal).get(unit, {})
+    """Return the caps of a unit by dataset. A site's own --max-epsilon stands in if its dataset has no stored cap."""
+    caps, budget = stored_caps(settings, proposal).get(unit, {}), settings.budget
+    if budget.session_epsilon and unit == settings.spec.privacy_unit:
+        caps.setdefault(budget.dataset, budget.session_epsilon)
+    return caps
 
 
 def cap_on(dataset: str, caps: Mapping[str, float]) -> float | None:
@@ -116,13 +115,13 @@ def save_and_tell(site: Site) -> None:
 def save_limit(settings: Settings) -> Settings:
     """Move the cap to the file that all sites share, and return the settings without it."""
     for_sessions, budget = settings.spec.leaves_privacy_to_sessions, settings.budget
-    if settings.has_record_privacy or (for_sessions and budget.max_epsilon):
+    if settings.has_record_privacy or (for_sessions and (budget.max_epsilon or budget.session_epsilon)):
         with ledger.locked("a", ledger.session_path() if for_sessions else ledger.path()):
             saved, cap = limits(for_sessions), limit(settings)
             assert cap is not None
             saved.setdefault(settings.spec.privacy_unit, {})[budget.dataset] = cap
             write_file(limits_file(for_sessions), json.dumps(saved, indent=2) + "\n", is_durable=True)
-        if for_sessions:
+        if for_sessions and budget.max_epsilon:
             say(
                 f"Sessions with dp_mode record may now spend epsilon {cap:g} on"
                 f" {wording.data_name(budget.dataset)}, in all workloads together."

@@ -132,10 +132,6 @@ def rename(names: Mapping[str, str]) -> None:
         if (new := [{**entry, "dataset": names.get(entry["dataset"], entry["dataset"])} for entry in old]) == old:
             return
         write_file(path(), "".join(f"{json.dumps(entry)}\n" for entry in new), is_durable=True)
-        # A fed of version 0.4.0 that waits for the old file's lock would add its charge there. Now it declines.
-        file.seek(0)
-        file.truncate()
-        file.write("replaced\n")
 
 
 def round_of(entry: Mapping[str, Any]) -> tuple[Any, ...]:

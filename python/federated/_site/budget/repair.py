@@ -1,18 +1,16 @@
-"""Restores the charges that a shared ledger lacks, because it was lost or because version 0.7.0 did not write it.
+"""Restores the charges that a shared ledger lacks, for example because it was lost.
 
 The ledger of sessions regains them from the Islands' own ledgers, and that of workloads from their journals.
 """
 
 from __future__ import annotations
 
-import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from ..._text import say
 from ..site import Site, readable_sites
-from ..status import State
 from . import ledger
 from .ledger import dataset_of, scope_of
 
@@ -20,11 +18,11 @@ SAME_CHARGE = ("host_id", "session_id", "round", "unit", "dataset", "noise_multi
 
 
 def as_shared(site: Site, entries: list[dict[str, Any]]) -> Iterator[dict[str, Any]]:
-    """Translate the charges or reservations of a site's own ledgers."""
+    """Translate the charges of a site's own ledgers."""
     has_tenants = site.settings.tenants is not None
     tenants = {one.host_id: dataset_of(one) for one in site.members.known()} if has_tenants and entries else {}
     for entry in entries:
-        # Version 0.7.0 had no named datasets here, and an erased tenant is known only by its pseudonym.
+        # A charge without a dataset counts for all data, or for an erased tenant under its pseudonym.
         unnamed = f"tenant {entry['host_id']}" if has_tenants else ""
         dataset = tenants.get(entry["host_id"], entry.get("shared_dataset", unnamed))
         yield {**entry, **scope_of(site.settings), "dataset": dataset}
@@ -42,26 +40,14 @@ def lacking(sites: list[Site], known: Iterable[Mapping[str, Any]]) -> Iterator[d
                 yield charge
 
 
-def earlier_reservations(site: Site) -> Iterator[dict[str, Any]]:
-    """Yield the rounds that version 0.7.0 has reserved. No shared cap admitted them, so none stops them."""
-    files = site.folder.session_ledgers.glob("*.jsonl") if site.status.state is not State.LEFT else ()
-    plans = [plan for file in files for plan in ledger.reservations(file) if "shared_dataset" not in plan]
-    for plan in as_shared(site, plans):
-        yield {**plan, "epsilon": sys.float_info.max, "site_epsilon": sys.float_info.max, "is_copy": True}
-
-
 def catch_up() -> None:
-    """Copy the charges and reservations that only the Islands' own ledgers have."""
+    """Copy the charges that only the Islands' own ledgers have."""
     sites, path = readable_sites(), ledger.session_path()
     if any(site.settings.tenants for site in sites):
         ledger.create_key()
     path.touch(0o600)
     with ledger.locked("r+", path) as file:
         ledger.append(file, list(lacking(sites, ledger.parse(file))))
-        plans = [plan for plan in ledger.reservations(path) if not plan.get("is_copy")]
-        plans += [plan for site in sites for plan in earlier_reservations(site)]
-        by_session = {(plan["host_id"], plan.get("session_id")): plan for plan in plans}
-        ledger.save_reservations(path, list(by_session.values()))
 
 
 def uncharged_rounds() -> list[dict[str, Any]]:

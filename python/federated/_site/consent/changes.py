@@ -48,7 +48,7 @@ def workload_change(settings: Settings, workload: Mapping[str, Any], limit: int 
     """Describe how the workload differs from the one that the site agreed to, with at most `limit` details."""
     if is_replaced(settings, workload):
         return one_line(f'the workload "{settings.workload}" was deleted, and a new one has its name')
-    agreed, now = (definition(settings.applied(one or {})) for one in (settings.training, workload["training"]))
+    agreed, now = (definition(one or {}) for one in (settings.training, workload["training"]))
     changed = list(differences(agreed, now))
     if limit is not None and len(changed) > limit:
         changed[limit:] = [f"and {len(changed) - limit:,} more"]
@@ -151,7 +151,7 @@ def epsilon_changes(saved: Settings, now: Settings) -> list[str]:
 def data_changes(baseline: Baseline, reading: Reading) -> list[str]:
     """Describe how the data differ too much from those that the site agreed to. Added and deleted rows are expected."""
     total, left_out, summary, found = reading.counts["examples"], reading.counts["left_out"], baseline.summary, []
-    # Notes and bad answers are left out on purpose, and were not before version 0.6.0.
+    # Notes and bad answers are left out on purpose.
     left_out -= sum(reason in (BAD_ANSWER, ONLY_NOTES) for reason in reading.examples.left_out.values())
     before = summary.get("left_out", 0) / summary.get("examples", 1)
     if left_out / total > before + LEFT_OUT_RISE:

@@ -37,7 +37,7 @@ def summary(text: str, short: str = "") -> Line:
 
 
 def closing(text: str, on_terminal: str | None = None) -> Line:
-    """Mark a line of the summary that says what leaves the site. A pipe keeps the wording of earlier releases."""
+    """Mark a line of the summary that says what leaves the site. In a pipe, the line keeps its full wording."""
     line = summary(text)
     line.closing = text if on_terminal is None else on_terminal
     return line

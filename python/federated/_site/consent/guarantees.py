@@ -10,7 +10,7 @@ from ..._connections.coordinator import Coordinator
 from ...errors import FederatedError
 from ..folder import Folder, read_json, write_json
 
-# A site can no longer read a version once its session is deleted. Version 0.7.0 reads and writes only the first file.
+# A site can no longer read a version once its session is deleted. A folder may have only the first file.
 KEPT_SESSION, KEPT_VERSION = "guarantee.json", "version-guarantee.json"
 UNKNOWN = "unknown, because this machine has no statement on it. See its model card."
 EARLY_CHARGE = "A round that this site has begun still counts against its budget."
@@ -26,15 +26,9 @@ def of_session(coordinator: Coordinator, session: Mapping[str, Any]) -> dict[str
 
 def of_version(coordinator: Coordinator, version: Mapping[str, Any]) -> dict[str, Any]:
     """Return the coordinator's statement on a version with any kind of privacy, or with none."""
-    facts = coordinator.ask("statement", version_id=version["version_id"])
-    if guarantee := facts.get("guarantee"):
-        prefix = "none. " if guarantee["epsilon"] is None else ""
-        return {**guarantee, "statement": prefix + guarantee["statement"]}
-    # A coordinator before 0.9.0 computes no guarantee.
-    if (privacy := facts.get("privacy")) and privacy.get("statement"):
-        return dict(privacy)
-    cause = "imported, so its training data are unknown" if facts["imported"] else "trained without noise"
-    return {"statement": f"none. It was {cause}."}
+    guarantee = coordinator.ask("statement", version_id=version["version_id"])["guarantee"]
+    prefix = "none. " if guarantee["epsilon"] is None else ""
+    return {**guarantee, "statement": prefix + guarantee["statement"]}
 
 
 def keep(coordinator: Coordinator, folder: Folder, version: Mapping[str, Any]) -> None:
@@ -55,7 +49,7 @@ def kept(folder: Folder, model: Mapping[str, Any] | None, name: str) -> dict[str
     if not stored or not model or stored["digest"] != model.get("digest"):
         return None
     guarantee = {"version": model["version"], **stored["guarantee"]}
-    # Version 0.7.0 called a row a conversation, although one conversation can have many.
+    # A stored statement may call a row a conversation, although one conversation can have many rows.
     if "per row" in guarantee["statement"]:
         guarantee["statement"] = guarantee["statement"].replace("removing one conversation", "removing one row")
     return guarantee
@@ -72,7 +66,7 @@ def exceptions(guarantee: Mapping[str, Any]) -> list[str]:
 
 def model_lines(user: str, version: int, guarantee: Mapping[str, Any], is_tuned: bool) -> Iterator[str]:
     if guarantee.get("unit") == "participant" and "exceptions" not in guarantee:
-        # A coordinator before 0.9.0 has stated this without looking at the lineage.
+        # A stored statement without exceptions covers one session, and not the version's ancestors.
         guarantee = {"statement": f"unknown. Its last session alone: {guarantee['statement']}"}
     if is_tuned:
         yield f"Privacy of the model that {user} uses: none. It is version {version}, tuned here without noise."

@@ -8,8 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ..._data.conversations.layout import NONE
-from ..._data.conversations.units import COUNTED, PERSON, UNIT, stored_unit
+from ..._data.conversations.units import UNIT, stored_unit
 from ..._notes import NoteCode, has_code
 from ..journal import Journal
 from ..settings import Baseline, Settings
@@ -46,16 +45,9 @@ def with_unit(settings: Settings, key: str) -> Settings:
 
 def offer(name: str) -> str:
     return (
-        f"Under record-level privacy, {name} protects single rows. This version can protect its conversations."
+        f"Under record-level privacy, {name} protects single rows. Its data now allow protecting conversations."
         f" Preview that with fed join --resume {name} --dry-run, and agree with --accept-changes."
     )
-
-
-def joins_rows(settings: Settings) -> bool:
-    """Return whether the site has stored a conversation or a person that releases before 0.8.0 would ignore."""
-    layout = settings.layout or {}
-    has_persons = settings.reads_conversations and settings.answers.get(PERSON, NONE) != NONE
-    return layout.get(UNIT, NONE) != NONE or COUNTED in layout or has_persons
 
 
 def spent_word(settings: Settings, journal: Journal, charges: Iterable[Mapping[str, Any]]) -> str:

@@ -76,7 +76,7 @@ class Comparison:
 
     @property
     def basis(self) -> str:
-        """The cross-validation that a result should rest on, or "held out". Results before version 0.5.0 have none."""
+        """The cross-validation that a result should rest on, or "held out"."""
         return str(complete_run(self.member.folder, self.model["version"]).get("run", "held out"))
 
     @property
@@ -85,6 +85,8 @@ class Comparison:
 
     @property
     def is_pending(self) -> bool:
+        if self.site.settings.closed_reason:
+            return False
         return self.in_use != self.wanted or self.must_compare
 
     def shareable(self) -> dict[str, Any] | None:
@@ -143,7 +145,7 @@ def wants_tuned_model(site: Site, model: Mapping[str, Any]) -> bool:
 
 
 def pending_comparisons(site: Site) -> list[Comparison]:
-    if (model := installed(site.folder.models)) is None:
+    if site.settings.pending_changes or (model := installed(site.folder.models)) is None:
         return []
     return [one for member in site.members.active() if (one := Comparison(site, member, model)).is_pending]
 

@@ -41,6 +41,8 @@ def listing(folder: Path) -> bytes:
 def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
     """Evaluate a model for fed status. A failure becomes part of the report, because the model is installed anyway."""
     data = fingerprint(settings)
+    if settings.closed_reason:
+        return {"error": "the site is closed, so its held-out rows are unknown", "data": data}
     try:
         predictor = load(model)
         # Nothing is sent, so no cell is too small.

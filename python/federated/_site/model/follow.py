@@ -141,7 +141,7 @@ def install_in_child(folder: Path, file: ModelFile, settings: Settings) -> str:
     facts = {"MODEL": file.path, "WORKLOAD": file.workload, "VERSION": file.version, "DIGEST": file.digest}
     with progress(f"installing version {file.version}"):
         done = subprocess.run(
-            [sys.executable, "-m", "federated._commands", "keep", folder, "--settings", path],
+            [sys.executable, "-m", "federated._commands", "install-model", folder, "--settings", path],
             env={**os.environ, **{f"FED_{name}": str(value) for name, value in facts.items()}},
             stdin=subprocess.DEVNULL,
             capture_output=True,

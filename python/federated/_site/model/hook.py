@@ -57,6 +57,13 @@ class VersionHook:
             except OSError as error:
                 self.postpone(f"could not be started: {error}")
 
+    def wait(self) -> None:
+        """Wait for the run that is under way, which would otherwise end with this process."""
+        while self.process is not None and not self.has_ended(self.process):
+            time.sleep(0.1)
+        if self.subject == read_json(self.record):
+            self.site.update_status(hook_problem=None)
+
     def start(self, command: str, model: Mapping[str, Any], version: Mapping[str, Any]) -> None:
         settings, folder = self.site.settings, Path(model["folder"])
         variables = {

@@ -18,9 +18,9 @@ from ..._results.cards import card_of
 from ..._results.forms import FORMS, unpack
 from ..._results.ollama import into_ollama, model_names
 from ..._results.origins import origin_of, refuse_strangers, replace_export, write_origin
-from ..._results.predictor import RECIPE, training_of, write_training
 from ..._results.system_message import write_system
 from ..._results.table_predictor import SITE_ANSWERS
+from ..._results.training_file import RECIPE, training_of, write_training
 from ..._results.unmerged import write_unmerged
 from ..._text import shell_words, warn
 from ..._training import Input, TrainingSpec, descriptor_of

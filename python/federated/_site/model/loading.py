@@ -65,7 +65,7 @@ def prompt_reader(training: dict[str, Any], folder: Path | None) -> PromptReader
     """Return the reader of a chat model's prompts, with the column names of its site or its simulation."""
     task = TrainingSpec.parse(training).declaration
     if folder and (site := site_of(folder)):
-        return PromptReader(task, site.settings.answers, site.settings.tidies)
+        return PromptReader(task, site.settings.answers)
     return PromptReader(task, json_object(folder / COLUMNS) if folder else {})
 
 
@@ -110,7 +110,7 @@ def saved_model(path: Path) -> Path | None:
     path = path.resolve() if path.is_symlink() else path
     if any((path / name).exists() for name in ("config.json", predictor.RECIPE, UNMERGED)):
         return path
-    # A table model that version 0.3.0 installed has neither file.
+    # An installed table model may have none of these files.
     return path if (path / "model.safetensors").exists() and predictor.training_of(path) else None
 
 

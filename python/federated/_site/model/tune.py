@@ -36,7 +36,6 @@ from ..._connections.coordinator import Coordinator
 from ..._models.adapters import module_model
 from ..._models.model import Arrays
 from ..._results.origins import write_origin
-from ..._results.scoring.json_values import RULES
 from ..._text import one_line, say
 from ...errors import FederatedError
 from ...recipes.context import rebind
@@ -55,6 +54,8 @@ from .install import ModelFile, install, installed
 
 # This process holds several sets of weights beside the idle Island. Smaller micro-batches make up for that memory.
 MICRO_BATCH_SHARE = 0.5
+# Identifies the definition of the stored scores of generated answers.
+SCORING_RULES = 11
 
 
 def session_of(coordinator: Coordinator, version: Mapping[str, Any]) -> tuple[dict[str, Any], int, int]:
@@ -162,8 +163,6 @@ class MemberTraining:
             inputs += [context.redacts, context.redacts_tuning, context.keep, context.system]
         if context.freed_fields:
             inputs.append(sorted(context.freed_fields))
-        if context.rules.reading != context.rules.split:
-            inputs.append(context.rules.reading)
         if self.trainer.schedule:
             inputs += [self.trainer.schedule, rounds]
         self.key = hashlib.sha256(json.dumps([data.reading.digest, *inputs], sort_keys=True).encode()).hexdigest()
@@ -240,13 +239,13 @@ class MemberTraining:
         models = {"base": self.local.base, "alone": alone.best_weights if alone else {}, "joint": self.local.joint}
         sample = AnswerSample(self.data.recipe, self.model.target, self.data.reading.examples)
         earlier = self.state.get("answer_scores", {})
-        # An upgrade may have interrupted the comparison, and one table must not mix two releases' rules.
-        scored = earlier["models"] if earlier.get("scoring_rules") == RULES else {}
+        # An interrupted comparison may have scores by other rules, which one table must not mix with these.
+        scored = earlier["models"] if earlier.get("scoring_rules") == SCORING_RULES else {}
         for name, weights in models.items():
             if weights and sample.prompts and name not in scored:
                 self.model.load(weights)
                 scored[name] = self.model.measure(lambda _: sample.figures())
-                self.save(answer_scores={**sample.summary(), "scoring_rules": RULES.value, "models": scored})
+                self.save(answer_scores={**sample.summary(), "scoring_rules": SCORING_RULES, "models": scored})
 
     def tune(self) -> Arrays:
         """Return the tuned weights, and have them installed if the site uses them and they do no harm."""
@@ -263,7 +262,7 @@ class MemberTraining:
         self.model.restore(file)
         tuned = weights_of(self.model, self.local.base)
         if "tuning_harm" not in self.state:
-            # An earlier release has tuned this version.
+            # The stored tuning has not been checked yet.
             self.save(tuning_harm=self.trainer.tuning_harm(self.local.joint, tuned))
         if rejection := Comparison(self.local.site, self.member, model).rejection:
             self.say(f"{rejection}.")

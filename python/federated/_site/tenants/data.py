@@ -140,8 +140,8 @@ class TenantData(SiteData):
             return before
         digest = dataset.digest_of(sheet.rows)
         settings = self.site.settings
-        rules = settings.reading_rules, settings.reads_values, (settings.layout or {}).get(UNIT)
-        source = digest, len(sheet.rejected), dict(sheet.answers), rules, settings.freed_fields
+        unit = (settings.layout or {}).get(UNIT)
+        source = digest, len(sheet.rejected), dict(sheet.answers), unit, settings.freed_fields
         if before and self.sources.get(member.host_id) == source:
             recipe, reading = before.recipe, before.reading
         else:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from ..._data.tenant_ids import id_key, true_id
 from ..._text import one_line, say
 from ...errors import FederatedError
-from .. import lifecycle
+from .. import lifecycle, runner
 from ..budget import ledger
 from ..consent import screen
 from ..consent.changes import source_changes
@@ -119,6 +119,10 @@ def load_tenant(data: TenantData, given: str) -> None:
 def take_back(site: Site, given: str, request: lifecycle.Request) -> None:
     """Show the consent screen for one tenant. The running site takes it in at its next reading."""
     (tenants,) = groups_among([site.members], "--tenant")
+    if site.settings.closed_reason:
+        raise runner.Closed(site)
+    if site.settings.pending_changes:
+        raise FederatedError(lifecycle.waiting_notice(site))
     if not tenants.similar_to(given):
         find_tenant([tenants], given)
     for change in source_changes(site.settings, site.settings):

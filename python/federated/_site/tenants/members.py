@@ -196,7 +196,7 @@ class Tenants(Members):
         )
 
     def markers_of(self, spelling: str, checked: Iterable[str]) -> Iterator[Path]:
-        # Before version 0.6.0, an opt-out was recorded only under the ID as it was typed.
+        # An opt-out may have a marker only under the ID as it was typed.
         yield self.opt_out_marker(spelling)
         if canonical_id(spelling) not in map(canonical_id, checked):
             yield self.any_spelling_marker(spelling)
