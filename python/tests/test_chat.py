@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from federated import FederatedError
 from federated._data import Question
 from federated._site import dataset
-from federated.recipes import recipe_of
+from federated.recipes import new_training, recipe_of
 from federated.recipes.chat import Chat
 from federated.recipes.chat.mask import IGNORED
 
@@ -168,22 +168,23 @@ def test_a_subclass_can_add_options_but_cannot_seem_to_redact():
         Prompted({**training, "options": {"redact": True}})
 
 
-def test_a_subclass_can_replace_the_prompt_and_the_labels(base):
-    class Polite(Chat):
-        def render(self, messages, asks):
-            return super().render([said("system", "Be brief"), *messages], asks)
+class Polite(Chat):
+    options = {**Chat.options, "longest": 5}  # noqa: RUF012
 
-    class Everything(Chat):
-        options = {"rank": 2, "longest": 5}  # noqa: RUF012
+    def render(self, messages, asks):
+        return super().render([said("system", "Be brief"), *messages], asks)
 
-        def tokens(self, messages):
-            ids, _ = super().tokens(messages)
-            return ids, ids
 
-    training = {"recipe": "own", "base": {"name": str(base(TURNS + PROMPT))}}
-    assert Polite(training).show(TALK).startswith("<|turn|>system\nBe brief")
-    assert Everything(training).show(TALK).startswith("⟦<|turn|>user")
-    assert Everything(training).length_problem(TALK).endswith("max_length is 5")
+def test_a_subclass_can_replace_the_prompt_and_the_default_length(base):
+    training = {**new_training(f"{__name__}:Polite"), "base": {"name": str(base(TURNS + PROMPT))}}
+    assert recipe_of(training).show(TALK).startswith("<|turn|>system\nBe brief")
+    assert recipe_of(training).length_problem(TALK).endswith("max_length is 5")
+    assert recipe_of({**training, "options": {"max_length": 7}}).length_problem(TALK).endswith("max_length is 7")
+
+
+def test_an_outdated_copy_of_a_subclass_refuses_its_second_revision():
+    with pytest.raises(FederatedError, match="but revision 1 is installed"):
+        recipe_of({"recipe": f"{__name__}:Polite", "recipe_revision": 2, "base": {}})
 
 
 @pytest.fixture

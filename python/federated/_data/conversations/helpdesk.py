@@ -213,7 +213,7 @@ def scale_of(sheet: Sheet, column: str, is_vague: bool) -> set[str] | None:
     if (good := good_ratings(values, is_vague)) is None and is_vague and plain_name(column) != "score":
         if values == {"0", "1"}:
             question = Question("label", f'Does 0 in the column "{column}" mark a bad answer?', [column, "none"])
-            # In a message log, such a column is less likely a rating, so the question stops no site.
+            # For a message log this is only a doubt, so an unattended site goes on with a warning.
             if "role" not in sheet.found:
                 raise question
             option = shell_words("--answer", f"label={column}")

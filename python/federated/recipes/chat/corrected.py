@@ -41,6 +41,7 @@ CACHES = WeakKeyDictionary[Any, StateCache]()
 
 
 class CorrectedChat(Chat):
+    recipe_revision = Chat.recipe_revision
     # The learning rate is the standard deviation of the noise that a session leaves in a typical logit.
     private_training = {"learning_rate": 1.4, "clip_norm": 0.05 * LOGIT_SCALE}
 

@@ -1,4 +1,4 @@
-"""Turns conversations into tokens and labels, through the hooks that a subclass of the chat recipe can override."""
+"""Turns conversations into tokens and labels."""
 
 from __future__ import annotations
 
@@ -77,10 +77,15 @@ class ChatEncoding(Recipe):
             length = max(len(one.ids) for one in self.sequences(messages))
         except Unlearnable as error:
             return str(error)
-        limit = self.given.get("longest") or self.given["max_length"]
+        limit = self._max_length
         if self.context_length < min(length, limit):
             return TooLong.of(length, f"the base model's context length is {self.context_length}")
         return TooLong.of(length, f"the workload's option max_length is {limit}") if length > limit else None
+
+    @property
+    def _max_length(self) -> int:
+        """Return the limit of tokens. A subclass may declare its default under the alias, beside the inherited name."""
+        return int(self._spec.options.get("max_length") or self.given.get("longest") or self.given["max_length"])
 
     @cached_property
     def context_length(self) -> float:
@@ -99,17 +104,11 @@ class ChatEncoding(Recipe):
             return messages.tokens
         key = hashlib.sha256(repr(messages).encode()).digest()
         if key not in self.encoded:
-            is_replaced = type(self).tokens is not ChatEncoding.tokens
-            self.encoded[key] = [Tokens.of(*self.tokens(messages))] if is_replaced else self.encode(messages)
+            self.encoded[key] = self.encode(messages)
         return self.encoded[key]
 
     def encode(self, messages: list[Message]) -> list[Tokens]:
         return self.encoder.sequences(messages, lambda context: self.render(context, True))
-
-    def tokens(self, messages: list[Message]) -> tuple[list[int], list[int]]:
-        """Return the tokens and labels of the last answer's sequence. With most templates it has all answers."""
-        ids, labels = self.encode(messages)[-1]
-        return list(ids), list(labels)
 
     def render(self, messages: list[Message], asks: bool) -> list[int]:
         return self.encoder.ids(self.encoder.text(messages, asks))

@@ -41,6 +41,7 @@ def base_scale(net: Any) -> float:
 
 
 class PrivateAdapterChat(Chat):
+    recipe_revision = Chat.recipe_revision
     # The learning rate is the standard deviation of the noise that a session leaves in a weight of B, before scaling.
     # A step passes each sampled row through the whole model, so a round has few of them.
     private_training = {"learning_rate": 0.04, "clip_norm": 1.0, "steps": 2}

@@ -95,6 +95,12 @@ class Chat(ChatEncoding, LoraRecipe):
     # The mean loss of each example in the last evaluation. Paired sums need no second pass with it.
     _evaluated_losses: Sequence[float] = ()
 
+    def __init_subclass__(cls, **keywords: Any) -> None:
+        super().__init_subclass__(**keywords)
+        # A custom recipe counts its own revisions from 1, so that sites with an outdated copy refuse revision 2.
+        if Chat in cls.__bases__ and "recipe_revision" not in vars(cls):
+            cls.recipe_revision = 1
+
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
         stored = super().stored_options(options)
@@ -179,12 +185,11 @@ class Chat(ChatEncoding, LoraRecipe):
         return ALL_LINEAR if patterns == [ALL_LINEAR] else matching(linear_layers(net), patterns)
 
     def _creation_notes(self) -> Iterator[str]:
-        assert self.encoder, "a base without a usable chat template fails before any note is shown"
         shapes = adapter_shapes(self._skeleton, self._target_layers(self._skeleton), self.given["rank"])
         trained = sum(shape.numel() for shape in shapes.values())
         if self._spec.correction_tokens:
             trained += self._spec.correction_tokens * self._skeleton.get_output_embeddings().weight.shape[1]
-        tokens = min(self.given.get("longest") or self.given["max_length"], self.context_length)
+        tokens = min(self._max_length, self.context_length)
         yield from size_notes(self._skeleton, trained, int(tokens), self.given.get("load_in_4bit", False))
         if end := (self._adapter or {}).get("end_token"):
             yield f'The base was never trained to write its template\'s end token, so answers end with "{end}".'
