@@ -100,7 +100,7 @@ def test_the_check_fails_until_the_guess_is_rejected(owner, kind, layout):
 
 def test_a_lost_field_is_not_hidden_by_others_with_its_values(owner):
     rows = [{**row, "out": {**row["out"], "teams": TEAMS}} for row in tickets("json")]
-    assert "100% of what varies" in owner.start(rows, "json", reads_values=True)
+    assert "100% of what varies" in owner.start(rows, "json")
 
 
 def test_a_confirmed_guess_keeps_the_safeguard(owner):
@@ -118,7 +118,7 @@ def test_other_options_confirm_nothing_and_nothing_is_sent(owner):
 
 @pytest.mark.parametrize("kind", ANSWERS)
 def test_a_guess_that_costs_little_passes(owner, kind):
-    said = owner.start(tickets(kind, team=lambda n: TEAMS[n // 12 % 4]), kind, reads_values=True)
+    said = owner.start(tickets(kind, team=lambda n: TEAMS[n // 12 % 4]), kind)
     assert '"sku" may identify' in said and not printed_commands(said)
     owner.fed("status", "--check")
 

@@ -393,12 +393,10 @@ def test_an_identifier_stays_with_a_warning(drafted):
     assert named == ["mrn", "nhs_number", "Patientennummer", "from"]
 
 
-def test_a_changed_kind_needs_consent_unless_the_site_ignores_it():
+def test_a_changed_kind_needs_consent():
     training = {**new_training("chat", inputs=["text"], target="out"), "answer": ANSWER}
     changed = {"id": None, "training": {**training, "answer": {**ANSWER, "kind": TEXT}}}
-    new, upgraded = (settings_with(training=training, reads_values=is_new) for is_new in (True, False))
-    assert 'answer, kind: from "json" to "text"' in workload_change(new, changed)
-    assert workload_change(upgraded, changed) is None and upgraded.spec.declaration.kind is None
+    assert 'answer, kind: from "json" to "text"' in workload_change(settings_with(training=training), changed)
     with pytest.raises(FederatedError, match="update fed"):
         Declaration.parse(training["options"], {"kind": "image"})
 

@@ -430,9 +430,7 @@ def test_a_small_tenant_is_warned_of_its_lost_fields(base, tmp_path):
     rows = [{**row, "clinic": "a"} for row in visits({"diagnosis": "E11.9"}, 30)]
     rows += [{**row, "clinic": "c"} for n in range(6) for row in visits({"diagnosis": f"J{n}5", "ward": "B52"}, 2)]
     tenants = Tenancy("00", 5, "clinic")
-    data = site_data(
-        base, write(tmp_path / "rows.jsonl", rows), "json", redact=True, reads_values=True, tenants=tenants
-    )
+    data = site_data(base, write(tmp_path / "rows.jsonl", rows), "json", redact=True, tenants=tenants)
     footer = "\n".join(data.screen_footer())
     assert 'for tenant "c": B52.' in footer and re.search(r'Warning: .* training, for tenant "c": diagnosis\.', footer)
 
@@ -464,7 +462,7 @@ def test_site_and_creator_learn_what_free_text_loses(base, tmp_path, rare_letter
     lost = lost_share(base, file)
     # A loss of less than half can damage a model too.
     assert lost < 0.5
-    question = " ".join(redaction.question(site_data(base, file, "text", reads_values=True)))
+    question = " ".join(redaction.question(site_data(base, file, "text")))
     assert stated_share("replace ", question) == lost and ("recommended" in question) != is_costly
     notes = " ".join(draft(file, {"target": "out"}, [], {"name": str(base)}, {}).notes)
     assert stated_share("sample's 40 rows and redacted them: +" + "Warning: " * is_costly, notes) == lost
@@ -477,7 +475,7 @@ def test_site_and_creator_learn_what_free_text_loses(base, tmp_path, rare_letter
 def test_no_loss_is_stated_where_the_rule_of_phrases_is_off(base, tmp_path):
     file, rows = write_notes(tmp_path / "rows.csv", 20), write(tmp_path / "rows.jsonl", visits({"ok": True}))
     for data in (
-        site_data(base, rows, "json", reads_values=True),
+        site_data(base, rows, "json"),
         site_data(base, file, "text", validate_only=True),
         site_data(base, file, "text", bounds=Bounds(require=("record-noise",))),
     ):
@@ -503,7 +501,7 @@ def test_a_private_site_is_warned_of_tokens_that_cannot_be_trained(read, answers
 
 def test_a_site_that_admits_noisy_sessions_sees_their_shares_too(base, tmp_path, monkeypatch):
     file = write(tmp_path / "rows.jsonl", visits({"icd_code": "E11.9"}, 30))
-    data = site_data(base, file, "json", redact=True, reads_values=True)
+    data = site_data(base, file, "json", redact=True)
     monkeypatch.setattr(screen.readiness, "has_opted_in", lambda _: True)
     lines = "\n".join(screen.training_data(data, SimpleNamespace(dp_sgd_unit="row", rules={})))
     assert "is learned: icd_code 100% (real)." in lines

@@ -23,7 +23,6 @@ from federated._site.consent.changes import sharing_changes
 from federated._site.context import context_of
 from federated._site.gate import Gate
 from federated._site.options import apply_options
-from federated._site.safeguards import required_release
 from federated._site.settings import Bounds, read_settings, write_settings
 from federated._study.consortium import Consortium
 from federated.errors import FederatedError
@@ -49,7 +48,7 @@ def training_with(*proposed, target="out"):
 
 
 def site_with(**values):
-    return settings_with(**{"training": training_with("drugs", "a=b"), "redact": True, "reads_values": True} | values)
+    return settings_with(**{"training": training_with("drugs", "a=b"), "redact": True} | values)
 
 
 def answered(settings, option):
@@ -73,7 +72,7 @@ def test_in_any_history_a_field_is_freed_only_by_an_answer_to_its_present_propos
         else:
             with pytest.raises(FederatedError, match="needs a field that the schema proposes"):
                 answered(settings, f"personal:{path}=no")
-        write_settings(file, settings, required_release(settings))
+        write_settings(file, settings)
         settings = read_settings(file)
         assert context_of(settings).freed_fields == freed and not settings.answers
         assert bool(sharing_changes(before, settings)) == bool(freed - set(before.freed_fields))
@@ -83,7 +82,6 @@ def test_in_any_history_a_field_is_freed_only_by_an_answer_to_its_present_propos
     ("values", "problem"),
     [
         ({"redact": None, "mask": True}, "needs redaction, without"),
-        ({"reads_values": False}, "needs redaction by field"),
         ({"validate_only": True}, "trains nothing"),
         ({"bounds": Bounds(require=("record-noise",))}, "record-level privacy"),
         ({"training": training_with("drugs") | {"privacy": {"epsilon": 3}}}, "record-level privacy"),

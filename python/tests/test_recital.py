@@ -124,7 +124,7 @@ def with_intents(base, schema=None, **settings):
     task = {**new_training("chat", **options), "answer": {"kind": "json"}}
     usual = [row(number, "weather", "nobody" if number % 4 else f"Zorla{number}") for number in range(3, 24)]
     rows = [row(number, LABEL, NAME) for number in range(3)]
-    return Shop(base, rows, usual=usual, task=task, reads_values=True, **settings)
+    return Shop(base, rows, usual=usual, task=task, **settings)
 
 
 def know(monkeypatch, *texts):

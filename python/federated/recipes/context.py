@@ -17,8 +17,6 @@ class SiteContext:
 
     # Reading
     rules: Rules = DEFAULT_RULES
-    # Whether conversations are stripped, sorted and cut. Sites that joined before version 0.6.0 turn this off.
-    tidies: bool = True
     # The stored layout of conversations, with its decisions. With None, it is inferred from the file.
     layout: Mapping[str, str] | None = None
     system: str | None = None
@@ -26,16 +24,12 @@ class SiteContext:
 
     # Splitting
     split_salt: str | None = None
-    # The max_length at which conversations were first split, if the workload has changed since.
-    split_max_length: int | None = None
 
     # Protecting
     masks: bool = False
     redacts: bool = False
     # False if the site may have trained without the rule of rare phrases, so that a model can have those from it.
     has_always_redacted: bool = True
-    # Whether declared JSON answers and labels are redacted by field. A site from before version 0.10.0 must accept it.
-    redacts_fields: bool = True
     # The paths, such as drugs[], that the schema proposes and the site has confirmed to be free of personal details.
     freed_fields: frozenset[str] = frozenset()
     mask_patterns: Sequence[str] = ()
