@@ -1,0 +1,39 @@
+"""Replaces a file in one step, so that neither a reader nor a crash meets a part of it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+
+@contextmanager
+def replacing(path: Path, mode: int = 0o666, is_durable: bool = False) -> Iterator[Path]:
+    """Yield a temporary path to write to, which replaces `path` unless the block raises.
+
+    The umask applies to `mode`. With `is_durable`, the new file also survives a power failure.
+    """
+    # NumPy and others choose a format by the suffix, so it stays last.
+    new = path.with_name(f"{path.stem}.{os.getpid()}.new{path.suffix}")
+    try:
+        # A killed process may have left a file of this name with another mode.
+        new.unlink(missing_ok=True)
+        new.touch(mode)
+        yield new
+        if is_durable:
+            sync(new)
+        new.replace(path)
+    finally:
+        new.unlink(missing_ok=True)
+    if is_durable:
+        sync(path.parent)
+
+
+def sync(path: Path) -> None:
+    """Flush a file, or a folder's list of names, to the disk."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
