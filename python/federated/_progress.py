@@ -13,6 +13,8 @@ from typing import TypeVar
 T = TypeVar("T")
 # A log gets its first line after this many seconds. The intervals then double, up to the maximum.
 LOG_SECONDS, MAX_LOG_SECONDS = 10.0, 300.0
+TERMINAL_SECONDS = 0.25
+BAR = "{l_bar}{bar}| {elapsed}<{remaining}"
 COUNTED, UNCOUNTED = "{desc}: {percentage:.0f}% after {elapsed}, {remaining} left", "{desc}: {elapsed} so far"
 # The ids of the bars whose steps are under way.
 OPEN_BARS: set[int] = set()
@@ -44,44 +46,50 @@ def progress(label: str, total: int | None = None, done: int = 0, delay: float =
     if _IS_HIDDEN.get():
         yield lambda _: None
         return
-    count, began, ended = done, time.monotonic(), threading.Event()
-    layout = "{l_bar}{bar}| {elapsed}<{remaining}" if total else UNCOUNTED
-    # With disable=None, only a terminal or a notebook gets the bar.
-    bar = tqdm(desc=label, total=total, initial=done, bar_format=layout, delay=delay, disable=None, leave=False)
+    count, began = done, time.monotonic()
+    # Only a terminal or a notebook gets the bar. It is redrawn, and keeps its average rate, even without new work.
+    options = {"disable": None, "leave": False, "miniters": 0, "smoothing": 0}
+    bar = tqdm(desc=label, total=total, initial=done, bar_format=BAR if total else UNCOUNTED, delay=delay, **options)
 
     def advance(amount: int) -> None:
         nonlocal count
         count += amount
 
-    def draw() -> None:
-        # Without these, tqdm would skip an update that adds nothing, and take it for the start of the next step.
-        bar.miniters, bar.dynamic_miniters, bar.smoothing = 0, False, 0
-        while not ended.wait(0.25):
-            bar.update(count - bar.n)
-
-    def log() -> None:
-        interval = LOG_SECONDS
-        while not ended.wait(interval):
-            elapsed, line = time.monotonic() - began, COUNTED if total and count > done else UNCOUNTED
-            print(
-                tqdm.format_meter(count, total, elapsed, prefix=label, bar_format=line, initial=done), file=sys.stderr
-            )
-            interval = min(2 * interval, MAX_LOG_SECONDS)
-
     def show() -> None:
+        if not bar.disable:
+            bar.update(count - bar.n)
+            return
+        line = COUNTED if total and count > done else UNCOUNTED
+        elapsed = time.monotonic() - began
+        print(tqdm.format_meter(count, total, elapsed, prefix=label, bar_format=line, initial=done), file=sys.stderr)
+
+    OPEN_BARS.add(id(bar))
+    try:
+        with bar, repeating(show, is_log=bar.disable):
+            yield advance
+    finally:
+        OPEN_BARS.discard(id(bar))
+
+
+@contextmanager
+def repeating(show: Callable[[], None], is_log: bool) -> Iterator[None]:
+    """Call `show` in a thread during the block: often for a terminal, and at growing intervals for a log."""
+    ended = threading.Event()
+
+    def repeat() -> None:
+        interval = LOG_SECONDS
         # The stream may have been closed.
         with suppress(OSError, ValueError):
-            (log if bar.disable else draw)()
+            while not ended.wait(interval if is_log else TERMINAL_SECONDS):
+                show()
+                interval = min(2 * interval, MAX_LOG_SECONDS)
 
-    (thread := threading.Thread(target=show, daemon=True)).start()
+    (thread := threading.Thread(target=repeat, daemon=True)).start()
     try:
-        OPEN_BARS.add(id(bar))
-        yield advance
+        yield
     finally:
         ended.set()
         thread.join()
-        bar.close()
-        OPEN_BARS.discard(id(bar))
 
 
 def tracked(items: Collection[T], label: str, delay: float = 2) -> Iterator[T]:

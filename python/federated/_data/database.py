@@ -12,6 +12,7 @@ from typing import Any
 import psycopg
 from psycopg.rows import dict_row
 
+from .._progress import progress
 from ..errors import FederatedError
 from .header import add_columns, drop_equal_twins
 from .sheet import Row, Sheet
@@ -66,9 +67,6 @@ def encode(connection: Connection, statement: str) -> bytes:
 
 def results(connection: Connection, statement: bytes) -> Iterator[Cursor]:
     """Yield the statement's result in batches, so that it is never in memory twice."""
-    # The package also loads this module without the extras, which bring tqdm.
-    from tqdm.auto import tqdm
-
     try:
         with connection.transaction():
             # All rows are fetched, so the plan must not favor the first ones.
@@ -78,10 +76,9 @@ def results(connection: Connection, statement: bytes) -> Iterator[Cursor]:
         # Either it is no SELECT, or it fails again with an error that quotes only the site's own text.
         yield connection.execute(statement)
         return
-    with tqdm(None, "reading", leave=False, unit=" rows", unit_scale=True, disable=None, delay=2) as bar:
+    with progress("reading"):
         while True:
             yield (cursor := connection.execute(f"FETCH {BATCH_ROWS} FROM site_rows"))
-            bar.update(cursor.rowcount)
             if cursor.rowcount < BATCH_ROWS:
                 return
 

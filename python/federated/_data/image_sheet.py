@@ -12,8 +12,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from PIL import Image
-from tqdm.auto import tqdm
 
+from .._progress import tracked
 from ..errors import FederatedError
 from .cache import Cache
 from .classes import LABEL_COLUMNS, plain_class
@@ -90,7 +90,7 @@ def scan(sheet: ImageSheet, cache: Cache, scale: Scale | None = None) -> dict[in
     cached, patients = cache.load(), {}
     seen: dict[str, str] = {}
     listings: dict[Path, dict[str, str]] = {}
-    for row in tqdm(sheet.rows, "reading images", unit=" files", disable=None, leave=False, delay=2):
+    for row in tracked(sheet.rows, "reading images"):
         path = sheet.paths[row.line]
         try:
             key = file_digest(path, scale) + (json.dumps(scale) if scale else "")

@@ -12,8 +12,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import csv
-from tqdm.auto import tqdm
 
+from .._progress import progress
 from .arrow import ArrowTable, bytes_of, joined, table_of_texts, texts_of
 from .cells import Array
 from .decoding import INVALID, has_too_many_undecodable, without_undecodable
@@ -29,13 +29,14 @@ def read_remaining_lines(splitter: Splitter, builder: SheetBuilder, usual_width:
     parts = [table_of_texts(sheet.rows, sheet.columns)]
     width = max(usual_width, builder.skipped + builder.width)
     max_rows = window.text.count("\n") + 1
-    with tqdm(None, "reading", len(window.text), leave=False, unit="B", unit_scale=True, disable=None, delay=2) as bar:
+    with progress("reading", len(window.text), window.position) as advance:
         # Lines that have not decoded are slow to split, so stop once it is certain that the file will be refused.
         while window.block and not has_too_many_undecodable(sheet, max_rows):
+            start = window.position
             part, count = read_block(splitter, builder, width)
             parts.append(part)
             window.advance(count)
-            bar.update(window.position - bar.n)
+            advance(window.position - start)
     sheet._store(joined(parts))
 
 

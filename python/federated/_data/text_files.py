@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from statistics import median
 
+from .._progress import tracked
 from ..errors import FederatedError
 from .classes import LABEL_COLUMNS
 from .decoding import (
@@ -100,14 +101,12 @@ def has_file_names(sheet: Sheet, column: str) -> bool:
 
 
 def with_contents(sheet: FileSheet, cache: Path | None) -> FileSheet:
-    from tqdm.auto import tqdm
-
     digest, remarks, undecodable = hashlib.sha256(), [], []
     total = len(sheet.rows) + len(sheet.rejected)
     # An unknown name is the user's mistake, and no reason to leave out each document.
     encoding = answered_encoding(sheet.answers)
     with Extractor(cache) as extractor:
-        for row in tqdm(sheet.rows, "reading", leave=False, unit=" files", disable=None, delay=2):
+        for row in tracked(sheet.rows, "reading"):
             scanned = extractor.omitted[SCANNED_PAGES]
             path = sheet.paths[row.line]
             try:

@@ -6,10 +6,10 @@ import sys
 import threading
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from typing import Any, TextIO
 
-from .._progress import LOG_SECONDS, MAX_LOG_SECONDS, hiding_progress
+from .._progress import hiding_progress, repeating
 from .._terminal import terminal_size
 from .._text import duration
 
@@ -67,25 +67,17 @@ class Timeline:
     @contextmanager
     def shown(self) -> Iterator[None]:
         """Show the display on standard error, in place of those of the single steps."""
-        ended, screen = threading.Event(), StatusLine(sys.stderr)
+        screen, is_log = StatusLine(sys.stderr), not sys.stderr.isatty()
 
         def show() -> None:
-            interval = LOG_SECONDS
-            # The stream may have been closed.
-            with suppress(OSError, ValueError):
-                while not ended.wait(0.5 if screen.is_terminal else interval):
-                    screen.draw(self.status(has_bar=screen.is_terminal))
-                    interval = min(2 * interval, MAX_LOG_SECONDS)
+            screen.draw(self.status(has_bar=screen.is_terminal))
 
         out: Any = AboveStatus(sys.stdout, screen)
         errors: Any = AboveStatus(sys.stderr, screen)
-        (thread := threading.Thread(target=show, daemon=True)).start()
         try:
-            with hiding_progress(), redirect_stdout(out), redirect_stderr(errors):
+            with repeating(show, is_log), hiding_progress(), redirect_stdout(out), redirect_stderr(errors):
                 yield
         finally:
-            ended.set()
-            thread.join()
             screen.erase()
 
 
