@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import os
 import re
-import unicodedata
 from collections.abc import Iterator, Sequence
 from typing import TextIO
 
 DEFAULT_SIZE = os.terminal_size((80, 24))
 MIN_WIDTH = 20
 HANGING_INDENT = 2
+COLUMN_GAP = 2
 
 # A command begins with a program, and ends with its clause or before an English word that continues the sentence.
 PROGRAM = r"(?:fed|pip|ollama|systemctl|loginctl|apt-get|chmod|cd)(?= )|[^ ]{2,}(?= -[a-zA-Z])"
@@ -39,8 +39,11 @@ def terminal_size(stream: TextIO) -> os.terminal_size | None:
 
 def text_width(text: str) -> int:
     """Count the columns that a text takes."""
-    visible = (character for character in text if not unicodedata.combining(character))
-    return sum(2 if unicodedata.east_asian_width(character) in "WF" else 1 for character in visible)
+    if text.isascii():
+        return len(text)
+    from rich.cells import cell_len
+
+    return cell_len(text)
 
 
 def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
@@ -52,6 +55,7 @@ def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
         return [line]
     if indent is None:
         indent = len(line) - len(line.lstrip(" ")) + HANGING_INDENT
+    # rich would fold or crop a command that is wider than the terminal, and it has no hanging indent.
     lines = [""]
     for spaces, words in UNBREAKABLE.findall(line):
         if lines[-1] and text_width(lines[-1] + spaces + words) > width:
@@ -65,26 +69,42 @@ def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
 
 
 def table_columns(rows: Sequence[str]) -> list[list[str]]:
-    """Cut aligned rows at the gaps that all of them share. A cell keeps the gap on its left."""
+    """Cut aligned rows at the gaps that all of them share."""
     padded = [row.ljust(max(map(len, rows))) for row in rows]
     outline = "".join(" " if set(characters) == {" "} else "x" for characters in zip(*padded, strict=True))
-    return [[row[cell.start() : cell.end()] for row in padded] for cell in re.finditer(" *x+(?: x+)*", outline)]
+    return [[row[cell.start() : cell.end()].rstrip() for row in padded] for cell in re.finditer("x+(?: x+)*", outline)]
 
 
 def fit_table(rows: Sequence[str], width: int) -> Iterator[str]:
     """Continue a table below itself with the columns that do not fit. Each part repeats the first column."""
-    first, *others = table_columns(rows) or [list(rows)]
-    parts = [first]
+    if max(map(text_width, rows)) <= width:
+        yield from rows
+        return
+    indent = min(len(row) - len(row.lstrip(" ")) for row in rows if row.strip())
+    first, *others = table_columns(rows)
+    parts = [[first]]
     for column in others:
-        if parts[-1] is not first and max(map(text_width, side_by_side(parts[-1], column))) > width:
-            parts.append(first)
-        parts[-1] = side_by_side(parts[-1], column)
+        if len(parts[-1]) > 1 and indent + table_width([*parts[-1], column]) > width:
+            parts.append([first])
+        parts[-1].append(column)
     for number, part in enumerate(parts):
         if number:
             yield ""
-        for row in part:
-            yield from wrap(row.rstrip(), width)
+        yield from (" " * indent + line for line in table_lines(part, width - indent))
 
 
-def side_by_side(left: Sequence[str], right: Sequence[str]) -> list[str]:
-    return [start + end for start, end in zip(left, right, strict=True)]
+def table_width(columns: Sequence[Sequence[str]]) -> int:
+    return sum(max(map(text_width, column)) + COLUMN_GAP for column in columns) - COLUMN_GAP
+
+
+def table_lines(columns: Sequence[Sequence[str]], width: int) -> list[str]:
+    """Lay out the columns side by side, wrapping their cells if they are too wide."""
+    # Importing these takes a tenth of a second, which most commands can save.
+    from rich.console import Console
+    from rich.table import Column, Table
+
+    table = Table.grid(*(Column(overflow="fold") for _ in columns), padding=(0, COLUMN_GAP))
+    for cells in zip(*columns, strict=True):
+        table.add_row(*cells)
+    console = Console(width=width, height=DEFAULT_SIZE.lines, markup=False, emoji=False, highlight=False)
+    return ["".join(segment.text for segment in line).rstrip() for line in console.render_lines(table)]
