@@ -2,11 +2,12 @@
 
 import json
 from collections.abc import Iterator, Mapping
+from html import escape
 from pathlib import Path
 from typing import Any
 
 import numpy as np
-from federated._study.plots import BLUE, ORANGE, label, svg
+from federated._study.plots import BLUE, ORANGE
 from scipy.stats import binomtest
 
 from lib.published import record
@@ -158,6 +159,10 @@ def notes(results: Results) -> Iterator[str]:
         yield f"Not measured yet: {', '.join(map(str, missing))}."
 
 
+def label(x: float, y: float, text: str, anchor: str = "middle", attributes: str = "") -> str:
+    return f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}" {attributes}>{escape(text)}</text>'
+
+
 def chart(results: Results) -> str:
     """Draw the exact answers of triage on all test rows as bars with their intervals."""
     shown = {arm: estimate(one, EXACT) for arm, one in results.items() if arm.task == "triage"}
@@ -175,7 +180,10 @@ def chart(results: Results) -> str:
             label(left - 8, y + 4, title(arm), "end"),
             label(left + scale * high + 6, y + 4, f"{value:.1f}", "start"),
         ]
-    return svg(heading, 720, bottom + 24, parts)
+    return (
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 720 {bottom + 24}" role="img"'
+        f' aria-label="{heading}" font-family="sans-serif" font-size="11" fill="#222">{"".join(parts)}</svg>'
+    )
 
 
 def write_report(folder: Path, base: str, sizes: Sizes) -> str:

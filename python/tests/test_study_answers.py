@@ -95,7 +95,7 @@ def test_the_command_makes_the_case(rows, monkeypatch, capsys):
     assert not any(value in page for value in ("parcel", "today", "state")) and found["is_complete"]
     assert "columns: request. Its answer column: answer." in page and "needs at least 150 independent rows" in page
     forgetful = {**found, "chat": {**found["chat"], "forgetting": {"questions": 16, "base": 13, "joint": 3}}}
-    assert "general ability" in "".join(task_page.page(forgetful)) and "general ability" not in page
+    assert "general ability" in task_page.page(forgetful) and "general ability" not in page
     creation = workload.parser().parse_args(shlex.split(said.splitlines()[-1])[3:])
     assert workload.recipe_options(creation)["schema"] and "schema=@result/schema.json" in creation.option
     assert "today" in json.loads(Path("result/schema.json").read_text())["properties"]["state"]["enum"]

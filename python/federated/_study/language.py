@@ -11,6 +11,7 @@ from .._bases.memory import free_memory
 from .._client.run import Run
 from .._client.versions import Version
 from .._data.sheet import WARNING
+from .._files import replacing
 from .._progress import hiding_progress, progress
 from .._text import first_sentence, say
 from ..recipes import recipe_in
@@ -140,7 +141,7 @@ class LanguageStudy:
 
 def save(comparison: Mapping[str, Any], out: Path) -> None:
     """Replace both files in one step each, so that an interruption leaves none of them half written."""
-    texts = {"comparison.json": json.dumps(comparison, indent=2) + "\n", "report.html": "\n".join(page(comparison))}
+    texts = {"comparison.json": json.dumps(comparison, indent=2) + "\n", "report.html": page(comparison)}
     for name, text in texts.items():
-        (new := out / f"{name}.new").write_text(text, "utf-8", errors="replace")
-        new.replace(out / name)
+        with replacing(out / name) as new:
+            new.write_text(text, "utf-8", errors="replace")

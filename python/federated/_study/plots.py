@@ -1,11 +1,10 @@
-"""Draws the plots of a simulation's report as SVG, in colours of Okabe and Ito's palette."""
+"""Lays out the plots of a simulation's report, in colours of Okabe and Ito's palette."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from html import escape
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -14,6 +13,7 @@ from .figures import FEDERATED, Tested
 from .verdict import TUNED
 
 BLUE, ORANGE = "#0072b2", "#d55e00"
+THICK = {"stroke-width": "1.8"}
 MAX_POINTS = 1000
 # A point of the calibration plot has at least this many rows.
 BIN_ROWS = 20
@@ -21,15 +21,31 @@ BIN_ROWS = 20
 Gain = Mapping[str, Any]
 
 
-def svg(title: str, width: int, height: int, parts: Sequence[str]) -> str:
-    return (
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" role="img"'
-        f' aria-label="{escape(title)}" font-family="sans-serif" font-size="11" fill="#222">{"".join(parts)}</svg>'
-    )
+class Shape(NamedTuple):
+    """An element of an SVG image."""
+
+    tag: str
+    attributes: Mapping[str, object]
+    text: str = ""
 
 
-def label(x: float, y: float, text: str, anchor: str = "middle", attributes: str = "") -> str:
-    return f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}" {attributes}>{escape(text)}</text>'
+class Plot(NamedTuple):
+    title: str
+    width: int
+    height: int
+    shapes: Sequence[Shape]
+
+
+def label(x: float, y: float, text: str, anchor: str = "middle", style: Mapping[str, str] | None = None) -> Shape:
+    return Shape("text", {"x": f"{x:.1f}", "y": f"{y:.1f}", "text-anchor": anchor, **(style or {})}, text)
+
+
+def line(path: str, colour: str, style: Mapping[str, str] | None = None) -> Shape:
+    return Shape("path", {"d": path, "fill": "none", "stroke": colour, **(style or {})})
+
+
+def dot(x: float, y: float, radius: float, colour: str, opacity: float | None = None) -> Shape:
+    return Shape("circle", {"cx": f"{x:.1f}", "cy": f"{y:.1f}", "r": radius, "fill": colour, "opacity": opacity})
 
 
 def ticks_of(low: float, high: float) -> list[float]:
@@ -41,26 +57,27 @@ def ticks_of(low: float, high: float) -> list[float]:
     return [step * number for number in range(first, max(first + 1, math.ceil(high / step)) + 1)]
 
 
-def square_plot(title: str, axes: tuple[str, str], points: Array, is_line: bool = False, has_dots: bool = True) -> str:
+def square_plot(
+    title: str, axes: tuple[str, str], points: Array, is_line: bool = False, has_dots: bool = True
+) -> Plot | None:
     """Draw pairs of numbers with the same scale on both axes, and the diagonal."""
     points = points[np.isfinite(points).all(1)]
     if not len(points):
-        return ""
+        return None
     points = points[np.unique(np.linspace(0, len(points) - 1, MAX_POINTS).astype(int))]
     ticks = ticks_of(points.min(), points.max())
-    parts = [label(167, 15, title, attributes='font-weight="bold"'), label(167, 294, axes[0])]
-    parts.append(label(-143, 11, axes[1], attributes='transform="rotate(-90)"'))
+    parts = [label(167, 15, title, style={"font-weight": "bold"}), label(167, 294, axes[0])]
+    parts.append(label(-143, 11, axes[1], style={"transform": "rotate(-90)"}))
     for tick, at in zip(ticks, np.linspace(0, 230, len(ticks)), strict=True):
-        parts.append(f'<path d="M{52 + at:.1f} 28v230M52 {258 - at:.1f}h230" stroke="#ddd"/>')
+        parts.append(line(f"M{52 + at:.1f} 28v230M52 {258 - at:.1f}h230", "#ddd"))
         parts += [label(52 + at, 274, f"{tick:g}"), label(48, 262 - at, f"{tick:g}", "end")]
-    parts.append('<path d="M52 258L282 28" stroke="#888" stroke-dasharray="2 3"/>')
+    parts.append(line("M52 258L282 28", "#888", {"stroke-dasharray": "2 3"}))
     places = (points - ticks[0]) / (ticks[-1] - ticks[0]) * [230, -230] + [52, 258]
     if is_line:
-        line = " ".join(f"{x:.1f} {y:.1f}" for x, y in places)
-        parts.append(f'<path d="M{line}" fill="none" stroke="{BLUE}" stroke-width="1.8"/>')
+        parts.append(line("M" + " ".join(f"{x:.1f} {y:.1f}" for x, y in places), BLUE, THICK))
     if has_dots:
-        parts += [f'<circle cx="{x:.1f}" cy="{y:.1f}" r="2.5" fill="{BLUE}" opacity=".6"/>' for x, y in places]
-    return svg(title, 300, 300, parts)
+        parts += [dot(x, y, 2.5, BLUE, opacity=0.6) for x, y in places]
+    return Plot(title, 300, 300, parts)
 
 
 def roc_points(scores: Array, is_positive: Array) -> Array:
@@ -74,8 +91,8 @@ def calibration_points(probabilities: Array, happened: Array) -> Array:
     return np.array([[probabilities[rows].mean(), happened[rows].mean()] for rows in bins])
 
 
-def model_plots(federated: Tested, trivial: Tested, trivial_name: str) -> Iterator[str]:
-    """Yield the plots of the federated model that suit its kind of outcome."""
+def model_plots(federated: Tested, trivial: Tested, trivial_name: str) -> Iterator[Plot | None]:
+    """Yield the plots of the federated model that suit its kind of outcome, and None for one without points."""
     found = federated.predictions
     if found is not None and found.predicted.ndim == 1:
         # The recipe has moved both to another origin, so only their deviations have a meaning.
@@ -97,7 +114,7 @@ def model_plots(federated: Tested, trivial: Tested, trivial_name: str) -> Iterat
     yield square_plot("Loss of each test row", (trivial_name.capitalize(), "Federated model"), points)
 
 
-def gain_chart(comparison: Mapping[str, Any]) -> str:
+def gain_chart(comparison: Mapping[str, Any]) -> Plot:
     """Draw each site's gain over training alone with its interval, for the federated and the tuned model."""
     sites = [site for site in comparison["sites"] if site["models"]]
     sites.append({**comparison["federation"], "site": "all sites"})
@@ -107,7 +124,7 @@ def gain_chart(comparison: Mapping[str, Any]) -> str:
     return interval_chart([site["site"] for site in sites], series, axis)
 
 
-def interval_chart(sites: Sequence[str], series: Sequence[tuple[str, str, Sequence[Gain]]], axis: str) -> str:
+def interval_chart(sites: Sequence[str], series: Sequence[tuple[str, str, Sequence[Gain]]], axis: str) -> Plot:
     """Draw a row for each site. A series has a colour, a title for the legend, and each site's gain."""
     ends = [0, *(end or 0 for _, _, gains in series for gain in gains for end in gain.values())]
     ticks, bottom = ticks_of(min(ends), max(ends)), 32 + 26 * len(sites)
@@ -117,18 +134,17 @@ def interval_chart(sites: Sequence[str], series: Sequence[tuple[str, str, Sequen
 
     parts = [label(380, bottom + 34, axis)]
     for tick in ticks:
-        parts.append(f'<path d="M{place(tick):.1f} 28V{bottom}" stroke="{"#ddd" if tick else "#222"}"/>')
+        parts.append(line(f"M{place(tick):.1f} 28V{bottom}", "#ddd" if tick else "#222"))
         parts.append(label(place(tick), bottom + 14, f"{tick:g}"))
     for row, site in enumerate(sites):
         parts.append(label(140, 49 + 26 * row, site if len(site) <= 22 else "…" + site[-21:], "end"))
     for number, (colour, title, gains) in enumerate(series):
         if title:
-            parts.append(label(290 + 90 * number, 16, f"● {title}", "start", f'fill="{colour}"'))
+            parts.append(label(290 + 90 * number, 16, f"● {title}", "start", {"fill": colour}))
         for row, gain in enumerate(gains):
             y = 45 + 26 * row + 8 * number - 4 * (len(series) - 1)
             if None not in gain.values():
-                line = f"M{place(gain['low']):.1f} {y}H{place(gain['high']):.1f}"
-                parts.append(f'<path d="{line}" stroke="{colour}" stroke-width="1.8"/>')
+                parts.append(line(f"M{place(gain['low']):.1f} {y}H{place(gain['high']):.1f}", colour, THICK))
             if gain["value"] is not None:
-                parts.append(f'<circle cx="{place(gain["value"]):.1f}" cy="{y}" r="3.5" fill="{colour}"/>')
-    return svg("Gain by site, with 95% intervals", 640, bottom + 44, parts)
+                parts.append(dot(place(gain["value"]), y, 3.5, colour))
+    return Plot("Gain by site, with 95% intervals", 640, bottom + 44, parts)

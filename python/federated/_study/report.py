@@ -3,34 +3,28 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from html import escape
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
+
+import jinja2
 
 from .._comparison.gain import direction
 from .._notes import WARNING, table_rows
 from .._tables import Table
 from .._text import first_sentence, say
 from .figures import FEDERATED, HEADINGS, POOLED, comparison_table, figure_text
-from .plots import gain_chart
+from .plots import Plot, gain_chart
 from .verdict import advice_to_losers, headline, scale_of, site_table
 
-HEAD = """<!DOCTYPE html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
-<title>Would federation pay?</title>
-<style>
-body { font: 15px/1.45 system-ui, sans-serif; color: #222; max-width: 56em; margin: 1.5em auto; padding: 0 1em }
-h1 { font-size: 1.6em } h2 { font-size: 1.15em; margin: 1.5em 0 .4em } p { margin: .5em 0; overflow-wrap: break-word }
-section { break-inside: avoid; overflow-x: auto } figure { margin: .8em 0; text-align: center }
-svg { width: 360px; max-width: 100% } .wide svg { width: 100%; min-width: 480px }
-.verdict { font-size: 1.2em; font-weight: bold } .warning { border-left: 4px solid #d55e00; padding-left: .6em }
-.quote { margin-top: 1.5em; border-left: 4px solid #0072b2; background: #f1f7fb; padding: .6em 1em }
-.quote h2 { margin-top: .2em } table { border-collapse: collapse; width: 100%; font-size: .9em }
-th, td { border-bottom: 1px solid #ccc; padding: .3em .5em; text-align: left; vertical-align: top }
-</style></head><body>
-<h1>Would federation pay?</h1>"""
+TEMPLATES = jinja2.Environment(
+    loader=jinja2.FileSystemLoader(Path(__file__).with_name("templates")),
+    autoescape=True,
+    undefined=jinja2.StrictUndefined,
+    trim_blocks=True,
+    keep_trailing_newline=True,
+)
+TEMPLATES.globals["WARNING"] = WARNING
 BY_SITE = "Does each site gain? The loss on its own test rows (lower is better)"
 METHOD = (
     "A fifth of each site's rows were set aside before any training, and chose nothing. A model gains if its loss is"
@@ -76,47 +70,45 @@ def indented(table: Table) -> list[str]:
     return table_rows(table, "  ")
 
 
-def paragraphs(lines: Iterable[str]) -> str:
-    kinds = {True: ' class="warning"', False: ""}
-    return "".join(f"<p{kinds[line.startswith(WARNING)]}>{escape(line)}</p>" for line in lines)
-
-
-def section(title: str, *parts: str) -> str:
-    return f"<section><h2>{escape(title)}</h2>{''.join(parts)}</section>"
-
-
-def estimate_to_quote(comparison: Mapping[str, Any]) -> str:
+def estimate_to_quote(comparison: Mapping[str, Any]) -> tuple[str, list[str]]:
+    """Return the federated model's main figure, and the lines that put it in context."""
     federated, trivial = next(row for row in comparison["models"] if row["model"] == FEDERATED), comparison["trivial"]
     key = next(key for key in ("auc", "accuracy", "mae", "loss") if key in federated)
     estimate = f"{HEADINGS[key]} {figure_text(federated[key])} on {comparison['test_rows']:,} test rows of all sites"
     lines = [f"The {trivial['model']} has {figure_text(trivial[key])}. The plots below show the same rows."]
     if not has_skill(comparison):
         lines.append(f"Warning: by its loss, the model is not clearly better than the {trivial['model']}.")
-    return (
-        '<section class="quote"><h2>The estimate to quote</h2>'
-        f"<p><strong>The federated model has {escape(estimate)}.</strong></p>{paragraphs(lines)}</section>"
-    )
+    return estimate, lines
 
 
-def page(comparison: Mapping[str, Any], plots: Sequence[str]) -> Iterator[str]:
+def page(comparison: Mapping[str, Any], plots: Sequence[Plot]) -> str:
     verdict, *caveats = verdict_lines(comparison)
-    yield f'{HEAD}<p class="verdict">{escape(verdict)}</p>{paragraphs(caveats)}'
-    chart = f'<figure class="wide">{gain_chart(comparison)}</figure>'
-    yield section(BY_SITE, site_table(comparison)._repr_html_(), chart)
-    yield f"{estimate_to_quote(comparison)}<figure>{''.join(plots)}</figure>"
-    table = comparison_table(comparison)._repr_html_()
-    yield section(elsewhere_title(comparison), table, paragraphs(elsewhere_lines(comparison)))
+    estimate, estimate_lines = estimate_to_quote(comparison)
+    chat_lines: list[str] = []
     if chat := comparison.get("chat"):
         from .chat import chat_notes
 
-        yield section("Memorisation and forgetting", paragraphs(chat_notes(chat)))
-    yield section("Method", paragraphs(line.format(trivial=comparison["trivial"]["model"]) for line in METHOD))
-    yield "</body></html>\n"
+        chat_lines = list(chat_notes(chat))
+    return TEMPLATES.get_template("comparison.html").render(
+        verdict=verdict,
+        caveats=caveats,
+        site_title=BY_SITE,
+        site_table=site_table(comparison),
+        gain_chart=gain_chart(comparison),
+        estimate=estimate,
+        estimate_lines=estimate_lines,
+        plots=plots,
+        elsewhere_title=elsewhere_title(comparison),
+        model_table=comparison_table(comparison),
+        elsewhere_lines=elsewhere_lines(comparison),
+        chat_lines=chat_lines,
+        method_lines=[line.format(trivial=comparison["trivial"]["model"]) for line in METHOD],
+    )
 
 
-def save_comparison(comparison: Mapping[str, Any], plots: Sequence[str], out: Path) -> None:
+def save_comparison(comparison: Mapping[str, Any], plots: Sequence[Plot], out: Path) -> None:
     """Print the comparison, and write comparison.json and report.html."""
     say("", f"{BY_SITE}:", *indented(site_table(comparison)), *verdict_lines(comparison))
     say("", f"{elsewhere_title(comparison)}:", *indented(comparison_table(comparison)), *elsewhere_lines(comparison))
     (out / "comparison.json").write_text(json.dumps(comparison, indent=2) + "\n")
-    (out / "report.html").write_text("\n".join(page(comparison, plots)), "utf-8", errors="replace")
+    (out / "report.html").write_text(page(comparison, plots), "utf-8", errors="replace")

@@ -38,7 +38,7 @@ from .figures import FEDERATED
 from .forks import can_fork
 from .notes import Notes
 from .partition import LINES, with_source_lines, write_part
-from .plots import model_plots
+from .plots import Plot, model_plots
 from .reading import IDENTITY
 
 ROW_GROUP = "group of the test row"
@@ -165,7 +165,7 @@ class Study:
         config: Mapping[str, Any],
         session_config: Mapping[str, Any],
         begin: Callable[[str], None] = lambda _: None,
-    ) -> tuple[dict[str, Any], list[str]]:
+    ) -> tuple[dict[str, Any], list[Plot]]:
         """Return the content of comparison.json and the federated model's plots. `config` is for the baselines."""
         sites = {name: reading.examples for name, reading in self.sites.items()}
         comparison = ModelComparison(
@@ -191,7 +191,7 @@ class Study:
             baselines.start_from(self.load_start)
         found = {**comparison.train_baselines(baselines), **chat, "warnings": self.notes.warnings}
         trivial = found["trivial"]["model"]
-        return found, list(model_plots(comparison.models[FEDERATED], comparison.models[trivial], trivial))
+        return found, list(filter(None, model_plots(comparison.models[FEDERATED], comparison.models[trivial], trivial)))
 
 
 def is_plain_average(training: Mapping[str, Any], config: Mapping[str, Any], sites: int) -> bool:

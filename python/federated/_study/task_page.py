@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from html import escape
 
 from .._comparison.report import forgetting_note
 from .._notes import WARNING
@@ -11,8 +10,8 @@ from .._results.scoring.measures import LABELS
 from .._tables import Table
 from .._text import short_list
 from .figures import FEDERATED
-from .plots import BLUE, interval_chart
-from .report import HEAD, paragraphs, section
+from .plots import BLUE, Plot, interval_chart
+from .report import TEMPLATES
 from .task_report import (
     Comparison,
     caveats,
@@ -50,35 +49,27 @@ NO_GUARANTEE = (
 )
 
 
-def gain_section(comparison: Comparison) -> str:
+def gain_chart(comparison: Comparison) -> Plot:
     score, sites = comparison["main_score"], scored_sites(comparison)
     gains = [site["scores"]["gain"][score] for site in sites]
     in_points = [{key: None if part is None else 100 * part for key, part in gain.items()} for gain in gains]
     axis = f"Gain in {LABELS[score]} over training alone, in points. Right of 0, joining is better."
-    chart = interval_chart([site["site"] for site in sites], [(BLUE, "", in_points)], axis)
-    explanation = (
-        f"{MEANINGS[score]} Each site is scored on its own test rows. The brackets and lines are 95% intervals, and"
-        " a site gains if its whole interval is above 0."
-    )
-    parts = paragraphs([explanation]), site_table(comparison)._repr_html_(), f'<figure class="wide">{chart}</figure>'
-    return section("What does each site gain?", *parts)
+    return interval_chart([site["site"] for site in sites], [(BLUE, "", in_points)], axis)
 
 
-def model_section(comparison: Comparison) -> str:
-    lines = [
-        *pooled_line(comparison),
+def model_lines(comparison: Comparison) -> Iterator[str]:
+    yield from pooled_line(comparison)
+    yield (
         f"Here every model answers the same {comparison['test_examples']:,} test rows, from all sites. So the table"
-        " also shows how a site's own model does on the other sites' rows.",
-    ]
+        " also shows how a site's own model does on the other sites' rows."
+    )
     if comparison["main_score"] == "exact_match":
-        lines.append(FIELD_SCORES)
-    table = model_table(comparison, has_details=True)._repr_html_()
-    return section("Would pooling the data be better?", paragraphs(lines), table)
+        yield FIELD_SCORES
 
 
-def review_section(comparison: Comparison) -> str:
+def review_table(comparison: Comparison) -> Table:
     thresholds = (model_named(comparison, FEDERATED) or {}).get("thresholds", [])
-    table = Table(
+    return Table(
         {
             "probability of at least": f"{one['threshold']:.2f}",
             "share of answers accepted": with_interval(one["reached"]),
@@ -87,14 +78,6 @@ def review_section(comparison: Comparison) -> str:
         for one in thresholds
         if one["rows"]
     )
-    parts = [f"<p><strong>{escape(review_line(comparison))}</strong></p>"]
-    if table:
-        note = (
-            "The model gives each answer a probability, and those above a threshold are accepted. The threshold was"
-            " chosen on these test rows, so confirm it on new ones with the real model."
-        )
-        parts += [table._repr_html_(), paragraphs([note])]
-    return section("How many answers can be accepted without review?", *parts)
 
 
 def protection_lines(comparison: Comparison) -> Iterator[str]:
@@ -140,13 +123,18 @@ def page_warnings(comparison: Comparison) -> Iterator[str]:
         yield f"Warnings about the data, which may affect these figures: {count:,}. They are in comparison.json."
 
 
-def page(comparison: Comparison) -> Iterator[str]:
-    yield f'{HEAD}<p class="verdict">{escape(headline(comparison))}</p>'
-    yield from (f'<p class="warning">{escape(line)}</p>' for line in page_warnings(comparison))
-    if scored_sites(comparison):
-        yield gain_section(comparison)
-    yield review_section(comparison)
-    yield model_section(comparison)
-    yield section("Which protection was simulated?", paragraphs(protection_lines(comparison)))
-    yield section("Method", paragraphs(method_lines(comparison)))
-    yield "</body></html>\n"
+def page(comparison: Comparison) -> str:
+    has_sites = bool(scored_sites(comparison))
+    return TEMPLATES.get_template("task.html").render(
+        verdict=headline(comparison),
+        warnings=page_warnings(comparison),
+        score_meaning=MEANINGS[comparison["main_score"]],
+        site_table=site_table(comparison) if has_sites else None,
+        gain_chart=gain_chart(comparison) if has_sites else None,
+        review_line=review_line(comparison),
+        review_table=review_table(comparison),
+        model_lines=model_lines(comparison),
+        model_table=model_table(comparison, has_details=True),
+        protection_lines=protection_lines(comparison),
+        method_lines=method_lines(comparison),
+    )
