@@ -15,7 +15,7 @@ from .._declaration import JSON, KIND_NAMES, LABEL, TEXT, Declaration
 from .._notes import NoteCode, coded
 from .._text import short_list
 from .classes import plain_class
-from .declared import columns_found, declared_prompts, exact_text, written_cells
+from .declared import columns_found, declared_prompts, key_text, written_cells
 from .decoding import has_half_pair
 from .field_paths import is_frequent_key, nearest_key, path_of
 from .schema import parsed_schema, schema_summary
@@ -143,7 +143,7 @@ def old_reading(sheet: Sheet, task: Declaration, rows: Sequence[Row]) -> str | N
     for line, row in rows:
         for column, text in zip(columns, written_cells(row, columns, task), strict=True):
             # Any one order of keys is as good as another, and leaves the characters the same.
-            if text != (old := exact_text(row.get(column))) and sorted(text) != sorted(old):
+            if text != (old := key_text(row.get(column))) and sorted(text) != sorted(old):
                 lines.setdefault(column, []).append(line)
     if not lines:
         return None

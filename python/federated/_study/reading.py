@@ -66,7 +66,7 @@ def read_rows(
 def read_task_rows(path: Path, options: Mapping[str, Any], answers: Mapping[str, str]) -> Sheet:
     """Read a file for the task that a chat workload's options declare."""
     sheet = read_declared(path, [str(options["target"])], answers)
-    unnest(sheet, [options.get("group", "")], reads_values=True)
+    unnest(sheet, [options.get("group", "")], has_kind=True)
     for _, row in sheet.rows:
         # The sites' files are CSV or JSON Lines, which lack the other types.
         row.update({name: portable(cell) for name, cell in row.items()})
@@ -135,7 +135,7 @@ def with_whole_conversations(sheet: Sheet, group: str | None) -> Sheet:
         return sheet
     person = group_column(sheet, group)
     view = replace(sheet, found={}, notes=[], layout={}, refusals={})
-    found, left_out = conversations(view, person, tidies=True)
+    found, left_out = conversations(view, person)
     if "role" in view.layout:
         say(*view.notes)
         answers = {key: text for key, text in sheet.answers.items() if key == "strip"}

@@ -16,7 +16,6 @@ from .._client.run import Run
 from .._client.versions import Version
 from .._comparison.training import weights_of
 from .._data import Question, Row, Sheet
-from .._data.conversations.rules import DEFAULT_RULES
 from .._data.dates import first_part
 from .._data.numbers import decimal_sign
 from .._data.sheet import GROUP, WARNING
@@ -120,8 +119,7 @@ class Study:
 
     def add_tests(self, sheets: Mapping[str, Sheet]) -> None:
         # The sites' rows have confirmed the answers, which these few rows need not match.
-        # They are grouped by their text, because two sites may use the same IDs.
-        rebind(self.recipe, layout={}, rules=DEFAULT_RULES)
+        rebind(self.recipe, layout={})
         for name, sheet in sheets.items():
             self.test_lines[name] = [row.line for row in sheet.rows]
             try:
@@ -144,8 +142,9 @@ class Study:
         site, is_tabular = self.sites[name].sheet, descriptor_of(self.recipe.training).is_tabular
         if is_tabular and GROUP not in site.found:
             sheet = with_row_groups(sheet, list(self.sites).index(name))
-        # With one salt, a group has the same hash at all sites.
-        self.recipe.split_salt = "test"
+        # With one salt, a group has the same hash at all sites. But two sites may use the same IDs for conversations.
+        has_own_ids = site.found.get("conversation") or site.answers.get("conversation", "none") != "none"
+        self.recipe.split_salt = f"test/{name}" if has_own_ids and GROUP not in site.found else "test"
         with reading_test_set():
             self.test_readings[name] = self.read(sheet, f"test {name}", site)
         test = all_held_out(self.test_readings[name].examples)
