@@ -184,9 +184,9 @@ def plain_text(content: bytes, answer: str | None) -> str:
     return text.strip()
 
 
-def document_text(path: Path, extractor: Extractor, answers: Mapping[str, str] | None = None) -> str:
+def document_text(path: Path, extractor: Extractor, answers: Mapping[str, str]) -> str:
     try:
-        return file_text(path, extractor, answers or {})[0]
+        return file_text(path, extractor, answers)[0]
     except EncodingError as error:
         raise EncodingError(f'"{path}" cannot be decoded; {error}. {ADVICE}') from None
     except FederatedError as error:

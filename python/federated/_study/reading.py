@@ -74,10 +74,10 @@ def read_task_rows(path: Path, options: Mapping[str, Any], answers: Mapping[str,
     return sheet
 
 
-def has_generated_answers(path: Path, target: str, answers: Mapping[str, str] | None = None) -> bool:
+def has_generated_answers(path: Path, target: str, answers: Mapping[str, str]) -> bool:
     """Return whether a file's target has JSON or free text, which only a language model can write."""
     try:
-        sheet = read_task_rows(path, {"target": target}, answers or {})
+        sheet = read_task_rows(path, {"target": target}, answers)
     except FederatedError:
         return False
     cells = [decoded(row.get(column)) for column in sheet.matches(target)[:1] for _, row in sheet.rows]
