@@ -55,7 +55,6 @@ static const char usage[] =
 "  --on-version CMD      shell command to run on the result of each session that the Island took part in\n"
 "  --interval S          for step, which exits when no task is due: seconds until the next run.\n"
 "                        The coordinator does not drop the Island during that time\n"
-"  --back S              an older name for --interval\n"
 FED_COMMON_USAGE;
 
 /* What the options say, as text, and what is made of it for as long as the Island runs. */
@@ -369,7 +368,7 @@ run_or_step(int argc, char **argv, bool step)
 		{"--policy", &given.policy, NULL, NULL, NULL}, {"--journal", &given.journal, NULL, NULL, NULL},
 		{"--heartbeat", &heartbeat, NULL, NULL, NULL}, {"--poll", &poll, NULL, NULL, NULL},
 		{"--only", &island.only, NULL, NULL, NULL}, {"--once", &island.once, NULL, NULL, NULL},
-		{"--exit-when-done", NULL, &island.exit_when_done, NULL, NULL}, {"--back", &back, NULL, NULL, NULL},
+		{"--exit-when-done", NULL, &island.exit_when_done, NULL, NULL},
 		{"--on-version", &island.on_version, NULL, NULL, NULL}, {"--record-privacy", &given.record_privacy, NULL, NULL, NULL},
 		{"--members", &given.members, NULL, NULL, NULL}, {"--dp-sgd", &island.dp_sgd, NULL, NULL, NULL},
 		{NULL, NULL, NULL, NULL, NULL}
@@ -382,7 +381,7 @@ run_or_step(int argc, char **argv, bool step)
 		return fed_usage_error(usage, "--only requires a workload name, not \"\"");
 	island.back = fed_option_seconds("--interval", back, 0);
 	if (!step && back != NULL)
-		return fed_usage_error(usage, "--interval and --back are options of \"fed island step\", not of \"fed island run\"");
+		return fed_usage_error(usage, "--interval is an option of \"fed island step\", not of \"fed island run\"");
 	if (step && (back == NULL || island.back > MAX_BACK))
 		return fed_usage_error(usage, "\"fed island step\" requires an --interval of at most %d seconds", MAX_BACK);
 	if (given.members != NULL && single_option(&given, &island) != NULL)

@@ -125,9 +125,8 @@ run(const FedCommand *command, int argc, char **argv)
 		return hand_on(argv, command->name);
 	if (command->run == NULL)
 		execvp(fed_python_program(), argv);
-	/* The package calls this command "export". */
 	if (command->run == fed_cmd_model_export && has_export_format(argc, argv))
-		return hand_on(argv + 1, "--as");
+		return hand_on(argv, "--as");
 	if (!fed_stop_init(&err))
 		return fed_fail(NULL, &err);
 	catch_signals();
@@ -154,9 +153,6 @@ dispatch(int argc, char **argv)
 		if (strcmp(name, c->name) == 0 && strchr(argv[1], ' ') == NULL)
 			return run(c, argc, argv);
 	}
-	/* Release 0.3.0 had these names for "fed model export --as" and "fed install-model". */
-	if (strcmp(name, "export") == 0 || strcmp(name, "keep") == 0)
-		return hand_on(argv, name);
 	return refuse_command(argv[1], argv[2]);
 }
 

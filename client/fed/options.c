@@ -161,17 +161,14 @@ store(Parser *p, const char *argument, const char *next)
 	snprintf(name, sizeof(name), "%.*s", (int) strcspn(argument, "="), argument);
 	shared = find(p->own, name) == NULL;
 	option = find(shared ? p->shared : p->own, name);
-	if (option == NULL)
+	if (option == NULL || !is_listed(p->usage, option->name))
 		exit(refuse_option(p, name));
 	if (option->flag != NULL && equals != NULL)
 		exit(fed_usage_error(p->usage, "%s does not take a value", name));
 	if (option->flag == NULL && value == NULL)
 		exit(fed_usage_error(p->usage, "%s needs a value", name));
 	bit = UINT64_C(1) << (option - (shared ? p->shared : p->own));
-	/* Releases up to 0.3.0 accepted the shared options everywhere, so scripts may pass them. */
-	if (!is_listed(p->usage, option->name))
-		fed_warn_ignored(name, "on this command");
-	else if (option->flag != NULL)
+	if (option->flag != NULL)
 		*option->flag = true;
 	else if (option->each != NULL)
 		option->each(option->arg, value);

@@ -44,7 +44,7 @@ extern void fed_options_parse(int argc, char **argv, const char *usage, const Fe
 extern int	fed_options_parse_up_to(int argc, char **argv, const char *usage, const FedOption *own, FedCommon *common,
 									const char **positional, int max_positional);
 
-/* For an option that is harmless here and that a release accepted. reason: "without --url". */
+/* For an option that is harmless here. reason: "without --url". */
 extern void fed_warn_ignored(const char *option, const char *reason);
 
 /* The best answer to "did you mean" so far; name is NULL if nothing is close. */
