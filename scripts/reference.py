@@ -152,7 +152,7 @@ def disclosure_table(_: list[str]) -> list[str]:
     reply, rows = json.loads(run.stdout), []
     for one in reply["contents"]:
         share = f"`{one['share']}`" if one["share"] else ""
-        scope = "all together" if reply["details"][one["name"]]["is_total"] else "each"
+        scope = "all together" if one["is_total"] else "each"
         rows.append([one["when"], one["label"], share, scope, one["note"] or "", f"`{one['name']}`"])
     return table(["when", "what", "needs `--share`", "for which tenants", "note", "in the journal"], *rows)
 

@@ -42,13 +42,11 @@ preview_keys(const FedGate *gate, const FedDisclosure *content, const json_t *ke
 	return mildest;
 }
 
-/* The Python package of version 0.6.0 refuses a row with further attributes, so these are under "details". */
 static json_t *
 table(const FedGate *gate, const json_t *keys)
 {
 	static const char *const actions[] = {"allow", "mask", "omit", "decline"};
 	json_t	   *rows = json_array();
-	json_t	   *details = json_object();
 
 	for (const FedDisclosure *content = fed_disclosures; content->name != NULL; content++)
 	{
@@ -57,14 +55,14 @@ table(const FedGate *gate, const json_t *keys)
 		FedAction	action = json_array_size(given) > 0 ?
 			preview_keys(gate, content, given, released) : fed_gate_preview(gate, content);
 
-		json_array_append_new(rows, json_pack("{s:s, s:s, s:s, s:s?, s:s?, s:s}", "name", content->name,
-											  "when", content->when, "label", content->label, "note", content->note,
-											  "share", content->share, "action", actions[action]));
-		json_object_set_new(details, content->name,
-							json_pack("{s:b, s:[s*, s*], s:o}", "is_total", content->is_total,
-									  "includes", content->includes[0], content->includes[1], "keys", released));
+		json_array_append_new(rows, json_pack("{s:s, s:s, s:s, s:s?, s:s?, s:s, s:b, s:[s*, s*], s:o}",
+											  "name", content->name, "when", content->when, "label", content->label,
+											  "note", content->note, "share", content->share, "action", actions[action],
+											  "is_total", content->is_total,
+											  "includes", content->includes[0], content->includes[1],
+											  "keys", released));
 	}
-	return json_pack("{s:o, s:o}", "contents", rows, "details", details);
+	return json_pack("{s:o}", "contents", rows);
 }
 
 static json_t *

@@ -14,57 +14,56 @@
 #define M FED_MASK
 #define O FED_OMIT
 #define D FED_DECLINE
-#define CELLS(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q) {a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q}
+#define CELLS(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p) {a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p}
 
-_Static_assert(FED_SAFEGUARDS == 17, "CELLS needs one argument for each safeguard");
+_Static_assert(FED_SAFEGUARDS == 16, "CELLS needs one argument for each safeguard");
 
 /*
  *                                  LACKS_NOISE
  *                                  |  VALIDATE_ONLY
  *                                  |  |  UNSHARED
  *                                  |  |  |  BEFORE_SHARE
- *                                  |  |  |  |  BASIC_METRICS
- *                                  |  |  |  |  |  RECORD_PRIVACY
- *                                  |  |  |  |  |  |  DEMANDS_NOISE
- *                                  |  |  |  |  |  |  |  POLICY_HIDES
- *                                  |  |  |  |  |  |  |  |  SESSION_HIDES
- *                                  |  |  |  |  |  |  |  |  |  MASKED_METRICS
- *                                  |  |  |  |  |  |  |  |  |  |  NO_METRICS
- *                                  |  |  |  |  |  |  |  |  |  |  |  UNLISTED
- *                                  |  |  |  |  |  |  |  |  |  |  |  |  PRIVATE_ERRORS
- *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  SMALL_CELL
- *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  UNADJUSTED
- *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  HIDES_LABELS
- *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  NOT_AGREED
+ *                                  |  |  |  |  RECORD_PRIVACY
+ *                                  |  |  |  |  |  DEMANDS_NOISE
+ *                                  |  |  |  |  |  |  POLICY_HIDES
+ *                                  |  |  |  |  |  |  |  SESSION_HIDES
+ *                                  |  |  |  |  |  |  |  |  MASKED_METRICS
+ *                                  |  |  |  |  |  |  |  |  |  NO_METRICS
+ *                                  |  |  |  |  |  |  |  |  |  |  UNLISTED
+ *                                  |  |  |  |  |  |  |  |  |  |  |  PRIVATE_ERRORS
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  SMALL_CELL
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  UNADJUSTED
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  HIDES_LABELS
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  NOT_AGREED
  */
-#define FOR_weights           CELLS(D, D, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_hessian           CELLS(D, D, _, _, _, D, _, M, _, _, _, _, _, D, _, D, D)
-#define FOR_adjusted_sums     CELLS(D, D, _, _, _, D, _, M, _, _, _, _, _, D, D, D, D)
-#define FOR_residual_sums     CELLS(D, D, _, _, _, D, _, M, _, _, _, _, _, D, D, D, D)
-#define FOR_class_means       CELLS(D, D, _, _, _, D, _, M, _, _, _, _, _, _, _, D, D)
-#define FOR_word_counts       CELLS(D, D, _, _, _, D, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_samples           CELLS(D, _, _, _, _, O, _, M, O, _, _, _, _, _, _, _, _)
-#define FOR_steps             CELLS(D, O, _, _, _, _, _, M, _, _, _, O, _, _, _, _, O)
-#define FOR_settings          CELLS(D, O, _, _, _, O, _, _, _, _, _, O, _, _, _, _, O)
-#define FOR_training_metrics  CELLS(D, O, _, _, _, O, _, _, _, M, O, O, _, _, _, O, O)
-#define FOR_metrics           CELLS(D, _, _, _, O, O, _, _, _, M, O, O, _, _, _, O, O)
-#define FOR_answer_scores     CELLS(D, _, _, _, O, O, _, _, _, M, O, O, _, _, _, _, O)
-#define FOR_evaluated         CELLS(D, _, _, _, O, O, _, M, O, M, O, O, _, _, _, _, O)
-#define FOR_counts            CELLS(D, _, O, O, _, O, O, M, O, M, O, O, _, _, _, O, O)
-#define FOR_calibration       CELLS(D, D, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_noisy_accuracy    CELLS(D, _, _, _, O, _, _, _, _, M, O, O, _, _, _, O, O)
-#define FOR_noisy_evaluated   CELLS(D, _, _, _, O, _, _, M, O, M, O, O, _, _, _, _, O)
-#define FOR_validation        CELLS(D, _, D, D, _, D, D, _, _, M, D, _, _, _, _, _, D)
-#define FOR_folds             CELLS(D, D, D, D, _, D, D, _, _, M, D, _, _, _, _, _, D)
-#define FOR_site_results      CELLS(D, _, D, D, _, D, D, _, _, D, D, _, _, _, _, _, D)
-#define FOR_row_counts        CELLS(_, _, _, _, _, O, _, O, _, _, _, _, _, _, _, _, O)
-#define FOR_labels            CELLS(_, _, O, _, _, O, O, O, _, _, _, _, _, _, _, _, O)
-#define FOR_missing           CELLS(_, _, O, O, _, O, O, O, _, _, _, _, _, _, _, _, O)
-#define FOR_round_time        CELLS(_, _, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
-#define FOR_tenant_count      CELLS(_, _, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
-#define FOR_pseudonyms        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_reason            CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _)
-#define FOR_trainer_error     CELLS(_, _, _, _, _, O, _, _, _, _, _, _, O, _, _, _, O)
+#define FOR_weights           CELLS(D, D, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_hessian           CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, _, D, D)
+#define FOR_adjusted_sums     CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, D, D, D)
+#define FOR_residual_sums     CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, D, D, D)
+#define FOR_class_means       CELLS(D, D, _, _, D, _, M, _, _, _, _, _, _, _, D, D)
+#define FOR_word_counts       CELLS(D, D, _, _, D, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_samples           CELLS(D, _, _, _, O, _, M, O, _, _, _, _, _, _, _, _)
+#define FOR_steps             CELLS(D, O, _, _, _, _, M, _, _, _, O, _, _, _, _, O)
+#define FOR_settings          CELLS(D, O, _, _, O, _, _, _, _, _, O, _, _, _, _, O)
+#define FOR_training_metrics  CELLS(D, O, _, _, O, _, _, _, M, O, O, _, _, _, O, O)
+#define FOR_metrics           CELLS(D, _, _, _, O, _, _, _, M, O, O, _, _, _, O, O)
+#define FOR_answer_scores     CELLS(D, _, _, _, O, _, _, _, M, O, O, _, _, _, _, O)
+#define FOR_evaluated         CELLS(D, _, _, _, O, _, M, O, M, O, O, _, _, _, _, O)
+#define FOR_counts            CELLS(D, _, O, O, O, O, M, O, M, O, O, _, _, _, O, O)
+#define FOR_calibration       CELLS(D, D, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_noisy_accuracy    CELLS(D, _, _, _, _, _, _, _, M, O, O, _, _, _, O, O)
+#define FOR_noisy_evaluated   CELLS(D, _, _, _, _, _, M, O, M, O, O, _, _, _, _, O)
+#define FOR_validation        CELLS(D, _, D, D, D, D, _, _, M, D, _, _, _, _, _, D)
+#define FOR_folds             CELLS(D, D, D, D, D, D, _, _, M, D, _, _, _, _, _, D)
+#define FOR_site_results      CELLS(D, _, D, D, D, D, _, _, D, D, _, _, _, _, _, D)
+#define FOR_row_counts        CELLS(_, _, _, _, O, _, O, _, _, _, _, _, _, _, _, O)
+#define FOR_labels            CELLS(_, _, O, _, O, O, O, _, _, _, _, _, _, _, _, O)
+#define FOR_missing           CELLS(_, _, O, O, O, O, O, _, _, _, _, _, _, _, _, O)
+#define FOR_round_time        CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_tenant_count      CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_pseudonyms        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_reason            CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _)
+#define FOR_trainer_error     CELLS(_, _, _, _, O, _, _, _, _, _, _, O, _, _, _, O)
 
 #define CONTENT(name) #name, FOR_##name
 
@@ -186,7 +185,7 @@ const FedDisclosure fed_disclosures[] = {
 		CONTENT(site_results), FED_IN_THE_OPEN, {"holds.site_results"},
 		IN_VALIDATIONS, "results that reports show under your name",
 		.note = "Validation may send your results without secure aggregation, and study reports name you.",
-		.share = "site-results", .refusal = FED_REASON_NO_SITE_RESULTS,
+		.share = "site-results", .refusal = "the site has agreed to validation only with secure aggregation",
 	},
 	{
 		/* A first round's extra time is mostly that of embedding each row, so it stays wherever their number does. */

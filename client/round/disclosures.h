@@ -23,7 +23,6 @@ typedef enum FedSafeguard
 	FED_VALIDATE_ONLY,			/* the site joined with --validate-only */
 	FED_UNSHARED,				/* its --share lacks the content's word */
 	FED_BEFORE_SHARE,			/* it agreed before --share existed */
-	FED_BASIC_METRICS,			/* it agreed with version 0.3.0, whose screen did not name this metric */
 	FED_RECORD_PRIVACY,			/* the workload or the session has record-level privacy */
 	FED_DEMANDS_NOISE,			/* the policy demands noise, and the site did not choose --share itself */
 	FED_POLICY_HIDES,			/* the policy's secagg_weights is hidden */
@@ -66,9 +65,7 @@ typedef struct FedDisclosure
 /* The last entry has no name. */
 extern const FedDisclosure fed_disclosures[];
 
-/* The Python package of version 0.5.0 asks for these reasons by name. */
-#define FED_REASON_VALIDATE_ONLY "the site has joined only to validate"
+/* A persistent trainer can also decline with this reason. */
 #define FED_REASON_NO_VALIDATION "the site has not agreed to validation"
-#define FED_REASON_NO_SITE_RESULTS "the site has agreed to validation only with secure aggregation"
 
 #endif							/* FED_ROUND_DISCLOSURES_H */

@@ -22,7 +22,7 @@ typedef struct Field
 /* The coordinator reads these, so they say nothing about the data. */
 static const char *const reasons[FED_SAFEGUARDS] = {
 	[FED_LACKS_NOISE] = FED_REASON_RECORD_NOISE,
-	[FED_VALIDATE_ONLY] = FED_REASON_VALIDATE_ONLY,
+	[FED_VALIDATE_ONLY] = "the site has joined only to validate",
 	[FED_POLICY_HIDES] = "the policy requires sample counts to be hidden, but the session discloses them",
 	[FED_MASKED_METRICS] = "the policy's \"secagg_metrics\" requires masked metrics, but the session discloses them",
 	[FED_NO_METRICS] = "the policy's \"secagg_metrics\" allows no metrics",
@@ -97,8 +97,6 @@ applies(const FedGate *gate, FedSafeguard safeguard, const Field *field)
 			return lacks(consent->share, field->content->share);
 		case FED_BEFORE_SHARE:
 			return consent->exists && consent->share == NULL;
-		case FED_BASIC_METRICS:
-			return lacks(consent->metrics, field->key);
 		case FED_RECORD_PRIVACY:
 			return gate->record_privacy || consent->record_privacy || consent->record_noise;
 		case FED_DEMANDS_NOISE:

@@ -134,17 +134,16 @@ read_consent(json_t *value, FedConsent *out, FedError *err)
 	json_error_t why;
 
 	out->exists = true;
-	if (json_unpack_ex(value, &why, JSON_STRICT, "{s?o, s?o, s?b, s?o, s?b, s?b, s?I, s?b, s?b, s?b, s?s}",
+	if (json_unpack_ex(value, &why, JSON_STRICT, "{s?o, s?o, s?b, s?b, s?b, s?I, s?b, s?b, s?b, s?s}",
 					   "agreed", &out->agreed,
-					   "share", &out->share, "chose_share", &out->chose_share, "metrics", &out->metrics,
+					   "share", &out->share, "chose_share", &out->chose_share,
 					   "validate_only", &out->validate_only, "record_privacy", &out->record_privacy,
 					   "min_cell", &out->min_cell, "unadjusted", &out->unadjusted,
 					   "hides_labels", &out->hides_labels, "record_noise", &out->record_noise,
 					   "shared_budget", &out->shared_budget) != 0)
 		return fed_error_set(err, FED_ERR_USAGE, "\"consent\" in the policy is invalid: %s", why.text);
-	if ((out->agreed != NULL && !is_string_list(out->agreed)) || (out->share != NULL && !is_string_list(out->share)) ||
-		(out->metrics != NULL && !is_string_list(out->metrics)))
-		return fed_error_set(err, FED_ERR_USAGE, "agreed, share and metrics under \"consent\" must be lists of names");
+	if ((out->agreed != NULL && !is_string_list(out->agreed)) || (out->share != NULL && !is_string_list(out->share)))
+		return fed_error_set(err, FED_ERR_USAGE, "agreed and share under \"consent\" must be lists of names");
 	return true;
 }
 

@@ -82,7 +82,6 @@ typedef struct FedConsent
 	json_t	   *agreed;			/* names of contents */
 	json_t	   *share;			/* the words of --share */
 	int			chose_share;	/* they are not merely the default */
-	json_t	   *metrics;		/* the only evaluation metrics that its screen named */
 	int			validate_only;
 	int			record_privacy;
 	json_int_t	min_cell;

@@ -242,9 +242,7 @@ fixed_reason(const char *name)
 	static const char *const reasons[][2] = {
 		{"data", "the site's data has changed or cannot be read, and its owner must review it"},
 		{"needs_consent", "needs new consent, because the workload has changed"},
-		{"validate_only", FED_REASON_VALIDATE_ONLY},
 		{"no_validation", FED_REASON_NO_VALIDATION},
-		{"no_site_results", FED_REASON_NO_SITE_RESULTS},
 		{"evaluation_limit", "the site has reached its limit of evaluations (--max-evaluations)"},
 		{"small_folds", "a fold could reveal single rows of the site; use fewer folds or --leave-one-site-out"},
 		{"too_many_steps", FED_REASON_STEPS},
@@ -435,7 +433,7 @@ fed_worker_run(FedWorker *worker, const char *const *entries, const FedStep *ste
 	return say(worker, describe(entries), err) && hear(worker, &term, err) == DONE;
 }
 
-/* The parent may still decline, so it asks for the charge when it accepts. An older one is charged after its answer. */
+/* The parent may still decline, so it asks for the charge when it accepts. Otherwise the charge follows its answer. */
 static bool
 run_charged(FedWorker *worker, const char *const *entries, const FedStep *charge, const FedStep *step, FedError *err)
 {
