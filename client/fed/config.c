@@ -14,7 +14,7 @@
 #include "common/text.h"
 #include "options.h"
 
-/* Earlier releases read any existing file without "@", so its name may contain "=". */
+/* The "@" is optional for an existing file, even if its name contains "=". */
 static bool
 is_object(const char *argument)
 {
@@ -109,7 +109,7 @@ add_pair(FedConfigOption *option, const char *argument)
 		fed_error_set(&option->err, FED_ERR_LOCAL, "a key of --config is not valid UTF-8");
 }
 
-/* A second object replaces the first instead of adding to it, as in earlier releases. */
+/* A second object replaces the first instead of adding to it. */
 static void
 add_object(FedConfigOption *option, const char *argument)
 {

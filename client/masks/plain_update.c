@@ -373,7 +373,7 @@ read_record(const char *dir, const json_t *record, const FedStep *alive, FedPlai
 		fed_json_int(record, "num_samples", &out->num_samples) && read_terms(record, &out->terms) && read_aux(record, out) &&
 		(out->metrics = strdup(metrics)) != NULL;
 
-	/* What an earlier version has left has none. */
+	/* A record without this key has no statistics. */
 	(void) fed_json_int(record, "statistics", &n_statistics);
 	out->n_statistics = (uint32_t) n_statistics;
 	if (!ok || json_is_true(json_object_get(record, "evaluation")))

@@ -103,7 +103,7 @@ read_sealed(const char *path, const char *what, void *out, size_t len)
 	return ok;
 }
 
-/* Up to version 0.4.0 the struct ended before aux, apart from its padding. */
+/* A short state file ends before aux, apart from the struct's padding, and has those values in old_aux. */
 static bool
 read_state(const char *path, FedState *out)
 {

@@ -68,7 +68,7 @@ typedef struct FedState
 	uint8_t		envelopes[FED_SECAGG_MAX_COHORT][FED_ENVELOPE_BYTES];
 	uint8_t		manifest[FED_SHA256_BYTES];
 	uint32_t	aux_len;		/* bytes of masked aux values */
-	uint8_t		old_aux[4 * FED_MAX_METRIC_WORDS];	/* their place up to version 0.4.0 */
+	uint8_t		old_aux[4 * FED_MAX_METRIC_WORDS];	/* their place in a short state file */
 	FedSecaggSet u3;
 	uint32_t	reveal_len;
 	uint8_t		reveal[FED_SECAGG_MAX_COHORT * FED_REVEAL_BYTES];

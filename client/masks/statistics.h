@@ -22,7 +22,7 @@ typedef struct FedStatistics
 } FedStatistics;
 
 /*
- * None if the task text has none: a server of before 0.3.0 sums them like weights.
+ * None if the task text has none: the coordinator then sums them like weights.
  * C3 if the model has another number of them than the text says.
  */
 extern bool fed_statistics_find(const FedPlan *plan, const FedManifest *manifest, FedStatistics *out, FedError *err);

@@ -201,7 +201,7 @@ fed_journal_sending(const FedJournal *journal, const char *host_id, const FedTas
 		json_object_set_new(record, "local_noise_multiplier", json_real(task->noise_multiplier));
 	else if (task->distributed_privacy && !task->evaluate_only)
 		json_object_set_new(record, "distributed_noise_multiplier", json_real(task->noise_multiplier));
-	/* Every release charges a line with record_noise_multiplier to the budget for workloads with an epsilon. */
+	/* A line with record_noise_multiplier is charged to the budget for workloads with an epsilon. */
 	else if (task->record_choice.unit != NULL && !task->evaluate_only)
 		json_object_set_new(record, "session_noise_multiplier", json_real(task->record_noise));
 	else if (task->record_noise > 0 && !task->evaluate_only)

@@ -69,8 +69,8 @@ read_journal(FedSum *sum, const char *path, FedError *err)
 }
 
 /*
- * The journal may have been rotated; the file may be older than it, if an older
- * release has run since. Whether the file has all of the value.
+ * The journal may have been rotated, and the file may lack its latest entries.
+ * Whether the file has all of the value.
  */
 static bool
 take_larger(const json_t *kept, const char *name, double *value)

@@ -31,7 +31,7 @@ typedef struct FedOwner
 
 typedef struct FedSpool
 {
-	FedOwner	owner;			/* release 0.1.0 did not record it: all empty */
+	FedOwner	owner;			/* all empty if the stored record has none */
 	int64_t		round_id;
 	char		session_id[FED_SESSION_ID_LEN + 1];
 	char		model[FED_SHA256_HEX + 1];	/* digest of what was trained from; "" likewise */

@@ -244,7 +244,7 @@ test_lost_journal(void)
 	snprintf(kept, sizeof(kept), "%s/spent.json", dir);
 	ok = fed_journal_open(&journal, path, &err) && fed_journal_sending(&journal, "x", &task, &spool, &err) &&
 		fed_journal_keep_sum(&journal, kept, &err) && fed_journal_spent(&journal, &spent, &err);
-	check(ok && spent.stated == 0.5, "what a journal of an older release has counts");
+	check(ok && spent.stated == 0.5, "what only the journal has counts");
 	fed_journal_close(&journal);
 	unlink(path);
 	ok = fed_journal_open(&journal, path, &err) && fed_journal_keep_sum(&journal, kept, &err) && fed_journal_spent(&journal, &spent, &err);

@@ -60,7 +60,7 @@ new_entry(const json_t *terms, const char *host_id, const FedTask *task)
 					  "round", (json_int_t) task->round, "unit", json_object_get(terms, "unit"),
 					  "dataset", json_object_get(terms, "dataset"), "by", json_object_get(terms, "by"),
 					  "noise_multiplier", task->record_noise);
-	/* With this, the site can restore the shared ledger, and can tell the reservations of version 0.7.0 from ours. */
+	/* With this, the site can restore the shared ledger, and recognise reservations that name no dataset. */
 	if (json_object_get(terms, "shared_dataset") != NULL)
 		json_object_set(entry, "shared_dataset", json_object_get(terms, "shared_dataset"));
 	if (!task->evaluate_only)

@@ -157,7 +157,10 @@ is_tenant(const json_t *entry)
 	return strncmp(text_of(entry, "dataset"), "tenant ", strlen("tenant ")) == 0;
 }
 
-/* Whether a person of one dataset may belong to any tenant of this entry's division. Version 0.4.0 recorded no column. */
+/*
+ * Whether a person of one dataset may belong to any tenant of this entry's division. A tenant's entry without a column
+ * counts only for that tenant.
+ */
 static bool
 divides_otherwise(const json_t *entry, const json_t *person)
 {

@@ -2,8 +2,8 @@
  * reservations.h
  *		Keeps the rounds that admitted sessions still need.
  *
- * Reservations are kept in LEDGER.reserved, under the ledger's lock: earlier releases would take them for damage in the
- * ledger itself. They only keep sessions from running out of budget. The limits hold without them.
+ * Reservations are kept in LEDGER.reserved, under the ledger's lock, so that the ledger holds only charges. They only
+ * keep sessions from running out of budget. The limits hold without them.
  */
 #ifndef FED_ROUND_BUDGET_RESERVATIONS_H
 #define FED_ROUND_BUDGET_RESERVATIONS_H
