@@ -179,6 +179,7 @@ CREATE FUNCTION test.argument(name text, type text, scene test.scenes, function 
 		WHEN name = 'host_id' THEN 'island-' || scene.island
 		WHEN name = 'tag' THEN 'good'
 		WHEN name = 'version' THEN '1'
+		WHEN name = 'fed_version' THEN '1.0.0'
 		WHEN type = 'interval' THEN '1 day'
 		WHEN type IN ('json', 'jsonb') THEN '{}'
 		WHEN type LIKE '%[]' THEN '{}'

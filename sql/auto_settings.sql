@@ -52,8 +52,6 @@ SELECT test.auto(:chat, 10) #> '{config,learning_rate}';
 SELECT test.auto(:chat, 10, '{"learning_rate_schedule": "constant"}') #> '{config,learning_rate}';
 UPDATE federated.tensors SET shape = '{32,4096}' WHERE workload_id = :chat AND name LIKE 'q%';
 SELECT test.auto(:chat, 10) #> '{config,learning_rate}';
-UPDATE federated.heartbeats SET client = 'fed/0.5.0';
-SELECT test.choice(:chat, 10);
 ROLLBACK;
 
 -- Any pair of features that is accepted without the key is accepted with it, within every site's default policy.

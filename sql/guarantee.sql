@@ -50,7 +50,7 @@ WHERE version IN (3, 5, 6) ORDER BY version;
 
 -- Record-level noise follows an import too. Version 11 is private, 12 is its copy, and 8 is a copy of the noiseless 2
 UPDATE federated.heartbeats SET last_seen = now() - interval '2 seconds';
-SET application_name = 'fed/0.9.0';
+SET application_name = 'fed/0.11.0';
 SELECT test.wake('ab') \gset
 SELECT test.outcome(role, format('SELECT federated_accept_workload(%s, 100, ''row'')', :w))
 FROM unnest('{regress_a,regress_b}'::name[]) role;

@@ -35,10 +35,10 @@ SELECT federated_import_model(
 SELECT change, test.outcome('regress_creator', format('SELECT federated_set_training(%s, %L)',
 	federated_find_workload('adapted'), jsonb_set_lax(training, path, change, true, 'delete_key')))
 FROM (SELECT jsonb_set(('{' || :'privacy' || '}')::jsonb, '{privacy,trains}', '"adapter"') || jsonb_build_object(
-	'recipe', 'chat', 'requires_fed', '0.11.0', 'public_examples',
+	'recipe', 'chat', 'public_examples',
 	jsonb_build_object('file', 'faq.csv', 'examples', 1, 'sha256', repeat('0', 64), 'version', 1))) t (training),
 	(VALUES ('{privacy,trains}'::text[], '"all"'::jsonb), ('{recipe}', '"text"'), ('{public_examples}', NULL),
-			('{public_examples,tokens}', '1'), ('{requires_fed}', '"0.10.0"'), ('{requires_fed}', NULL),
+			('{public_examples,tokens}', '1'),
 			('{recipe}', '"chat"')) v (path, change);
 
 -- Returns "ok", or the SQLSTATE and the first name in the error.

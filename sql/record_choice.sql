@@ -8,7 +8,7 @@ AS $$
 	SELECT test.try('regress_creator', format(
 		'SELECT federated_plan_session(id, 10, %L) #>> %L FROM federated.workloads WHERE name = %L', $1, $2, $3))
 $$;
-CREATE FUNCTION test.declares(island text, unit text, client text DEFAULT 'fed/0.7.0') RETURNS text
+CREATE FUNCTION test.declares(island text, unit text, client text DEFAULT 'fed/0.11.0') RETURNS text
 LANGUAGE sql
 AS $$
 	UPDATE federated.heartbeats h SET last_seen = now() - interval '2 seconds'
@@ -24,8 +24,8 @@ FROM unnest(ARRAY['{"dp_sigma": 3.2}', '{"epsilon_budget": 3}', '{"dp_sigma": 3.
 	'{"dp_sigma": 0.001}', '{}', '{"dp_sigma": 0.0001}', '{"epsilon_budget": 0.01}',
 	'{"dp_sigma": 1, "epsilon_budget": 1}', '{"dp_sigma": 1, "dp_clip_norm": 2}', '{"dp_sigma": 1, "patience": 2}']) c;
 
--- Only an Island that declares the unit is eligible. Version 0.6.0 declares it for terms of its own.
-SELECT test.declares('a', 'row'), test.declares('b', 'person'), test.declares('c', 'row', 'fed/0.6.0');
+-- Only an Island that declares the unit, and whose fed is new enough, is eligible
+SELECT test.declares('a', 'row'), test.declares('b', 'person'), test.declares('c', 'row', 'fed/0.10.0');
 \set noisy '{"dp_mode": "record", "dp_sigma": 3.2}'
 SELECT test.choice(:'noisy', '{ready}') AS ready, test.choice('{}', '{ready}') AS without_noise;
 SELECT n ->> 'code' AS code, n -> 'subjects' AS subjects, n ->> 'text' AS text

@@ -18,7 +18,7 @@ SELECT federated_set_training(:fixed, '{"recipe": "chat", "privacy": {"epsilon":
 SELECT test.planned(:chosen, c, '{}')
 FROM unnest(ARRAY['{"dp_sigma": 1, "dp_unit": "conversation"}', :'rows'::jsonb || '{"dp_unit": "ticket"}']) c;
 
--- Only such a session leaves out a site that is unsettled (c), or has gone back to an older release (d)
+-- Only such a session leaves out the sites that are unsettled (c and d)
 CREATE FUNCTION test.joins(island text, client text, terms jsonb) RETURNS text
 LANGUAGE sql
 AS $$
@@ -32,8 +32,8 @@ AS $$
 	FROM federated.workloads WHERE name IN ('chosen', 'fixed');
 $$;
 \set settled '{"conversations": true}'
-SELECT test.joins('a', 'fed/0.8.0', :'settled'), test.joins('b', 'fed/0.8.0', :'settled'),
-	   test.joins('c', 'fed/0.8.0', '{}'), test.joins('d', 'fed/0.7.0', :'settled');
+SELECT test.joins('a', 'fed/0.11.0', :'settled'), test.joins('b', 'fed/0.11.0', :'settled'),
+	   test.joins('c', 'fed/0.11.0', '{}'), test.joins('d', 'fed/0.11.0', '{}');
 SELECT test.planned(w, :'rows', '{ready}') AS rows, test.planned(w, :'promise', '{ready}') AS conversations
 FROM unnest(ARRAY[:chosen, :fixed]) w;
 SELECT n ->> 'text' AS notice

@@ -141,7 +141,7 @@ SET client_min_messages = error;
 SET federated.island_timeout = '1h';
 SELECT test.workload('noisy', 0, 0) AS workload \gset
 UPDATE federated.heartbeats SET last_seen = now() - interval '2 seconds';
-SET application_name = 'fed/0.9.0';
+SET application_name = 'fed/0.11.0';
 SELECT test.wake('ab') \gset
 SELECT test.outcome(role, format('SELECT federated_accept_workload(%s, 100, ''row'')', :workload))
 FROM unnest('{regress_a,regress_b}'::name[]) role;

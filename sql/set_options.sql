@@ -57,7 +57,7 @@ SELECT test.until_null(:'second'), test.status(:'second'), test.notice(:'second'
 -- federated_set_training() works during a session. It concerns only the sites of "fed join", which stop
 BEGIN;
 UPDATE federated.islands SET capabilities = capabilities || '{"data": {"attempts": {}}}' WHERE host_id = 'island-a';
-UPDATE federated.heartbeats SET client = 'fed/0.9.0';
+UPDATE federated.heartbeats SET client = 'fed/0.11.0';
 SELECT federated_set_training(id, training || '{"config": {"seed": 1}}') FROM federated.workloads WHERE id = :workload;
 SELECT test.readiness() AS after_config;
 SELECT federated_set_training(:workload, :'training');
@@ -76,11 +76,11 @@ SELECT federated_set_training(:workload, NULL);
 SELECT federated_set_training(:workload, :'training');
 SELECT test.readiness() AS restored;
 
--- A site of version 0.3.0 does not compare the workload with its consent
+-- A program that is not fed is not known to compare the workload with its consent
 SELECT test.accept(:workload, 'a');
-UPDATE federated.heartbeats SET client = 'fed/0.3.0';
+UPDATE federated.heartbeats SET client = 'a program of its own';
 SELECT federated_set_training(:workload, jsonb_set(:'training', '{options,max_length}', '32'));
-SELECT test.readiness() AS at_0_3_0;
+SELECT test.readiness() AS own_program;
 ROLLBACK;
 SELECT federated_cancel_session(:'second');
 
@@ -120,9 +120,9 @@ FROM federated.workloads w JOIN federated.consents c ON c.workload_id = w.id WHE
 -- A session's config names the command
 SELECT test.refusal('regress_creator', 'SELECT federated_plan_session(''attempts'', 1, ''{"max_length": 256}'')');
 
--- A schema is stored as a text, and keeps out the sites that cannot apply it
+-- A schema is stored as a text
 SELECT test.workload('with-schema', 0) AS with_schema \gset
-SELECT federated_set_training(:with_schema, '{"recipe": "chat", "requires_fed": "0.9.0", "options": {"target": "out"}}');
+SELECT federated_set_training(:with_schema, '{"recipe": "chat", "options": {"target": "out"}}');
 SELECT test.refusal('regress_creator', format('SELECT federated_set_options(%s, %L)', :with_schema, '{"schema": {}}'));
 SELECT federated_set_options(:with_schema, '{"schema": "{\"enum\": [1]}"}');
-SELECT w.training ->> 'requires_fed' AS requires_fed FROM federated.workloads w WHERE w.id = :with_schema;
+SELECT w.training #> '{options,schema}' AS schema FROM federated.workloads w WHERE w.id = :with_schema;

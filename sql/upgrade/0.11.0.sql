@@ -1,1 +1,5 @@
 -- After 0.11.0: changes of tables, and functions whose name, arguments or result changed.
+
+-- A client states its version in an argument.
+ALTER TABLE federated.heartbeats ADD COLUMN fed_version text;
+ALTER TABLE federated.island_processes ADD COLUMN fed_version text;

@@ -49,7 +49,7 @@ step s_import	{ SELECT federated_begin_import(workload(), header(), 4) ->> 'vers
 step s_ensure	{ SELECT federated_ensure_workload('opened twice') ->> 'created' AS created; }
 step s_invite	{ SELECT federated_invite_island('iso-invited') IS NOT NULL AS invited; }
 step s_code		{ SELECT federated_invite_site(workload(), 'iso-a') IS NOT NULL AS invited; }
-step s_process	{ SELECT federated.note_process(i, '') FROM federated.islands i WHERE host_id = 'iso-invited'; }
+step s_process	{ SELECT federated.note_process(i, '', NULL) FROM federated.islands i WHERE host_id = 'iso-invited'; }
 step s_rotate	{ SELECT federated_rotate_token_secret(); }
 
 session look

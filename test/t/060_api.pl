@@ -220,6 +220,7 @@ my %function = (
 	verify_since => [ 400, { anchors => {} }, qw(admin viewer auditor) ],
 	plan_privacy => [ 400, { config => {}, participants => 1, rounds => 1 }, @everybody ],
 	openapi => [ 200, {}, @everybody ],
+	extension_version => [ 200, {}, @everybody, 'invited' ],
 	charge_lost_rounds => [ 404, { session_id => $unknown, rounds => 0, reason => 'x' }, 'admin' ],
 	declare_restore => [ 400, { reason => undef }, 'admin' ],
 	health => [ 200, {}, qw(admin viewer) ],
@@ -228,7 +229,8 @@ my %function = (
 );
 my @in_get = qw(base base_data base_slice session find_version model model_data model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
 	validations plan_validation island_readiness island_overview workload_overview session_overview departures
-	validation report ledger_anchor verify_events event_anchors health worker_status metrics island_states invited_sites public_address openapi);
+	validation report ledger_anchor verify_events event_anchors health worker_status metrics island_states invited_sites public_address openapi
+	extension_version);
 
 is_deeply([ split /\n/, $fed->sql(q{SELECT proname FROM pg_proc WHERE pronamespace = 'federated_api'::regnamespace
 		GROUP BY proname ORDER BY proname COLLATE "C"}) ], [ sort keys %function ], 'every function of the interface is in the table');

@@ -95,7 +95,7 @@ like((run_command([ 'fed', 'session', 'start', 'x', '--workload', 'x', '--rounds
 }
 
 # Where no process may stay: it does what is due, says when it is back, and is not missed until then.
-my @step = ('fed', 'island', 'step', '--back', 600, '--host-id', 'island-1', '--state-dir', $real->state_of(1), '--accept', "$name:10", '--train', $good);
+my @step = ('fed', 'island', 'step', '--interval', 600, '--host-id', 'island-1', '--state-dir', $real->state_of(1), '--accept', "$name:10", '--train', $good);
 for my $round (0 .. 3)
 {
 	local @ENV{qw(PGHOST PGPORT PGDATABASE PGUSER)} = ($fed->node->host, $fed->node->port, 'postgres', 'island_1');
@@ -145,7 +145,7 @@ close $file;
 local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($fed->node->host, $fed->node->port, 'postgres');
 interrupted(qr/^fed: stopped watching; the session continues$/m, 'session', 'watch', $session);
 $fed->node->stop;
-($status, $said) = $step->('--back', 1);
+($status, $said) = $step->('--interval', 1);
 is($status, 3, 'a step does not wait for long for a server that is away');
 like($said, qr/hint: the coordinator is unreachable; the next "fed island step" will resume the work$/m, 'and says what comes next');
 interrupted(qr/^fed: could not import the model: stopped on request\n +hint: run the same command again/m, 'model', 'import', $name, $model);

@@ -57,3 +57,12 @@ END
 $$;
 COMMENT ON FUNCTION federated.require_json_size(text, jsonb, integer) IS
 	'Refuse (22023) JSON that is too large to be stored. Called for new writes and not by constraints, so that old dumps restore';
+
+CREATE OR REPLACE FUNCTION federated.first_names(names text[]) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT concat(array_to_string(names[:10], ', '),
+				  CASE WHEN cardinality(names) > 10 THEN format(' and %s more', cardinality(names) - 10) END)
+$$;
+COMMENT ON FUNCTION federated.first_names(text[]) IS 'List the first ten names, and count the others';

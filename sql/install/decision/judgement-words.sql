@@ -256,7 +256,7 @@ BEGIN
 		('no_variance', false, verdict ->> 'code' = 'not_judged',
 		 concat('The sites'' reports cannot show whether this difference is more than chance.',
 				' Of the sites, ' || (verdict ->> 'unpaired') || ' did not compare the two versions row by row. That'
-				' needs fed 0.8.0 or later, consent to share counts, and the same data throughout the session.')),
+				' needs consent to share counts, and the same data throughout the session.')),
 		('skill_decides', false, verdict ? 'skill' AND verdict ->> 'code' <> 'not_judged' AND CASE figure ->> 'metric'
 			WHEN 'auc' THEN (coalesce(figure -> 'low', figure -> 'value') > '0.5') <> (verdict ->> 'code' = 'better')
 			WHEN 'accuracy' THEN verdict ->> 'code' <> 'better' END,

@@ -348,7 +348,7 @@ $$;
 COMMENT ON FUNCTION federated.is_open_invitation(uuid, bigint) IS
 	'Test whether a token is an invitation to this workload that can still be redeemed';
 
-CREATE OR REPLACE FUNCTION federated.open_invitation(code text) RETURNS json
+CREATE OR REPLACE FUNCTION federated.open_invitation(code text, fed_version text DEFAULT NULL) RETURNS json
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -372,12 +372,13 @@ BEGIN
 			DETAIL = 'The code is mistyped, has already been used, has expired, was replaced or revoked, or is for a suspended Island.',
 			HINT = 'Ask for a new invitation. The dashboard, "fed workload invite" and federated_invite_site() create one.';
 	END IF;
-	PERFORM federated.require_new_fed((document -> 'training')::jsonb);
+	PERFORM federated.require_new_fed((document -> 'training')::jsonb, fed_version);
 	RETURN document;
 END
 $$;
-COMMENT ON FUNCTION federated.open_invitation(text) IS 'What a code invites to, and the invitation that enroll() uses up';
-GRANT EXECUTE ON FUNCTION federated.open_invitation(text) TO federated_anonymous;
+COMMENT ON FUNCTION federated.open_invitation(text, text) IS
+	'What a code invites to, and the invitation that enroll() uses up';
+GRANT EXECUTE ON FUNCTION federated.open_invitation(text, text) TO federated_anonymous;
 
 -- Asked over a connection that cannot be verified yet, so without the code. Only who has it can tell whether the answer is true.
 CREATE OR REPLACE FUNCTION federated.invitation_authority(place text) RETURNS json

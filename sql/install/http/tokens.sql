@@ -364,7 +364,7 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.enrolled_before(uuid, bytea) IS 'The token that an invitation was exchanged for with this key, unless it was revoked';
 
-CREATE OR REPLACE FUNCTION federated.enroll(capabilities jsonb) RETURNS json
+CREATE OR REPLACE FUNCTION federated.enroll(capabilities jsonb, fed_version text DEFAULT NULL) RETURNS json
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -392,7 +392,7 @@ BEGIN
 			HINT = 'An administrator can create a new one with federated_invite_island(host_id).';
 	END IF;
 	PERFORM federated.refuse_suspended(federated.effective_island(i)) FROM federated.islands i WHERE i.host_id = invitation.host_id;
-	PERFORM federated.require_new_fed(w.training)
+	PERFORM federated.require_new_fed(w.training, fed_version)
 	FROM federated.invitations i JOIN federated.workloads w ON w.id = i.workload_id WHERE i.jti = invitation.jti;
 	UPDATE federated.islands i SET capabilities = coalesce(enroll.capabilities, federated.full_capabilities(i)), revision = i.revision + 1
 	WHERE i.host_id = invitation.host_id RETURNING * INTO STRICT island;
@@ -402,5 +402,6 @@ BEGIN
 	RETURN federated.token_document(issued);
 END
 $$;
-COMMENT ON FUNCTION federated.enroll(jsonb) IS 'Use up the caller''s invitation: the Island''s first token, which it renews by itself';
-GRANT EXECUTE ON FUNCTION federated.enroll(jsonb) TO federated_invited;
+COMMENT ON FUNCTION federated.enroll(jsonb, text) IS
+	'Use up the caller''s invitation: the Island''s first token, which it renews by itself';
+GRANT EXECUTE ON FUNCTION federated.enroll(jsonb, text) TO federated_invited;

@@ -30,7 +30,7 @@ BEGIN
 	-- A client that takes over from a tracked one may not poll until it is invited.
 	IF me.group_name IS NOT NULL
 		OR EXISTS (SELECT FROM federated.tracked_processes(workload.id) p WHERE p.island_id = me.id) THEN
-		PERFORM federated.note_process(me, workload.name);
+		PERFORM federated.note_process(me, workload.name, NULL);
 	END IF;
 	INSERT INTO federated.consents AS c (island_id, workload_id, num_samples, privacy_unit)
 	VALUES (me.id, workload.id, num_samples, CASE WHEN privacy_unit IN ('row', 'person') THEN privacy_unit END)
@@ -249,8 +249,8 @@ BEGIN
 	LEFT JOIN LATERAL (SELECT * FROM federated.heartbeats a WHERE a.island_id = c.island_id OFFSET 0) b ON true
 	CROSS JOIN LATERAL (
 		SELECT greatest(b.last_seen, (SELECT max(s.last_seen) FROM federated.spare_heartbeats s WHERE s.island_id = i.id)),
-			   CASE WHEN c.island_id IS NOT NULL AND workload.training ? 'requires_fed'
-					THEN federated.too_old_for_workload(workload.training, federated.serving_client(b, workload.name))
+			   CASE WHEN c.island_id IS NOT NULL AND (federated.states_version(b) OR workload.training ? 'requires_fed')
+					THEN federated.island_too_old(b, workload)
 			   END OFFSET 0) h (at, outdated)
 	CROSS JOIN LATERAL (SELECT CASE
 		WHEN i.suspended_at IS NOT NULL THEN ARRAY['suspended', 'suspended']

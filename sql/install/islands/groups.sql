@@ -329,7 +329,8 @@ COMMENT ON FUNCTION @extschema@.federated_members() IS
 GRANT EXECUTE ON FUNCTION @extschema@.federated_members() TO federated_island;
 
 -- A member without a row has not introduced itself yet. A row that is locked is being written by the member's own call.
-CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat_members(host_ids text[], workload text) RETURNS void
+CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat_members(host_ids text[], workload text, fed_version text)
+RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 -- The planner takes a new group for a few rows, and would compare each member with each name.
@@ -339,23 +340,36 @@ DECLARE
 	own CONSTANT federated.islands := federated.require_group();
 	oldest timestamptz;
 	members bigint[];
+	is_updated boolean;
 BEGIN
 	PERFORM federated.require_argument('host_ids', host_ids);
-	PERFORM federated.note_heartbeat(own.id);
+	PERFORM federated.note_heartbeat(own.id), federated.note_version(own.id, fed_version);
 	WITH heard AS (
-		UPDATE federated.heartbeats h SET last_seen = clock_timestamp(), gone = false
-		FROM (SELECT b.island_id, b.last_seen FROM federated.heartbeats b JOIN federated.islands i ON i.id = b.island_id
+		UPDATE federated.heartbeats h
+		SET last_seen = clock_timestamp(), gone = false, fed_version = federated_heartbeat_members.fed_version
+		FROM (SELECT b.island_id, b.last_seen, b.fed_version
+			  FROM federated.heartbeats b JOIN federated.islands i ON i.id = b.island_id
 			  WHERE i.host_id IN (SELECT unnest(host_ids)) AND i.group_name = own.host_id AND i.retired_at IS NULL AND i.suspended_at IS NULL
 			  FOR NO KEY UPDATE OF b SKIP LOCKED) previous
-		WHERE h.island_id = previous.island_id RETURNING h.island_id, previous.last_seen)
-	SELECT min(heard.last_seen), array_agg(heard.island_id) INTO oldest, members FROM heard;
-	PERFORM federated.keep_processes(members, workload);
-	IF oldest < clock_timestamp() - federated.island_timeout() THEN
+		WHERE h.island_id = previous.island_id
+		RETURNING h.island_id, previous.last_seen, h.fed_version IS DISTINCT FROM previous.fed_version AS has_changed)
+	SELECT min(heard.last_seen), array_agg(heard.island_id), bool_or(heard.has_changed)
+	INTO oldest, members, is_updated FROM heard;
+	PERFORM federated.keep_processes(members, workload, fed_version);
+	IF is_updated OR oldest < clock_timestamp() - federated.island_timeout() THEN
 		PERFORM federated.wake_worker();
 	END IF;
 	PERFORM federated.make_lazy();
 END
 $$;
+COMMENT ON FUNCTION @extschema@.federated_heartbeat_members(text[], text, text) IS
+	'The same, from a client that states its version of fed. workload may be NULL';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat_members(text[], text, text) TO federated_island;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat_members(host_ids text[], workload text) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN PERFORM @extschema@.federated_heartbeat_members(host_ids, workload, NULL); END $$;
 COMMENT ON FUNCTION @extschema@.federated_heartbeat_members(text[], text) IS
 	'The same, from a process that serves only the workload with this name';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat_members(text[], text) TO federated_island;
@@ -363,25 +377,26 @@ GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat_members(text[], text) 
 CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat_members(host_ids text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN PERFORM @extschema@.federated_heartbeat_members(host_ids, NULL); END $$;
+AS $$ BEGIN PERFORM @extschema@.federated_heartbeat_members(host_ids, NULL, NULL); END $$;
 COMMENT ON FUNCTION @extschema@.federated_heartbeat_members(text[]) IS
 	'Send one heartbeat for the calling group and these of its Islands. Any other name is ignored';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat_members(text[]) TO federated_island;
 
 -- With secure aggregation a member is listed only while it owes a call. If it trained ahead, as a single Island does, the
 -- members that wait for their turn would miss the deadline for their keys.
-CREATE OR REPLACE FUNCTION @extschema@.federated_member_tasks(workload text DEFAULT NULL) RETURNS json
+CREATE OR REPLACE FUNCTION @extschema@.federated_member_tasks(workload text, fed_version text) RETURNS json
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	own CONSTANT federated.islands := federated.require_group();
 BEGIN
+	PERFORM federated.require_version(fed_version);
 	RETURN (
 		WITH live AS MATERIALIZED (
 			SELECT r.id, r.session_id, r.state, r.opened_at, r.deadline, s.config -> 'round_timeout' AS timeout,
 				   federated.live_attempt(r.id) AS attempt,
-				   federated.outdated_client(s, w, own.id, federated.claimed_program()) IS NOT NULL AS is_too_old
+				   federated.caller_too_old(w.training, fed_version) IS NOT NULL AS is_too_old
 			FROM federated.rounds r JOIN federated.sessions s ON s.id = r.session_id JOIN federated.workloads w ON w.id = s.workload_id
 			WHERE r.state IN ('open', 'aggregating') AND s.status = 'training' AND federated.at_home(s) AND w.name = coalesce(workload, w.name))
 		SELECT coalesce(json_agg(json_build_object('host_id', i.host_id, 'session_id', r.session_id,
@@ -390,11 +405,19 @@ BEGIN
 								 ORDER BY r.opened_at, r.id, i.id), '[]')
 		FROM live r JOIN federated.tasks t ON t.round_id = r.id JOIN federated.islands i ON i.id = t.island_id
 		WHERE i.group_name = own.host_id AND i.suspended_at IS NULL
-		  AND NOT (r.is_too_old AND federated.is_for_newer_process(r.session_id, t))
+		  AND NOT (r.is_too_old AND federated.is_for_newer_process(r.session_id, t, fed_version))
 		  AND CASE WHEN (r.attempt).id IS NOT NULL THEN federated.due_call(r.attempt, i.id, t.state) IS NOT NULL
 				   ELSE t.state = 'assigned' AND (r.state = 'open' OR t.fetched_at IS NOT NULL) END);
 END
 $$;
+COMMENT ON FUNCTION @extschema@.federated_member_tasks(text, text) IS
+	'The same, for a client that states its version of fed. workload may be NULL';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_member_tasks(text, text) TO federated_island;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_member_tasks(workload text DEFAULT NULL) RETURNS json
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN @extschema@.federated_member_tasks(workload, NULL); END $$;
 COMMENT ON FUNCTION @extschema@.federated_member_tasks(text) IS
 	'List the Islands of the calling group that have work to do, as an array of {host_id, session_id, urgent,'
 	' round_timeout, seconds_left}. urgent: a short step of secure aggregation that others wait for. seconds_left: until the deadline';

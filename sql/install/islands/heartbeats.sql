@@ -108,6 +108,27 @@ COMMENT ON FUNCTION federated.note_heartbeat(bigint, timestamptz) IS
 	'Note that an Island was heard from, at most once a second unless it gets a new time to return. Returns whether its'
 	' row in heartbeats was written';
 
+CREATE OR REPLACE FUNCTION federated.note_version(island_id bigint, fed_version text) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	row_xmax xid;
+BEGIN
+	PERFORM federated.require_version(fed_version);
+	SELECT h.xmax INTO row_xmax FROM federated.heartbeats h
+	WHERE h.island_id = note_version.island_id AND h.fed_version IS DISTINCT FROM note_version.fed_version;
+	-- If another transaction has the row, the next heartbeat stores the version.
+	IF FOUND AND federated.try_lock_heartbeat(island_id, row_xmax) THEN
+		UPDATE federated.heartbeats h SET fed_version = note_version.fed_version
+		WHERE h.island_id = note_version.island_id;
+		PERFORM federated.wake_worker();
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.note_version(bigint, text) IS
+	'Store the version that an Island''s heartbeat states. NULL clears it, because the client may have been downgraded';
+
 CREATE OR REPLACE FUNCTION federated.forget_spare_heartbeats(before timestamptz, after timestamptz) RETURNS void
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -124,13 +145,15 @@ LANGUAGE sql STABLE
 RETURN make_interval(secs => federated.setting('island_timeout')::integer);
 COMMENT ON FUNCTION federated.island_timeout() IS 'federated.island_timeout as an interval';
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat(capabilities jsonb DEFAULT NULL) RETURNS json
+CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat(capabilities jsonb, workload text, fed_version text)
+RETURNS json
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	me federated.islands := federated.require_island();
 BEGIN
+	PERFORM federated.note_version(me.id, fed_version);
 	IF capabilities IS NOT NULL AND capabilities <> federated.full_capabilities(me) THEN
 		PERFORM federated.require_capabilities(capabilities);
 		UPDATE federated.islands i SET capabilities = federated_heartbeat.capabilities, revision = i.revision + 1 WHERE i.id = me.id;
@@ -141,11 +164,29 @@ BEGIN
 		-- Losing one in a crash costs nothing: waiting for the disk would.
 		PERFORM federated.make_lazy();
 	END IF;
+	PERFORM federated.note_process(me, workload, fed_version, tracks => true) WHERE workload <> '';
 	RETURN json_build_object('host_id', me.host_id, 'time', clock_timestamp(),
 							 'extension_version', (SELECT extversion FROM pg_extension WHERE extname = 'federated'),
 							 'server', (SELECT format('%s/%s', c.system_identifier, c.database_oid) FROM federated.cluster_identity() c));
 END
 $$;
+COMMENT ON FUNCTION @extschema@.federated_heartbeat(jsonb, text, text) IS
+	'The same, from a client that states its version of fed. workload may be NULL';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat(jsonb, text, text) TO federated_island;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat(capabilities jsonb, workload text) RETURNS json
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN @extschema@.federated_heartbeat(capabilities, workload, NULL); END $$;
+COMMENT ON FUNCTION @extschema@.federated_heartbeat(jsonb, text) IS
+	'The same, from a process that serves only the workload with this name. From then on, only calls that name the'
+	' workload keep the Island in its sessions';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat(jsonb, text) TO federated_island;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat(capabilities jsonb DEFAULT NULL) RETURNS json
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN @extschema@.federated_heartbeat(capabilities, NULL, NULL); END $$;
 COMMENT ON FUNCTION @extschema@.federated_heartbeat(jsonb) IS
 	'Send a heartbeat, optionally with the calling Island''s capabilities. Returns host_id, time, extension_version, and'
 	' server, which identifies the cluster and database';

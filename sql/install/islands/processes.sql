@@ -5,7 +5,7 @@
 -- read-only transactions, so its members are noted when they accept a workload, and kept by the group's heartbeats.
 --
 -- A process that also names its workload in its heartbeats is tracked: if it is silent, the Island is absent from that
--- workload. Earlier releases send heartbeats without a name, so there any process stands for the whole Island.
+-- workload. A heartbeat without a name stands for the whole Island.
 
 -- The lock of the Island's heartbeat would let a long upload for one workload silence the others.
 CREATE OR REPLACE FUNCTION federated.try_lock_process(island_id bigint, workload text) RETURNS boolean
@@ -14,8 +14,8 @@ RETURN pg_try_advisory_xact_lock(hashtextextended('federated.island_processes ' 
 COMMENT ON FUNCTION federated.try_lock_process(bigint, text) IS
 	'Reserve an Island''s rows for a workload without waiting; false if another transaction has them';
 
-CREATE OR REPLACE FUNCTION federated.note_process(me federated.islands, workload text, tracks boolean DEFAULT false)
-RETURNS void
+CREATE OR REPLACE FUNCTION federated.note_process(me federated.islands, workload text, fed_version text,
+												  tracks boolean DEFAULT false) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -26,7 +26,7 @@ DECLARE
 	pause interval;
 BEGIN
 	-- A device is one process, and a fleet would fill the table.
-	IF workload IS NULL OR is_member AND program NOT LIKE '%fed%' THEN
+	IF workload IS NULL OR is_member AND fed_version IS NULL AND program NOT LIKE '%fed%' THEN
 		RETURN;
 	END IF;
 	SELECT * INTO noted FROM federated.island_processes p
@@ -35,7 +35,8 @@ BEGIN
 	pause := CASE WHEN tracks THEN interval '1 second' ELSE federated.island_timeout() / 3 END;
 	-- As with heartbeats, no call waits for another transaction of its Island.
 	IF noted.last_seen BETWEEN clock_timestamp() - pause AND clock_timestamp()
-		AND NOT noted.gone AND noted.is_tracked = tracks OR NOT federated.try_lock_process(me.id, workload) THEN
+		AND NOT noted.gone AND noted.is_tracked = tracks AND noted.fed_version IS NOT DISTINCT FROM fed_version
+		OR NOT federated.try_lock_process(me.id, workload) THEN
 		RETURN;
 	END IF;
 	-- The Island is being removed, or is gone since this call began.
@@ -48,22 +49,24 @@ BEGIN
 	WHERE p.island_id = me.id AND p.workload = note_process.workload AND p.client <> program
 	  AND (is_member OR p.last_seen < clock_timestamp() - federated.island_timeout());
 	-- The caller chooses both names, so both are bounded.
-	INSERT INTO federated.island_processes
-	SELECT me.id, note_process.workload, program, clock_timestamp(), tracks
+	INSERT INTO federated.island_processes (island_id, workload, client, last_seen, is_tracked, fed_version)
+	SELECT me.id, note_process.workload, program, clock_timestamp(), tracks, note_process.fed_version
 	WHERE (workload = '' OR EXISTS (SELECT FROM federated.workloads w WHERE w.name = workload))
 	  AND (SELECT count(*) FROM federated.island_processes p
 		   WHERE p.island_id = me.id AND p.workload = note_process.workload AND p.client <> program) < 10
 	ON CONFLICT ON CONSTRAINT island_processes_pkey
-		DO UPDATE SET last_seen = excluded.last_seen, is_tracked = excluded.is_tracked, gone = false;
-	IF FOUND AND coalesce(noted.gone OR noted.last_seen < clock_timestamp() - federated.island_timeout(), true) THEN
+		DO UPDATE SET last_seen = excluded.last_seen, is_tracked = excluded.is_tracked, gone = false,
+					  fed_version = excluded.fed_version;
+	IF FOUND AND coalesce(noted.gone OR noted.fed_version IS DISTINCT FROM fed_version
+						  OR noted.last_seen < clock_timestamp() - federated.island_timeout(), true) THEN
 		PERFORM federated.wake_worker();
 	END IF;
 END
 $$;
-COMMENT ON FUNCTION federated.note_process(federated.islands, text, boolean) IS
+COMMENT ON FUNCTION federated.note_process(federated.islands, text, text, boolean) IS
 	'Note that the calling program serves a workload of an Island, or with an empty name all of them';
 
-CREATE OR REPLACE FUNCTION federated.keep_processes(island_ids bigint[], workload text) RETURNS void
+CREATE OR REPLACE FUNCTION federated.keep_processes(island_ids bigint[], workload text, fed_version text) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
@@ -80,7 +83,8 @@ BEGIN
 		WHERE o.island_id = ANY (island_ids) AND o.client <> program AND o.is_tracked
 		  AND (o.workload = keep_processes.workload) IS NOT FALSE
 		  AND o.last_seen < clock_timestamp() - federated.island_timeout() FOR UPDATE SKIP LOCKED));
-	UPDATE federated.island_processes p SET last_seen = clock_timestamp(), is_tracked = tracks, gone = false
+	UPDATE federated.island_processes p
+	SET last_seen = clock_timestamp(), is_tracked = tracks, gone = false, fed_version = keep_processes.fed_version
 	WHERE p.ctid = ANY (ARRAY(
 		SELECT o.ctid FROM federated.island_processes o
 		WHERE o.island_id = ANY (island_ids) AND o.client = program
@@ -88,7 +92,7 @@ BEGIN
 		FOR NO KEY UPDATE SKIP LOCKED));
 END
 $$;
-COMMENT ON FUNCTION federated.keep_processes(bigint[], text) IS
+COMMENT ON FUNCTION federated.keep_processes(bigint[], text, text) IS
 	'Note that the calling program still serves these Islands, for one workload or with NULL for all';
 
 -- The row of a client that was replaced stays behind, so it counts only while no other client serves its workload.
@@ -141,22 +145,6 @@ $$;
 COMMENT ON FUNCTION federated.absent_processes(bigint, interval) IS
 	'List the Islands whose process for a workload has stopped or is silent, even if they call for other workloads';
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat(capabilities jsonb, workload text) RETURNS json
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	answer CONSTANT json := @extschema@.federated_heartbeat(capabilities);
-BEGIN
-	PERFORM federated.note_process(federated.identify_island(), workload, tracks => true) WHERE workload <> '';
-	RETURN answer;
-END
-$$;
-COMMENT ON FUNCTION @extschema@.federated_heartbeat(jsonb, text) IS
-	'The same, from a process that serves only the workload with this name. From then on, only calls that name the'
-	' workload keep the Island in its sessions';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat(jsonb, text) TO federated_island;
-
 CREATE OR REPLACE FUNCTION @extschema@.federated_away(seconds integer, workload text) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -185,19 +173,3 @@ $$;
 COMMENT ON FUNCTION @extschema@.federated_away(integer, text) IS
 	'The same, from a process that names this workload in its heartbeats. Other processes are not affected';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_away(integer, text) TO federated_island;
-
-CREATE OR REPLACE FUNCTION federated.serving_client(heartbeat federated.heartbeats, workload text) RETURNS text
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET jit = off
-AS $$
-BEGIN
-	RETURN coalesce((SELECT p.client FROM federated.island_processes p
-					 WHERE p.island_id = heartbeat.island_id AND p.workload IN (serving_client.workload, '')
-					   AND p.last_seen >= statement_timestamp() - federated.island_timeout()
-					 ORDER BY federated.version_parts(federated.fed_version(p.client)) DESC NULLS LAST, p.client
-					 LIMIT 1), heartbeat.client);
-END
-$$;
-COMMENT ON FUNCTION federated.serving_client(federated.heartbeats, text) IS
-	'Return the newest client that serves a workload of an Island; if none is known, the one that called last';

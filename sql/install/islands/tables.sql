@@ -43,10 +43,12 @@ CREATE TABLE federated.heartbeats (
 	client		text,
 	gone		boolean NOT NULL DEFAULT false,
 	stopped_at	timestamptz,
-	due_at		timestamptz
+	due_at		timestamptz,
+	fed_version	text
 ) WITH (fillfactor = 50);
 COMMENT ON TABLE federated.heartbeats IS 'Time of each Island''s last contact';
 COMMENT ON COLUMN federated.heartbeats.client IS 'Name and version of the client program';
+COMMENT ON COLUMN federated.heartbeats.fed_version IS 'Version of fed that the last heartbeat stated as its argument';
 COMMENT ON COLUMN federated.heartbeats.gone IS 'Whether the Island''s last call announced a stop without a return time';
 COMMENT ON COLUMN federated.heartbeats.stopped_at IS 'Time of the last such announcement. Kept after the Island returns';
 
@@ -67,6 +69,7 @@ CREATE TABLE federated.island_processes (
 	is_tracked	boolean NOT NULL DEFAULT false,
 	gone		boolean NOT NULL DEFAULT false,
 	stopped_at	timestamptz,
+	fed_version	text,
 	PRIMARY KEY (island_id, workload, client)
 ) WITH (fillfactor = 50);
 CREATE INDEX island_processes_tracked_idx ON federated.island_processes (workload) WHERE is_tracked;
@@ -75,6 +78,7 @@ COMMENT ON TABLE federated.island_processes IS
 COMMENT ON COLUMN federated.island_processes.workload IS 'Name of the workload; empty if the client polls for all';
 COMMENT ON COLUMN federated.island_processes.is_tracked IS
 	'Whether the client names the workload in its heartbeats, so that its silence means its absence';
+COMMENT ON COLUMN federated.island_processes.fed_version IS 'Version of fed that the client stated as an argument';
 COMMENT ON COLUMN federated.island_processes.gone IS 'Whether its last call announced a stop without a return time';
 COMMENT ON COLUMN federated.island_processes.stopped_at IS 'Time of the last such announcement. Kept after it returns';
 

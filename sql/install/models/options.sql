@@ -1,9 +1,9 @@
 -- Changing a workload's options, and the consents that a change leaves outdated.
 --
--- A site compares the workload with its consent, and stops if they differ. No release reports that, but each accepts
+-- A site compares the workload with its consent, and stops if they differ. It does not report that, but it accepts
 -- the workload again when it starts, which it does only after its new consent. The coordinator can therefore tell.
 
--- The keys that every site since version 0.4.0 compares. Any further one could keep out a site that does not stop.
+-- These are the keys that every site compares. Any further one could keep out a site that does not stop.
 CREATE OR REPLACE FUNCTION federated.consented_parts(training jsonb) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -28,7 +28,7 @@ AS $$
 		SELECT FROM federated.islands i JOIN federated.heartbeats h ON h.island_id = i.id
 		JOIN federated.islands site ON site.host_id = coalesce(i.group_name, i.host_id)
 		WHERE i.id = stops_for_consent.island_id AND site.capabilities -> 'data' ? workload
-		  AND federated.version_parts(federated.fed_version(federated.serving_client(h, workload))) >= '{0,4,0}')
+		  AND federated.states_version(h))
 $$;
 COMMENT ON FUNCTION federated.stops_for_consent(text, bigint) IS
 	'Test whether an Island is known to stop when a workload changes. Only "fed join" sends a summary of its data';
@@ -106,9 +106,8 @@ DECLARE
 BEGIN
 	IF sites <> '{}' THEN
 		RETURN NEXT federated.message('needs_consent',
-			format('the workload has changed, so these sites take part only after new consent: %s%s',
-				   array_to_string(sites[:10], ', '),
-				   CASE WHEN cardinality(sites) > 10 THEN format(' and %s more', cardinality(sites) - 10) END),
+			'the workload has changed, so these sites take part only after new consent: '
+				|| federated.first_names(sites),
 			sites[:10]) || '{"hint": "Ask each to run fed join --resume ISLAND@WORKLOAD"}';
 	END IF;
 END
@@ -142,7 +141,7 @@ $$;
 COMMENT ON FUNCTION federated.require_no_session(federated.workloads) IS
 	'Refuse (55000) a workload with an unfinished session, and let none start until the end of the transaction';
 
--- federated_set_training() has always worked during a session, whose rounds would then mix two definitions.
+-- federated_set_training() also works during a session, whose rounds would then mix two definitions.
 CREATE OR REPLACE FUNCTION @extschema@.federated_set_options(workload_id bigint, options jsonb) RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -167,11 +166,6 @@ BEGIN
 	END IF;
 	training := jsonb_set(workload.training, '{options}', (coalesce(workload.training -> 'options', '{}') || options)
 		- ARRAY(SELECT o.key FROM jsonb_each(options) o WHERE o.value = 'null'));
-	-- Older sites cannot apply a schema, and are told to update.
-	IF training ->> 'recipe' = 'chat' AND training -> 'options' ? 'schema'
-		AND federated.version_parts(coalesce(training ->> 'requires_fed', '0.3.0')) < '{0,11,0}' THEN
-		training := training || '{"requires_fed": "0.11.0"}';
-	END IF;
 	IF federated.consented_parts(training) <> federated.consented_parts(workload.training) THEN
 		consenting := ARRAY(SELECT c.island_id FROM federated.consents c
 							WHERE c.workload_id = workload.id AND c.outdated_digest IS NULL);

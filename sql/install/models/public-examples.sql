@@ -112,8 +112,6 @@ AS $$
 			'"trains" of "privacy" must be "adapter", but is %s.', left((training #> '{privacy,trains}')::text, 100))
 		WHEN training ->> 'recipe' <> 'chat' OR coalesce(training -> 'public_examples' ? 'tokens', true) THEN
 			'"trains" of "privacy" needs the recipe "chat", and "public_examples" without "tokens".'
-		WHEN coalesce(federated.version_parts(training ->> 'requires_fed') < '{0,11,0}', true) THEN
-			'"trains" of "privacy" needs a "requires_fed" of at least 0.11.0.'
 	END
 $$;
 COMMENT ON FUNCTION federated.private_adapter_problem(jsonb) IS

@@ -74,7 +74,7 @@ DECLARE
 		WHEN (training -> 'recipe_revision')::text !~ '^[1-9][0-9]{0,8}$' THEN
 			format('"recipe_revision" must be an integer of at least 1, but is %s.', left((training -> 'recipe_revision')::text, 100))
 		WHEN training ? 'requires_fed' AND federated.version_parts(training ->> 'requires_fed') IS NULL THEN
-			format('"requires_fed" must be a version such as "0.4.0", but is %s.', left((training -> 'requires_fed')::text, 100))
+			format('"requires_fed" must be a version such as "1.2.3", but is %s.', left((training -> 'requires_fed')::text, 100))
 		WHEN training ? 'base' AND federated.base_problem(training -> 'base') IS NOT NULL THEN federated.base_problem(training -> 'base')
 		WHEN jsonb_typeof(training -> 'options') <> 'object' THEN '"options" must be an object.'
 		WHEN training ->> 'recipe' = 'chat' AND jsonb_typeof(training #> '{options,schema}') <> 'string' THEN

@@ -128,6 +128,7 @@ BEGIN
 	RETURN QUERY SELECT * FROM federated.check_writable();
 	RETURN QUERY SELECT * FROM federated.check_stopped();
 	RETURN QUERY SELECT * FROM federated.check_islands();
+	RETURN QUERY SELECT * FROM federated.check_site_versions();
 	RETURN QUERY SELECT * FROM federated.check_outage();
 	RETURN QUERY SELECT * FROM federated.check_pacing();
 	RETURN QUERY SELECT * FROM federated.check_room();

@@ -109,7 +109,6 @@ BEGIN
 		SELECT federated.message('unverified_keys', n, federated.unverified_islands(session))
 		FROM federated.unverified_notice(session) n
 		UNION ALL SELECT federated.record_notices(session) WHERE federated.protects_records(session.config)
-		UNION ALL SELECT federated.uncounted_steps_notice(session)
 		UNION ALL SELECT federated.consent_notice(session)
 		UNION ALL SELECT federated.noise_veto_notice(session);
 		-- After the first round, left_out() names the actual stragglers. A fleet is too large to scan for each watcher.
@@ -173,8 +172,6 @@ BEGIN
 		  WHERE federated.is_intermittent(session.config)
 		  UNION ALL
 		  SELECT federated.message('weaker_mode', federated.weaker_mode(session))
-		  UNION ALL
-		  SELECT federated.message('statistics_clamped', federated.clamped_statistics(session))
 		  UNION ALL
 		  SELECT federated.unevaluated_result(session) WHERE session.status = 'completed'
 		  UNION ALL

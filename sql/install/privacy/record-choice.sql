@@ -123,7 +123,7 @@ BEGIN
 	ELSIF NOT EXISTS (SELECT FROM federated.consents c
 					  WHERE c.island_id = missing_record_consent.island_id AND c.workload_id = session.workload_id
 						AND c.privacy_unit = plan ->> 'unit') THEN
-		RETURN format('does not offer record-level privacy per %1$s, which needs fed 0.7.0 and a built-in recipe or'
+		RETURN format('does not offer record-level privacy per %1$s, which needs a built-in recipe or'
 					  ' --dp-sgd %1$s; a site that redacts or demands noise also needs --max-epsilon', plan ->> 'unit');
 	END IF;
 	RETURN NULL;

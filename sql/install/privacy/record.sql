@@ -72,7 +72,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('workload "%s" needs a trainer with record-level differential privacy per %s', workload.name, needed),
-			HINT = 'Use "fed join" (version 0.4.0 or later), or pass --record-privacy to "fed island run".';
+			HINT = 'Use "fed join", or pass --record-privacy to "fed island run".';
 	END IF;
 END
 $$;

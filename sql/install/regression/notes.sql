@@ -4,8 +4,8 @@ CREATE OR REPLACE FUNCTION federated.fit_shortfall(fit jsonb, tally jsonb) RETUR
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT CASE WHEN tally IS NULL THEN 'the workload was created before version 0.6.0'
-		WHEN tally @@ '$.votes < 1' THEN 'a site runs a version of fed before 0.6.0'
+	SELECT CASE WHEN tally IS NULL THEN 'the workload was created without the adjusted fit'
+		WHEN tally @@ '$.votes < 1' THEN 'a site ran a version of fed that cannot adjust'
 		WHEN tally @@ '$.consents < 1' THEN 'a site withholds the necessary sums (fed join --adjust)'
 		WHEN jsonb_path_match(tally, '$.needs_crowd > 0 && $.informative * $sites < 3.5', fit)
 			THEN 'fewer than four sites contribute, and one that requires secure aggregation has not opted in'

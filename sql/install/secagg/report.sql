@@ -57,22 +57,6 @@ $$;
 COMMENT ON FUNCTION federated.clamped_values(federated.sessions) IS
 	'That the last masked round of training cut values of updates, and what to do; NULL if it did not';
 
-CREATE OR REPLACE FUNCTION federated.clamped_statistics(session federated.sessions) RETURNS text
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	IF EXISTS (SELECT FROM federated.secagg_tasks k WHERE k.session_id = session.id) AND federated.wide_statistics(session.id) = 0
-		AND EXISTS (SELECT FROM federated.running_statistics(session.workload_id)) THEN
-		RETURN 'updates of running statistics are clipped to secagg_range like those of weights, because the fed of a participant '
-			'was older than 0.3.0 or did not report its version; update fed on all Islands before the next session';
-	END IF;
-	RETURN NULL;
-END
-$$;
-COMMENT ON FUNCTION federated.clamped_statistics(federated.sessions) IS
-	'A notice if a masked session treats running statistics as weights for the sake of an old fed; otherwise NULL';
-
 CREATE OR REPLACE FUNCTION federated.capped_weights(session federated.sessions) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

@@ -12,7 +12,7 @@ COMMENT ON TABLE federated.island_identities IS
 	'Public identity keys of Islands, for secure aggregation, and who enrolled them';
 COMMENT ON COLUMN federated.island_identities.identity_pk IS 'Ed25519 public key (RFC 8032), 32 bytes; one Island each';
 COMMENT ON COLUMN federated.island_identities.enrolled_by IS 'Administrator who entered it';
-COMMENT ON COLUMN federated.island_identities.trusted_keys IS 'Keys that the Island reports it has verified; NULL if it has not reported, as before version 0.4.0';
+COMMENT ON COLUMN federated.island_identities.trusted_keys IS 'Keys that the Island reports it has verified; NULL if it has not reported';
 COMMENT ON COLUMN federated.island_identities.replaceable IS 'Whether the Island has redeemed an invitation code since it last enrolled a key, and so may replace it once';
 
 CREATE TABLE federated.secagg_tasks (

@@ -82,13 +82,8 @@ BEGIN
 	SELECT 'correction', 's', o.correction
 	FROM federated.server_optimizers o WHERE o.name = session.config ->> 'server_optimizer' AND o.correction IS NOT NULL
 	UNION ALL
-	-- fed before 0.3.0 refuses a text with this key. Without it, all Islands treat running statistics as weights.
 	SELECT 'running_statistics', 'i', sum(t.elements)::text
 	FROM federated.running_statistics(session.workload_id) t
-	WHERE NOT EXISTS (SELECT FROM federated.participants p JOIN federated.heartbeats h ON h.island_id = p.island_id
-					  JOIN federated.workloads w ON w.id = session.workload_id
-					  WHERE p.session_id = session.id AND p.left_at IS NULL
-						AND federated.may_be_older(federated.serving_client(h, w.name), '0.3.0'))
 	HAVING sum(t.elements) > 0
 	UNION ALL
 	SELECT 'sum_slots', 'i', slots::text FROM federated.common_slots(session) slots WHERE slots IS NOT NULL

@@ -22,7 +22,7 @@ COMMENT ON FUNCTION federated.adapter_rates(bigint) IS
 	'Return two peak learning rates for a LoRA adapter. The fast one suits only some bases and sessions';
 
 -- The weights of SmolLM2 are unusually large, with an RMS of 0.11 to 0.19. Granite's have 0.02, and diverge at the fast
--- rate. A workload has no measurement if it was created through SQL or before release 0.11.0.
+-- rate. The name decides for a workload without a measurement, such as one that was created through SQL.
 CREATE OR REPLACE FUNCTION federated.has_large_weights(training jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE
 RETURN coalesce((training -> 'weight_rms')::numeric >= 0.1, training #>> '{base,name}' ILIKE '%SmolLM2%', false);
@@ -106,12 +106,9 @@ BEGIN
 		WHEN count(size) < greatest(count(*), (session.config -> 'min_participants')::integer)
 			THEN 'not all sites have declared their size'
 		WHEN session.config @> '{"allow_join": true}' THEN 'sites of other sizes may join'
-		WHEN max(size) > 2 * min(size) THEN 'the sites'' sizes differ widely'
-		WHEN bool_or(federated.may_be_older(federated.serving_client(h, workload.name), '0.6.0'))
-			THEN 'a site runs a fed before 0.6.0' END
+		WHEN max(size) > 2 * min(size) THEN 'the sites'' sizes differ widely' END
 	INTO typical_rows, needs_epochs
 	FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
-	LEFT JOIN federated.heartbeats h ON h.island_id = i.id
 	CROSS JOIN federated.rounded_rows(c.num_samples) size
 	WHERE c.workload_id = workload.id AND federated.is_wanted(session.config, i.host_id);
 END

@@ -86,16 +86,13 @@ AS $$
 DECLARE
 	notice text;
 BEGIN
-	FOR notice IN
-		SELECT n ->> 'text' FROM federated.config_notices(session) n
-		UNION ALL SELECT n ->> 'text' FROM federated.uncounted_steps_notice(session) n
-	LOOP
+	FOR notice IN SELECT n ->> 'text' FROM federated.config_notices(session) n LOOP
 		RAISE NOTICE '%', notice;
 	END LOOP;
 END
 $$;
 COMMENT ON FUNCTION federated.announce_idle_keys(federated.sessions) IS
-	'As a session is created: say what its config sets in vain, and which sites cannot run its algorithm';
+	'As a session is created: say what its config sets in vain';
 
 CREATE OR REPLACE FUNCTION federated.allowed_config(rule federated.config_keys) RETURNS text
 LANGUAGE sql IMMUTABLE

@@ -141,7 +141,7 @@ DECLARE
 	task json;
 BEGIN
 	PERFORM federated.require_argument('workload', workload);
-	task := federated.next_task(me, NULL, workload);
+	task := federated.next_task(me, NULL, workload, NULL);
 	RETURN json_build_object('task', task, 'return_in',
 		round(extract(epoch FROM federated.pace(me.id, workload, task IS NOT NULL) - clock_timestamp()), 3));
 END

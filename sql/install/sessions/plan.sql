@@ -201,7 +201,7 @@ $$;
 COMMENT ON FUNCTION federated.planned_epsilon(federated.sessions, jsonb, bigint) IS
 	'What a private session would spend with so many participants, and in how many rounds; NULL if it is not private';
 
--- A creator can remove these obstacles without changing the request, so the plan reports them beside its costs.
+-- A creator can remove this obstacle without changing the request, so the plan reports it beside its costs.
 CREATE OR REPLACE FUNCTION federated.start_refusal(session federated.sessions) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -212,7 +212,6 @@ DECLARE
 	detail text;
 	remedy text;
 BEGIN
-	PERFORM federated.check_local_steps(session) WHERE session.config ? 'local_steps';
 	PERFORM federated.check_balance('owner', session.owner_role, balance,
 									federated.session_cost(session.config, session.total_rounds))
 	WHERE federated.round_cost(session.config, 1) > 0;
@@ -223,7 +222,7 @@ EXCEPTION WHEN object_not_in_prerequisite_state OR configuration_limit_exceeded 
 END
 $$;
 COMMENT ON FUNCTION federated.start_refusal(federated.sessions) IS
-	'Return the error with which a valid session could not start now, for outdated sites or too few credits, or NULL';
+	'Return the error with which a valid session could not start now, for too few credits, or NULL';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_plan_session(base_workload_id bigint, total_rounds integer, config jsonb DEFAULT '{}')
 RETURNS json

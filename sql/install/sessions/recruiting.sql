@@ -72,7 +72,7 @@ DECLARE
 BEGIN
 	-- Devices of one group get the same answer, unless they are listed by name or claim to be a version of fed.
 	alike := ARRAY(SELECT h.island_id FROM federated.heartbeats h
-				   WHERE h.island_id = ANY (alike) AND coalesce(h.client <> 'fed' AND h.client NOT LIKE '%fed/%', true));
+				   WHERE h.island_id = ANY (alike) AND NOT federated.states_version(h));
 	RETURN ARRAY(
 		SELECT unnest(array_agg(i.id)) FROM federated.islands i WHERE i.id = ANY (alike)
 		GROUP BY i.group_name COLLATE "C", listed ? i.host_id HAVING federated.accepts_island(session, min(i.id))

@@ -300,7 +300,7 @@ BEGIN
 	END IF;
 	PERFORM federated.assign_task(round, island_id);
 	-- An upload does not name its workload, and the worker would drop the Island again before its next poll.
-	PERFORM federated.keep_processes(ARRAY[p.island_id], w.name)
+	PERFORM federated.keep_processes(ARRAY[p.island_id], w.name, NULL)
 	FROM federated.workloads w, federated.tracked_processes(session.workload_id) p
 	WHERE w.id = session.workload_id AND p.island_id = reclaim_task.island_id;
 	PERFORM federated.wake_worker();

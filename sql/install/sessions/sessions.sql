@@ -162,7 +162,6 @@ BEGIN
 		'name', session.name, 'workload', (federated.get_workload(session.workload_id)).name,
 		'base_version_id', session.base_version_id, 'total_rounds', session.total_rounds, 'config', session.config));
 	PERFORM federated.check_task_text(session) WHERE federated.uses_secagg(session.config);
-	PERFORM federated.check_local_steps(session) WHERE session.config ? 'local_steps';
 	PERFORM federated.reserve_credits(session) WHERE session.kind <> 'evaluation';
 	RETURN session;
 END

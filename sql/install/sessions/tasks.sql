@@ -91,7 +91,8 @@ $$;
 COMMENT ON FUNCTION federated.waits_for_others(bigint, bigint) IS
 	'Whether an Island has nothing to do in a masked round that lacks somebody: it works for other sessions meanwhile';
 
-CREATE OR REPLACE FUNCTION federated.assigned_round(island_id bigint, session_id uuid, workload_id bigint) RETURNS federated.rounds
+CREATE OR REPLACE FUNCTION federated.assigned_round(island_id bigint, session_id uuid, workload_id bigint,
+													fed_version text) RETURNS federated.rounds
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -108,16 +109,17 @@ BEGIN
 	  AND federated.at_home(s)
 	  AND (assigned_round.session_id IS NULL OR s.id = assigned_round.session_id)
 	  AND (assigned_round.workload_id IS NULL OR s.workload_id = assigned_round.workload_id)
-	  AND NOT federated.is_for_newer_process(s.id, t)
+	  AND NOT federated.is_for_newer_process(s.id, t, fed_version)
 	ORDER BY federated.waits_for_others(r.id, assigned_round.island_id), r.opened_at, r.id LIMIT 1;
 	RETURN assigned;
 END
 $$;
-COMMENT ON FUNCTION federated.assigned_round(bigint, uuid, bigint) IS
+COMMENT ON FUNCTION federated.assigned_round(bigint, uuid, bigint, text) IS
 	'The round of the oldest task that an Island has, as it was given; NULLs if there is none. A task that waits for an Island that is gone comes last';
 
 -- Few attempts are that far at a time.
-CREATE OR REPLACE FUNCTION federated.owed_round(island_id bigint, session_id uuid, workload_id bigint) RETURNS federated.rounds
+CREATE OR REPLACE FUNCTION federated.owed_round(island_id bigint, session_id uuid, workload_id bigint, fed_version text)
+RETURNS federated.rounds
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -132,16 +134,17 @@ BEGIN
 	WHERE a.state IN ('agree', 'reveal') AND r.state = 'aggregating' AND s.status = 'training' AND federated.at_home(s)
 	  AND (owed_round.session_id IS NULL OR s.id = owed_round.session_id)
 	  AND (owed_round.workload_id IS NULL OR s.workload_id = owed_round.workload_id)
-	  AND federated.due_call(a, t.island_id, t.state) IS NOT NULL AND federated.outdated_caller(s, t.island_id) IS NULL
+	  AND federated.due_call(a, t.island_id, t.state) IS NOT NULL AND federated.outdated_caller(s, fed_version) IS NULL
 	ORDER BY r.frozen_at, r.id LIMIT 1;
 	RETURN owed;
 END
 $$;
-COMMENT ON FUNCTION federated.owed_round(bigint, uuid, bigint) IS
+COMMENT ON FUNCTION federated.owed_round(bigint, uuid, bigint, text) IS
 	'The oldest round to which an Island that has handed in its masked update owes a signature or shares; NULLs if there is none';
 
 -- A plan from the time of few tasks would scan them all in every poll, until the next ANALYZE.
-CREATE OR REPLACE FUNCTION federated.next_task(me federated.islands, session_id uuid, workload text) RETURNS json
+CREATE OR REPLACE FUNCTION federated.next_task(me federated.islands, session_id uuid, workload text, fed_version text)
+RETURNS json
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET jit = off
@@ -165,7 +168,7 @@ BEGIN
 	SELECT EXISTS (SELECT FROM federated.tasks t WHERE t.island_id = me.id AND t.state = 'assigned'),
 		   EXISTS (SELECT FROM federated.tasks t WHERE t.island_id = me.id AND t.state = 'dropped'),
 		   EXISTS (SELECT FROM federated.secagg_attempts a WHERE a.state IN ('agree', 'reveal')), federated.make_lazy(),
-		   CASE WHEN me.group_name IS NULL THEN federated.note_process(me, served) END
+		   CASE WHEN me.group_name IS NULL THEN federated.note_process(me, served, fed_version) END
 	INTO has_task, has_lost_task, may_owe;
 	IF has_lost_task THEN
 		has_task := federated.reclaim_tasks(me.id, served) OR has_task;
@@ -178,17 +181,17 @@ BEGIN
 		RETURN NULL; -- it may still be created
 	ELSIF may_owe THEN
 		-- Other Islands wait for these short calls, so they come first.
-		round := federated.owed_round(me.id, session_id, workload_id);
+		round := federated.owed_round(me.id, session_id, workload_id, fed_version);
 	END IF;
 	IF round.id IS NULL THEN
-		round := federated.assigned_round(me.id, session_id, workload_id);
+		round := federated.assigned_round(me.id, session_id, workload_id, fed_version);
 	END IF;
 	IF round.id IS NULL THEN
 		RETURN NULL;
 	END IF;
 	SELECT * INTO session FROM federated.sessions s WHERE s.id = round.session_id;
 	-- No process of this Island can do the task. Declining it tells the creator why, and spares the round the wait.
-	outdated := federated.outdated_caller(session, me.id);
+	outdated := federated.outdated_caller(session, fed_version);
 	IF outdated IS NOT NULL THEN
 		PERFORM @extschema@.federated_decline_task(round.id, outdated);
 		RETURN NULL;
@@ -207,17 +210,27 @@ BEGIN
 		(SELECT t.state FROM federated.tasks t WHERE t.round_id = round.id AND t.island_id = me.id)));
 END
 $$;
-COMMENT ON FUNCTION federated.next_task(federated.islands, uuid, text) IS
+COMMENT ON FUNCTION federated.next_task(federated.islands, uuid, text, text) IS
 	'Return an Island''s oldest open task, or NULL';
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_next_task(session_id uuid, workload text) RETURNS json
+CREATE OR REPLACE FUNCTION @extschema@.federated_next_task(session_id uuid, workload text, fed_version text)
+RETURNS json
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN federated.next_task(federated.require_island(), session_id, workload);
+	PERFORM federated.require_version(fed_version);
+	RETURN federated.next_task(federated.require_island(), session_id, workload, fed_version);
 END
 $$;
+COMMENT ON FUNCTION @extschema@.federated_next_task(uuid, text, text) IS
+	'The same, for a client that states its version of fed. workload may be NULL';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_next_task(uuid, text, text) TO federated_island;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_next_task(session_id uuid, workload text) RETURNS json
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN @extschema@.federated_next_task(session_id, workload, NULL); END $$;
 COMMENT ON FUNCTION @extschema@.federated_next_task(uuid, text) IS
 	'The same, restricted to the workload with this name. A NULL session_id means any session';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_next_task(uuid, text) TO federated_island;
@@ -225,7 +238,7 @@ GRANT EXECUTE ON FUNCTION @extschema@.federated_next_task(uuid, text) TO federat
 CREATE OR REPLACE FUNCTION @extschema@.federated_next_task(session_id uuid DEFAULT NULL) RETURNS json
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN @extschema@.federated_next_task(session_id, NULL); END $$;
+AS $$ BEGIN RETURN @extschema@.federated_next_task(session_id, NULL, NULL); END $$;
 COMMENT ON FUNCTION @extschema@.federated_next_task(uuid) IS
 	'Return the oldest open task of the calling Island, or NULL. The task stays open until its update is accepted or its round is over. LISTEN federated_task announces new tasks';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_next_task(uuid) TO federated_island;

@@ -82,7 +82,7 @@ AS $$ BEGIN RETURN federated.slot_count(session, island_id, with_pairs => true);
 COMMENT ON FUNCTION federated.offered_slots(federated.sessions, bigint) IS
 	'Return the length of the sums that an Island sends in a session, or 0';
 
--- Older versions of fed refuse a task text with sums, and a sum that only one Island fills would not be masked.
+-- A sum that only one Island fills would not be masked.
 CREATE OR REPLACE FUNCTION federated.common_slots(session federated.sessions) RETURNS integer
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp

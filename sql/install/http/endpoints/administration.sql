@@ -60,9 +60,10 @@ SELECT federated.define_endpoint('public_address', '', 'json', 'STABLE', '{admin
 							 'ca', nullif(current_setting('federated.public_ca', true), ''));$$);
 
 -- Volatile, so that no code can stand in an address.
-SELECT federated.define_endpoint('invitation', 'code text', 'json', 'VOLATILE', '{anonymous}',
+SELECT federated.define_endpoint('invitation', 'code text, fed_version text DEFAULT NULL', 'json',
+	'VOLATILE', '{anonymous}',
 	'Describe the invitation behind a code. Needs no token and does not use up the code', $$
-	RETURN federated.open_invitation(code);$$);
+	RETURN federated.open_invitation(code, fed_version);$$);
 
 SELECT federated.define_endpoint('invitation_authority', 'place text', 'json', 'VOLATILE', '{anonymous}',
 	'Return the private CA certificate of an invitation, with an HMAC keyed by the invitation code', $$
@@ -129,3 +130,9 @@ SELECT federated.define_endpoint('declare_restore', 'reason text', 'json', 'VOLA
 	'Declare that the server was restored to an earlier state. Differentially private sessions then wait for charge_lost_rounds', $$
 	PERFORM @extschema@.federated_declare_restore(reason);
 	RETURN json_build_object('status', 'declared');$$);
+
+SELECT federated.define_endpoint('extension_version', '', 'json', 'STABLE',
+	'{admin,creator,viewer,auditor,island,invited}',
+	'Return the version of the extension as extension_version. Clients check that it is not older than their own', $$
+	RETURN json_build_object('extension_version',
+							 (SELECT e.extversion FROM pg_extension e WHERE e.extname = 'federated'));$$);

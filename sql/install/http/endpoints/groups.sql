@@ -19,15 +19,16 @@ SELECT federated.define_endpoint('members', '', 'json', 'STABLE', '{island}',
 	'List the Islands of the calling group, with their credits and accepted updates', $$
 	RETURN @extschema@.federated_members();$$);
 
-SELECT federated.define_endpoint('heartbeat_members', 'host_ids text[], workload text DEFAULT NULL', 'json',
-	'VOLATILE', '{island}',
+SELECT federated.define_endpoint('heartbeat_members',
+	'host_ids text[], workload text DEFAULT NULL, fed_version text DEFAULT NULL', 'json', 'VOLATILE', '{island}',
 	'Send one heartbeat for the calling group and these of its Islands, optionally for one workload', $$
-	PERFORM @extschema@.federated_heartbeat_members(host_ids, workload);
+	PERFORM @extschema@.federated_heartbeat_members(host_ids, workload, fed_version);
 	RETURN json_build_object('status', 'heard');$$);
 
-SELECT federated.define_endpoint('member_tasks', 'workload text DEFAULT NULL', 'json', 'STABLE', '{island}',
+SELECT federated.define_endpoint('member_tasks', 'workload text DEFAULT NULL, fed_version text DEFAULT NULL', 'json',
+	'STABLE', '{island}',
 	'List the Islands of the calling group that have work to do', $$
-	RETURN @extschema@.federated_member_tasks(workload);$$);
+	RETURN @extschema@.federated_member_tasks(workload, fed_version);$$);
 
 SELECT federated.define_endpoint('device_token', 'host_id text, workload text, max_samples bigint, ttl interval DEFAULT ''1 hour''', 'json', 'VOLATILE', '{island}',
 	'Issue a short-lived token with which a phone or browser trains one workload, as a member of the calling group', $$

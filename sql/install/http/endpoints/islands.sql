@@ -1,9 +1,10 @@
 -- Endpoints: islands.
 
-SELECT federated.define_endpoint('heartbeat', 'capabilities jsonb DEFAULT NULL, workload text DEFAULT NULL', 'json',
+SELECT federated.define_endpoint('heartbeat',
+	'capabilities jsonb DEFAULT NULL, workload text DEFAULT NULL, fed_version text DEFAULT NULL', 'json',
 	'VOLATILE', '{island}',
 	'Send a heartbeat, optionally with the Island''s capabilities, and the one workload that the process serves', $$
-	RETURN @extschema@.federated_heartbeat(capabilities, workload);$$);
+	RETURN @extschema@.federated_heartbeat(capabilities, workload, fed_version);$$);
 
 SELECT federated.define_endpoint('away', 'seconds integer DEFAULT NULL, workload text DEFAULT NULL', 'json',
 	'VOLATILE', '{island}',
@@ -22,9 +23,11 @@ SELECT federated.define_endpoint('refuse_workload', 'workload_id bigint, workloa
 	PERFORM @extschema@.federated_refuse_workload(workload_id, workload);
 	RETURN json_build_object('status', 'refused');$$);
 
-SELECT federated.define_endpoint('next_task', 'session_id uuid DEFAULT NULL, workload text DEFAULT NULL', 'json', 'VOLATILE', '{island}',
+SELECT federated.define_endpoint('next_task',
+	'session_id uuid DEFAULT NULL, workload text DEFAULT NULL, fed_version text DEFAULT NULL', 'json',
+	'VOLATILE', '{island}',
 	'Return the Island''s oldest open task, or null', $$
-	RETURN @extschema@.federated_next_task(session_id, workload);$$);
+	RETURN @extschema@.federated_next_task(session_id, workload, fed_version);$$);
 
 SELECT federated.define_endpoint('check_in', 'workload text', 'json', 'VOLATILE', '{island}',
 	'Return the device''s oldest open task, or the seconds after which it must call again', $$
@@ -79,10 +82,11 @@ SELECT federated.define_endpoint('renew_token', '', 'json', 'VOLATILE', '{island
 	'Issue a new token with a full lifetime. The old one stays valid until it expires', $$
 	RETURN federated.renew_token();$$);
 
-SELECT federated.define_endpoint('enroll', 'capabilities jsonb DEFAULT NULL', 'json', 'VOLATILE', '{invited}',
+SELECT federated.define_endpoint('enroll', 'capabilities jsonb DEFAULT NULL, fed_version text DEFAULT NULL', 'json',
+	'VOLATILE', '{invited}',
 	'Exchange an invitation for the Island''s first token. Responds with 201', $$
 	DECLARE
-		issued CONSTANT json := federated.enroll(capabilities);
+		issued CONSTANT json := federated.enroll(capabilities, fed_version);
 	BEGIN
 		PERFORM federated.respond(201);
 		RETURN issued;
