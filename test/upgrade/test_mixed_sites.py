@@ -1,91 +1,79 @@
-"""A released site trains a chat model beside two of this version, with automatic settings and after a change."""
+"""A site of the oldest admitted release runs on while its coordinator is updated, and trains beside newer sites."""
 
-import signal
-from contextlib import ExitStack
+import json
 
 import pytest
-from federated._simulation.cluster import Cluster
-from machine import write_bases
-from releases import RELEASES
-from support.coordinator import Coordinator
-from support.waiting import until
-from test_outages import NAMES, PACKAGES, VERSIONS, Federation, Site, wait_for_start
+from inputs import write_bases, write_data
+from machine import free_port, prepared_folder
+from releases import FLOOR, NEW, RELEASES, released
+from trial import Trial
 
-pytestmark = pytest.mark.filterwarnings("ignore:a round of 3 Islands")
+pytestmark = pytest.mark.skipif(not (RELEASES / FLOOR).exists(), reason="the released versions are not here")
 
 ROUNDS = 3
-FINISHED_TASKS = """
-SELECT count(*) FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id
-WHERE r.session_id = %s AND r.kind = 'train' AND t.state = 'done'
-"""
+# auto_settings recognises the family of a base by its name.
+BASE = "SmolLM2-tiny"
+CREATE = ["--recipe", "chat", "--base", f"bases/{BASE}", "--like", "chat.csv", "--target", "answer", "--yes"]
+PACKAGES = {"north": released(FLOOR), "south": NEW, "lakeside": NEW}
 
 
-@pytest.fixture(scope="module", params=VERSIONS)
-def mixed(request, tmp_path_factory):
-    if not (RELEASES / request.param).exists():
-        pytest.skip("the released versions are not here")
-    folder, sites = tmp_path_factory.mktemp("mixed"), []
-    write_bases(folder / "bases")
-    # auto_settings recognises the family of a base by its name.
-    base = str((folder / "bases/chat").rename(folder / "SmolLM2-tiny"))
-    with ExitStack() as stack:
-        stack.callback((cluster := Cluster(fsync="off")).close)
-        with cluster.connect() as admin:
-            admin.execute("CREATE ROLE alice LOGIN IN ROLE federated_creator")
-        coordinator = Coordinator(cluster, stack)
-        coordinator.creator._drafted_answer = {"kind": "text", "keys": []}
-        coordinator.creator.create("desk", "chat", base=base, inputs=["question"], target="answer", system="Answer.")
-        for name, version in zip(NAMES, (request.param, "current", "current"), strict=True):
-            package = PACKAGES[version] | {"FEDERATED_BASE": base}
-            sites.append(site := Site(folder / name, package, coordinator.api.port))
-            stack.callback(site.relay.close)
-            url, code = f"http://127.0.0.1:{site.relay.address[1]}", coordinator.admin.invite("desk", name)
-            site.start(url, "chat.csv", "--yes", "--compare=no", typed=code)
-            stack.callback(site.stop, signal.SIGKILL)
-        for site in sites:
-            wait_for_start(site)
-        words = sites[0].keys().splitlines()[1]
-        for site in sites:
-            site.keys("--words", words)
-        yield Federation(coordinator, sites, "mixed")
+def environment(trial, site, package=None):
+    """Give each site a home of its own, as on another machine."""
+    return (package or PACKAGES[site]) | {"XDG_DATA_HOME": str(trial.folder / site)}
 
 
-def train(mixed, **config):
-    config |= {"auto_settings": True, "min_participants": 3, "base_version": "1", "heartbeat_timeout": 900}
-    mixed.run = mixed.coordinator.creator.start("desk", ROUNDS, seed=1, **config)
-    mixed.until(lambda: mixed.session("status") == "completed")
-    assert mixed.sql(FINISHED_TASKS, mixed.run.id) == ROUNDS * len(mixed.sites)
-    return mixed.run.document
+def joining(trial, creator, workload, site):
+    """Invite a site, and return the command with which it joins."""
+    (invitation,) = trial.documents(creator, ("", ["workload", "invite", workload, site, "--json"]))
+    (trial.folder / f"{site}.code").write_text(invitation["code"])
+    return BASE, ["join", f"127.0.0.1:{trial.port}", "chat.csv", "--code-file", f"{site}.code", "--yes", "--compare=no"]
 
 
-@pytest.mark.parametrize("is_masked", [False, True], ids=["plain", "masked"])
-def test_all_sites_train_with_the_automatic_settings(mixed, is_masked):
-    document = train(mixed, secure_aggregation=is_masked)
+@pytest.fixture(scope="module")
+def trial():
+    with prepared_folder() as folder:
+        write_data(folder)
+        write_bases(folder / "bases")
+        (folder / "bases/chat").rename(folder / "bases" / BASE)
+        trial, old = Trial(folder, free_port()), released(FLOOR)
+        try:
+            with trial.serving(old):
+                trial.run(old, (BASE, ["workload", "create", "desk", *CREATE, "--option", "system=Answer."]))
+                command = joining(trial, old, "desk", "north")
+                trial.sites["north"] = trial.start(environment(trial, "north"), "north", command)
+                trial.wait_until(lambda: "is ready" in trial.sites["north"].log.read_text())
+            with trial.serving(NEW):
+                yield trial
+        finally:
+            trial.stop_sites()
+
+
+def test_old_and_new_sites_train_with_secure_aggregation(trial):
+    for site in ("south", "lakeside"):
+        trial.sites[site] = trial.start(environment(trial, site), site, joining(trial, NEW, "desk", site))
+    trial.wait_until(lambda: all("is ready" in site.log.read_text() for site in trial.sites.values()))
+    words = trial.run(environment(trial, "north"), ("", ["keys", "north"]))[0].output.splitlines()[1]
+    for site in PACKAGES:
+        trial.run(environment(trial, site), ("", ["keys", site, "--words", words]))
+    config = {"auto_settings": True, "secure_aggregation": True, "min_participants": 3, "heartbeat_timeout": 900}
+    start = "SELECT federated_start_session('mixed', federated_find_workload('desk'), %s, %s)"
+    session = trial.sql(start, ROUNDS, json.dumps(config | {"seed": 1}))
+    trial.wait_until(lambda: trial.sql("SELECT finished_at FROM federated.sessions WHERE id = %s", session))
+    trial.stop_sites()
+    document = trial.sql("SELECT federated_session(%s)", session)
+    assert document["status"] == "completed", document
     assert document["settings_note"]["chosen"].items() >= {"learning_rate": 0.005, "publish": "last"}.items()
-    assert mixed.session("result_version_id = current_version_id")
+    assert trial.current_versions()["desk"] == document["result_version"]
+    tasks = """SELECT count(*) FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id
+               WHERE r.session_id = %s AND r.kind = 'train' AND t.state = 'done'"""
+    assert trial.sql(tasks, session) == ROUNDS * len(PACKAGES)
 
 
-def test_an_old_site_and_a_killed_one_need_new_consent(mixed):
-    creator, (old, killed, _) = mixed.coordinator.creator, mixed.sites
-    killed.stop(signal.SIGKILL)
-    assert sorted(creator.set_options("desk", system="Answer briefly.")) == sorted(NAMES)
-    killed.start()
-    for site in mixed.sites:
-        assert site.process.wait() == 1, site.process.log.read_text()
-        assert site.has_said('to "Answer briefly."'), site.process.log.read_text()
-    old.start()
-    assert old.process.wait() == 1, old.process.log.read_text()
-
-    for site in mixed.sites:
-        site.start("--resume", f"{site.name}@desk", "--accept-changes")
-    until(lambda: all(island["ready"] for island in creator.islands("desk")))
-    version = train(mixed)["result_version"]
-    assert creator.version("desk", version).training["options"]["system"] == "Answer briefly."
-
-    # Only the sites of this version can go on with a schema.
-    creator.set_options("desk", schema={"type": "string", "maxLength": 500})
-    for site in mixed.sites:
-        assert site.process.wait() == 1, site.process.log.read_text()
-        site.start("--resume", f"{site.name}@desk", "--accept-changes")
-    assert old.process.wait() == 1 and old.has_said('no option "schema"'), old.process.log.read_text()
-    until(lambda: {one["host_id"] for one in creator.islands("desk") if one["ready"]} == set(NAMES) - {old.name})
+def test_an_old_site_is_told_to_update_for_a_new_workload_and_keeps_its_invitation(trial):
+    trial.run(NEW, (BASE, ["workload", "create", "new-desk", *CREATE]))
+    command = joining(trial, NEW, "new-desk", "harbour")
+    (refused,) = trial.attempt(environment(trial, "harbour", released(FLOOR)), command)
+    assert refused.returncode == 1 and "update fed" in refused.words and "0.12.0" in refused.words, refused.output
+    trial.sites["harbour"] = trial.start(environment(trial, "harbour", NEW), "harbour", command)
+    ready = "SELECT bool_or(eligible) FROM federated_eligible_islands(federated_find_workload('new-desk'))"
+    trial.wait_until(lambda: trial.sql(ready))

@@ -1,4 +1,4 @@
-"""Sites of this version and of recent releases meet outages in a round, and the model gets the same bytes as without.
+"""Sites meet outages in a round, and the model gets the same bytes as without.
 
 No test waits for a timeout. Each holds the sites in the middle of training, and moves the coordinator's times instead.
 """
@@ -15,17 +15,12 @@ from typing import Any
 import pytest
 from federated._simulation.cluster import Cluster
 from forked import Forked
-from machine import COLUMNS, NEW, write_data
+from inputs import COLUMNS, write_data
 from relay import Relay
-from releases import RELEASES, named
+from releases import NEW
 from support.coordinator import Coordinator
 from support.waiting import until
 
-VERSIONS = named(("0.9.0", "0.10.0"))
-PACKAGES = {"current": NEW} | {
-    version: {"PYTHONPATH": str(RELEASES / version / "python"), "FEDERATED_FED": str(RELEASES / version / "bin/fed")}
-    for version in VERSIONS
-}
 NAMES = ("north", "south", "lakeside")
 # While its folder has the file "hold", a site saves a checkpoint and waits: after step 2, or after a restart step 3.
 SITE = """
@@ -71,10 +66,10 @@ pytestmark = pytest.mark.filterwarnings("ignore:a round of 3 Islands")
 class Site:
     """Runs fed join in a folder of its own, and reaches the coordinator through a relay."""
 
-    def __init__(self, folder: Path, package: dict[str, str], port: int) -> None:
+    def __init__(self, folder: Path, port: int) -> None:
         self.name, self.folder, self.relay = folder.name, folder, Relay(("127.0.0.1", port))
         homes = {f"XDG_{kind}_HOME": str(folder / kind) for kind in ("DATA", "CONFIG", "STATE")}
-        self.env = {**os.environ, **homes, **package}
+        self.env = {**os.environ, **homes, **NEW}
         folder.mkdir()
         write_data(folder)
 
@@ -102,8 +97,8 @@ class Site:
 class Federation:
     """Holds three sites with a workload, and their newest session."""
 
-    def __init__(self, coordinator: Coordinator, sites: list[Site], version: str) -> None:
-        self.coordinator, self.sql, self.sites, self.version = coordinator, coordinator.sql, sites, version
+    def __init__(self, coordinator: Coordinator, sites: list[Site]) -> None:
+        self.coordinator, self.sql, self.sites = coordinator, coordinator.sql, sites
         self.digests: dict[bool, bytes] = {}
         self.is_masked = False
 
@@ -165,10 +160,8 @@ class Federation:
         return self.session(f"federated.is_alive(s, (SELECT id FROM federated.islands WHERE host_id = '{site.name}'))")
 
 
-@pytest.fixture(scope="module", params=PACKAGES)
-def federation(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Federation]:
-    if request.param != "current" and not (RELEASES / request.param).exists():
-        pytest.skip("the released versions are not here")
+@pytest.fixture(scope="module")
+def federation(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Federation]:
     folder, sites = tmp_path_factory.mktemp("outages"), []
     with ExitStack() as stack:
         stack.callback((cluster := Cluster(fsync="off")).close)
@@ -177,7 +170,7 @@ def federation(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPath
         coordinator = Coordinator(cluster, stack)
         coordinator.creator.create("ward", "table", columns=COLUMNS, target="ill")
         for name in NAMES:
-            sites.append(site := Site(folder / name, PACKAGES[request.param], coordinator.api.port))
+            sites.append(site := Site(folder / name, coordinator.api.port))
             stack.callback(site.relay.close)
             url, code = f"http://127.0.0.1:{site.relay.address[1]}", coordinator.admin.invite("ward", name)
             site.start(url, "table.csv", "--yes", "--compare=no", typed=code)
@@ -187,7 +180,7 @@ def federation(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPath
         words = sites[0].keys().splitlines()[1]
         for site in sites:
             site.keys("--words", words)
-        yield Federation(coordinator, sites, request.param)
+        yield Federation(coordinator, sites)
 
 
 def wait_for_start(site: Site) -> None:
@@ -244,13 +237,8 @@ def test_a_disk_is_full_for_a_while(play: Federation) -> None:
     play.until(lambda: play.task(north) == "declined")
     (north.folder / "full").unlink()
     assert "waiting for north" in str(play.run.document["notices"])
-    if play.version == "0.9.0":
-        # That release ends if its first task fails, and systemd starts it again.
-        north.process.wait()
-        north.start()
-    else:
-        play.sql("""UPDATE federated.tasks SET finished_at = now() - interval '1 hour' WHERE state = 'declined'
-                    RETURNING federated.wake_worker()""")
+    play.sql("""UPDATE federated.tasks SET finished_at = now() - interval '1 hour' WHERE state = 'declined'
+                RETURNING federated.wake_worker()""")
     check_result(play)
     assert north.has_said("continues round 1 after step 6 of 6")
 

@@ -1,0 +1,73 @@
+"""The first command of this version migrates all of a user's folders, once, and needs no coordinator for that."""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from archives import unpacked
+from pins import epsilon_in, pinned
+from releases import FLOOR, NEW, released
+
+FORMAT = 4
+# This command reads the settings of a site, and then fails because it has no tenants.
+CHEAPEST_COMMAND = ["status", "table-site", "--tenants"]
+
+
+def files_of(archive):
+    """Return the content and the inode of each file. An atomic write changes the inode, even for the same content."""
+    paths = [path for path in archive.home.rglob("*") if path.is_file()]
+    return {path: (path.read_bytes(), path.stat().st_ino) for path in paths}
+
+
+@pytest.fixture(scope="session")
+def migrated(version):
+    """Yield a migrated archive without its coordinator, and its files before and after the migration."""
+    with unpacked(version) as archive:
+        old = files_of(archive)
+        archive.attempt(NEW, ("", CHEAPEST_COMMAND))
+        yield archive, old, files_of(archive)
+
+
+def test_every_folder_gets_the_format_number(migrated):
+    archive, _, new = migrated
+    for name in archive.workloads:
+        content, _ = new[archive.home / f"{name}-site/settings.json"]
+        assert json.loads(content)["format"] == FORMAT, name
+
+
+def test_ledgers_journals_keys_and_models_are_not_written(migrated):
+    _, old, new = migrated
+    assert {path.name for path in old if old[path] != new.get(path)} == {"settings.json"}
+
+
+def test_the_spent_epsilon_is_the_same(migrated):
+    archive, *_ = migrated
+    status, expected = archive.status(NEW), pinned("epsilon", archive.version)
+    for name in archive.workloads:
+        assert epsilon_in(status[name]) == pytest.approx(expected[name], rel=1e-6), name
+
+
+def test_the_migration_runs_once(migrated):
+    archive, *_ = migrated
+    first = files_of(archive)
+    archive.attempt(NEW, ("", CHEAPEST_COMMAND))
+    assert files_of(archive) == first
+
+
+def test_a_killed_migration_ends_as_an_undisturbed_one(version):
+    with unpacked(version) as archive:
+        script = Path(__file__).with_name("kill_migration.py")
+        command = [sys.executable, script, archive.home.parent, *CHEAPEST_COMMAND]
+        done = subprocess.run(command, cwd=archive.folder, env=os.environ | NEW, capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr[-2000:]
+        assert int(done.stdout.split()[-1]) >= 2 * len(archive.workloads)
+
+
+def test_the_previous_release_refuses_a_migrated_folder(migrated):
+    archive, *_ = migrated
+    commands = [(name, ["join", "--resume", f"{name}-site", "--dry-run"]) for name in archive.workloads]
+    for refused in archive.attempt(released(FLOOR), *commands):
+        assert refused.returncode == 1 and "written by a newer version of fed" in refused.words, refused.output

@@ -1,0 +1,134 @@
+"""The sites of each release keep their status and their choices, and resume without a question unless they must ask."""
+
+import json
+import re
+import shutil
+
+import pytest
+from archives import CLOSED, WIDENED, unpacked
+from comparing import assert_kept
+from inputs import PUBLIC_ANSWERS
+from releases import FLOOR, NEW
+from store import SYSTEM
+
+
+def dry_run(archive, workload):
+    return archive.run(NEW, (workload, ["join", "--resume", f"{workload}-site", "--dry-run"]))[0]
+
+
+@pytest.mark.since("0.4.0")
+def test_status_reads_the_folders(archive, before, status):
+    states = {name: {"state": "closed"} for name in CLOSED.get(archive.version, [])}
+    states |= {name: {"state": "needs consent"} for name in WIDENED.get(archive.version, [])}
+    for name, facts in before.status.items():
+        expected = json.dumps({key: value for key, value in facts.items() if key not in ("messages", "alerts")})
+        if name == "triage" and not archive.since("0.9.0"):
+            # Release 0.8.0 wrongly said that this private chat model reports an accuracy.
+            expected = expected.replace("the updates, the models and the final accuracy", "the updates and the models")
+            expected = expected.replace(" The accuracy and its number of examples include noise.", "")
+        assert_kept(json.loads(expected) | states.get(name, {}), status[name])
+
+
+@pytest.mark.since("0.9.0")
+def test_a_site_keeps_its_scores_of_generated_answers(status):
+    assert status["notes"]["answer_scores"]["examples"] > 0
+
+
+@pytest.mark.since("0.4.0")
+def test_open_sites_resume_with_their_keys_and_as_many_examples(archive, before, readings):
+    assert not {name: reading.output for name, reading in readings.items() if not reading.is_ready}
+    assert len(before.identities) >= len(archive.workloads) and len(set(before.samples.values())) > 3
+    assert archive.identities().items() >= before.identities.items()
+    samples = archive.samples()
+    for name, count in before.samples.items():
+        assert name.partition("/")[0] not in readings or samples[name] == count, name
+
+
+@pytest.mark.since("0.4.0")
+def test_resuming_leaves_the_ledgers_whole(archive, before, readings):
+    ledgers = archive.ledgers()
+    assert any(before.ledgers.values())
+    assert all(ledgers[name].startswith(content) for name, content in before.ledgers.items())
+
+
+@pytest.mark.releases(*WIDENED)
+def test_a_site_that_would_learn_or_send_more_waits_for_accept_changes(version, without_consent, readings):
+    assert len(without_consent) == 2 * len(WIDENED[version])
+    for refused in without_consent:
+        assert refused.returncode == 1 and "--accept-changes" in refused.words, refused.output
+    for name in WIDENED[version]:
+        assert readings[name].is_ready and "needs new consent" in readings[name].output, readings[name].output
+
+
+@pytest.mark.releases("0.4.0", FLOOR)
+def test_yes_agrees_to_a_change_of_the_workload_and_records_it(archive, trained):
+    journal = archive.home / "text-site/journal"
+    known = len(journal.read_text())
+    change = """SELECT federated_set_training(id, jsonb_set(training, '{options,max_length}', '17'))
+                FROM federated.workloads WHERE name = 'text'"""
+    archive.sql(change)
+    archive.resume(NEW, "text", "--yes")
+    archive.wait_until(lambda: archive.is_ready("text"))
+    archive.stop_sites()
+    for text in ((archive.folder / "text.log").read_text(), journal.read_text()[known:]):
+        assert any("max_length" in line and "to 17" in line for line in text.splitlines()), text
+
+
+@pytest.mark.releases("0.5.0", FLOOR)
+def test_earlier_evaluations_count_towards_the_limit(archive, trained):
+    """The two folds before the update have used up the site's --max-evaluations."""
+    archive.resume(NEW, "logistic")
+    archive.wait_until(lambda: archive.is_ready("logistic"))
+    (refused,) = archive.attempt(NEW, ("", ["model", "validate", "logistic", "--at", "logistic-site"]))
+    archive.stop_sites()
+    assert refused.returncode == 1 and "--max-evaluations" in refused.output, refused.output
+
+
+@pytest.mark.releases("0.8.0", FLOOR)
+def test_a_site_goes_on_masking(archive):
+    screen = dry_run(archive, "chat").words
+    assert "Masked before training" in screen and "nothing found" not in screen, screen
+
+
+@pytest.mark.releases("0.8.0", FLOOR)
+def test_a_site_keeps_its_redaction_layout_and_system_message(archive):
+    screen = dry_run(archive, "support").words
+    # The example marks the tokens that redaction lets the model learn.
+    assert "⟦" in screen and "Docket" in screen and SYSTEM in screen, screen
+
+
+@pytest.mark.releases("0.8.0", FLOOR)
+def test_a_site_finds_its_downloaded_base_and_can_download_it_again(archive, readings):
+    assert "Downloading" not in readings["support"].output
+    shutil.rmtree(archive.folder / "state/federated/bases/downloaded")
+    assert "Downloading" in dry_run(archive, "support").words
+
+
+@pytest.mark.releases("0.8.0", FLOOR)
+def test_a_site_keeps_its_public_answers_units_and_noise(archive):
+    screen = dry_run(archive, "triage").words
+    assert all(answer in screen.partition("Public answers:")[2] for answer in PUBLIC_ANSWERS), screen
+    assert "Docket" in screen and "Party" in screen and "declines all other sessions" in screen, screen
+
+
+@pytest.mark.since("0.10.0")
+def test_a_site_goes_on_redacting_by_field(archive, readings):
+    screen = dry_run(archive, "orders").words
+    assert re.search(r"item \d+% \(made up\)", screen), screen
+    assert "--accept-changes" not in screen + readings["orders"].output
+
+
+@pytest.mark.releases("0.4.0", FLOOR)
+def test_the_command_of_an_installed_service_starts_a_site(archive, readings):
+    """A unit sets this variable, and runs `python -m federated.commands` as the tests do."""
+    archive.resume(NEW | {"FEDERATED_SERVICE": "1"}, "image")
+    archive.wait_until(lambda: archive.is_ready("image"))
+    archive.stop_sites()
+
+
+@pytest.mark.releases(FLOOR)
+def test_the_service_of_a_waiting_site_ends_without_a_failure(version):
+    """Otherwise systemd would restart it for ever."""
+    with unpacked(version) as archive:
+        (ended,) = archive.run(NEW | {"FEDERATED_SERVICE": "1"}, ("invoices", ["join", "--resume", "invoices-site"]))
+    assert "--accept-changes" in ended.words
