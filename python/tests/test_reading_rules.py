@@ -167,7 +167,7 @@ class Unchanged(Chat):
 def test_a_subclass_reads_as_the_recipe_does(chat, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     file = write_tickets(tmp_path, "question,answer|Q§ jo@mail.com,<p>Yes</p>")
-    custom, found = {**chat.training, "recipe": f"{__name__}:Unchanged"}, []
+    custom, found = {**chat.training, "recipe": f"{__name__}:Unchanged", "recipe_revision": 1}, []
     for training in (chat.training, custom):
         site = invited_site("", {"host_id": "north", "workload": "help", "training": training}, "")
         site.settings = replace(site.settings, file=str(file))

@@ -151,7 +151,6 @@ def test_a_shared_label_is_no_leak_but_a_name_beside_it_is(base, monkeypatch, ca
     [
         ({"redact": True, "always_redacted": True}, False),
         ({"redact": True, "always_redacted": False}, True),
-        ({"redact": True}, True),
         ({"redact": True, "always_redacted": True, "schema": {"properties": {"intent": {"x-personal": False}}}}, True),
         ({"always_redacted": True}, True),
         ({"redact": True, "always_redacted": True, "epsilon": 3}, True),

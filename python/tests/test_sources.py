@@ -268,7 +268,7 @@ def test_a_site_whose_file_gains_ids_accepts_conversations_and_keeps_its_split(s
     shop.fed("join", *shop.invitation(), "--yes")
     write_tickets(shop.folder, TWO_ANSWERS, 60)
     resume = ("join", "--resume", shop.name)
-    assert "can protect its conversations" in " ".join(shop.fed(*resume, "--yes", "--compare=no").split())
+    assert "now allow protecting" in " ".join(shop.fed(*resume, "--yes", "--compare=no").split())
     before = session("first")
     assert unit_word(shop.site.settings) == "row" and max(unit_sizes(before.private.reading.examples)) == 1
 

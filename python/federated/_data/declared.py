@@ -79,9 +79,6 @@ def key_text(cell: Any) -> str:
     return "" if is_missing else text
 
 
-exact_text = key_text
-
-
 def find_columns(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[list[str], str | None]:
     """Return the file's names for the inputs and for the answer."""
     unnest(sheet, [sheet.answers.get(answer_key(name), name) for name in task.columns], task.kind is not None)

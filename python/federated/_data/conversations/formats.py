@@ -74,7 +74,6 @@ def conversations(
     is_private: bool = False,
     stored: Mapping[str, str] | None = None,
     needs_replies: bool = True,
-    tidies: bool = True,
 ) -> tuple[dict[int, Talk], dict[int, str]]:
     """Return each conversation by its first line, and the reasons for those that cannot be read.
 
