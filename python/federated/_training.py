@@ -100,7 +100,6 @@ class Descriptor:
 CHAT_1 = Descriptor(trainer=".chat:Chat", input=Input.CONVERSATIONS, record="conversation", can_stay_unmerged=True)
 CHAT_2 = replace(
     CHAT_1,
-    trainer=".chat:ChatRevision2",
     correcting_trainer=".chat.corrected:CorrectedChat",
     private_adapter_trainer=".chat.private_adapter:PrivateAdapterChat",
     adapts_chat_template=True,

@@ -9,6 +9,7 @@ import re
 from pathlib import Path
 from typing import Any
 
+import chat_bases
 import pytest
 import torch
 from conftest import Desk
@@ -83,7 +84,7 @@ def test_only_answers_are_learned(hub: None) -> None:
         {"role": role, "content": text}
         for role, text in (("user", "A?"), ("assistant", "B"), ("user", "C?"), ("assistant", "D"))
     ]
-    ids, labels = chat.tokens(talk)
+    ids, labels = chat.sequences(talk)[-1]
     assert len(ids) == len(labels)
     assert chat.tokenizer.decode([label for label in labels if label >= 0]) == "B<|im_end|>D<|im_end|>"
     # The same loss as the model's own, also beside a shorter conversation.
@@ -91,9 +92,9 @@ def test_only_answers_are_learned(hub: None) -> None:
     own = {}
     with torch.no_grad():
         for messages in (talk, talk[:2]):
-            ids, labels = (torch.tensor([part]) for part in chat.tokens(messages))
+            ids, labels = (torch.tensor([list(part)]) for part in chat.sequences(messages)[-1])
             own[int((labels[:, 1:] >= 0).sum())] = float(net(input_ids=ids, labels=labels).loss)
-        found = float(chat.loss(net, [talk, talk[:2]]))
+        found = float(chat_bases.token_loss(chat, net, [talk, talk[:2]]))
     assert found == pytest.approx(sum(count * loss for count, loss in own.items()) / sum(own), rel=1e-4)
 
 

@@ -114,7 +114,7 @@ def test_chat_gradients_are_exact_under_checkpointing(tmp_path):
     recipe = chat_bases.chat_on(chat_bases.write_base(tmp_path, None))
     talks = [[{"role": "user", "content": "Why?"}, {"role": "assistant", "content": "No " * n}] for n in (1, 2, 5)]
     net, units = recipe.build().train(), [talks[:1], talks[1:]]
-    gradients = [flat(torch.autograd.grad(recipe.loss(net, unit), trainable(net))) for unit in units]
+    gradients = [flat(torch.autograd.grad(chat_bases.token_loss(recipe, net, unit), trainable(net))) for unit in units]
     expected = sum(1e-3 * gradient / gradient.norm() for gradient in gradients)
     recipe.prepare(net, talks)
     base = transformer_of(net)

@@ -229,12 +229,11 @@ def test_revisions():
         Predictor({**new, "recipe_revision": 1})
 
 
-def test_a_site_of_0_3_0_sends_only_the_metrics_that_it_was_shown():
+def test_a_site_sends_no_undefined_metric():
     recipe = SimpleNamespace(session_metrics=lambda net, task: {"loss": 1, "auc": math.nan, "recall": 0.5})
     recipe.is_built_in = True
-    for sends_all, expected in ((True, {"loss": 1, "recall": 0.5}), (False, {"loss": 1})):
-        metrics = evaluation_of(recipe, sends_all)(None, None)
-        assert released_metrics(metrics, training={"recipe": "table"}, sends_all_metrics=sends_all) == expected
+    metrics = evaluation_of(recipe)(None, None)
+    assert released_metrics(metrics, training={"recipe": "table"}) == {"loss": 1, "recall": 0.5}
 
 
 @pytest.mark.parametrize("classes", [2, 4])

@@ -43,7 +43,6 @@ class PromptReader:
     task: Declaration | None = None
     # The answers with which a site or a simulation read its training data.
     saved: Mapping[str, str] = field(default_factory=dict)
-    tidies: bool = True
 
     @property
     def max_new_tokens(self) -> int:
@@ -121,7 +120,7 @@ class PromptReader:
         else:
             # Columns that have been found once are not guessed again, so each reading needs its own record of them.
             view = replace(view, found=dict(sheet.found), layout=dict(sheet.layout))
-            prompts, reasons = prompts_of(view, self.tidies)
+            prompts, reasons = prompts_of(view)
         view.refuse_unused_answers(sheet.answers)
         return prompts, rejected | reasons
 
