@@ -69,7 +69,7 @@ def announce_guess(sheet: Sheet, column: str, has_answers: bool) -> None:
         sheet.notes.append(coded(NoteCode.TEXT_COLUMN, text, column))
 
 
-def prompts_of(sheet: Sheet, tidies: bool = True) -> tuple[dict[int, Prompt], dict[int, str]]:
+def prompts_of(sheet: Sheet) -> tuple[dict[int, Prompt], dict[int, str]]:
     """Return the prompts by line, and the reason for each line that has none."""
     view = replace(sheet, answers={**sheet.answers, "label": "none"})
     has_lists = "messages" in sheet.answers or (not sheet.answers.keys() & set(TITLES) and message_columns(sheet))

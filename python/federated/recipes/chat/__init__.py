@@ -2,6 +2,4 @@
 
 from .recipe import Chat
 
-ChatRevision2 = Chat
-
 __all__ = ["Chat"]
