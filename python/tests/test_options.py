@@ -33,6 +33,7 @@ from federated import _commands as commands
 from federated import _program
 from federated._commands.config import read_config, without_replaced_objects
 from federated._simulation.cluster import Cluster
+from federated._version import VERSION
 
 CONNECTION = {"--dsn", "--url", "--token-file", "--ca-file", "--insecure"}
 
@@ -120,9 +121,10 @@ class Empty(http.server.BaseHTTPRequestHandler):
         self.server.tokens.add(self.headers["Authorization"])
         self.send_response(200 if self.command == "GET" else 400)
         self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", "2")
+        body = json.dumps({"extension_version": VERSION} if self.path == "/rpc/extension_version" else []).encode()
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(b"[]")
+        self.wfile.write(body)
 
     do_POST = do_GET
 
@@ -321,6 +323,16 @@ def test_conventions_of_the_command_line(mode: Mode, fed: Fed) -> None:
         done = fed(*mode.words, *extra)
         assert (done.code, done.out) == (2, "") and done.err.startswith(f"fed: {message}"), (extra, done.err)
         assert re.search(r"\nusage: fed .*\n(.*\n){0,3}fed [a-z -]+ --help shows all options\.\n$", done.err)
+
+
+def test_a_prefix_of_an_option_is_refused(fed: Fed) -> None:
+    done = fed("workload", "create", "w", "--rec", "table")
+    assert done.code == 2 and done.err.startswith("fed: unknown option --rec")
+
+
+def test_a_value_or_an_argument_may_begin_with_a_hyphen(fed: Fed) -> None:
+    assert 'but is "-e"' in fed("workload", "create", "w", "--recipe", "table", "--epsilon", "-e").err
+    assert 'unexpected argument "--yes"' in fed("workload", "create", "--recipe=table", "--", "-w", "--yes").err
 
 
 @pytest.fixture(scope="module")

@@ -133,24 +133,16 @@ class Recorder(http.server.BaseHTTPRequestHandler):
     cut_off = 0
 
     def do_GET(self) -> None:
-        if self.path == "/rpc/openapi":
-            self.describe()
-            return
         self.seen.append(self.path)
+        body = json.dumps({"extension_version": VERSION} if self.path == "/rpc/extension_version" else []).encode()
         self.send_response(307 if self.target else 200)
         if self.target:
             self.send_header("Location", self.target)
         self.send_header("Content-Type", self.kind)
-        self.send_header("Content-Length", "9" if Recorder.cut_off > 0 else "2")
+        self.send_header("Content-Length", str(len(body) + 7 if Recorder.cut_off > 0 else len(body)))
         Recorder.cut_off -= 1
         self.end_headers()
-        self.wfile.write(b"[]")
-
-    def describe(self) -> None:
-        self.send_response(200)
-        self.send_header("Content-Type", "application/json")
-        self.end_headers()
-        self.wfile.write(json.dumps({"info": {"version": VERSION}}).encode())
+        self.wfile.write(body)
 
     def log_message(self, *_: Any) -> None:
         pass
@@ -175,7 +167,7 @@ def test_a_token_goes_to_its_server_alone(monkeypatch: pytest.MonkeyPatch) -> No
         monkeypatch.delenv("no_proxy", raising=False)
         monkeypatch.delenv("NO_PROXY", raising=False)
         federated.connect(url=own, token="t")
-    assert (asked, strangers) == (["/workloads?limit=1"], [])
+    assert (asked, strangers) == (["/rpc/extension_version"], [])
 
 
 def test_a_page_to_sign_in_is_no_answer(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -226,7 +218,7 @@ def test_a_wrong_address_is_told_at_once(monkeypatch: pytest.MonkeyPatch) -> Non
             federated.connect(url=url, token="t")
         monkeypatch.setattr(Recorder, "cut_off", 2)
         assert server.runs() == [] and len(asked) == 5, "a server that was there is asked again"
-    monkeypatch.setattr("federated._connections.web.time", SimpleNamespace(monotonic=time.monotonic))
+    monkeypatch.setattr("federated._connections.retry.time", SimpleNamespace(monotonic=time.monotonic))
     with pytest.raises(FederatedError, match=r"no connection to .*refused"):
         federated.connect(url=url, token="t")
 
@@ -397,7 +389,6 @@ def test_a_database_without_the_extension_is_named(cluster: Cluster) -> None:
 def test_only_a_coordinator_of_an_older_minor_version_is_refused(cluster, url, monkeypatch, over_http):
     def connect_as(version):
         monkeypatch.setattr("federated._connections.coordinator.VERSION", version)
-        monkeypatch.setattr("federated._connections.web.checked_urls", set())
         if over_http:
             return federated.connect(url=url, token=token(cluster, "ada", "creator"))
         return federated.connect(cluster.dsn("alice"))
@@ -408,3 +399,19 @@ def test_only_a_coordinator_of_an_older_minor_version_is_refused(cluster, url, m
     newer = f"{major}.{minor + 1}.0"
     with pytest.raises(FederatedError, match=f"{re.escape(VERSION)}.*{re.escape(newer)}"):
         connect_as(newer)
+
+
+def test_a_coordinator_without_the_endpoint_is_refused_with_its_version(monkeypatch):
+    def describe_only(self):
+        self.send_response(200 if self.path == "/rpc/openapi" else 404)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(b'{"info": {"version": "0.9.0"}}')
+
+    monkeypatch.setattr(Recorder, "do_GET", describe_only)
+    with recording() as (url, _), pytest.raises(FederatedError) as refusal:
+        federated.connect(url=url, token="t")
+    assert str(refusal.value) == (
+        f"the coordinator runs version 0.9.0, which is older than this fed ({VERSION});"
+        " ask its administrator to upgrade it first"
+    )

@@ -26,8 +26,9 @@ def with_retries(attempt: Callable[[], T], seconds: float) -> T:
         try:
             return attempt()
         except TransientError as transient:
+            now = time.monotonic()
             if deadline is None:
-                deadline = time.monotonic() + seconds
-            if time.monotonic() >= deadline:
+                deadline = now + seconds
+            if now >= deadline:
                 raise transient.error from None
         time.sleep(PAUSE_SECONDS)

@@ -32,17 +32,18 @@ KEYS = {
     "versions": "version_id",
 }
 
-TOO_MANY_REQUESTS = 429
+NOT_FOUND, TOO_MANY_REQUESTS = 404, 429
 # These statuses mean that nginx is up, but PostgREST or the database is not.
 UNAVAILABLE = (502, 503, 504)
 # PostgREST reads both from the database, and may lack them for some seconds after an outage.
 NO_SIGNING_KEYS, NO_ANONYMOUS_ROLE = "PGRST300", "PGRST302"
-UNKNOWN_TOKEN = "PGRST301"
+UNKNOWN_TOKEN, UNKNOWN_FUNCTION = "PGRST301", "PGRST202"
 
 LOCAL = ("localhost", "127.0.0.1", "::1")
 
-# The coordinators whose version this process has checked. A site connects at every poll, and the check is not cheap.
-checked_urls: set[str] = set()
+
+class UnknownEndpoint(FederatedError):
+    """Reports that the server has no such path."""
 
 
 class Straight(urllib.request.HTTPRedirectHandler):
@@ -101,17 +102,18 @@ class Web(Coordinator):
         # Whether the address and the token are right, so that errors will pass.
         self.has_answered = False
         if token:
-            # Says now what is wrong with the address or the token.
-            self.request("workloads?limit=1")
-            if self.url not in checked_urls:
-                self.check_version()
-                checked_urls.add(self.url)
+            # This also reports a wrong address or token at once.
+            self.check_version()
 
     def extension_version(self) -> str:
-        description = self.request("rpc/openapi")
-        if not isinstance(description, dict) or "info" not in description:
-            raise FederatedError(f"{self.url} is not a coordinator: it does not describe its API. Check the address")
-        return str(description["info"]["version"])
+        try:
+            found = self.request("rpc/extension_version")
+        except UnknownEndpoint:
+            # A coordinator that is too old lacks this endpoint, and its refusal should still name its version.
+            return str(self.request("rpc/openapi")["info"]["version"])
+        if not isinstance(found, dict) or "extension_version" not in found:
+            raise FederatedError(f"{self.url} is not a coordinator: it does not state its version. Check the address")
+        return str(found["extension_version"])
 
     def fed(self, *arguments: str, on_line: Callable[[str], None] | None = None) -> str:
         # Of mode 0600, and gone afterwards.
@@ -177,6 +179,8 @@ class Web(Coordinator):
                 raise TransientError(with_exit_code(message, NO_CONNECTION)) from None
             if error.code == TOO_MANY_REQUESTS:
                 raise TransientError(FederatedError(message)) from None
+            if error.code == NOT_FOUND and code in (None, UNKNOWN_FUNCTION):
+                raise UnknownEndpoint(message) from None
             raise FederatedError(message) from None
         except (OSError, http.client.HTTPException, ValueError) as error:
             reason = getattr(error, "reason", error)
