@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import errno
-import fcntl
 import ipaddress
 import socket
-import struct
 from contextlib import suppress
 from pathlib import Path
 
-from ..errors import FederatedError
+import psutil
 
-SIOCGIFADDR = 0x8915
+from ..errors import FederatedError
 
 
 def is_address(host: str) -> bool:
@@ -30,10 +28,11 @@ def own_address() -> str:
     routes: list[list[str]] = []
     with suppress(OSError):
         routes = [line.split() for line in Path("/proc/net/route").read_text().splitlines()[1:]]
-    with socket.socket() as probe:
-        for interface, *_ in sorted(routes, key=lambda route: route[1] != "00000000"):
-            with suppress(OSError):
-                return socket.inet_ntoa(fcntl.ioctl(probe, SIOCGIFADDR, struct.pack("40s", interface.encode()))[20:24])
+    addresses = psutil.net_if_addrs()
+    for interface, *_ in sorted(routes, key=lambda route: route[1] != "00000000"):
+        for address in addresses.get(interface, ()):
+            if address.family == socket.AF_INET:
+                return address.address
     return socket.gethostname()
 
 
