@@ -4,7 +4,7 @@ import peft
 import pytest
 import torch
 import transformers
-from chat_bases import TEMPLATES, write_base
+from chat_bases import TEMPLATES, token_loss, write_base
 from test_forms import ask, create, ollama  # noqa: F401
 
 from federated._commands import run as fed
@@ -26,7 +26,7 @@ def taught(server, name, folder, **training):
     data = Examples([[*LATER, {"role": "assistant", "content": ANSWERS[1][1]}]], [], {})
     trial = DryRunTask(data, {"local_epochs": 80, "batch_size": 1, "learning_rate": 0.005, "seed": 0})
     recipe.train(net, trial)
-    assert recipe.loss(net, data.trained) < 0.1
+    assert token_loss(recipe, net, data.trained) < 0.1
     return server.publish(name, net), recipe
 
 
@@ -74,7 +74,6 @@ def test_the_same_answer_and_the_same_end(server, cluster, ollama, kind, tmp_pat
     ],
 )
 def test_an_adapter_is_prompted_as_it_was_trained(server, kind, training, prompt, tmp_path, monkeypatch):
-    """Workloads of version 0.3.0 are at revision 1."""
     template, end = TEMPLATES[kind]
     monkeypatch.setenv("FEDERATED_BASE", str(write_base(tmp_path / "base", template)))
     version, recipe = taught(server, f"adapter {kind} {list(training)}", tmp_path / "base", **training)

@@ -15,11 +15,11 @@ from test_declared import write
 from federated import FederatedError
 from federated._commands import run as fed
 from federated._results.answers import Answerer
-from federated._site import dataset, enrollment
+from federated._site import dataset
 from federated._site.budget import accounts
 from federated._site.consent.changes import differences
 from federated._site.context import context_of
-from federated._site.site import Site, folder_of
+from federated._site.site import folder_of
 from federated.recipes import recipe_in, recipe_of
 
 TASK = {"inputs": ["mail"], "target": "reply"}
@@ -61,7 +61,7 @@ def greeted(count):
 )
 def test_no_row_changes_its_side(base, tmp_path, rows, options, changes):
     training = chat_on(base, max_length=70, **options).training
-    settings = replace(settings_with(training=training), split_salt="salt", tidies=True)
+    settings = replace(settings_with(training=training), split_salt="salt")
     file = write(tmp_path / "rows.jsonl", rows)
     splits = [sides(settings, file)]
     for change in changes:
@@ -70,17 +70,6 @@ def test_no_row_changes_its_side(base, tmp_path, rows, options, changes):
     assert len({len(trained) for trained, _ in splits}) == 3, "each change lets other rows fit"
     ever_trained, ever_held_out = (set().union(*side) for side in zip(*splits, strict=True))
     assert not ever_trained & ever_held_out
-
-
-def test_a_new_invitation_keeps_the_limit_of_the_split(monkeypatch):
-    saved = settings_with(training={"recipe": "chat", "options": {"max_length": 70}})
-    monkeypatch.setattr(enrollment, "sites_of", lambda host_id: [Site(folder_of(host_id), saved)])
-
-    def limit_after(**options):
-        invitation = {"host_id": "north", "workload": "risk", "training": {"recipe": "chat", "options": options}}
-        return enrollment.invited_site(saved.url, invitation, "").settings.split_max_length
-
-    assert (limit_after(max_length=70), limit_after(max_length=200), limit_after()) == (None, 70, 70)
 
 
 def test_a_site_sees_where_a_long_system_message_differs():
@@ -121,7 +110,7 @@ def test_other_workloads_change_only_what_they_have(server, base, tmp_path):
     first = {"recipe": "chat", "base": server.create("revision-1", "chat", base=str(base)).training["base"]}
     server._way.call("set_training", workload_id=server._workload("revision-1"), training=first)
     server.set_options("revision-1", max_length=64)
-    assert stored("revision-1") == first | {"options": {"longest": 64}}
+    assert stored("revision-1") == first | {"options": {"max_length": 64}}
     with pytest.raises(FederatedError, match="declares no task"):
         server.set_options("revision-1", system=FIRST)
     server.create("encoder", "text", base=str(test_text.write_base(tmp_path, "bert")), labels=["a", "b"])

@@ -133,7 +133,7 @@ def recipe_comparisons(source: str) -> Iterator[str]:
             yield f"match {ast.unparse(node.subject)}"
         elif isinstance(node, ast.Compare) and not isinstance(node.ops[0], ast.Is | ast.IsNot):
             sides = [one for side in (node.left, *node.comparators) for one in getattr(side, "elts", [side])]
-            names = {*map(repr, DESCRIPTORS), "DESCRIPTORS", "RECIPES", "SUPERSEDED", "TABULAR"}
+            names = {*map(repr, DESCRIPTORS), "DESCRIPTORS", "RECIPES", "TABULAR"}
             if any(is_recipe_identity(side) or ast.unparse(side) in names for side in sides):
                 yield ast.unparse(node)
 

@@ -20,7 +20,6 @@ from .._bases.shared import sharing_bases
 from .._client.run import Run
 from .._client.versions import Version
 from .._data.conversations.misreading import lost_indentation
-from .._data.conversations.rules import NEW_SITE_RULES
 from .._data.copies import restrict_copy
 from .._data.mapping import as_answers, parse_maps
 from .._data.schema.stored import indented, stored_text
@@ -393,7 +392,6 @@ def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Co
     per_class, per_term = (3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term))
     freed = freed_fields(args, sites, training)
     context = SiteContext(
-        rules=NEW_SITE_RULES,
         freed_fields=frozenset(freed),
         small_cells=(per_class, per_term),
         mask_patterns=args.mask_pattern or (),

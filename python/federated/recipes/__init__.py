@@ -45,23 +45,17 @@ __all__ = [
 logging.getLogger("bitsandbytes.backends.cpu.ops").setLevel(logging.ERROR)
 
 RECIPES = {name: revisions[-1].trainer for name, revisions in DESCRIPTORS.items()}
-# Earlier revisions, which existing workloads and saved models still use.
-SUPERSEDED = {
-    (name, number): one.trainer
-    for name, revisions in DESCRIPTORS.items()
-    for number, one in enumerate(revisions[:-1], 1)
-}
-# The recipes whose models predict from a table's columns, with the schema of each revision.
-TABULAR = {name: tuple(one.schema for one in known) for name, known in DESCRIPTORS.items() if known[0].is_tabular}
+# The recipes whose models predict from a table's columns.
+TABULAR = [name for name, known in DESCRIPTORS.items() if known[0].is_tabular]
 
 
 def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
-    """One of the recipes here, by default its newest revision, or a `module:class` of your own."""
+    """Return the class of a built-in recipe or of `module:class`. Refuse one that is older than `revision`."""
     from .recipe import Recipe
 
     if name not in RECIPES and ":" not in name:
         raise FederatedError(f'there is no recipe "{name}"; use {", ".join(RECIPES)} or MODULE:CLASS')
-    module, _, kind = SUPERSEDED.get((name, revision or 0), RECIPES.get(name, name)).partition(":")
+    module, _, kind = RECIPES.get(name, name).partition(":")
     try:
         found = getattr(importlib.import_module(module, __name__), kind)
     except (ImportError, AttributeError, ValueError) as error:
@@ -105,13 +99,9 @@ def recipe_in(context: SiteContext, training: Mapping[str, Any]) -> Recipe:
 
 def schema_of(training: Mapping[str, Any]) -> Schema:
     """Return the part of a tabular recipe that predictions need."""
-    name, revision = training["recipe"], training.get("recipe_revision", 1)
-    if revision > len(TABULAR[name]):
-        raise FederatedError(
-            f'the model needs revision {revision} of the recipe "{name}", but revision {len(TABULAR[name])} is'
-            " installed: update fed"
-        )
-    module, _, kind = TABULAR[name][revision - 1].partition(":")
+    spec = TrainingSpec.parse(training)
+    spec.check_revision()
+    module, _, kind = spec.descriptor.schema.partition(":")
     schema: Schema = getattr(importlib.import_module(module, __name__), kind)(training)
     return schema
 

@@ -61,7 +61,6 @@ class PublicExamples:
         """Read the file. It is also the sample of a declared task that has had none."""
         options = {name: one for name, one in training["options"].items() if name not in SITE_OPTIONS}
         self.file, self.spec = file, TrainingSpec.parse(training)
-        # With any salt, conversations are tidied as at a site.
         self.recipe: Any = recipe_of({**training, "options": options, "privacy": None}, split_salt="")
         try:
             self.sheet = self.recipe.read_data(file, answers)
