@@ -18,7 +18,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from sites import SETTINGS_OF_0_3_0, keep_only, saved_site
+from sites import SETTINGS_OF_0_4_0, keep_only, saved_site
 from support.site import COLUMNS, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
 
 import federated
@@ -383,7 +383,7 @@ def examples_of(site: Site) -> Any:
 def test_a_site_that_joined_earlier_stays_as_it_is(joined: Clinic) -> None:  # noqa: F811
     home, resume = joined.home, ["join", "--resume", joined.name]
     assert "trains a model on your data alone" not in joined.fed(*resume, "--dry-run")
-    keep_only(home, *SETTINGS_OF_0_3_0)
+    keep_only(home, *SETTINGS_OF_0_4_0)
     home.models.mkdir()
     (home.models / "newest.json").write_text(json.dumps({"version": 7, "folder": "model-7", "use": "ask it"}))
     for command in (resume, ["join", *joined.invitation([]), "--yes"]):

@@ -25,7 +25,7 @@ from federated._version import VERSION
 ROOT = Path(federated.__file__).parent
 # From the bottom up, as in ARCHITECTURE.md. Parts of one layer do not import each other.
 LAYERS = (
-    "_notes _terminal",
+    "_files _notes _terminal",
     "errors _cgroups _children _collector _metrics _signals _tables _text _version",
     "_declaration _progress",
     "_program _training _values",

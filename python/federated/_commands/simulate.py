@@ -362,7 +362,7 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
 
 def freed_fields(args: argparse.Namespace, sites: partition.Sites, training: dict[str, Any]) -> list[str]:
     """Settle the proposed fields once, because one user has the rows of all sites."""
-    settings = Settings(url="", workload=WORKLOAD, training=training, reads_values=True)
+    settings = Settings(url="", workload=WORKLOAD, training=training)
     if args.field_answers and not settings.redacts:
         raise FederatedError(f'--answer "{min(args.field_answers)}" needs redaction: add --option redact=true')
     settings = fields.with_answers(settings, args.field_answers)
