@@ -14,7 +14,6 @@
 #include "model/base.h"
 #include "model/upload.h"
 #include "server/sender.h"
-#include "server/sqlstate.h"
 #include "server/workload.h"
 
 /* Seconds for which a transfer waits for a coordinator that restarts. */
@@ -186,11 +185,7 @@ cancel_upload(FedTransport *t, const char *workload, FedError *err)
 
 	if (!fed_need_workload(t, workload, &id, err) ||
 		!fed_named_call(t, &(FedNamedCall) {"cancel_upload", 1, {FED_NUMBER("workload_id", id)}}, &document, err))
-	{
-		if (fed_is_unknown_function(err))
-			fed_error_hint(err, "before version 0.8.0, use federated_delete_base() or federated_delete_version()");
 		return false;
-	}
 	result = json_loads(document, 0, NULL);
 	fed_json_int(result, "base_files", &files);
 	fed_json_int(result, "imports", &imports);

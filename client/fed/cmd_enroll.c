@@ -14,6 +14,7 @@
 #include "server.h"
 #include "server/http/token.h"
 #include "server/http/token_call.h"
+#include "server/sqlstate.h"
 
 static const char usage[] =
 "usage: fed island enroll --invite INVITE [OPTION]...\n"
@@ -143,7 +144,7 @@ enroll(FedCommon *common, const char *invite, const char *capabilities, FedError
 	bool		ok = find_address(common, claims, err) &&
 		(file = token_file(common->token_file, claims, err)) != NULL &&
 		keep_authority(common, claims, file, &authority, err) && fed_find_server(common, &server, err) &&
-		((arguments = strdup("{}")) != NULL || fed_error_memory(err)) &&
+		((arguments = strdup("{\"fed_version\": \"" FED_VERSION "\"}")) != NULL || fed_error_memory(err)) &&
 		(capabilities == NULL ||
 		 (arguments = fed_json_insert(arguments, "capabilities", capabilities, "capabilities", err)) != NULL) &&
 		((http = fed_http_open(&server)) != NULL || fed_error_memory(err)) &&
@@ -151,6 +152,8 @@ enroll(FedCommon *common, const char *invite, const char *capabilities, FedError
 
 	if (ok)
 		report(common, file, answer);
+	else if (fed_is_unknown_function(err))
+		fed_refuse_coordinator(NULL, err);
 	json_decref(answer);
 	fed_http_close(http);
 	free(arguments);

@@ -13,9 +13,7 @@
 #include "common/text.h"
 #include "login.h"
 #include "server.h"
-#include "server/group_calls.h"
 #include "server/invitation.h"
-#include "server/sqlstate.h"
 #include "server/workload.h"
 
 #define MAX_CA_BYTES 65536
@@ -52,43 +50,17 @@ find_recipe(FedTransport *t, int64_t id, char *recipe, size_t size, FedError *er
 	return true;
 }
 
-/* Coordinators before 0.5.0 register the group in a transaction of its own. Over libpq they return only the code. */
-static json_t *
-invite_in_steps(FedTransport *t, bool over_http, int64_t id, const FedInvitation *wanted, FedError *err)
-{
-	/* Without a recipe the invitation is refused, and must not change the group. */
-	bool		registers = wanted->max_islands > 0 && wanted->recipe[0] != '\0';
-	char	   *answer = NULL;
-	char	   *address = NULL;
-	json_t	   *invitation = NULL;
-
-	if ((over_http || fed_public_address(t, &address, err)) &&
-		(!registers || fed_register_group(t, wanted->island, wanted->max_islands, err)) &&
-		fed_named_call(t, &(FedNamedCall) {"invite_site", 3, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", wanted->island),
-					   FED_TEXT("ca", wanted->ca)}, .once = true}, &answer, err))
-		invitation = fed_json_parse(over_http ? answer : address, "the invitation", FED_ERR_PROTOCOL, err);
-	if (invitation != NULL && !over_http)
-		json_object_set_new(invitation, "code", json_string(answer));
-	if (invitation != NULL)
-		json_object_set_new(invitation, "max_islands", json_integer(wanted->max_islands));
-	free(answer);
-	free(address);
-	return invitation;
-}
-
 /* Returns the document of federated_create_invitation(). */
 static json_t *
-invite(FedTransport *t, bool over_http, int64_t id, const FedInvitation *wanted, FedError *err)
+invite(FedTransport *t, int64_t id, const char *island, const char *ca, int64_t max_islands, FedError *err)
 {
-	FedArgument cap = {"max_islands", FED_ARGUMENT_INTEGER, .number = wanted->max_islands, .null = wanted->max_islands == 0};
+	FedArgument cap = {"max_islands", FED_ARGUMENT_INTEGER, .number = max_islands, .null = max_islands == 0};
 	char	   *answer = NULL;
 	json_t	   *invitation = NULL;
 
-	if (fed_named_call(t, &(FedNamedCall) {"create_invitation", 4, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", wanted->island),
-					   cap, FED_TEXT("ca", wanted->ca)}, .once = true}, &answer, err))
+	if (fed_named_call(t, &(FedNamedCall) {"create_invitation", 4, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island),
+					   cap, FED_TEXT("ca", ca)}, .once = true}, &answer, err))
 		invitation = fed_json_parse(answer, "the invitation", FED_ERR_PROTOCOL, err);
-	else if (fed_is_unknown_function(err))
-		invitation = invite_in_steps(t, over_http, id, wanted, err);
 	free(answer);
 	if (invitation == NULL || fed_json_text(invitation, "code") != NULL)
 		return invitation;
@@ -148,8 +120,7 @@ fed_cmd_workload_invite(int argc, char **argv)
 		return fed_fail("--authority", &err);
 	t = fed_open_coordinator(&common, &code);
 	if (t != NULL && (!fed_need_workload(t, names[0], &id, &err) || !find_recipe(t, id, recipe, sizeof(recipe), &err) ||
-					  (invitation = invite(t, common.url != NULL, id, &(FedInvitation) {.island = names[1], .recipe = recipe,
-										   .ca = ca, .max_islands = max_islands}, &err)) == NULL))
+					  (invitation = invite(t, id, names[1], ca, max_islands, &err)) == NULL))
 		code = fed_fail("could not invite the site", &err);
 	if (invitation != NULL)
 	{
@@ -195,8 +166,7 @@ fed_cmd_workload_revoke(int argc, char **argv)
 		fed_log_event("invitation_revoked", json_pack("{s:s}", "host_id", names[1]),
 					  "the invitation of \"%s\" to workload \"%s\" is revoked", names[1], names[0]);
 	else
-		code = fed_fail(fed_is_unknown_function(&err) ? "revoking an invitation needs version 0.5.0 of the coordinator" :
-						"could not revoke the invitation", &err);
+		code = fed_fail("could not revoke the invitation", &err);
 	free(document);
 	fed_transport_free(t);
 	return code;

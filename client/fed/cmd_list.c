@@ -124,22 +124,6 @@ print_rows(const json_t *rows, const List *list, bool json, bool shows_all, FedE
 	return true;
 }
 
-/* Scripts read the keys of federated.session_list, which the API's view lacks on coordinators up to 0.3.0. */
-static bool
-fall_back_to_session_list(FedTransport *t, json_t **rows, FedError *err)
-{
-	char	   *document;
-
-	if (json_array_size(*rows) == 0 || json_object_get(json_array_get(*rows, 0), "owner_role") != NULL)
-		return true;
-	if (!fed_list_sessions(t, &document, err))
-		return false;
-	json_decref(*rows);
-	*rows = fed_json_value(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
-	free(document);
-	return *rows != NULL;
-}
-
 /* workload may be NULL. */
 static int
 show(FedCommon *common, const List *list, const char *workload, bool shows_all)
@@ -159,8 +143,7 @@ show(FedCommon *common, const List *list, const char *workload, bool shows_all)
 	ok = (workload == NULL || fed_need_workload(t, workload, &listing.workload_id, &err)) && fed_list_rows(t, &listing, &rows, &err);
 	if (ok)
 	{
-		ok = (strcmp(listing.source, "sessions") != 0 || fall_back_to_session_list(t, &rows, &err)) &&
-			print_rows(rows, list, common->json, shows_all, &err);
+		ok = print_rows(rows, list, common->json, shows_all, &err);
 		json_decref(rows);
 	}
 	else if (strcmp(listing.source, "islands") == 0 && strcmp(err.sqlstate, "42501") == 0)
@@ -279,7 +262,7 @@ rank_session(const json_t *row)
 	return has_ended ? RANK_ORDINARY : RANK_LEADING;
 }
 
-/* The line that every release has printed. */
+/* Scripts read this line, so its form must not change. */
 static void
 print_session(const json_t *s)
 {

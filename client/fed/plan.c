@@ -2,7 +2,7 @@
  * plan.c
  *		Asks the coordinator what a session would be, and prints that for fed session start --dry-run.
  *
- * A key that is null has no value for this session. A key that is missing is unknown to an older coordinator.
+ * A key that is null has no value for this session.
  */
 #include "plan.h"
 
@@ -16,7 +16,6 @@
 #include "common/json.h"
 #include "common/terminal.h"
 #include "common/text.h"
-#include "server/sqlstate.h"
 
 #define LABEL_WIDTH 10
 #define MAX_NAMED_ISLANDS 10
@@ -31,8 +30,6 @@ fed_plan_session(FedTransport *t, int64_t workload_id, int64_t rounds, const cha
 
 	if (fed_named_call(t, &call, &document, err))
 		plan = fed_json_parse(document != NULL ? document : "", "the session's plan", FED_ERR_PROTOCOL, err);
-	else if (fed_is_unknown_function(err))
-		fed_error_set(err, FED_ERR_SERVER, "the coordinator is too old for a dry run, which needs 0.3.0 or later");
 	free(document);
 	return plan;
 }
@@ -139,8 +136,6 @@ print_duration(const json_t *plan, int64_t rounds)
 
 	if (fed_json_text(duration, "text") != NULL)
 		print_row("Duration", "%s", fed_json_text(duration, "text"));
-	else if (duration == NULL)
-		print_row("Duration", "unknown: the coordinator is too old to estimate it, which needs 0.9.0 or later");
 	else if (rounds == 0 || json_is_true(json_object_get(config, "intermittent")))
 		print_row("Duration", "unknown: it is not estimated for an evaluation or an intermittent session");
 	else if (json_is_object(json_object_get(config, "dp_record")))
@@ -249,8 +244,5 @@ fed_print_plan(const json_t *plan, int64_t rounds)
 	print_epsilon(plan, rounds);
 	print_notices(notices, NULL);
 	print_notices(json_object_get(json_object_get(plan, "privacy"), "notices"), notices);
-	if (json_object_get(plan, "refusal") == NULL)
-		print_row("Notice", "the coordinator is too old to tell whether it would refuse the start for lack of credits"
-				  " or for an outdated site, which needs 0.11.0 or later");
 	puts("This was a dry run, so no session was started.");
 }

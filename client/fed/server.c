@@ -78,8 +78,11 @@ fed_open_transport(const FedCommon *common, double poll, int *exit_code)
 		(t = new_transport(common, poll)) == NULL)
 		fed_error_memory(&err);
 	if (t == NULL)
+	{
 		*exit_code = fed_fail(NULL, &err);
-	else
-		t->member = member;
+		return NULL;
+	}
+	t->member = member;
+	t->needs_version_check = true;
 	return t;
 }

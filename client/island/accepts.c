@@ -66,8 +66,7 @@ remember(Sending *sending, const FedAccept *accept, int64_t id, FedError *err)
 	json_t	   *ids = json_object_get(sending->known, sending->server);
 	int64_t		before;
 
-	/* Release 0.1.0 does not say which server it is. */
-	if (sending->server[0] == '\0' || (fed_json_int(ids, accept->key, &before) && before == id))
+	if (fed_json_int(ids, accept->key, &before) && before == id)
 		return true;
 	if (ids == NULL)
 		json_object_set_new(sending->known, sending->server, ids = json_object());

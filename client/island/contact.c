@@ -204,7 +204,7 @@ fed_island_has_charged(const FedIsland *island, const FedTask *task)
 	return terms != NULL && fed_budget_is_charged(terms, island->host_id, task);
 }
 
-/* A failure only leaves the round reserved. Coordinators before 0.6.0 lack the call, and reserve nothing. */
+/* A failure only leaves the round reserved. */
 static void
 release_if_uncharged(const FedIsland *island, const FedTask *task)
 {

@@ -28,7 +28,7 @@ pack(void *arg, const char *name, const uint8_t key[FED_KEY_BYTES])
 	return true;
 }
 
-/* False if it is worth trying again. Coordinators before 0.4.0 refuse the call, and sessions work without it. */
+/* False if it is worth trying again. A refusal is final, and sessions work without the report. */
 static bool
 report(const FedMember *member)
 {

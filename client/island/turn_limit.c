@@ -58,7 +58,7 @@ shortest_turn(const json_t *recorded, const char *except)
 typedef struct Queue
 {
 	const char *session_id;
-	double		seconds_left;	/* 0: a coordinator before 0.5.0 does not say */
+	double		seconds_left;
 	double		round_timeout;
 	size_t		length;
 	size_t		unknown;		/* members without a recorded turn */

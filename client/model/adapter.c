@@ -98,9 +98,8 @@ read_recipe(FedTransport *t, int64_t id, Workload *workload, FedError *err)
 {
 	json_t	   *rows;
 
-	/* Coordinators before 0.3.0 have no recipes, and lack the column. */
 	if (!fed_list_rows(t, &(FedListing) {"workloads", "id,training", "id"}, &rows, err))
-		return strcmp(err->sqlstate, "42703") == 0;
+		return false;
 	for (size_t i = 0; i < json_array_size(rows); i++)
 	{
 		const json_t *row = json_array_get(rows, i);
@@ -127,7 +126,7 @@ read_current_version(FedTransport *t, int64_t id, Workload *workload, FedError *
 		return false;
 	workload->config = config_in((const char *) header.data, header.len, WORKLOAD_KEY);
 	fed_bytes_free(&header);
-	/* Releases up to 0.7.0 accepted a version whose settings contradict the recipe. */
+	/* A stored version can have settings that contradict the recipe. The recipe's settings then apply. */
 	if (workload->training != NULL && fed_adapter_scale(workload->config) != FED_RECIPE_SCALE)
 	{
 		json_decref(workload->config);

@@ -11,7 +11,6 @@
 
 #include "common/json.h"
 #include "common/log.h"
-#include "server/sqlstate.h"
 
 #define NAME "rounds.json"
 
@@ -94,7 +93,7 @@ tell(FedTransport *t, const char *session_id, int64_t round, FedError *err)
 		free(document);
 	else if (fed_error_is_transient(err) || err->kind == FED_ERR_STOPPED)
 		return false;
-	else if (!fed_is_unknown_function(err))
+	else
 		fed_log_warning("could not notify the coordinator that it is missing rounds of session %s up to round %" PRId64 ": %s",
 						session_id, round,
 						err->message);

@@ -34,12 +34,6 @@ perform(FedTransport *t, const FedNamedCall *call, FedError *err)
 }
 
 bool
-fed_register_group(FedTransport *t, const char *host_id, int64_t max_islands, FedError *err)
-{
-	return perform(t, &(FedNamedCall) {"register_group", 2, {FED_TEXT("host_id", host_id), FED_INTEGER("max_islands", max_islands)}}, err);
-}
-
-bool
 fed_add_member(FedTransport *t, const char *host_id, FedError *err)
 {
 	return perform(t, &(FedNamedCall) {"add_member", 1, {FED_TEXT("host_id", host_id)}}, err);
@@ -56,7 +50,6 @@ fed_heartbeat_members(FedTransport *t, const char *const *host_ids, size_t n, Fe
 {
 	char	   *array = malloc(n * (MAX_HOST_ID + 3) + 3);
 	char	   *end = array;
-	char	   *document = NULL;
 	bool		ok;
 
 	if (array == NULL)
@@ -65,9 +58,8 @@ fed_heartbeat_members(FedTransport *t, const char *const *host_ids, size_t n, Fe
 	for (size_t i = 0; i < n; i++)
 		end += sprintf(end, "%s\"%.*s\"", i == 0 ? "" : ",", MAX_HOST_ID, host_ids[i]);
 	strcpy(end, "}");
-	ok = fed_presence_call(t, "heartbeat_members", (FedArgument) {"host_ids", FED_ARGUMENT_TEXTS, .value = array},
-						   &document, err);
-	free(document);
+	ok = perform(t, &(FedNamedCall) {"heartbeat_members", 3, {{"host_ids", FED_ARGUMENT_TEXTS, .value = array},
+					 FED_TEXT("workload", t->workload), FED_OWN_VERSION}}, err);
 	free(array);
 	return ok;
 }
@@ -75,10 +67,11 @@ fed_heartbeat_members(FedTransport *t, const char *const *host_ids, size_t n, Fe
 json_t *
 fed_member_tasks(FedTransport *t, FedError *err)
 {
+	const FedNamedCall call = {"member_tasks", 2, {FED_TEXT("workload", t->workload), FED_OWN_VERSION}};
 	char	   *document = NULL;
 	json_t	   *tasks = NULL;
 
-	if (fed_named_call(t, &(FedNamedCall) {"member_tasks", 1, {FED_TEXT("workload", t->workload)}}, &document, err))
+	if (fed_named_call(t, &call, &document, err))
 		tasks = fed_json_value(document, "the list of tasks", FED_ERR_PROTOCOL, err);
 	free(document);
 	return tasks;

@@ -10,8 +10,6 @@
 /* Whether a name can be an Island's, and so be sent in a header or an array as it is (FED_ERR_USAGE). */
 extern bool fed_check_host_id(const char *host_id, FedError *err);
 
-/* For administrators: creates a group, or changes its cap. */
-extern bool fed_register_group(FedTransport *t, const char *host_id, int64_t max_islands, FedError *err);
 extern bool fed_add_member(FedTransport *t, const char *host_id, FedError *err);
 
 /* As the Island itself. */

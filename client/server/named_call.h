@@ -52,6 +52,9 @@ typedef struct FedArgument
 /* Samples, where a number below 0 is none. */
 #define FED_SAMPLES(n) ((FedArgument) {"num_samples", FED_ARGUMENT_NUMBER, .number = (n), .null = (n) < 0})
 
+/* The coordinator admits an Island by this version. A heartbeat without it withdraws the stated one. */
+#define FED_OWN_VERSION FED_TEXT("fed_version", FED_VERSION)
+
 #define FED_MAX_ARGUMENTS 8
 
 typedef struct FedNamedCall

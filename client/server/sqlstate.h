@@ -22,7 +22,7 @@ extern bool fed_server_error(FedError *err, FedErrorKind kind,
 							 const char *code, const char *message,
 							 const char *detail, const char *hint);
 
-/* Whether the server is of a release that lacks the function that was called, or an argument of it. */
+/* Whether the server lacks the function that was called, or an argument of it. */
 extern bool fed_is_unknown_function(const FedError *err);
 
 /*

@@ -5,6 +5,7 @@
 #include "server/transport.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -78,6 +79,39 @@ note_contact(FedTransport *t)
 	}
 }
 
+bool
+fed_refuse_coordinator(const char *version, FedError *err)
+{
+	return fed_error_set(err, FED_ERR_SERVER, "the coordinator runs %s%s, which is older than this fed (" FED_VERSION
+						 "); ask its administrator to upgrade it first", version != NULL ? "version " : "a version",
+						 version != NULL ? version : "");
+}
+
+/* Compares major and minor versions. Patch releases do not change the protocol. */
+static bool
+is_older(const char *version, const char *other)
+{
+	int			a[2] = {0};
+	int			b[2] = {0};
+
+	sscanf(version, "%9d.%9d", &a[0], &a[1]);
+	sscanf(other, "%9d.%9d", &b[0], &b[1]);
+	return a[0] != b[0] ? a[0] < b[0] : a[1] < b[1];
+}
+
+static bool
+check_version(FedTransport *t, FedError *err)
+{
+	char		version[FED_VERSION_LEN];
+
+	if (!t->ops->read_version(t, version, err))
+		return false;
+	if (is_older(version, FED_VERSION))
+		return fed_refuse_coordinator(version, err);
+	t->needs_version_check = false;
+	return true;
+}
+
 static bool
 ready(FedTransport *t, FedError *err)
 {
@@ -87,11 +121,21 @@ ready(FedTransport *t, FedError *err)
 		t->before_call(t->before_call_arg);
 	t->bears = fmax(t->bears, t->silence);
 	t->kept = t->ops->is_connected(t);
-	if (t->kept)
-		return true;
-	t->returned = true;
-	t->connections++;
-	return t->ops->connect(t, err);
+	if (!t->kept)
+	{
+		t->returned = true;
+		t->connections++;
+		if (!t->ops->connect(t, err))
+			return false;
+	}
+	return !t->needs_version_check || check_version(t, err);
+}
+
+static FedNamedCall
+heartbeat_call(const FedTransport *t, const char *capabilities)
+{
+	return (FedNamedCall) {"heartbeat", 3,
+	{FED_JSON("capabilities", capabilities), FED_TEXT("workload", t->workload), FED_OWN_VERSION}};
 }
 
 /*
@@ -114,14 +158,13 @@ lacks_privilege(const FedError *err)
 }
 
 /*
- * Whether somebody is restoring or updating the server. It tells by the one call
- * that all releases have; if that works, it may still be an old release that lacks
- * what was called.
+ * Whether somebody is restoring or updating the server. A heartbeat tells: if that
+ * works and the called function is still unknown, waiting will not bring it back.
  */
 static bool
 is_rebuilt(FedTransport *t, double began, const FedError *err)
 {
-	const FedNamedCall call = {"heartbeat", 1, {FED_JSON("capabilities", NULL)}};
+	const FedNamedCall call = heartbeat_call(t, NULL);
 	char	   *document = NULL;
 	FedError	why = {0};
 
@@ -146,19 +189,11 @@ may_pass(FedTransport *t, double began, const FedError *err)
 		(t->reached && (err->kind == FED_ERR_FOREIGN || (t->silence > 0 && err->kind == FED_ERR_SERVER && is_rebuilt(t, began, err))));
 }
 
-/* Returns how many arguments heartbeat and away get: the second one is the workload. */
-static int
-presence_arguments(const FedTransport *t)
-{
-	return t->workload != NULL && !t->lacks_presence ? 2 : 1;
-}
-
 /* A call that fails takes its sign of life back. Nobody but an Island gives any. */
 static void
 say_alive(FedTransport *t)
 {
-	const FedNamedCall call = {"heartbeat", presence_arguments(t),
-	{FED_JSON("capabilities", NULL), FED_TEXT("workload", t->workload)}};
+	const FedNamedCall call = heartbeat_call(t, NULL);
 	FedError	why = {0};
 	char	   *document = NULL;
 
@@ -295,19 +330,6 @@ fed_named_call(FedTransport *t, const FedNamedCall *call, char **document, FedEr
 	return call_function(t, call, document, err) && is_answer(*document, err);
 }
 
-bool
-fed_presence_call(FedTransport *t, const char *function, FedArgument first, char **document, FedError *err)
-{
-	const FedNamedCall call = {function, presence_arguments(t), {first, FED_TEXT("workload", t->workload)}};
-
-	if (call_function(t, &call, document, err))
-		return true;
-	if (presence_arguments(t) == 1 || !fed_is_unknown_function(err))
-		return false;
-	t->lacks_presence = true;
-	return fed_presence_call(t, function, first, document, err);
-}
-
 /* Calls whose answer is of no interest. */
 static bool
 call_void(FedTransport *t, const FedNamedCall *call, FedError *err)
@@ -374,11 +396,11 @@ call_manifest(FedTransport *t, const FedNamedCall *call, FedManifest **out, FedE
 bool
 fed_heartbeat(FedTransport *t, const char *capabilities, FedHello *out, FedError *err)
 {
+	const FedNamedCall call = heartbeat_call(t, capabilities);
 	char	   *document;
 	json_t	   *object;
 
-	if (!fed_presence_call(t, "heartbeat", FED_JSON("capabilities", capabilities), &document, err) ||
-		!is_answer(document, err))
+	if (!fed_named_call(t, &call, &document, err))
 		return false;
 	object = fed_json_parse(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	free(document);
@@ -398,11 +420,9 @@ bool
 fed_say_away(FedTransport *t, int64_t seconds, FedError *err)
 {
 	const FedArgument time = {"seconds", FED_ARGUMENT_INTEGER, .number = seconds, .null = seconds == 0};
-	char	   *document = NULL;
-	bool		ok = fed_presence_call(t, "away", time, &document, err);
+	const FedNamedCall call = {"away", 2, {time, FED_TEXT("workload", t->workload)}};
 
-	free(document);
-	return ok || fed_is_unknown_function(err);
+	return call_void(t, &call, err);
 }
 
 bool
@@ -416,32 +436,22 @@ fed_report_trust(FedTransport *t, const uint8_t *keys, size_t len, FedError *err
 bool
 fed_accept_workload(FedTransport *t, int64_t workload_id, int64_t num_samples, const char *privacy_unit, FedError *err)
 {
-	const FedNamedCall call = {"accept_workload", privacy_unit == NULL ? 2 : 3, {FED_NUMBER("workload_id", workload_id),
+	const FedNamedCall call = {"accept_workload", 3, {FED_NUMBER("workload_id", workload_id),
 	FED_SAMPLES(num_samples), FED_TEXT("privacy_unit", privacy_unit)}};
 
-	/* A coordinator before 0.4.0 lacks the argument, and has no sessions that would need it. */
-	return call_void(t, &call, err) ||
-		(privacy_unit != NULL && fed_is_unknown_function(err) &&
-		 fed_accept_workload(t, workload_id, num_samples, NULL, err));
+	return call_void(t, &call, err);
 }
 
 bool
 fed_next_task(FedTransport *t, const char *session_id, FedTask **out, FedError *err)
 {
-	const FedNamedCall call = {"next_task", t->workload == NULL ? 1 : 2, {FED_UUID("session_id", session_id), FED_TEXT("workload", t->workload)}};
+	const FedNamedCall call = {"next_task", 3,
+	{FED_UUID("session_id", session_id), FED_TEXT("workload", t->workload), FED_OWN_VERSION}};
 	char	   *document;
 	bool		none;
 
 	if (!call_function(t, &call, &document, err))
-	{
-		/* Version 0.1.0 does not know workloads here. */
-		if (t->workload == NULL || !fed_is_unknown_function(err))
-			return false;
-		fed_log_warning("the coordinator is too old to filter tasks by workload, so it may offer tasks of workloads other than \"%s\"",
-						t->workload);
-		t->workload = NULL;
-		return fed_next_task(t, session_id, out, err);
-	}
+		return false;
 	none = document == NULL || document[0] == '\0' || strcmp(document, "null") == 0;
 	*out = none ? NULL : fed_task_parse(document, err);
 	free(document);
@@ -631,14 +641,6 @@ fed_find_workload(FedTransport *t, const char *given, int64_t *id, char *name, F
 }
 
 bool
-fed_create_workload(FedTransport *t, const char *name, const char *trainable, int64_t *out, FedError *err)
-{
-	const FedNamedCall call = {"create_workload", 2, {FED_TEXT("name", name), FED_TEXT("trainable", trainable)}, .once = true};
-
-	return call_number(t, &call, "id", out, err);
-}
-
-bool
 fed_find_version(FedTransport *t, int64_t workload_id, int64_t version, int64_t *out, FedError *err)
 {
 	const FedNamedCall call = {"find_version", 2, {FED_NUMBER("workload_id", workload_id),
@@ -696,14 +698,10 @@ bool
 fed_begin_import(FedTransport *t, int64_t workload_id, const char *header, size_t header_len, uint64_t data_bytes,
 				 const uint8_t *data_digest, FedManifest **out, FedError *err)
 {
-	FedNamedCall call = {"begin_import", 4, {FED_NUMBER("workload_id", workload_id),
+	const FedNamedCall call = {"begin_import", 4, {FED_NUMBER("workload_id", workload_id),
 			{"header", FED_ARGUMENT_HEADER, .value = header, .len = header_len}, FED_NUMBER("data_bytes", (int64_t) data_bytes), FED_DIGEST("data_digest", data_digest)}};
 
-	if (call_manifest(t, &call, out, err))
-		return true;
-	/* Version 0.1.0 takes no digest. */
-	call.n = 3;
-	return fed_is_unknown_function(err) && call_manifest(t, &call, out, err);
+	return call_manifest(t, &call, out, err);
 }
 
 bool
@@ -736,12 +734,6 @@ bool
 fed_list_sessions(FedTransport *t, char **document, FedError *err)
 {
 	CALL(t->ops->list_sessions(t, document, why));
-}
-
-bool
-fed_public_address(FedTransport *t, char **document, FedError *err)
-{
-	CALL(t->ops->public_address(t, document, why));
 }
 
 bool

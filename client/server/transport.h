@@ -10,8 +10,7 @@
  * they connect when there is no connection, and when one is lost or the server
  * is busy they come back with exponential back-off, as long as the transport's
  * patience lasts. So all calls that go this way must be ones that may be
- * repeated, and they are; fed_start_session and fed_create_workload, which are
- * not, are tried once.
+ * repeated, and they are; fed_start_session, which is not, is tried once.
  *
  * All return false with err filled on failure. One transport serves one thread.
  */
@@ -94,12 +93,14 @@ typedef struct FedOutgoing
 /* For carriers: fills err for a slice that was sent on a connection that has been closed since. Always false. */
 extern bool fed_slice_lost(const FedOutgoing *slice, FedError *err);
 
+#define FED_VERSION_LEN 32
+
 /* Whom the server takes us for. */
 typedef struct FedHello
 {
 	char		host_id[256];
-	char		extension_version[32];
-	char		server[64];		/* cluster and database; "" from release 0.1.0 */
+	char		extension_version[FED_VERSION_LEN];
+	char		server[64];		/* cluster and database */
 } FedHello;
 
 /* What of an update may go straight to the servers that keep it. */
@@ -139,6 +140,9 @@ typedef struct FedTransportOps
 	bool		(*bypass_cache) (FedTransport *t);	/* NULL: has none */
 	bool		(*leave_out) (FedTransport *t);	/* NULL: knows one server alone */
 
+	/* Copies the version of the coordinator's extension into FED_VERSION_LEN bytes. */
+	bool		(*read_version) (FedTransport *t, char *version, FedError *err);
+
 	/* A function of the server. *document may be NULL if that returns null. */
 	bool		(*named_call) (FedTransport *t, const FedNamedCall *call,
 							   char **document, FedError *err);
@@ -173,7 +177,6 @@ typedef struct FedTransportOps
 								   char **document, FedError *err);	/* {id, name} of those with this name or id */
 	bool		(*list_sessions) (FedTransport *t, char **document,
 								  FedError *err);
-	bool		(*public_address) (FedTransport *t, char **document, FedError *err);	/* only over libpq */
 	bool		(*list_rows) (FedTransport *t, const FedListing *listing,
 							  json_t **rows, FedError *err);
 	bool		(*start_session) (FedTransport *t, const FedNamedCall *call,
@@ -218,8 +221,11 @@ struct FedTransport
 	/* The one workload whose tasks are asked for; NULL: any. */
 	const char *workload;
 
-	/* The coordinator is older than 0.11.0, so heartbeats cannot name that workload. */
-	bool		lacks_presence;
+	/*
+	 * The next call first checks that the coordinator is not older than this program. Success clears it for good, so
+	 * a running Island stays through its coordinator's restarts and updates.
+	 */
+	bool		needs_version_check;
 
 	/* A standby will do. To be set before the first call. */
 	bool		only_reads;
@@ -295,11 +301,14 @@ extern bool fed_transport_bypass_cache(FedTransport *t);
  */
 extern bool fed_transport_leave_out(FedTransport *t);
 
+/* Fills err for a coordinator that is older than this program. version may be NULL if it is unknown. Always false. */
+extern bool fed_refuse_coordinator(const char *version, FedError *err);
+
 /* capabilities: JSON text or NULL (unchanged); out may be NULL. */
 extern bool fed_heartbeat(FedTransport *t, const char *capabilities,
 						  FedHello *out, FedError *err);
 
-/* For how many seconds the Island will not call; 0: it does not know. Older servers find out. */
+/* For how many seconds the Island will not call; 0: it does not know. */
 extern bool fed_say_away(FedTransport *t, int64_t seconds, FedError *err);
 
 /* The identity keys that the Island trusts, concatenated. */
@@ -361,11 +370,6 @@ extern bool fed_submit_evaluation(FedTransport *t, int64_t round_id,
 extern bool fed_find_workload(FedTransport *t, const char *given, int64_t *id,
 							  char *name, FedError *err);
 
-/* trainable: a regular expression on tensor names, or NULL. Tried once. */
-extern bool fed_create_workload(FedTransport *t, const char *name,
-								const char *trainable, int64_t *out,
-								FedError *err);
-
 /* version < 0: the current one. */
 extern bool fed_find_version(FedTransport *t, int64_t workload_id,
 							 int64_t version, int64_t *out, FedError *err);
@@ -402,17 +406,10 @@ extern bool fed_session(FedTransport *t, const char *id, char **document,
 /* *document: a JSON array of objects, newest first, malloc'd. */
 extern bool fed_list_sessions(FedTransport *t, char **document, FedError *err);
 
-/* *document: the settings federated.public_url and public_ca as {url, ca}, null if not set; malloc'd. Only over libpq. */
-extern bool fed_public_address(FedTransport *t, char **document, FedError *err);
-
 /* *rows: a new array of all rows, also if the server sends them in pages. */
 extern bool fed_list_rows(FedTransport *t, const FedListing *listing, json_t **rows, FedError *err);
 extern bool fed_cancel_session(FedTransport *t, const char *id,
 							   const char *reason, FedError *err);
-
-/* Calls a function whose second argument is the workload of this process, and omits that for an older coordinator. */
-extern bool fed_presence_call(FedTransport *t, const char *function, FedArgument first,
-							  char **document, FedError *err);
 
 /* For functions that have no entry above; *document: JSON text, malloc'd. */
 extern bool fed_named_call(FedTransport *t, const FedNamedCall *call,

@@ -9,7 +9,6 @@
 
 #include "common/json.h"
 #include "common/text.h"
-#include "server/sqlstate.h"
 
 /* Servers compare bytes, and keep a name as its creator's keyboard wrote it. */
 char *
@@ -44,7 +43,6 @@ fed_need_workload(FedTransport *t, const char *name, int64_t *id, FedError *err)
 	return ok;
 }
 
-/* Servers of version 0.1.0 cannot compare the expressions. */
 static bool
 create(FedTransport *t, const char *name, const char *trainable, int64_t *id, bool *created, FedError *err)
 {
@@ -54,10 +52,7 @@ create(FedTransport *t, const char *name, const char *trainable, int64_t *id, bo
 	bool		ok;
 
 	if (!fed_named_call(t, &call, &document, err))
-	{
-		*created = *id == 0;
-		return fed_is_unknown_function(err) && (*id != 0 || fed_create_workload(t, name, trainable, id, err));
-	}
+		return false;
 	answer = fed_json_parse(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	ok = answer != NULL && (fed_json_int(answer, "workload_id", id) ||
 							fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response has no \"workload_id\""));

@@ -242,7 +242,8 @@ test_requests(void)
 		  "a name is escaped; who asks, and for what");
 	check(asked(1, "name=eq.7 ") && asked(2, "id=eq.7 "), "a name of digits may be an id");
 	check(asked(3, "POST /prefix/rpc/next_task ") && asked(3, "\r\nContent-Type: application/json\r\n") &&
-		  asked(3, "\r\n\r\n{\"session_id\":null}"), "arguments are JSON");
+		  asked(3, "\r\n\r\n{\"session_id\":null,\"workload\":null,\"fed_version\":\"" FED_VERSION "\"}"),
+		  "arguments are JSON");
 	check(asked(4, "POST /prefix/rpc/put_slice ") && asked(4, "\r\nContent-Type: application/octet-stream\r\n") &&
 		  asked(4, "\r\nX-Federated-Update: 5\r\n") && asked(4, "\r\nX-Federated-Slice: 3\r\n") &&
 		  asked(4, "\r\nX-Federated-Digest: ab00") && asked(4, "\r\n\r\nfour floats here"), "a slice is bytes, its arguments are headers");

@@ -13,7 +13,7 @@ import pytest
 from conftest import package_programs
 from terminal import on_a_terminal
 
-from federated import _program
+from federated import __version__, _program
 from federated._client.display import Judgement, card, summary, words
 from federated._study.study import held_out_metrics
 from federated._tables import Table
@@ -42,9 +42,10 @@ SESSION = {
     "evaluation": METRICS,
     "judgement": JUDGEMENT,
 }
+NORTH = {"host_id": "north", "status": "completed", "rounds_completed": 10}
 DOCUMENT = {
     **{key: SESSION[key] for key in ("id", "name", "status", "current_round", "total_rounds")},
-    "participants": [{"host_id": "north", "status": "completed", "rounds_completed": 10, "metrics": METRICS}],
+    "participants": [NORTH | {"metrics": METRICS, "result_evaluation": None}],
     "rounds": [{"kind": "evaluate", "round": 10, "evaluation": METRICS}],
     "notices": ["the noise is large. " * 8 + "Lower dp_sigma"],
     "result_version": 7,
@@ -63,6 +64,7 @@ def version(number, **columns):
 
 
 ANSWERS = {
+    "extension_version": {"extension_version": __version__},
     "workloads": [{"id": 1, "name": "digits", "owner": "a-long-name-" * 5, "current_version": 7, "created_at": TIME}],
     "versions": [
         *(version(number, kind="fold") for number in range(41, 11, -1)),
@@ -220,17 +222,16 @@ def test_an_ending_names_the_version_in_use_and_a_whole_command(coordinator, ver
     assert summary(document).splitlines()[-2:] == [lines[0], f"To test it: {command}"]
 
 
-def test_a_dry_run_says_what_an_older_coordinator_cannot_tell(coordinator):
+def test_a_dry_run_fits_the_terminal_and_cleans_names(coordinator):
     command = "session start --workload digits --rounds 10 --dry-run"
     ready = [f"north\033[2J{number}" for number in range(12)]
     plan = coordinator.answers["plan_session"] = {"config": {"min_participants": 2, "seed": 7}, "ready": ready}
     lines = shown(coordinator, command)
     text = " ".join(" ".join(lines).split())
     assert max(map(len, lines)) <= 80 and "\033" not in text and "12 can take part now" in text
-    assert "too old to estimate it" in text and "too old to tell whether it would refuse" in text
     plan |= {"expected_duration": {"text": "about 89 minutes"}, "refusal": None}
     text = piped(coordinator, command).stdout
-    assert "Duration  about 89 minutes\n" in text and "too old" not in text
+    assert "Duration  about 89 minutes\n" in text
 
 
 def test_a_verdict_shows_the_interval_that_decided_it(coordinator):
@@ -266,7 +267,7 @@ def test_a_clear_test_follows_the_headline(coordinator, verdict, place):
 def test_a_card_shows_the_published_version_on_the_metric_of_the_verdict():
     document = {"outcome": {"judgement": {"figure": {"metric": "loss"}}}}
     north = {**DOCUMENT["participants"][0], "metrics": {"evaluation": METRICS}}
-    assert "loss 0.4123" in card(north, document)
+    assert "loss 0.4123" in card(north, {})
     north["result_evaluation"] = {**METRICS, "loss": 0.25}
     assert "10 rounds, loss 0.25 on 144 examples<" in card(north, document)
     assert "loss" not in card({**north, "result_evaluation": None}, document)

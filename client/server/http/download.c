@@ -137,7 +137,7 @@ typedef enum Outcome
 	RECEIVED,
 	INTERRUPTED,				/* by the network, or by a damaged file */
 	DAMAGED,
-	REFUSED,					/* by an older server or nginx configuration, a full cache disk, or a damaged file */
+	REFUSED,					/* by a proxy without the cache, a full cache disk, or a damaged file */
 	RANGE_IGNORED,				/* by a proxy */
 	UNAUTHORIZED,
 	FAILED						/* another source would fail too; only this outcome has a meaningful error */

@@ -12,6 +12,7 @@
 #include "common/json.h"
 #include "server/http/url.h"
 #include "server/http/warnings.h"
+#include "server/sqlstate.h"
 
 /* Any JSON value; the text is freed. NULL, and err filled, if it is none. */
 static json_t *
@@ -57,6 +58,33 @@ add_workload(FedTransport *base, const char *column, const char *value, json_t *
 	return ok;
 }
 
+/*
+ * A coordinator without the endpoint is too old in any case. Its much larger OpenAPI description then gives the version
+ * for the message.
+ */
+bool
+fed_http_read_version(FedTransport *base, char *version, FedError *err)
+{
+	const char *member = base->member;
+	char	   *document;
+	json_t	   *answer;
+	bool		ok;
+
+	/* A group's member may not be registered yet. */
+	base->member = NULL;
+	ok = fed_api_get_document(base, "/rpc/extension_version", &document, err) ||
+		(fed_is_unknown_function(err) && fed_api_get_document(base, "/rpc/openapi", &document, err));
+	base->member = member;
+	if (!ok || (answer = parse_value(document, err)) == NULL)
+		return false;
+	if (json_object_get(answer, "info") != NULL)
+		fed_json_copy(json_object_get(answer, "info"), "version", version, FED_VERSION_LEN);
+	else
+		fed_json_copy(answer, "extension_version", version, FED_VERSION_LEN);
+	json_decref(answer);
+	return version[0] != '\0' || fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator did not state its version");
+}
+
 /* A number that PostgreSQL would write just so, and that bigint can hold. */
 static bool
 is_id(const char *text)
@@ -66,7 +94,7 @@ is_id(const char *text)
 	return digits > 0 && digits <= 18 && text[digits] == '\0' && text[0] != '0';
 }
 
-/* Whether the first workload of a list has this id: older releases let a name be a number. */
+/* Whether the first workload of a list has this id. A stored workload's name can be a number. */
 static bool
 begins_with(const json_t *list, const char *id)
 {

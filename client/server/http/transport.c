@@ -179,6 +179,7 @@ static const FedTransportOps http_ops = {
 	.wait = http_wait,
 	.keep_token = http_keep_token,
 	.bypass_cache = http_bypass_cache,
+	.read_version = fed_http_read_version,
 	.named_call = http_named_call,
 	.put_slice = fed_http_put_slice,
 	.send_slice = http_send_slice,

@@ -41,6 +41,7 @@ typedef struct FedPq
 	uint64_t	once_left_out;	/* a bit for each that ever was: two names may lead to the same server */
 	FedPqLink	link;
 	char		schema[136];	/* quoted, with the dot */
+	char		version[FED_VERSION_LEN];	/* of the extension, when the connection was made */
 	FedPqPipeline pipeline;
 	bool		uploading;		/* the pipeline holds uploads, not downloads */
 	uint64_t	uploaded[FED_PQ_PIPELINE_DEPTH];	/* their slice numbers, a ring like the results */
@@ -196,7 +197,7 @@ pq_is_connected(FedTransport *base)
 }
 
 /*
- * Finds the extension's schema, and whether the connection has a session of its
+ * Finds the extension's schema and version, and whether the connection has a session of its
  * own: a pooler makes up the process id that it gives to its clients. reset_val is
  * the default that remains if another client of the pool has changed the setting.
  */
@@ -207,7 +208,7 @@ inspect_connection(FedPq *t, FedError *err)
 	double		began = fed_now();
 	PGresult   *res = fed_pq_call(&plain,
 								  "SELECT quote_ident(n.nspname) || '.', pg_catalog.pg_backend_pid(),"
-								  " s.setting = 'read committed' AND s.reset_val = 'read committed'"
+								  " s.setting = 'read committed' AND s.reset_val = 'read committed', e.extversion"
 								  " FROM pg_catalog.pg_extension e JOIN pg_catalog.pg_namespace n ON n.oid = e.extnamespace, pg_catalog.pg_settings s"
 								  " WHERE e.extname = 'federated' AND s.name = 'default_transaction_isolation'", false, 0, NULL, err);
 	bool		found;
@@ -219,6 +220,7 @@ inspect_connection(FedPq *t, FedError *err)
 	if (found)
 	{
 		snprintf(t->schema, sizeof(t->schema), "%s", PQgetvalue(res, 0, 0));
+		snprintf(t->version, sizeof(t->version), "%s", PQgetvalue(res, 0, 3));
 		t->link.pooled = atoi(PQgetvalue(res, 0, 1)) != PQbackendPID(t->link.conn);
 		t->link.sets_isolation = t->link.pooled && strcmp(PQgetvalue(res, 0, 2), "t") != 0;
 	}
@@ -295,6 +297,14 @@ pq_connect(FedTransport *base, FedError *err)
 		return true;
 	pq_disconnect(base);
 	return false;
+}
+
+static bool
+pq_read_version(FedTransport *base, char *version, FedError *err)
+{
+	(void) err;
+	memcpy(version, ((FedPq *) base)->version, FED_VERSION_LEN);
+	return true;
 }
 
 static bool
@@ -485,13 +495,6 @@ pq_find_workloads(FedTransport *base, const char *given, char **document, FedErr
 }
 
 static bool
-pq_public_address(FedTransport *base, char **document, FedError *err)
-{
-	return take_text(call(base, "SELECT json_build_object('url', nullif(current_setting('federated.public_url', true), ''),"
-						  " 'ca', nullif(current_setting('federated.public_ca', true), ''))", false, 0, NULL, err), document, err);
-}
-
-static bool
 pq_list_sessions(FedTransport *base, char **document, FedError *err)
 {
 	return take_text(call(base, "SELECT coalesce(json_agg(to_json(s) ORDER BY s.created_at DESC), '[]')"
@@ -532,6 +535,7 @@ static const FedTransportOps pq_ops = {
 	.destroy = pq_destroy,
 	.wait = pq_wait,
 	.leave_out = pq_leave_out,
+	.read_version = pq_read_version,
 	.named_call = pq_named_call,
 	.put_slice = pq_put_slice,
 	.put_on_nodes = pq_put_on_nodes,
@@ -542,7 +546,6 @@ static const FedTransportOps pq_ops = {
 	.model_slice = pq_model_slice,
 	.find_workloads = pq_find_workloads,
 	.list_sessions = pq_list_sessions,
-	.public_address = pq_public_address,
 	.list_rows = pq_list_rows,
 	.start_session = pq_named_call,
 };
