@@ -21,7 +21,7 @@ test.beforeAll(() => {
   addUnattended();
   workload = sql("SELECT federated_create_workload('patients')");
   sql(`SELECT federated_import_model(${workload}, '\\x${smallModel()}');
-    SELECT federated_set_training(${workload}, '${JSON.stringify({ recipe: 'table', privacy: TERMS, config: { heartbeat_timeout: 3600 } })}')`);
+    SELECT federated_set_training(${workload}, '${JSON.stringify({ recipe: 'table', recipe_revision: 3, privacy: TERMS, config: { heartbeat_timeout: 3600 } })}')`);
   for (const n of [1, 2, 3]) sql(`SET SESSION AUTHORIZATION unattended_${n}; SELECT federated_accept_workload(${workload}, NULL, 'person')`);
 });
 

@@ -112,7 +112,7 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await expectGoodLooks(page, 'islands');
 
   // For a workload with a recipe the code is short.
-  sql(`SELECT federated_set_training((SELECT id FROM federated.workloads WHERE name = '${env.workload}'), '{"recipe": "table"}')`);
+  sql(`SELECT federated_set_training((SELECT id FROM federated.workloads WHERE name = '${env.workload}'), '{"recipe": "table", "recipe_revision": 3}')`);
   await page.reload();
   await page.getByText('Invite a site').click();
   await page.getByLabel('Name').fill('new-clinic');
@@ -162,7 +162,7 @@ test('the owner of a workload invites a site and sees it, unless that is switche
   await openAs(page, 'creator', `/training/workloads/${id}`);
   await expect(islands).toContainText('This workload has no recipe');
   await expect(islands.getByLabel('Island name')).toHaveCount(0);
-  sql(`SELECT federated_set_training(${id}, '{"recipe": "table"}')`);
+  sql(`SELECT federated_set_training(${id}, '{"recipe": "table", "recipe_revision": 3}')`);
   try {
     await page.reload();
     await expect(islands.getByRole('row', { name: env.island })).toBeVisible();
