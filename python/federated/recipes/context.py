@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Protocol
 
-from .._data.conversations.rules import DEFAULT_RULES, Rules
 from .._training import TrainingSpec
 
 
@@ -16,7 +15,6 @@ class SiteContext:
     """Holds all that a site has decided. The defaults are for a program that uses a recipe without a site."""
 
     # Reading
-    rules: Rules = DEFAULT_RULES
     # The stored layout of conversations, with its decisions. With None, it is inferred from the file.
     layout: Mapping[str, str] | None = None
     system: str | None = None
