@@ -10,7 +10,6 @@ from typing import Any
 
 from .. import _program
 from .._models import adapt
-from .._moved import Aliased
 from .._values import plain
 from ..errors import FederatedError
 from .conversation import Conversation
@@ -22,7 +21,7 @@ __all__ = ["Evaluate", "Island", "Train", "Worker"]
 CONNECTION = ("dsn", "url", "token_file", "ca_file", "insecure")
 
 
-class Island(Aliased):
+class Island:
     """A client that trains on local data and sends model updates to the coordinator.
 
     Without `dsn` or `url` it connects as psql does, with PGHOST, PGSERVICE, PGPASSFILE and so on.
@@ -37,8 +36,6 @@ class Island(Aliased):
     Attributes:
         host_id: The name of the Island.
     """
-
-    _aliases = ("arguments", "env", "fetch", "options")
 
     def __init__(
         self,

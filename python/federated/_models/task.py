@@ -13,12 +13,11 @@ from typing import Any
 
 from safetensors.numpy import load_file
 
-from .._moved import Aliased
 from ..errors import FederatedError, ModelError
 from .model import Arrays, Model
 
 
-class Task(Aliased):
+class Task:
     """One round of work for an Island, as passed to `train(net, task)` and `evaluate(net, task)`.
 
     Every key of the session's config and of its `hyperparameters` is also an attribute, such as `task.learning_rate`.
@@ -38,8 +37,6 @@ class Task(Aliased):
             `sampling_rate` and `steps`.
         document: The complete task, as the coordinator sent it.
     """
-
-    _aliases = ("check_term", "evaluates", "has_term", "heeds_term", "logged")
 
     def __init__(
         self, files: Mapping[str, str], model: Model, received: Arrays, data: Any, report: Callable[..., None]
@@ -78,8 +75,6 @@ class Task(Aliased):
                 model.remember(self._correction)
 
     def __getattr__(self, name: str) -> Any:
-        if name in self._aliases:
-            return getattr(self, self._unaliased(name))
         config = self.__dict__.get("config", {})
         if name == "proximal_mu":
             self._heeds_term = True
