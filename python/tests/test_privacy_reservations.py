@@ -34,7 +34,7 @@ class Machine:
     def workload(self):
         name = f"reserved-{secrets.token_hex(4)}"
         self.server.publish(name, {"weights": np.zeros(4, np.float32)})
-        training = {"recipe": "table", "privacy": TERMS}
+        training = {"recipe": "table", "recipe_revision": 3, "privacy": TERMS}
         self.server._way.call("set_training", workload_id=self.server._workload(name), training=training)
         return name
 

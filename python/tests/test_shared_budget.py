@@ -29,7 +29,7 @@ from federated._site.site import Site
 from federated._site.status import State
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-TABLE = {"recipe": "table"}
+TABLE = {"recipe": "table", "recipe_revision": 3}
 PERSONS = {**TABLE, "options": {"group": "patient"}}
 PRIVATE = {**TABLE, "privacy": {**TERMS, "epsilon": 6}}
 RECORD = {"dp_mode": "record", "epsilon_budget": 3}

@@ -441,7 +441,8 @@ class NoRows(http.server.BaseHTTPRequestHandler):
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
         self.end_headers()
-        self.wfile.write(b"[]")
+        description = {"info": {"version": federated.__version__}}
+        self.wfile.write(json.dumps(description if "openapi" in self.path else []).encode())
 
 
 @pytest.mark.parametrize(

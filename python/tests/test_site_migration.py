@@ -283,3 +283,5 @@ def test_another_encoding_cannot_regroup_a_table_unasked(joined):
     joined.fed(*resume, "--answer", "encoding=cp1252", "--accept-changes")
     said = said_by(joined, *resume, "--answer", "encoding=cp1251", "--yes", status=1)
     assert "200 of its rows may differ" in said and 'line 2 has "Mьller0"' in said
+    said = said_by(joined, "join", *joined.invitation(), "--answer", "encoding=cp1251", "--yes", status=1)
+    assert "200 of its rows may differ" in said

@@ -337,7 +337,8 @@ def test_bad_rows_stop_only_their_tenant() -> None:
     rows += [("unsure", age, "4,350", "no") for age in range(20)] + [
         ("months", 600 + age, 1, "no") for age in range(20)
     ]
-    rows += [("latin", age, 1, "\udce9") for age in range(20)] + table_rows("caf\u00e9", False)
+    # With more than 1% of such rows, the whole file would be refused.
+    rows += [("latin", 40, 1, "\udce9")] + [("", age, 1, "no") for age in range(19)] + table_rows("caf\u00e9", False)
     site = provider(write(rows, "age dose ill"))
     found = problems(site)
     assert [name for name, problem in found.items() if problem is None] == ["good", "caf\u00e9"]

@@ -15,6 +15,7 @@ from typing import Any
 from .. import _program
 from .._connections.coordinator import Coordinator
 from .._training import RECIPE_CONTENTS
+from .._version import VERSION
 from ..errors import FederatedError
 from .consent import policy, units
 from .folder import Folder, write_json
@@ -97,7 +98,7 @@ class Gate:
     def table(self, keys: Mapping[str, Sequence[str]], **terms: bool) -> list[Disclosure]:
         """Return the gate's table for the metrics in `keys`, by content. `terms` replace those of the consent."""
         reply = self.ask(keys=keys, policy={**self.rules, "consent": {**self.rules["consent"], **terms}})
-        return [Disclosure(**row, **reply.get("details", {}).get(row["name"], {})) for row in reply["contents"]]
+        return [Disclosure(**row) for row in reply["contents"]]
 
     @cached_property
     def contents(self) -> dict[str, Disclosure]:
@@ -189,7 +190,8 @@ def replace_summary(coordinator: Coordinator, host_id: str, workload: str, summa
         data = dict(capabilities["data"]) if isinstance(capabilities.get("data"), dict) else {}
         if data.pop(workload, {}) != summary:
             data.update({workload: summary} if summary else {})
-            coordinator.call("heartbeat", capabilities={**capabilities, "data": data})
+            capabilities = {**capabilities, "data": data}
+            coordinator.call("heartbeat", capabilities=capabilities, workload=None, fed_version=VERSION)
 
 
 def withdraw_summary(coordinator: Coordinator, host_id: str, workload: str) -> None:

@@ -88,8 +88,9 @@ def join(url: str, code: str, request: Request) -> None:
         site.folder.check_usable()
     if not request.dry_run and not request.background:
         ensure_not_running(site, request)
-    if site.folder.settings.exists() and (before := Site(site.folder).settings.url) != url:
-        say(f"If you agree, {site.name} will move from the trial coordinator at {before} to {url}.")
+    saved = Site(site.folder).settings if site.folder.settings.exists() else None
+    if saved and saved.url != url:
+        say(f"If you agree, {site.name} will move from the trial coordinator at {saved.url} to {url}.")
     say(screen.offer(invitation))
     if site.name != site.host_id:
         say(f"{site.host_id} has joined another workload from here too, so commands name this one {site.name}.")
@@ -97,6 +98,8 @@ def join(url: str, code: str, request: Request) -> None:
     try:
         site.obtain_base(ca, code)
         read(data, request)
+        if saved and saved.file == site.settings.file:
+            say(*(f"Warning: {change}." for change in check_encoding(data, saved, request)))
         if request.is_attended and ask_about_data(data, request):
             read(data := data_of(site), request)
         # This comes second, because the cost of redaction depends on the rows that those answers leave.
@@ -292,11 +295,16 @@ def read_changes(data: SiteData, saved: Settings, request: Request) -> list[str]
     """Read the data, and return their changes that need consent."""
     data.site.obtain_base(request.ca)
     read(data, request)
+    return check_encoding(data, saved, request) + newer_unit(data, request) + data.changes + new_losses(data, request)
+
+
+def check_encoding(data: SiteData, saved: Settings, request: Request) -> list[str]:
+    """Return the changes that another encoding brings. Only a deliberate consent covers them."""
     encoding.refuse_undecodable(data)
     changes = encoding.encoding_changes(data, saved)
     if changes and not request.is_deliberate:
         raise runner.NeedsConsent(data.site, changes[0])
-    return changes + newer_unit(data, request) + data.changes + new_losses(data, request)
+    return changes
 
 
 def new_losses(data: SiteData, request: Request) -> list[str]:
