@@ -45,7 +45,7 @@ class Machine:
             admin.execute("SELECT federated_enroll_identity(%s, %s)", (name, bytes.fromhex(key)))
         _program.run("island", "trust", "trust", name, key)
         terms = {**TERMS, "ledger": "ledger", "workload": workload, **terms}
-        island.options.update(identity=f"{name}.key", trust="trust", record_privacy=json.dumps(terms))
+        island._options.update(identity=f"{name}.key", trust="trust", record_privacy=json.dumps(terms))
         self.commands[name] = [_program.path(), *island._arguments(workload), "--train", TRAINER]
         if is_held:
             Path(f"{name}.held").touch()

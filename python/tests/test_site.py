@@ -441,8 +441,8 @@ class NoRows(http.server.BaseHTTPRequestHandler):
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
         self.end_headers()
-        description = {"info": {"version": federated.__version__}}
-        self.wfile.write(json.dumps(description if "openapi" in self.path else []).encode())
+        description = {"extension_version": federated.__version__}
+        self.wfile.write(json.dumps(description if "extension_version" in self.path else []).encode())
 
 
 @pytest.mark.parametrize(
@@ -473,5 +473,5 @@ def test_certificates(issuer: str, is_trusted: bool, tmp_path: Path, monkeypatch
                 site.connection.open()
         server.shutdown()
     assert snapshot(site.folder.path) == before
-    bundle = site.connection.island("north").options["ca_file"].read_text()
+    bundle = site.connection.island("north")._options["ca_file"].read_text()
     assert [(tmp_path / f"{name}.pem").read_text() in bundle for name in ("private", "public", "proxy")] == [True] * 3

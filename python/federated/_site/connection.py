@@ -102,13 +102,11 @@ class Connection:
         cas = self.trusted_cas(ca)
         with tempfile.NamedTemporaryFile("w", suffix=".pem") as bundle:
             print(cas or "", file=bundle, flush=True)
-            # Given a token, Web would list the workloads, which an invitation may not do.
-            coordinator = Web(self.url, "", bundle.name if cas else None, context=tls_context(cas))
             if code is None:
-                coordinator.token = self.folder.token.read_text().strip()
+                token = self.folder.token.read_text().strip()
             else:
-                coordinator.token = fetch_invitation(self.url, code, cas)["invite"]
-            yield coordinator
+                token = fetch_invitation(self.url, code, cas)["invite"]
+            yield Web(self.url, token, bundle.name if cas else None, context=tls_context(cas))
 
     def island(self, host_id: str, **options: Any) -> Island:
         """Return an Island that uses this connection. `options` are those of fed island run."""

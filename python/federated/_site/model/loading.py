@@ -17,7 +17,8 @@ from ..._results import predictor
 from ..._results.chat_predictor import ChatPredictor
 from ..._results.origins import PREFIX, origin_of
 from ..._results.prompts import PromptReader
-from ..._results.training_file import COLUMNS, training_of
+from ..._results.table_predictor import Predictor
+from ..._results.training_file import COLUMNS, RECIPE, training_of
 from ..._results.unmerged import UNMERGED
 from ..._training import TrainingSpec, descriptor_of
 from ...errors import FederatedError
@@ -52,7 +53,7 @@ def load_folder(folder: Path, site_maps: bool = True) -> Any:
     loaded = predictor.load(folder)
     if isinstance(loaded, ChatPredictor) and site_maps:
         loaded._reader = prompt_reader(training_of(folder), folder)
-    if not isinstance(loaded, predictor.Predictor):
+    if not isinstance(loaded, Predictor):
         return loaded
     if not site_maps:
         loaded._site_answers = {}
@@ -108,10 +109,10 @@ def saved_model(path: Path) -> Path | None:
         return Path(found["folder"])
     # The link to the model in use may change between the reading of two files.
     path = path.resolve() if path.is_symlink() else path
-    if any((path / name).exists() for name in ("config.json", predictor.RECIPE, UNMERGED)):
+    if any((path / name).exists() for name in ("config.json", RECIPE, UNMERGED)):
         return path
     # An installed table model may have none of these files.
-    return path if (path / "model.safetensors").exists() and predictor.training_of(path) else None
+    return path if (path / "model.safetensors").exists() and training_of(path) else None
 
 
 def training_in(file: Path) -> dict[str, Any]:
