@@ -24,11 +24,11 @@ EPSILON_TOLERANCE = 0.01
 # The sums are in float32.
 NORM_TOLERANCE = 0.001
 
-# These fields are random, or repeat what the coordinator has said. Content-Length follows from the body.
+# These fields are constant, random, or repeat what the coordinator has said. Content-Length follows from the body.
 PROTOCOL = re.compile(
     r"header\.(Host|Authorization|Content-Length|X-Federated-(Request-Key|Update))"
     r"|invitation_authority\.place|invitation\.code|enroll_identity\.identity_pk"
-    r"|\w+\.(workload|session|round|update|version)_id|heartbeat\.workload"
+    r"|\w+\.(workload|session|round|update|version)_id|heartbeat\.workload|\w+\.fed_version"
 )
 # Timing decides which of these a site reads, and when. For example, it downloads a model again after it was idle.
 READS = re.compile(
