@@ -119,8 +119,8 @@ def answers(archive: Archive, before: Before, status: object) -> dict[str, Any]:
     """Return the answers of the models that the release has asked, of all sites' models, and of new exports."""
     names = archive.workloads
     (archive.folder / "again").mkdir()
-    exports = {name: ["model", "export", name, results.export_folder(archive, name), "--as", "merged"] for name in names}
-    archive.run(NEW, *exports.items())
+    folders = {name: results.export_folder(archive, name) for name in names}
+    archive.run(NEW, *((name, ["model", "export", name, folders[name], "--as", "merged"]) for name in names))
     models = {tuple(name.split("-")) for name in before.results["answers"]}
     models |= {(name, place) for name in names for place in ("site", "again")}
     return results.answers(archive, NEW, sorted(models))
@@ -158,21 +158,20 @@ def without_consent(archive: Archive, status: object) -> list[Ended]:
 
 @pytest.fixture(scope="session")
 def readings(archive: Archive, without_consent: object) -> dict[str, Reading]:
-    """Start each site that is not closed. Only those that need new consent are given it."""
-    widened, closed = WIDENED.get(archive.version, []), CLOSED.get(archive.version, [])
-    unchanged = [name for name in archive.workloads if name not in widened + closed]
-    return read_sites(archive, NEW, unchanged) | read_sites(archive, NEW, widened, "--accept-changes")
+    """Start each site that is not closed."""
+    workloads = [name for name in archive.workloads if name not in CLOSED.get(archive.version, [])]
+    return read_sites(archive, NEW, workloads, WIDENED.get(archive.version, []))
 
 
 @pytest.fixture(scope="session")
 def trained(archive: Archive, observed: object, readings: object) -> dict[str, Any]:
     """Run another session, named "after", and return the status once the sites have installed its results."""
-    workloads = TRAINED[archive.version]
-    for name in workloads:
-        archive.resume(NEW, name)
-    archive.run_sessions("after", workloads, len(TENANTS) - 1)
-    archive.wait_for_models(workloads)
-    if "cost" in workloads:
-        archive.wait_for_hook()
-    archive.stop_sites()
+
+    def train(workload: str) -> None:
+        archive.run_sessions("after", [workload], len(TENANTS) - 1)
+        archive.wait_for_models([workload])
+        if workload == "cost":
+            archive.wait_for_hook()
+
+    archive.visit_sites(NEW, {name: [] for name in TRAINED[archive.version]}, train)
     return archive.status(NEW)

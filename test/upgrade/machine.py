@@ -51,9 +51,8 @@ class Ended:
 
 
 def results_of(process: Forked) -> list[Ended]:
-    """Wait for a process that runs COMMANDS, and return the result of each command."""
-    assert process.wait() == 0, process.log.read_text()
-    parts = process.log.read_text().split(SEPARATOR)
+    """Return the result of each command that has ended in a process that runs COMMANDS."""
+    parts = process.log.read_text().split(SEPARATOR)[:-1]
     return [Ended(int(code), output) for output, code in zip(parts[::2], parts[1::2], strict=False)]
 
 
@@ -73,7 +72,9 @@ class Machine:
 
     def attempt(self, package: dict[str, str], *commands: Command) -> list[Ended]:
         """Run commands that may fail."""
-        return results_of(self.start(package, "fed", *commands))
+        process = self.start(package, "fed", *commands)
+        assert process.wait() == 0, process.log.read_text()
+        return results_of(process)
 
     def run(self, package: dict[str, str], *commands: Command) -> list[Ended]:
         """Run commands that must succeed."""
@@ -88,11 +89,12 @@ class Machine:
 
     def status(self, package: dict[str, str]) -> dict[str, Any]:
         """Return the documents of fed status, by workload or tenant."""
-        (sites,) = self.documents(package, ("", ["status", "--json"]))
-        found = {site["workload"]: site for site in sites}
+        sites, tenants = self.attempt(package, ("", ["status", "--json"]), ("", ["status", "--tenants", "--json"]))
+        assert sites.returncode == 0, sites.output
+        found = {site["workload"]: site for site in sites.documents[0]}
         if "tenants" in found:
-            (tenants,) = self.documents(package, ("", ["status", "--tenants", "--json"]))
-            found |= {tenant["tenant"]: tenant for tenant in tenants}
+            assert tenants.returncode == 0, tenants.output
+            found |= {tenant["tenant"]: tenant for tenant in tenants.documents[0]}
         return found
 
 

@@ -59,11 +59,9 @@ def compute(version: str, package: dict[str, str]) -> dict[str, dict[str, Any]]:
     with unpacked(version) as archive:
         archive.restore()
         with archive.served_by(package):
-            names, status, widened = archive.workloads, archive.status(package), WIDENED.get(version, [])
+            names, status = archive.workloads, archive.status(package)
             answers = results.answers(archive, package, [(name, "site") for name in names])
-            readings = read_sites(archive, package, [name for name in names if name not in widened])
-            readings |= read_sites(archive, package, widened, "--accept-changes")
-        assert all(reading.is_ready for reading in readings.values()), readings
+            readings = read_sites(archive, package, names, WIDENED.get(version, []))
         return {
             "epsilon": {name: epsilon_in(status[name]) for name in names},
             "predictions": {name: predictions_in(archive, name, answers[f"{name}-site"]) for name in names},

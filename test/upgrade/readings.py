@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Iterable
 from dataclasses import dataclass
 
-from machine import COMMANDS, SEPARATOR, Ended
+from machine import COMMANDS, Ended
 from trial import Trial
 
 # No command lists a site's rows, so this watches the documented methods of its recipe.
@@ -14,19 +12,18 @@ WATCH = """
 import json, sys
 from federated.recipes import Recipe
 
-output = open(json.loads(sys.argv[1])[0][0] + ".readings", "w", buffering=1)
+def report(**facts):
+    sys.stdout.write(f"\\n{json.dumps(facts)}\\n")
 
 def watched_attribute(recipe, name):
     def examples(sheet):
         split = found(sheet)
-        shown = {side: sorted(map(recipe.show, getattr(split, side))) for side in ("trained", "held_out")}
-        print(json.dumps(shown), file=output)
+        report(trained=sorted(map(recipe.show, split.trained)), held_out=sorted(map(recipe.show, split.held_out)))
         return split
 
     def hold_out(sheet, examples, left_out):
         split = found(sheet, examples, left_out)
-        lines = [line for line in examples if any(examples[line] is held for held in split.held_out)]
-        print(json.dumps({"held_out_lines": sorted(lines)}), file=output)
+        report(lines=sorted(line for line in examples if any(examples[line] is one for one in split.held_out)))
         return split
 
     found = object.__getattribute__(recipe, name)
@@ -41,7 +38,6 @@ LEGEND = "(The loss covers only the text between ⟦ and ⟧.)"
 class Reading:
     """The result of starting a site. The examples are as the model sees them, with seeded redactions."""
 
-    is_ready: bool
     output: str
     trained: list[str]
     held_out: list[str]
@@ -49,25 +45,19 @@ class Reading:
     held_out_lines: list[int]
 
 
-def reading_of(trial: Trial, workload: str) -> Reading:
+def reading_of(site: Ended) -> Reading:
     """Join a site's distinct readings. It has one for each tenant, and may have another for sessions with noise."""
-    readings = [json.loads(line) for line in set((trial.folder / f"{workload}.readings").read_text().splitlines())]
+    readings = {str(reading): reading for reading in site.documents}.values()
 
     def examples(side: str) -> list[str]:
         return sorted(" ".join(text.removesuffix(LEGEND).split()) for one in readings for text in one.get(side, []))
 
-    lines = {line for one in readings for line in one.get("held_out_lines", [])}
-    output = Ended(0, trial.sites[workload].log.read_text().partition(SEPARATOR)[0]).words
-    return Reading(not trial.has_ended(workload), output, examples("trained"), examples("held_out"), sorted(lines))
+    lines = {line for one in readings for line in one.get("lines", [])}
+    return Reading(site.words, examples("trained"), examples("held_out"), sorted(lines))
 
 
-def read_sites(trial: Trial, package: dict[str, str], workloads: Iterable[str], *options: str) -> dict[str, Reading]:
-    """Resume the sites of these workloads, and stop each when it is ready for a session."""
-    found = {}
-    for workload in workloads:
-        trial.resume(package, workload, *options, code=WATCH + COMMANDS)
-    for workload in trial.sites:
-        trial.wait_for_start(workload)
-        found[workload] = reading_of(trial, workload)
-    trial.stop_sites()
-    return found
+def read_sites(trial: Trial, package: dict[str, str], workloads: list[str], widened: list[str]) -> dict[str, Reading]:
+    """Start the sites of these workloads. Only the widened ones are given new consent."""
+    options = {name: ["--accept-changes"] if name in widened else [] for name in workloads}
+    sites = trial.visit_sites(package, options, code=WATCH + COMMANDS)
+    return {name: reading_of(site) for name, site in sites.items()}

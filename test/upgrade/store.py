@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
 import results
@@ -94,9 +95,7 @@ def train(trial: Trial, package: dict[str, str]) -> None:
 
 def change_options(trial: Trial, package: dict[str, str]) -> None:
     trial.run(package, ("orders", ["workload", "set", "orders", "--option", f"max_length={CHANGED_LENGTH}"]))
-    trial.resume(package, "orders", "--accept-changes")
-    trial.wait_until(lambda: trial.is_ready("orders"))
-    trial.stop_sites()
+    trial.visit_sites(package, {"orders": ["--accept-changes"]})
 
 
 def export(trial: Trial, package: dict[str, str]) -> None:
@@ -130,7 +129,8 @@ def store(version: str, archive: Path) -> None:
     with prepared_folder() as folder:
         write_all(folder)
         trial, package = Trial(folder, free_port()), released(version)
-        with trial.serving(package):
+        with trial.serving(package), ExitStack() as stack:
+            stack.callback(trial.stop_sites)
             for step in (create_and_join, train, change_options, export, write_results):
                 step(trial, package)
             dump(trial, version)

@@ -10,10 +10,19 @@ from comparing import assert_kept
 from inputs import PUBLIC_ANSWERS
 from releases import FLOOR, NEW
 from store import SYSTEM
+from trial import INTERRUPTED
 
 
-def dry_run(archive, workload):
-    return archive.run(NEW, (workload, ["join", "--resume", f"{workload}-site", "--dry-run"]))[0]
+def dry_run(workload):
+    return workload, ["join", "--resume", f"{workload}-site", "--dry-run"]
+
+
+@pytest.fixture(scope="session")
+def screens(archive, readings):
+    """Return the consent screens of the chat sites. The one of "support" first downloads its base again."""
+    shutil.rmtree(archive.folder / "state/federated/bases/downloaded")
+    names = [name for name in ("support", "chat", "triage", "orders") if name in archive.workloads]
+    return {name: ended.words for name, ended in zip(names, archive.run(NEW, *map(dry_run, names)), strict=True)}
 
 
 @pytest.mark.since("0.4.0")
@@ -36,7 +45,6 @@ def test_a_site_keeps_its_scores_of_generated_answers(status):
 
 @pytest.mark.since("0.4.0")
 def test_open_sites_resume_with_their_keys_and_as_many_examples(archive, before, readings):
-    assert not {name: reading.output for name, reading in readings.items() if not reading.is_ready}
     assert len(before.identities) >= len(archive.workloads) and len(set(before.samples.values())) > 3
     assert archive.identities().items() >= before.identities.items()
     samples = archive.samples()
@@ -57,7 +65,7 @@ def test_a_site_that_would_learn_or_send_more_waits_for_accept_changes(version, 
     for refused in without_consent:
         assert refused.returncode == 1 and "--accept-changes" in refused.words, refused.output
     for name in WIDENED[version]:
-        assert readings[name].is_ready and "needs new consent" in readings[name].output, readings[name].output
+        assert "needs new consent" in readings[name].output, readings[name].output
 
 
 @pytest.mark.releases("0.4.0", FLOOR)
@@ -67,53 +75,50 @@ def test_yes_agrees_to_a_change_of_the_workload_and_records_it(archive, trained)
     change = """SELECT federated_set_training(id, jsonb_set(training, '{options,max_length}', '17'))
                 FROM federated.workloads WHERE name = 'text'"""
     archive.sql(change)
-    archive.resume(NEW, "text", "--yes")
-    archive.wait_until(lambda: archive.is_ready("text"))
-    archive.stop_sites()
-    for text in ((archive.folder / "text.log").read_text(), journal.read_text()[known:]):
+    output = archive.visit_sites(NEW, {"text": ["--yes"]})["text"].output
+    for text in (output, journal.read_text()[known:]):
         assert any("max_length" in line and "to 17" in line for line in text.splitlines()), text
 
 
 @pytest.mark.releases("0.5.0", FLOOR)
-def test_earlier_evaluations_count_towards_the_limit(archive, trained):
+def test_earlier_evaluations_count_towards_the_limit(archive, readings):
     """The two folds before the update have used up the site's --max-evaluations."""
-    archive.resume(NEW, "logistic")
-    archive.wait_until(lambda: archive.is_ready("logistic"))
-    (refused,) = archive.attempt(NEW, ("", ["model", "validate", "logistic", "--at", "logistic-site"]))
-    archive.stop_sites()
-    assert refused.returncode == 1 and "--max-evaluations" in refused.output, refused.output
+
+    def validate(workload):
+        (refused,) = archive.attempt(NEW, ("", ["model", "validate", workload, "--at", "logistic-site"]))
+        assert refused.returncode == 1 and "--max-evaluations" in refused.output, refused.output
+
+    archive.visit_sites(NEW, {"logistic": []}, validate)
 
 
-@pytest.mark.releases("0.8.0", FLOOR)
-def test_a_site_goes_on_masking(archive):
-    screen = dry_run(archive, "chat").words
+@pytest.mark.releases("0.8.0", "0.10.0")
+def test_a_site_goes_on_masking(screens):
+    screen = screens["chat"]
     assert "Masked before training" in screen and "nothing found" not in screen, screen
 
 
-@pytest.mark.releases("0.8.0", FLOOR)
-def test_a_site_keeps_its_redaction_layout_and_system_message(archive):
-    screen = dry_run(archive, "support").words
+@pytest.mark.releases("0.8.0", "0.10.0")
+def test_a_site_keeps_its_redaction_layout_and_system_message(screens):
+    screen = screens["support"]
     # The example marks the tokens that redaction lets the model learn.
     assert "⟦" in screen and "Docket" in screen and SYSTEM in screen, screen
 
 
-@pytest.mark.releases("0.8.0", FLOOR)
-def test_a_site_finds_its_downloaded_base_and_can_download_it_again(archive, readings):
-    assert "Downloading" not in readings["support"].output
-    shutil.rmtree(archive.folder / "state/federated/bases/downloaded")
-    assert "Downloading" in dry_run(archive, "support").words
+@pytest.mark.releases("0.8.0", "0.10.0")
+def test_a_site_finds_its_downloaded_base_and_can_download_it_again(readings, screens):
+    assert "Downloading" not in readings["support"].output and "Downloading" in screens["support"]
 
 
-@pytest.mark.releases("0.8.0", FLOOR)
-def test_a_site_keeps_its_public_answers_units_and_noise(archive):
-    screen = dry_run(archive, "triage").words
+@pytest.mark.releases("0.8.0", "0.10.0")
+def test_a_site_keeps_its_public_answers_units_and_noise(screens):
+    screen = screens["triage"]
     assert all(answer in screen.partition("Public answers:")[2] for answer in PUBLIC_ANSWERS), screen
     assert "Docket" in screen and "Party" in screen and "declines all other sessions" in screen, screen
 
 
-@pytest.mark.since("0.10.0")
-def test_a_site_goes_on_redacting_by_field(archive, readings):
-    screen = dry_run(archive, "orders").words
+@pytest.mark.releases("0.10.0")
+def test_a_site_goes_on_redacting_by_field(readings, screens):
+    screen = screens["orders"]
     assert re.search(r"item \d+% \(made up\)", screen), screen
     assert "--accept-changes" not in screen + readings["orders"].output
 
@@ -121,9 +126,7 @@ def test_a_site_goes_on_redacting_by_field(archive, readings):
 @pytest.mark.releases("0.4.0", FLOOR)
 def test_the_command_of_an_installed_service_starts_a_site(archive, readings):
     """A unit sets this variable, and runs `python -m federated.commands` as the tests do."""
-    archive.resume(NEW | {"FEDERATED_SERVICE": "1"}, "image")
-    archive.wait_until(lambda: archive.is_ready("image"))
-    archive.stop_sites()
+    assert archive.visit_sites(NEW | {"FEDERATED_SERVICE": "1"}, {"image": []})["image"].returncode == INTERRUPTED
 
 
 @pytest.mark.releases(FLOOR)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -14,10 +15,12 @@ from typing import Any
 
 import psycopg
 from forked import Forked
-from machine import COMMANDS, SEPARATOR, Machine
+from machine import COMMANDS, Ended, Machine, results_of
 from support.waiting import until
 
 REGRESSIONS = ("cox", "logistic")
+INTERRUPTED = 128 + signal.SIGINT
+# Whether a workload's site can train it, and has sent a heartbeat since a time.
 IS_READY = """
 SELECT bool_or(e.eligible AND i.last_seen > %s)
 FROM federated_eligible_islands(federated_find_workload(%s)) e JOIN federated_api.islands i USING (host_id)
@@ -51,7 +54,6 @@ class Trial(Machine):
     port: int
     dsn: str = ""
     connection: Any = None
-    started_at: dict[str, Any] = field(default_factory=dict)
     sites: dict[str, Forked] = field(default_factory=dict)
 
     @contextmanager
@@ -77,30 +79,41 @@ class Trial(Machine):
 
     def wait_until(self, condition: Callable[[], Any]) -> None:
         """Wait for a condition, unless a site ends."""
-        until(
-            condition,
-            lambda: not any(map(self.has_ended, self.sites)),
-            lambda: "\n".join(site.log.read_text() for site in self.sites.values()),
-        )
 
-    def start_site(self, package: dict[str, str], workload: str, *arguments: str, code: str = COMMANDS) -> None:
+        def are_running() -> bool:
+            ended = (results_of(site) for site in self.sites.values())
+            failed = [one for results in ended for one in results if one.returncode != INTERRUPTED]
+            return not failed and all(site.poll() is None for site in self.sites.values())
+
+        until(condition, are_running, lambda: "\n".join(site.log.read_text() for site in self.sites.values()))
+
+    def start_site(self, package: dict[str, str], workload: str, *arguments: str) -> None:
         """Run fed join, which has no terminal to ask in."""
-        self.started_at[workload] = self.sql("SELECT now()")
-        self.sites[workload] = self.start(package, workload, (workload, ["join", *arguments]), code=code)
+        self.sites[workload] = self.start(package, workload, (workload, ["join", *arguments]))
 
-    def resume(self, package: dict[str, str], workload: str, *options: str, code: str = COMMANDS) -> None:
-        self.start_site(package, workload, "--resume", f"{workload}-site", *options, code=code)
+    def visit_sites(
+        self,
+        package: dict[str, str],
+        options: dict[str, list[str]],
+        action: Callable[[str], object] = lambda _: None,
+        code: str = COMMANDS,
+    ) -> dict[str, Ended]:
+        """Resume each workload's site with its options, call `action` once it is ready, and stop it with Ctrl-C.
 
-    def has_ended(self, workload: str) -> bool:
-        return self.sites[workload].poll() is not None or SEPARATOR in self.sites[workload].log.read_text()
-
-    def is_ready(self, workload: str) -> bool:
-        """Return whether the workload's site can train it, and has sent a heartbeat since its start."""
-        return bool(self.sql(IS_READY, self.started_at[workload], workload))
-
-    def wait_for_start(self, workload: str) -> None:
-        """Wait until a site is ready, or has ended."""
-        until(lambda: self.has_ended(workload) or self.is_ready(workload), log=self.sites[workload].log.read_text)
+        The sites take turns in one process, because importing the package costs more than a tiny site's work.
+        """
+        commands = [(name, ["join", "--resume", f"{name}-site", *options[name]]) for name in options]
+        started_at = self.sql("SELECT now()")
+        process = self.sites["in turn"] = self.start(package, "sites", *commands, code=code)
+        try:
+            for name in options:
+                self.wait_until(lambda: self.sql(IS_READY, started_at, name))
+                action(name)
+                process.send_signal(signal.SIGINT)
+            assert process.wait() == 0, process.log.read_text()
+        finally:
+            self.stop_sites()
+        return dict(zip(options, results_of(process), strict=True))
 
     def stop_sites(self) -> None:
         for site in self.sites.values():
