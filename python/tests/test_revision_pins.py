@@ -220,3 +220,10 @@ def test_a_closed_revision_says_how_to_go_on_instead_of_training(name, revision)
 
 def test_no_pinned_revision_is_removed():
     assert {file.stem for file in PINS.glob("*.json")} <= CASES.keys()
+
+
+@pytest.mark.parametrize(("name", "revision", "option"), [("text", 2, "multi_label"), ("image", 1, "pixel_range")])
+def test_an_older_revision_refuses_a_newer_option(name, revision, option):
+    training = {"recipe": name, "recipe_revision": revision, "options": {**OPTIONS[name], option: True}}
+    with pytest.raises(federated.FederatedError, match=f'has no option "{option}"'):
+        recipe_of(training)

@@ -45,9 +45,9 @@ class TableRecipe(ABC):
     def _frozen_under_noise(self, net: Any) -> Iterable[Any]:
         """Return the parameters that DP-SGD leaves alone, because their noise would cost more than they gain."""
 
+    @abstractmethod
     def _scaled_config(self, config: Mapping[str, Any], examples: int, given: Collection[str] = ()) -> dict[str, Any]:
         """Return the config for a site with this many examples. The `given` keys are those that a session has set."""
-        return dict(config)
 
 
 def scaled_config(recipe: object, config: Mapping[str, Any], examples: int) -> dict[str, Any]:
