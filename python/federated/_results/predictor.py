@@ -12,10 +12,9 @@ from .chat_predictor import ChatPredictor, has_language_model
 from .forms import open_folder
 from .predictions import ClassifierPredictor
 from .regression_predictor import RegressionPredictor
-from .table_predictor import Predictor as Predictor
+from .table_predictor import Predictor
 from .text_predictor import NgramPredictor, TextPredictor
-from .training_file import RECIPE as RECIPE
-from .training_file import training_of as training_of
+from .training_file import training_of
 
 
 def load(folder: str | Path) -> Any:

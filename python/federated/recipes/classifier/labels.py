@@ -19,7 +19,7 @@ class LabelSchema:
     """Holds the labels that a workload's options declare. Training and prediction share it."""
 
     def __init__(self, options: Mapping[str, Any]) -> None:
-        self.values: Any = options.get("labels")
+        self.values: Sequence[Any] = options.get("labels", ())
         self.lookup = classes("labels", self.values)
         self.class_names = [str(value) for value in self.values]
         self.is_multi_label = options.get("multi_label", False)

@@ -192,7 +192,8 @@ class Tabular(TableSchema, Recipe, TableRecipe):
         """Return the probability of each class, or the prediction in the target's unit and within its range."""
         outputs, target = outputs.double(), self.target_column
         if self.class_names:
-            return outputs.softmax(1).numpy()
+            probabilities: Array = outputs.softmax(1).numpy()
+            return probabilities
         predictions: Array = target.unscaled(outputs[:, 0]).numpy().clip(target.low, target.high)
         return predictions
 
