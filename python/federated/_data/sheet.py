@@ -130,8 +130,6 @@ class Sheet:
     layout: dict[str, str] = field(default_factory=dict)
     # Why an answer does not fit these rows, by its key.
     refusals: dict[str, str] = field(default_factory=dict)
-    # The lines of the conversations of which a site would learn more if it accepted the newest rules for reading.
-    withheld: set[int] = field(default_factory=set, kw_only=True)
     # The columns in which the reader has trimmed the indentation of a cell.
     unindented: set[str] = field(default_factory=set, kw_only=True, compare=False)
     # The cells that do not reach the model as they are. Only recipes for tables set this.
