@@ -96,6 +96,9 @@ def test_the_command_makes_the_case(rows, monkeypatch, capsys):
     assert "columns: request. Its answer column: answer." in page and "needs at least 150 independent rows" in page
     forgetful = {**found, "chat": {**found["chat"], "forgetting": {"questions": 16, "base": 13, "joint": 3}}}
     assert "general ability" in task_page.page(forgetful) and "general ability" not in page
+    # A site's name appears in the tables and in the chart.
+    renamed = task_page.page(json.loads(json.dumps(found).replace("north", "<i>n</i>")))
+    assert "<i>" not in renamed and "&lt;i&gt;n&lt;/i&gt;</td>" in renamed and "&lt;i&gt;n&lt;/i&gt;</text>" in renamed
     creation = workload.parser().parse_args(shlex.split(said.splitlines()[-1])[3:])
     assert workload.recipe_options(creation)["schema"] and "schema=@result/schema.json" in creation.option
     assert "today" in json.loads(Path("result/schema.json").read_text())["properties"]["state"]["enum"]
