@@ -45,19 +45,17 @@ UPDATE federated.workloads SET owner_role = 'regress_admin';
 SELECT role, test.try(role, $$SELECT federated_find_session('abcdef12')$$)
 FROM unnest('{regress_creator,regress_other,regress_admin,regress_d}'::name[]) role;
 
--- An untyped parameter has the id's type, because drivers encode their values by it
+-- An untyped parameter can be a name or an id
 SET SESSION AUTHORIZATION regress_creator;
-PREPARE by_id AS SELECT test.workload_of(federated_find_version($1, $2));
-PREPARE by_name AS SELECT test.workload_of(federated_find_version($1::text));
-PREPARE twice AS SELECT federated_session($1) ->> 'name' FROM federated.sessions WHERE id = $1;
-PREPARE nested AS WITH e AS (SELECT * FROM federated_eligible_islands($1)) SELECT (SELECT count(*) FROM e), $1 + 1;
+PREPARE untyped AS SELECT test.workload_of(federated_find_version($1, $2));
+PREPARE by_id AS SELECT test.workload_of(federated_find_version($1::bigint));
+PREPARE of_session AS SELECT federated_session($1) ->> 'name';
 SELECT name, parameter_types FROM pg_prepared_statements ORDER BY name;
-EXECUTE by_id(2, 1);
-EXECUTE by_name('heart');
-EXECUTE twice(:'sid');
-EXECUTE nested('1');
-DISCARD PLANS;
-EXECUTE by_id(2, 1);
+EXECUTE untyped('heart', 1);
+EXECUTE untyped('3', 1);
+EXECUTE by_id(3);
+EXECUTE of_session(:'sid');
+EXECUTE of_session(:'short');
 
 -- The overloads. PostgREST exposes none of them
 SELECT p.oid::regprocedure FROM pg_proc p

@@ -6,7 +6,6 @@
 #include "postgres.h"
 
 #include "base/compat.h"
-#include "base/parameters.h"
 #include "base/settings.h"
 #include "core/kernels/kernels.h"
 #include "fmgr.h"
@@ -26,6 +25,5 @@ _PG_init(void)
 
 	fed_kernels_select_best();
 	fed_settings_define();
-	fed_parameters_init();
 	fed_worker_init();
 }

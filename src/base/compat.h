@@ -21,7 +21,6 @@
 #include "access/heapam.h"
 #include "catalog/pg_database.h"
 #include "executor/executor.h"
-#include "parser/analyze.h"
 #include "storage/bufmgr.h"
 #include "storage/fd.h"
 #include "storage/latch.h"
@@ -189,13 +188,6 @@ fed_primary_key(Relation table)
 #define FED_MODULE_MAGIC(module) PG_MODULE_MAGIC_EXT(.name = module, .version = FED_VERSION)
 #else
 #define FED_MODULE_MAGIC(module) PG_MODULE_MAGIC
-#endif
-
-/* 19: post_parse_analyze_hook may not change the jumble */
-#if PG_VERSION_NUM >= 190000
-typedef const JumbleState FedJumbleState;
-#else
-typedef JumbleState FedJumbleState;
 #endif
 
 #endif							/* FED_BASE_COMPAT_H */

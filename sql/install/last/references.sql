@@ -1,8 +1,8 @@
 -- Overloads of the everyday functions that take a workload's name or a session's short id.
 --
 -- Their argument has a string type of its own, a reference, which converts to the id implicitly. PostgreSQL prefers
--- string types for an untyped literal, and also for an untyped parameter. Some drivers would then refuse to send a
--- number, so src/base/parameters.c gives such a parameter the type of the id. It could not tell one of type text apart.
+-- string types for an untyped literal, and also for an untyped parameter. So either can be a name or an id, and a
+-- driver that encodes a number by the inferred type needs a cast, as in $1::bigint.
 
 CREATE OR REPLACE PROCEDURE federated.define_reference(name text, id_type regtype, resolver text)
 LANGUAGE plpgsql
