@@ -19,7 +19,7 @@ MAIN_LINK  = $(shell $(PKG_CONFIG) --libs jansson libcrypto)
 # The extension script: first all tables, then all functions, then views, triggers and policies. Within each of
 # the three, subjects come in this order, which is that of their foreign keys.
 SUBJECTS   = base events vectors models bases accounts islands sessions decision regions credits privacy secagg \
-             validation regression webhooks monitoring http
+             validation regression webhooks monitoring migration http
 sql_of     = $(foreach s,$(SUBJECTS),$(sort $(wildcard sql/install/$s/$1)))
 SQL_TABLES = $(call sql_of,tables.sql)
 SQL_ACCESS = $(call sql_of,access.sql) $(sort $(wildcard sql/install/http/endpoints/*.sql)) \
@@ -97,7 +97,6 @@ $(OBJS) $(HTTP_OBJS): $(wildcard src/*.h src/*/*.h src/core/*/*.h) federated.con
 
 $(MAIN_LIB): $(OBJS)
 	$(CC) $(CFLAGS) $^ $(LDFLAGS) $(LDFLAGS_SL) -shared -o $@ $(MAIN_LINK)
-	rm -f federated$(DLSUFFIX) # where version 0.2.0 built it
 # The functions of ours that it calls are in the library that the server has preloaded.
 $(HTTP_LIB): $(HTTP_OBJS)
 	$(CC) $(CFLAGS) $^ $(LDFLAGS) $(LDFLAGS_SL) -shared -o $@ $(shell $(PKG_CONFIG) --libs libcurl)

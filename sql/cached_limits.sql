@@ -61,7 +61,7 @@ TABLE test.verdict;
 SELECT federated.judge_islands(:workload, ARRAY[:id]);
 TABLE test.verdict;
 -- Enrolling anew is such a change
-SELECT federated_set_training(:workload, '{"recipe": "table"}');
+SELECT federated_set_training(:workload, '{"recipe": "table", "recipe_revision": 3}');
 SELECT federated_invite_site(:workload, 'clinic') IS NOT NULL;
 SELECT revision FROM federated.islands WHERE host_id = 'clinic' \gset
 SELECT set_config('request.jwt.claims', json_build_object('jti', jti, 'sub', 'clinic')::text, false) <> ''

@@ -61,7 +61,7 @@ SELECT FROM test.train(:workload, 0.5, 0.49, '{"base_version": "1"}');
 SELECT result_version, judgement ->> 'code', judgement -> 'routine' FROM federated.session_list ORDER BY 1;
 
 -- After its test, only the version in use is offered for export.
-UPDATE federated.workloads SET training = '{"recipe": "table"}' WHERE id = :workload;
+UPDATE federated.workloads SET training = '{"recipe": "table", "recipe_revision": 3}' WHERE id = :workload;
 SELECT result_version, test.ending(id) FROM federated.session_list,
 	federated_set_held_out(federated_find_version(:workload, result_version), '{"creator_test_rows": 9, "auc": 0.8}')
 WHERE result_version IN (3, 4) ORDER BY 1;
@@ -97,6 +97,6 @@ CREATE FUNCTION test.mentions_accuracy(workload bigint, training jsonb) RETURNS 
 	SELECT ARRAY[federated.record_sentence($1, 'row', 1, 1e-5, 'workload') ~ 'accuracy',
 				 federated.session_only_statement($1, 'why', 'row', 1, 1e-5) ~ 'accuracy']
 $$;
-SELECT test.mentions_accuracy(:workload, training) FROM jsonb_array_elements('[{"recipe": "chat"}, {"recipe": "text"},
-	{"recipe": "table", "options": {"target": "y", "columns": [{"name": "y"}]}},
-	{"recipe": "table", "options": {"target": "y", "columns": [{"name": "y", "values": [0, 1]}]}}]') training;
+SELECT test.mentions_accuracy(:workload, training) FROM jsonb_array_elements('[{"recipe": "chat"}, {"recipe": "text", "recipe_revision": 3},
+	{"recipe": "table", "recipe_revision": 3, "options": {"target": "y", "columns": [{"name": "y"}]}},
+	{"recipe": "table", "recipe_revision": 3, "options": {"target": "y", "columns": [{"name": "y", "values": [0, 1]}]}}]') training;

@@ -112,7 +112,7 @@ SELECT regexp_replace(federated_session(:'sid') -> 'notices' ->> 0, '\d+', 'N', 
 -- Recipes publish the version with the lowest loss. This training is as version 0.3.0 stored it
 SELECT test.workload('recipe', 0) AS workload \gset
 SELECT test.accept(:workload, 'abc');
-SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, '{"recipe": "table", "config": {"local_epochs": 5}}'));
+SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, '{"recipe": "table", "recipe_revision": 3, "config": {"local_epochs": 5}}'));
 SELECT test.start('overfits', :workload, 2) AS sid \gset
 SELECT test.answer(:'sid', e, e, e) FROM unnest(ARRAY['{"loss": 0.7, "accuracy": 0.9}', '{"loss": 0.3, "accuracy": 0.8}', '{"loss": 0.5, "accuracy": 0.95}']::jsonb[]) e;
 SELECT test.verdict(:'sid'), v.round, v.metrics, s.evaluation FROM federated.versions v, federated_api.sessions s
@@ -123,7 +123,7 @@ SELECT test.answer(:'blind', '{}', '{}', '{}'), test.answer(:'blind', '{}', '{}'
 
 -- A version keeps the definition that it was trained with. A new config is no new definition, and nor is one that trained nothing
 SELECT count(federated_set_training(:workload, t::jsonb))
-FROM unnest(ARRAY['{"recipe": "table"}', '{"recipe": "table", "options": {"hidden": 0}}', '{"recipe": "text"}']) t;
+FROM unnest(ARRAY['{"recipe": "table", "recipe_revision": 3}', '{"recipe": "table", "recipe_revision": 3, "options": {"hidden": 0}}', '{"recipe": "text", "recipe_revision": 3}']) t;
 SELECT e -> 'training' AS earlier, (e -> 'last_version')::integer = (SELECT max(version) FROM federated.model_versions WHERE workload_id = w.id) AS of_all,
 	   federated.training_of(w, 2) AS of_version_2, federated.training_of(w, 99) AS of_later_ones
 FROM federated.workloads w, jsonb_array_elements(w.earlier_trainings) e WHERE w.id = :workload;
@@ -145,7 +145,7 @@ BEGIN
 END
 $$;
 SET client_min_messages = error;
-SELECT config, test.planned('{"recipe": "text", "config": {"patience": 3, "evaluate_every": 2}}', config)
+SELECT config, test.planned('{"recipe": "text", "recipe_revision": 3, "config": {"patience": 3, "evaluate_every": 2}}', config)
 FROM unnest(ARRAY['{}', '{"dp_sigma": 1}', '{"secure_aggregation": true}', '{"secure_aggregation": true, "dp_sigma": 1}',
 				  '{"secure_aggregation": true, "secagg_metrics": "none"}', '{"secure_aggregation": true, "secagg_metrics": "visible"}',
 				  '{"secure_aggregation": true, "secagg_metric_bounds": {"evaluation": {"auc": 1}}}', '{"keep_versions": "last"}', '{"publish": "last"}',
@@ -154,8 +154,8 @@ FROM unnest(ARRAY['{}', '{"dp_sigma": 1}', '{"secure_aggregation": true}', '{"se
 SELECT test.planned(training::jsonb, config::jsonb) FROM (VALUES
 	('{"recipe": "ward:Notes", "metric_bounds": {"loss": 900, "mae": 30}}', '{"secure_aggregation": true}'),
 	('{"recipe": "ward:Notes", "metric_bounds": {"mae": 0}}', '{}'), ('{"recipe": "ward:Notes", "metric_bounds": [1]}', '{}'),
-	('{"recipe": "text", "config": {"dp_sigma": 1}}', '{"patience": 2}'), ('{"recipe": "text", "config": {"dp_sigma": 1}}', '{}'),
-	('{"recipe": "text", "config": {"aggregation": "median"}}', '{"secure_aggregation": true}')) c (training, config);
+	('{"recipe": "text", "recipe_revision": 3, "config": {"dp_sigma": 1}}', '{"patience": 2}'), ('{"recipe": "text", "recipe_revision": 3, "config": {"dp_sigma": 1}}', '{}'),
+	('{"recipe": "text", "recipe_revision": 3, "config": {"aggregation": "median"}}', '{"secure_aggregation": true}')) c (training, config);
 
 -- A masked loss at its bound cannot be compared
 SELECT bound, federated.base_obstacle(jsonb_populate_record(s, jsonb_build_object('config', s.config

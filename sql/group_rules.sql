@@ -38,7 +38,7 @@ $$;
 -- Two members and two single Islands, in a paid, a differentially private and a securely aggregated session
 CREATE TABLE test.trainers AS SELECT unnest('{acme.1,acme.2,island-a,island-b}'::text[]) AS host_id;
 SELECT test.workload('w', 0) AS w, test.workload('recipe', 0) AS recipe \gset
-SELECT federated_set_training(:recipe, '{"recipe": "table"}'), federated_grant_credits('regress_creator', 1000, 'a test') > 0;
+SELECT federated_set_training(:recipe, '{"recipe": "table", "recipe_revision": 3}'), federated_grant_credits('regress_creator', 1000, 'a test') > 0;
 SELECT test.call('acme', 'add_member(''acme.1'')'), test.call('acme', 'add_member(''acme.2'')'), test.call('acme', 'heartbeat()') > '';
 SELECT count((test.call(host_id, 'heartbeat(''{"data": {"w": {"examples": 7}}}'')'), test.call(host_id, 'accept_workload(%s, 1000)', :'w'),
 			  test.call(host_id, 'enroll_identity(%1$L, sha256(%1$L))', host_id), test.call(host_id, 'report_trust('''')'))) FROM test.trainers;

@@ -74,7 +74,7 @@ SELECT test.add('regress_c', 'acme.1'), test.as_member('regress_c', 'acme.1', :w
 
 -- Over HTTP the header names the member. The invitation states the cap, and binds the members to its workload
 SELECT test.workload('other', 0) AS other \gset
-SELECT count(federated_set_training(:w, '{"recipe": "table"}'));
+SELECT count(federated_set_training(:w, '{"recipe": "table", "recipe_revision": 3}'));
 SET application_name = 'fed/99.0.0';
 SELECT test.run_as('regress_admin', format('SELECT federated_invite_site(%s, ''acme'')', :w)) AS code \gset
 SELECT federated.open_invitation(:'code') ->> 'max_islands';

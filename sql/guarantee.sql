@@ -79,11 +79,13 @@ WHERE privacy ->> 'statement' = statement AND (privacy ->> 'lineage_epsilon')::n
 GROUP BY version, epsilon ORDER BY version;
 SELECT DISTINCT version, privacy -> 'lineage' FROM test.right_claims WHERE version IN (13, 14) ORDER BY version;
 
--- A dump of 0.9.0 has totals that begin at the import. They are corrected wherever they are read
+-- A dump of 0.9.0 has totals that begin at the import. An export is corrected at once, and the rest by the migration
 UPDATE federated.model_versions v
 SET provenance = v.provenance || '{"software": {"federated": "0.9.0"}}'
 	|| (SELECT jsonb_build_object('privacy', provenance -> 'privacy') FROM federated.model_versions WHERE version = 11)
 WHERE v.version IN (11, 13, 14, 15);
+SELECT DISTINCT place AS wrong_in FROM (TABLE test.claims EXCEPT TABLE test.right_claims) changed ORDER BY 1;
+SELECT federated.migrate();
 SELECT count(*) AS wrong FROM (TABLE test.claims EXCEPT TABLE test.right_claims) changed;
 
 -- Noise from a test seed protects no descendant

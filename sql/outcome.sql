@@ -109,7 +109,7 @@ SELECT paired, c ->> 'text' FROM generate_series(0, 2) paired,
 
 -- Sites follow a rollback even to a recipe's untrained model
 SELECT test.doc(test.run('[[2, 2], [1, 1]]')) ->> 'workload_id' AS untrained \gset
-SELECT federated_set_training(:untrained, '{"recipe": "table"}') \gset
+SELECT federated_set_training(:untrained, '{"recipe": "table", "recipe_revision": 3}') \gset
 SELECT federated_rollback(:untrained, 1) AS back, federated_rollback(:untrained, 2) AS forth \gset
 
 -- A score between 0 and 1 need not be a share of the examples
@@ -163,12 +163,12 @@ SELECT judgement #>> '{figure,metric}', judgement -> 'tracked' FROM federated.ve
 WHERE workload_id = :w AND version > 1 ORDER BY version;
 -- An estimate that 0.7.0 kept has a verdict from an assumed variance
 SELECT federated.judged_code('{"verdict": "better", "against": "base", "beyond_chance": true, "examples": 400}');
--- A later cap on an Island's samples changes no verdict, nor one of an earlier release that housekeeping has seen
+-- A later cap on an Island's samples changes no verdict, nor one of an earlier release that was migrated
 BEGIN;
 \set curve '[[2, 4], [{"loss": 1, "num_examples": 50}, {"loss": 1, "num_examples": 150}]]'
 SELECT test.run(:'curve') AS earlier \gset
 DELETE FROM federated.round_evidence;
-SELECT federated.store_judgements('infinity'), test.run(:'curve') AS s \gset
+SELECT federated.migrate(), test.run(:'curve') AS s \gset
 SELECT federated_approve_samples('island-b', 50) \gset
 SELECT test.doc(:'earlier') #> '{outcome,before}', test.doc(:'s') #> '{outcome,before}';
 ROLLBACK;
@@ -273,12 +273,13 @@ INTO test.noisy FROM unnest('{3,4}'::integer[]) omitted;
 SELECT test.status(s), test.stop(s, 3) FROM test.noisy;
 SELECT (test.version(s, 2)).provenance #> '{privacy,rounds}' FROM test.noisy;
 
--- A session that 0.5.0 began keeps its means and its goal
+-- A session that 0.5.0 began takes today's median, and keeps its goal
 SELECT test.run('[[2, 4, 3]]', :'robust', 1) AS s,
 	   test.run('[[{"rmse": 1}, {"rmse": 1}]]', '{"best_metric": "rmse"}', 1) AS rmse \gset
 UPDATE federated.sessions SET kind = NULL, rules = NULL, config = config - 'best_goal', reason = reason
 WHERE id IN (:'s', :'rmse');
 UPDATE federated.model_versions SET kind = NULL;
+SELECT federated.migrate();
 SELECT test.brief(test.play(:'s', '[[1, 2, 1000]]')), test.doc(:'s') -> 'kind';
 SELECT test.brief(test.play(:'rmse', '[[{"rmse": 2}, {"rmse": 2}]]')), test.doc(:'rmse') -> 'notices';
 SELECT DISTINCT version = 1, kind FROM federated.model_versions ORDER BY 1;

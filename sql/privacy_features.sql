@@ -5,9 +5,9 @@ SELECT test.workload(name, 0) > 0 FROM unnest('{plain,record,noisy,regression,se
 \set privacy '"privacy": {"epsilon": 3, "delta": 1e-5, "unit": "row", "sampling_rate": 1, "steps": 1,'
 \set privacy :privacy ' "learning_rate": 1, "clip_norm": 1}'
 SELECT federated_set_training(federated_find_workload(name), training::jsonb)
-FROM (VALUES ('record', '{"recipe": "table", ' || :'privacy' || '}'), ('regression', '{"recipe": "regression"}'),
-			 ('noisy', '{"recipe": "table", "config": {"dp_sigma": 9}}'),
-			 ('selecting', '{"recipe": "table", "config": {"patience": 2, "keep_versions": "best"}}')
+FROM (VALUES ('record', '{"recipe": "table", "recipe_revision": 3, ' || :'privacy' || '}'), ('regression', '{"recipe": "regression"}'),
+			 ('noisy', '{"recipe": "table", "recipe_revision": 3, "config": {"dp_sigma": 9}}'),
+			 ('selecting', '{"recipe": "table", "recipe_revision": 3, "config": {"patience": 2, "keep_versions": "best"}}')
 ) v (name, training);
 SELECT test.outcome('regress_creator', format('SELECT federated_set_training(%s, %L)', federated_find_workload('plain'),
 											  '{"recipe": "regression", ' || :'privacy' || '}'));
@@ -16,7 +16,7 @@ SELECT federated_import_model(
 	test.safetensors('{"bn.running_var":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}', test.f32(1))) > 0
 FROM unnest('{statistics,record statistics}'::text[]) name;
 SELECT federated_set_training(federated_find_workload('record statistics'),
-							  ('{"recipe": "table", ' || :'privacy' || '}')::jsonb);
+							  ('{"recipe": "table", "recipe_revision": 3, ' || :'privacy' || '}')::jsonb);
 SELECT federated_import_model(
 	test.run_as('regress_creator', 'SELECT federated_create_workload(''corrected'')')::bigint,
 	test.safetensors('{"q.lora_A.weight":{"dtype":"F32","shape":[8,1],"data_offsets":[0,32]},'

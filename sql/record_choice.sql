@@ -152,7 +152,7 @@ FROM federated.workloads WHERE id = :workload;
 
 -- A recipe's defaults about evaluation and steps yield, and its group column makes the unit a person
 SELECT test.workload('recipe', 0, 0, 0, 0) AS workload \gset
-SELECT federated_set_training(:workload, '{"recipe": "table", "options": {"group": "patient"},
+SELECT federated_set_training(:workload, '{"recipe": "table", "recipe_revision": 3, "options": {"group": "patient"},
 	"config": {"dp_mode": "record", "local_steps": 5, "evaluate_every": 2, "patience": 3, "best_metric": "auc"}}');
 SELECT test.choice('{}', '{config,patience}', 'recipe') AS patience,
 	   test.choice('{"epsilon_budget": 3}', '{config,dp_record,unit}', 'recipe') AS unit;

@@ -2,7 +2,7 @@
 SELECT test.workload('record', 0, 0, 0, 0) AS workload \gset
 CREATE FUNCTION test.terms(changed jsonb) RETURNS jsonb
 LANGUAGE sql
-AS $$ SELECT jsonb_build_object('recipe', 'table', 'privacy',
+AS $$ SELECT jsonb_build_object('recipe', 'table', 'recipe_revision', 3, 'privacy',
 	'{"epsilon": 3, "delta": 1e-5, "unit": "person", "sampling_rate": 0.2, "steps": 10, "learning_rate": 0.002, "clip_norm": 1}' || $1) $$;
 SELECT c, test.try('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, test.terms(c::jsonb)))
 FROM unnest(ARRAY['{"epsilon": 0}', '{"epsilon": "3"}', '{"unit": "site"}', '{"steps": 1.5}', '{"sampling_rate": 2}', '{"sigma": 1}']) c;

@@ -128,7 +128,7 @@ SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L
 
 -- Islands of other workloads are not missing, unless the session names them or they were invited to its workload, too
 SELECT test.workload('unrelated', 0) AS unrelated \gset
-SELECT count(federated_set_training(w, '{"recipe": "table"}')) FROM unnest(ARRAY[:workload, :unrelated]) w;
+SELECT count(federated_set_training(w, '{"recipe": "table", "recipe_revision": 3}')) FROM unnest(ARRAY[:workload, :unrelated]) w;
 SELECT federated_register_island('new') IS NOT NULL AS registered, federated_invite_site(:workload, 'elsewhere') IS NOT NULL AS invited;
 SELECT test.accept(:unrelated, 'a'), federated_invite_site(:unrelated, 'here') IS NOT NULL AS invited,
 	   federated_invite_site(:workload, 'both') IS NOT NULL AND federated_invite_site(:unrelated, 'both') IS NOT NULL AS twice;

@@ -191,6 +191,7 @@ SELECT federated_plan_session(:workload, 1, '{"dp_mode": "record", "dp_sigma": 3
 UPDATE federated.model_versions
 SET provenance = regexp_replace(provenance::text, ' This holds only[^"]*', '')::jsonb
 	|| '{"software": {"federated": "0.9.0"}}';
+SELECT federated.migrate();
 SELECT count(*) AS wrong FROM (TABLE test.claims EXCEPT TABLE test.right_claims) changed;
 
 DROP FUNCTION test.give(jsonb, real[], jsonb), test.answer(jsonb), test.ask(jsonb, real[], jsonb, text), test.upper(uuid);

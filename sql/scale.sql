@@ -25,14 +25,8 @@ WHERE p.rounds_completed <> (SELECT count(*) FROM federated.updates u JOIN feder
 SELECT json_agg(p ORDER BY p) AS counted FROM (SELECT session_id, island_id, rounds_completed, most_samples, last_update_id, measured_update_id FROM federated.participants) p \gset
 UPDATE federated.participants SET rounds_completed = 0, most_samples = NULL, last_update_id = NULL, measured_update_id = NULL;
 UPDATE federated.rounds SET tasks_given = NULL, updates_accepted = NULL, few_reports = NULL;
--- one round at least each time
-SELECT count(*) AS uncounted FROM federated.rounds WHERE state IN ('closed', 'abandoned') \gset
-SELECT :uncounted - federated.count_earlier_rounds(until => '-infinity') AS counted;
-DO $$ BEGIN
-	FOR turn IN 1 .. 1000 LOOP
-		EXIT WHEN federated.maintain() = 0;
-	END LOOP;
-END $$;
+UPDATE federated.sessions SET best_value_screened = false;
+SELECT federated.migrate();
 SELECT count(*) AS uncounted FROM federated.rounds WHERE state IN ('closed', 'abandoned') AND (tasks_given IS NULL OR updates_accepted IS NULL OR few_reports IS NULL);
 SELECT json_agg(p ORDER BY p)::text = :'counted' AS same FROM (SELECT session_id, island_id, rounds_completed, most_samples, last_update_id, measured_update_id FROM federated.participants) p;
 

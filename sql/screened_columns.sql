@@ -72,14 +72,13 @@ $$;
 SELECT test.restore('trio', '{}');
 SELECT test.best('trio'), (SELECT count(*) FROM federated.session_details WHERE session_id = :'trio') AS details;
 
--- A dump of 0.3.0 has the full values, and pg_restore -j may load versions after their rounds. Housekeeping then shows
+-- A dump of 0.3.0 has the full values, and pg_restore -j may load versions after their rounds. The migration then shows
 -- the values of three Islands.
 SELECT test.restore('trio', '{"best_value": 0.75, "best_value_screened": false}'), test.restore('rival', '{"best_value": 0.875, "best_value_screened": false}');
 UPDATE federated.model_versions v SET metrics = (federated.full_version(v)).metrics, metrics_screened = false;
 SELECT test.best('trio'), test.best('rival'), test.column_values('regress_admin', 'federated.model_versions', 'metrics');
-SELECT federated.maintain() >= 0 AS maintained;
+SELECT federated.migrate();
 SELECT test.best('trio'), test.best('rival'), test.column_values('regress_admin', 'federated.model_versions', 'metrics');
-SELECT federated.screen_earlier_sessions() AS sessions_left, (SELECT count(*) FROM federated.failed_chores) AS failed_chores;
 
 -- A restore with --disable-triggers must not turn the screening off, neither during the restore nor after it
 CREATE VIEW test.triggers AS SELECT tgname, tgenabled FROM pg_trigger WHERE tgrelid = 'federated.sessions'::regclass AND NOT tgisinternal ORDER BY tgname;

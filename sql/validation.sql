@@ -3,7 +3,7 @@
 \pset footer off
 SET federated.island_timeout = '1h';
 SELECT test.workload('heart <script>', 0) AS w \gset
-SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, %L)', :w, '{"recipe": "table", "options": {"target": "<script>"}}')),
+SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, %L)', :w, '{"recipe": "table", "recipe_revision": 3, "options": {"target": "<script>"}}')),
 	   test.accept(:w, 'abcd');
 
 CREATE FUNCTION test.agree(islands text, terms jsonb DEFAULT '{}') RETURNS void
@@ -218,7 +218,7 @@ FROM CAST('{"validation": {"version": 2, "run": "r", "parts": 2, "fold": 1}}' AS
 	 LATERAL (VALUES (0, '{"make_current": "always"}'), (1, fold || '{"patience": 2}'), (1, fold), (1, '{"base_version": "3"}'),
 					 (0, '{"dp_sigma": 1}'), (1, fold || '{"dp_sigma": 1}')) c (rounds, config);
 SELECT test.workload('epsilon', 0) AS epsilon, test.private(1, '{"dp_sigma": 5, "min_participants": 2, "islands": ["island-a", "island-b"]}', 0) AS s \gset
-SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, %L)', :epsilon, '{"recipe": "table",
+SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, %L)', :epsilon, '{"recipe": "table", "recipe_revision": 3,
 	"privacy": {"epsilon": 3, "delta": 1e-5, "unit": "row", "sampling_rate": 0.2, "steps": 10, "learning_rate": 0.002, "clip_norm": 1}}')) \gset
 CALL test.finish(:'s');
 SELECT test.try('regress_creator', format('SELECT federated_start_session(''s'', %s, 0)', id)) AS refusal FROM federated.workloads WHERE id <> :w;

@@ -3,7 +3,7 @@
 \pset footer off
 \pset tuples_only on
 SELECT test.workload('w', 0) AS w \gset
-SELECT federated_set_training(:w, '{"recipe": "table"}'), federated_remove_island('island-c'),
+SELECT federated_set_training(:w, '{"recipe": "table", "recipe_revision": 3}'), federated_remove_island('island-c'),
 	   federated_register_group('acme', 3, 'regress_c') \gset
 
 CREATE FUNCTION test.act(host text, call text) RETURNS void LANGUAGE sql AS $$
@@ -148,8 +148,9 @@ SELECT test.start('old', :w, 1, :'old'::jsonb || '{"min_participants": 2, "max_p
 	IS NOT NULL, test.validate(:'sites'), test.work(), test.runs();
 -- Finished runs still count after a site has left
 SELECT federated_suspend_island('island-a', 'test'), test.validate(:'folds'), test.validate(:'sites');
--- A fold cannot be validated, even if a restore has not yet backfilled its kind
+-- A fold cannot be validated, even if its dump had no kinds
 UPDATE federated.model_versions SET kind = NULL;
+SELECT federated.migrate();
 SELECT test.validate(:'external', version => 3);
 ROLLBACK AND CHAIN;
 

@@ -3,3 +3,8 @@
 -- A client states its version in an argument.
 ALTER TABLE federated.heartbeats ADD COLUMN fed_version text;
 ALTER TABLE federated.island_processes ADD COLUMN fed_version text;
+
+-- One migration follows an update, a restore and an undelete.
+CREATE TABLE federated.unmigrated_workloads (
+	workload_id	bigint PRIMARY KEY
+);

@@ -8,7 +8,7 @@ CREATE TABLE federated.failed_chores (
 	PRIMARY KEY (chore, target)
 );
 
--- last/finish.sql moves the values into these tables.
+-- migrate() moves the values into these tables.
 CREATE TABLE federated.session_details (
 	session_id	uuid PRIMARY KEY REFERENCES federated.sessions ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED,
 	reason		text,
@@ -48,12 +48,6 @@ CREATE TABLE federated.island_details (
 ALTER TABLE federated.rounds DROP CONSTRAINT rounds_session_id_round_no_kind_compares_key;
 CREATE UNIQUE INDEX rounds_once ON federated.rounds (session_id, round_no, kind, (CASE WHEN compares THEN base_version_id ELSE 0 END));
 DROP FUNCTION IF EXISTS federated.card_rounds(jsonb), federated.card_training(jsonb);
--- Later sessions overwrote the evaluation of the version that they began with. Their values remain in their own rounds.
-UPDATE federated.model_versions v SET metrics = own.evaluation
-FROM (SELECT DISTINCT ON (r.base_version_id, r.session_id) r.base_version_id, r.session_id, r.evaluation FROM federated.rounds r
-	  WHERE r.state = 'closed' AND r.evaluation <> '{}' ORDER BY r.base_version_id, r.session_id, r.id DESC) own
-WHERE own.base_version_id = v.id AND own.session_id = v.session_id AND own.evaluation <> v.metrics;
-
 CREATE TABLE federated.record_charges (
 	session_id	uuid PRIMARY KEY,
 	workload_id	bigint NOT NULL,

@@ -85,7 +85,8 @@ hash_vector(FedSecaggBase *base, int64 vector_id)
  * federated.secagg_base(vector_id bigint, control_id bigint) returns bytea
  *
  * The hash of what Islands train on: the model, and with SCAFFOLD the server's
- * control variate, if there is one. 0.1.0 declares the first argument alone.
+ * control variate, if there is one. An extension that has not been updated yet
+ * may declare the first argument alone.
  */
 Datum
 federated_secagg_base(PG_FUNCTION_ARGS)

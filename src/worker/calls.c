@@ -17,6 +17,7 @@
 
 typedef enum Call
 {
+	MIGRATE_RESTORED,
 	WORKER_START,
 	WORKER_SEEN,
 	AGENDA,
@@ -33,6 +34,7 @@ typedef enum Call
 #define N_CALLS (RENEW_TOKEN_KEYS + 1)
 
 static FedStatement calls[N_CALLS] = {
+	[MIGRATE_RESTORED] = {.sql = "SELECT federated.migrate_restored()"},
 	[WORKER_START] = {.sql = "SELECT federated.worker_start()"},
 	[WORKER_SEEN] = {.sql = "SELECT federated.worker_seen()"},
 	[AGENDA] = {.sql = "SELECT session_id, due_at FROM federated.agenda()"},
@@ -171,6 +173,16 @@ fed_calls_record_failure(const pg_uuid_t *session,
 	args[1] = CStringGetTextDatum(sqlstate);
 	args[2] = CStringGetTextDatum(message);
 	execute(RECORD_FAILURE, args);
+}
+
+/* fed_calls_migrate_restored migrates the rows of a dump; true if they still wait for that. */
+bool
+fed_calls_migrate_restored(void)
+{
+	bool		isnull;
+
+	execute(MIGRATE_RESTORED, NULL);
+	return DatumGetBool(fetch(0, &isnull));
 }
 
 /* fed_calls_maintain cleans up; returns how much is left for another time. */

@@ -18,6 +18,7 @@ extern void fed_calls_end_step(void);
 extern bool fed_calls_advance(const pg_uuid_t *session);
 extern void fed_calls_record_failure(const pg_uuid_t *session,
 									 const char *sqlstate, const char *message);
+extern bool fed_calls_migrate_restored(void);
 extern int	fed_calls_maintain(void);
 extern bool fed_calls_aggregate_chunk(int64 round_id);
 

@@ -111,7 +111,7 @@ remove_own_queues(FedPacing *pacing)
 			remove_queue(pacing, &pacing->queues[i]);
 }
 
-/* Version 0.6.0 of the extension, which runs until it is updated, passes no arguments. */
+/* An extension that has not been updated yet may pass no arguments. */
 Datum
 federated_next_poll_slot(PG_FUNCTION_ARGS)
 {

@@ -98,8 +98,8 @@ fed_restore_end(int nest_level)
  * fed_restore_keep_screen enables the trigger "screen" again after a statement
  * that has disabled or enabled all triggers of one of the extension's tables.
  *
- * A restore with --disable-triggers does so around the rows of each table. Dumps
- * of 0.3.0 and earlier have values that Islands must not read, and only this
+ * A restore with --disable-triggers does so around the rows of each table. An old
+ * dump can have values that Islands must not read, and only this
  * trigger moves them out of the table.
  */
 void

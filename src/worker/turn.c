@@ -28,7 +28,7 @@
 #include "worker/webhooks.h"
 
 #define IDLE_SLEEP_MS		(60 * 1000) /* nothing is active, or we are off */
-#define BUSY_SLEEP_MS		1000	/* the extension is being altered */
+#define BUSY_SLEEP_MS		1000	/* the extension is being altered or restored */
 #define MIN_SLEEP_MS		10
 #define STUCK_SLEEP_MS		100 /* sessions are due and none would move */
 #define MAINTAIN_SOON_MS	1000	/* after something may have retired */
@@ -43,6 +43,7 @@ typedef struct Agenda
 	int			n_due;
 	bool		active;			/* next_due is set */
 	TimestampTz next_due;
+	bool		unmigrated;		/* rows of a dump wait for their migration */
 } Agenda;
 
 /*
@@ -69,6 +70,8 @@ read_agenda(Agenda *agenda, FedExtension *extension, MemoryContext context)
 	if (status != FED_EXTENSION_READY)
 		return status;
 
+	/* Also when switched off: a copy that is only read must not understate epsilon either. */
+	agenda->unmigrated = fed_calls_migrate_restored();
 	if (fed_setting_worker)
 	{
 		if (started_for != extension->oid)
@@ -261,6 +264,8 @@ fed_turn_run(MemoryContext context, long *sleep_ms)
 		maintain_if_due(n_moved, context);
 		*sleep_ms = n_moved > 0 ? 0 : time_to_sleep(&agenda);
 	}
+	if (agenda.unmigrated)
+		*sleep_ms = Min(*sleep_ms, BUSY_SLEEP_MS);
 	*sleep_ms = Min(*sleep_ms, fed_webhooks_supervise(context));
 	*sleep_ms = Min(*sleep_ms, fed_token_keys_supervise(context));
 	fed_slots_report_turn(*sleep_ms > 0);

@@ -11,9 +11,9 @@ import federation
 
 PRIVACY = dict(epsilon=100, delta=1e-5, unit="row", sampling_rate=0.5, steps=1, learning_rate=0.1, clip_norm=1)
 TRAINING = {
-    "plain": {"recipe": "table"},
-    "group": {"recipe": "table", "recipe_revision": 3},
-    "epsilon": {"recipe": "table", "privacy": PRIVACY},
+    "plain": {"recipe": "table", "recipe_revision": 3},
+    "group": {"recipe": "table", "recipe_revision": 3, "recipe_revision": 3},
+    "epsilon": {"recipe": "table", "recipe_revision": 3, "privacy": PRIVACY},
     "regression": {"recipe": "regression"},
     "noisy": None,
     "chat": {"recipe": "chat", "recipe_revision": 2},

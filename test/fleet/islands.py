@@ -113,7 +113,7 @@ class MaskingSite(Player):
 class Sites(Workload):
     def __init__(self, world, database):
         super().__init__(world, database, "sites")
-        database.call("set_training", self.id, {"recipe": "table"})
+        database.call("set_training", self.id, {"recipe": "table", "recipe_revision": 3})
         self.connections, self.players = {}, {}
         for number, name in enumerate(["north", "south", "west"], 1):
             database.add_role(name)

@@ -102,7 +102,7 @@ my $of_bob = workload($bob, 'of bob');
 $alice->sql(expand(<<'END'));
 SELECT federated_delete_workload(federated_find_workload('deleted'), true);
 SELECT federated_import_model(:workload, :model), federated_import_model(:workload, :model), federated_tag_version(:workload, 1, 'first');
-SELECT federated_set_training(:workload, '{"recipe": "table"}'), federated_invite_site(:workload, 'north');
+SELECT federated_set_training(:workload, '{"recipe": "table", "recipe_revision": 3}'), federated_invite_site(:workload, 'north');
 END
 $value{pretrained} = $alice->sql(q{SELECT federated_create_workload('pretrained')});
 $value{training} = q{jsonb_build_object('recipe', 'chat', 'base',
@@ -126,7 +126,7 @@ my @calls = (
 	q{federated_set_held_out(:version, '{"accuracy": 0.9}'), federated_set_held_out(federated_find_version(:workload), '{"accuracy": 0.8}')},
 	q{federated_tag_version(:workload, :number, 'best'), federated_untag(:workload, 'first')},
 	q{federated_create_workload('new'), federated_ensure_workload('newer'), federated_delete_workload(:spare, true), federated_undelete('deleted')},
-	q{federated_set_training(:workload, '{"recipe": "text"}'), federated_set_price(:workload, '{"per_round": 2}'),
+	q{federated_set_training(:workload, '{"recipe": "text", "recipe_revision": 3}'), federated_set_price(:workload, '{"per_round": 2}'),
 		federated_set_dp_mode(:workload, 'record'),
 		federated_delete_version(:workload, 2), federated_begin_import(:workload, :header, :data_bytes, sha256('b')), } . $slices,
 	q{federated_start_session('a', :workload, 1, :config), federated_start_session('b', federated_find_workload('of bob'), 1, :config, 'key'),
@@ -198,7 +198,7 @@ release();
 
 # Starting a session reserves part of the workload's privacy budget.
 my $private = workload($bob, 'private');
-$bob->sql("SELECT federated_set_training($private, '{\"recipe\": \"table\", \"privacy\": {\"epsilon\": 3, \"delta\": 1e-5,
+$bob->sql("SELECT federated_set_training($private, '{\"recipe\": \"table\", \"recipe_revision\": 3, \"privacy\": {\"epsilon\": 3, \"delta\": 1e-5,
 	\"unit\": \"row\", \"sampling_rate\": 0.2, \"steps\": 10, \"learning_rate\": 0.002, \"clip_norm\": 1}}')");
 $island->sql("SELECT federated_accept_workload($private, NULL, 'row')");
 my $start_private = qq{federated_start_session('private', $private, 1, '{"min_participants": 1, "heartbeat_timeout": 600, "epsilon_budget": 1}')};

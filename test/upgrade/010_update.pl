@@ -1,7 +1,8 @@
 # An update in place, from each released version. The server gets the new library first and runs the old extension with it.
 # Then the extension is updated: no data is lost, and the catalogue equals that of a new installation.
 # A dump of the same database is then restored, because building that database a second time would take long.
-# Every release's sessions complete after the update. Those of a live release also complete after the restore.
+# Both must give the same views. Every release's sessions complete after the update, and those of the oldest and the
+# newest release also after the restore.
 
 use strict;
 use warnings;
@@ -27,7 +28,7 @@ my $update = 'ALTER EXTENSION federated UPDATE';
 my ($from, $old, $fed, $before);    # the version, the consortium, its server, and the catalogue that the version has made
 my %wanted;    # the catalogue of a new installation by schema, and its roles
 my @releases = Releases::installed();
-my %is_live = map { $_ => 1 } Releases::live(@releases);
+my %is_live = map { $_ => 1 } @releases[ 0, -1 ];
 
 sub version { return $fed->sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") }
 
@@ -113,6 +114,8 @@ sub update
 	  unless $old->has('0.4.0');
 	$fed->sql($update);
 	is_deeply([ $old->lost_rows ], [], "$from: every stored row is still there");
+	# After the commit, the worker goes on with the sessions.
+	$old->{views} = $old->views;
 	$fed->sql('COMMIT');
 	is(version(), $new, "$from: the extension is updated to $new");
 	ok($old->revoke_grants, "$from: privileges of other roles are kept");

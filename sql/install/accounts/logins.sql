@@ -61,7 +61,7 @@ $$;
 COMMENT ON FUNCTION federated.resolve_owner(text) IS
 	'The owner that a name stands for: as whom the role acts that has this name now. Any other name is a token subject, or an owner as it is recorded';
 
--- Up to 0.2.0 only names were stored. An owner that is neither a role nor a token subject was dropped or renamed then.
+-- An owner without a login that is neither a role nor a token subject was dropped or renamed.
 CREATE OR REPLACE FUNCTION federated.note_logins() RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp

@@ -27,12 +27,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF session.rules IS NOT NULL THEN
-		RETURN session.rules ->> 'choice';
-	END IF;
-	RETURN (SELECT session.config ->> 'make_current' FROM federated.workloads w
-			WHERE w.id = session.workload_id
-			  AND (session.given IS NULL OR session.given ? 'make_current' OR w.training -> 'config' ? 'make_current'));
+	RETURN session.rules ->> 'choice';
 END
 $$;
 COMMENT ON FUNCTION federated.users_choice(federated.sessions) IS
@@ -87,7 +82,7 @@ BEGIN
 		FROM (SELECT (array_agg(m.from_version_id ORDER BY m.id))[1], (array_agg(m.to_version_id ORDER BY m.id DESC))[1]
 			  FROM federated.head_moves m
 			  WHERE m.workload_id = session.workload_id AND m.reason = 'rolled_back'
-				AND coalesce(m.id > (session.rules ->> 'last_move')::bigint, m.moved_at > session.created_at)
+				AND m.id > coalesce((session.rules ->> 'last_move')::bigint, 0)
 				AND m.moved_at <= coalesce(session.finished_at, 'infinity')
 			 ) rollbacks (withdrawn, chosen)
 		JOIN federated.model_versions v ON v.id = rollbacks.chosen
@@ -197,7 +192,7 @@ DECLARE
 	was_tracked boolean;
 	decision jsonb;
 BEGIN
-	PERFORM federated.lock_head(version.workload_id), federated.backfill_versions();
+	PERFORM federated.lock_head(version.workload_id);
 	was_tracked := federated.tracked_metric(version.workload_id) IS NOT NULL;
 	UPDATE federated.model_versions v SET published_at = now() WHERE v.id = version.id AND v.published_at IS NULL;
 	IF NOT was_tracked AND federated.tracked_metric(version.workload_id) IS NOT NULL THEN

@@ -66,11 +66,6 @@ BEGIN
 		SELECT v.* INTO version FROM federated.model_versions v JOIN federated.workload_heads h USING (workload_id)
 		WHERE v.id = missing[place] FOR NO KEY UPDATE OF h SKIP LOCKED FOR KEY SHARE OF v SKIP LOCKED;
 		CONTINUE WHEN NOT FOUND;
-		-- Sessions of earlier releases have frozen nothing. They arrive by an update or in a dump.
-		PERFORM federated.freeze_evidence(ended.session) FROM (
-			SELECT s FROM federated.sessions s
-			WHERE s.workload_id = version.workload_id AND s.finished_at IS NOT NULL
-			  AND federated.judged_version(s) = version.id FOR NO KEY UPDATE SKIP LOCKED) ended (session);
 		INSERT INTO federated.judgements VALUES (version.id, federated.fresh_judgement(version),
 			EXISTS (SELECT FROM federated.sessions s
 					WHERE s.workload_id = version.workload_id AND s.owner_role <> version.owner_role

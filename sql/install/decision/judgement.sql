@@ -28,7 +28,7 @@ BEGIN
 		WHEN coalesce((verdict ->> 'examples')::numeric, 0) < federated.fewest_examples() THEN 'inconclusive'
 		WHEN verdict ->> 'verdict' = 'about_the_same' THEN 'about_the_same'
 		WHEN verdict @> '{"few_cases": true}' OR verdict ? 'one_outcome' THEN 'inconclusive'
-		-- This includes the estimates that 0.7.0 has kept, whose variance was assumed.
+		-- This includes a kept estimate whose variance was assumed, and not measured.
 		WHEN verdict ->> 'test' IS NULL AND verdict ->> 'verdict' IN ('better', 'worse') THEN 'not_judged'
 		WHEN verdict -> 'beyond_chance' = 'true' THEN verdict ->> 'verdict'
 		WHEN verdict IS NOT NULL THEN 'inconclusive' END;

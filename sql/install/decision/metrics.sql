@@ -118,17 +118,14 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN QUERY
-	SELECT CASE WHEN federated.catalog_goal(m) IS NOT NULL THEN federated.message('goal_corrected', format(
-			'a lower "%s" counts as better; before version 0.6.0 a higher one did. To choose yourself, set best_goal'
-			' or the goal of the target', m), ARRAY[m])
-		ELSE federated.message('goal_assumed', format(
-			'a higher "%s" counts as better. If a lower one is, set best_goal or the goal of the target to "min"', m),
-			ARRAY[m]) END
+	SELECT federated.message('goal_assumed', format(
+		'a higher "%s" counts as better. If a lower one is, set best_goal or the goal of the target to "min"', m),
+		ARRAY[m])
 	FROM jsonb_array_elements_text(session.rules -> 'goalless_metrics') m
-	WHERE federated.metric_sign(m, NULL) > 0
+	WHERE federated.metric_sign(m, NULL) > 0 AND federated.catalog_goal(m) IS NULL
 	  AND EXISTS (SELECT FROM federated.metric_catalog c
 				  WHERE c.goal = 'min' AND c.name = ANY (regexp_split_to_array(lower(m COLLATE "C"), '[^a-z0-9]+')));
 END
 $$;
 COMMENT ON FUNCTION federated.goal_notices(federated.sessions) IS
-	'List the notices about metrics such as rmse and val_rmse, whose goal a session has not specified';
+	'List the notices about metrics such as val_rmse, whose goal a session has not specified';

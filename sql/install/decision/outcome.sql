@@ -220,9 +220,7 @@ BEGIN
 	END IF;
 	decision := federated.decision_of(session);
 	outcome := jsonb_build_object('verdict', NULL, 'metric', NULL, 'became_current', decision -> 'current',
-		-- Releases up to 0.7.0 stored a wording that can deny the headline.
-		'code', decision -> 'code', 'reason', replace(federated.shown_message(decision) ->> 'text',
-			'the result is worse than ', 'the result did not reach the score of '));
+		'code', decision -> 'code', 'reason', federated.shown_message(decision) -> 'text');
 	-- Of a change in the mean over two Islands, each could subtract its own.
 	IF federated.caller_island() IS NOT NULL OR session.result_version_id IS NULL AND session.status <> 'completed' THEN
 		RETURN outcome;

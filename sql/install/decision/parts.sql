@@ -64,7 +64,7 @@ $$;
 COMMENT ON FUNCTION federated.rounds_behind(federated.sessions, bigint) IS
 	'Count the rounds of a session''s parts that have led to a version';
 
--- A validation ignores the key, because older clients repeat a session's config in its parts.
+-- A validation ignores the key, because its parts repeat the config of the session that it validates.
 CREATE OR REPLACE FUNCTION federated.continued_session(session federated.sessions) RETURNS federated.sessions
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

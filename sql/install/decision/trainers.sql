@@ -1,7 +1,7 @@
 -- The sites that trained a version, and the rule that an experiment without some of them does not replace it.
 --
 -- A session has its trainers while it exists. After that, kept_trainers has the sites, with a group as its name and a
--- count. Nothing is known of sessions that were deleted before version 0.6.0.
+-- count. Nothing is known of a deleted session that has no rows there.
 
 CREATE OR REPLACE FUNCTION federated.ancestry(version_id bigint) RETURNS TABLE (version integer, session_id uuid)
 LANGUAGE sql STABLE
@@ -162,7 +162,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	is_full CONSTANT boolean := session.rules IS NOT NULL AND session.given ? 'max_participants'
+	is_full CONSTANT boolean := session.given ? 'max_participants'
 		AND NOT federated.is_intermittent(session.config)
 		AND (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id)
 			>= federated.most_participants(session.config);
@@ -171,8 +171,6 @@ BEGIN
 		session.config := session.config - 'islands';
 	END IF;
 	IF NOT is_full AND NOT session.config ? 'islands' OR session.upper_session IS NOT NULL
-		-- Before version 0.6.0 the rule did not cover sessions that have nothing to compare.
-		OR session.rules IS NULL AND NOT federated.guards_current(session)
 		OR federated.continues_current(session) AND NOT federated.starts_afresh(session.workload_id) THEN
 		RETURN NULL;
 	END IF;

@@ -11,7 +11,7 @@ BEGIN
 		loaded := federated.library_version();
 		DROP FUNCTION federated.library_version();
 	EXCEPTION WHEN undefined_function THEN
-		loaded := '0.1.0'; -- which does not have it
+		loaded := 'unknown';
 	END;
 	IF loaded <> wanted THEN
 		RAISE EXCEPTION USING

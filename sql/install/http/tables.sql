@@ -36,7 +36,8 @@ COMMENT ON COLUMN federated.tokens.subject IS 'User or Island that the token ide
 COMMENT ON COLUMN federated.tokens.secret_id IS 'Key that it was signed with';
 COMMENT ON COLUMN federated.tokens.request_key IS 'Of a used invitation: digest of the key with which its caller may ask for the lost answer again';
 COMMENT ON COLUMN federated.tokens.workload_id IS 'Workload of the invitation code that it comes from; NULL: it may accept any. No foreign key: the limit outlasts the workload';
-COMMENT ON COLUMN federated.tokens.own_workloads_only IS 'Whether it reads only its Island''s workloads. True if it comes from an invitation code of version 0.5.0 or later';
+COMMENT ON COLUMN federated.tokens.own_workloads_only IS
+	'Whether it reads only its Island''s workloads. An invitation code issues such tokens';
 COMMENT ON COLUMN federated.tokens.for_device IS 'Whether it comes from federated_device_token(), and reaches only the calls of a device';
 COMMENT ON COLUMN federated.tokens.parent_jti IS 'Token with which a group issued this device token. Revoking that one also ends this one';
 GRANT USAGE ON SCHEMA federated TO federated_authenticator;

@@ -177,8 +177,9 @@ DECLARE
 		FROM federated.consents c JOIN federated.workloads w ON w.id = c.workload_id
 		JOIN federated.heartbeats h ON h.island_id = c.island_id
 		JOIN federated.effective_islands i ON i.id = c.island_id
-		WHERE i.suspended_at IS NULL AND CASE WHEN federated.states_version(h) OR w.training ? 'requires_fed'
-											  THEN federated.island_too_old(h, w) IS NOT NULL END
+		WHERE i.suspended_at IS NULL
+		  AND CASE WHEN federated.states_version(h) OR w.training ? 'requires_fed'
+				   THEN federated.island_too_old(h, w) IS NOT NULL END
 		ORDER BY 1);
 BEGIN
 	"check" := 'site versions';

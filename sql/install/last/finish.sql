@@ -25,17 +25,6 @@ BEGIN
 END
 $$;
 
--- Rows of an earlier version, now that all functions and triggers are there. The triggers move what not every reader may see.
-UPDATE federated.islands i SET capabilities = federated.full_capabilities(i);
-UPDATE federated.model_versions v SET metrics = v.metrics;
-UPDATE federated.sessions s SET reason = s.reason;
-UPDATE federated.rounds r SET few_reports = r.few_reports;
-SELECT federated.count_earlier_rounds();
-SELECT federated.screen_earlier_sessions();
-SELECT federated.backfill_versions();
-UPDATE federated.model_versions v SET provenance = jsonb_set(v.provenance, '{privacy}', federated.corrected_privacy(v))
-WHERE v.provenance -> 'privacy' <> federated.corrected_privacy(v);
-
 -- It only writes functions of the HTTP interface.
 DROP FUNCTION federated.define_endpoint(text, text, text, text, text[], text, text);
 
@@ -70,7 +59,8 @@ BEGIN
 END
 $$;
 
-SELECT federated.note_logins();
+-- After an update, now that only today's functions are left.
+SELECT federated.migrate();
 
 -- Many administrators close the schema "public" to everybody, before or after this. What that schema had at first must stay as it
 -- is recorded, since pg_dump writes only what differs.

@@ -400,8 +400,7 @@ AS $$
 				  version.provenance ->> 'lost_sites',
 				  CASE WHEN NOT federated.is_simulation()
 					   THEN federated.corrected_privacy(export_header.version)::text END,
-				  -- The file of a version never changes, so that of an earlier release stays without its recipe.
-				  CASE WHEN version.provenance #>> '{software,federated}' !~ '^0[.][1-4][.]'
+				  CASE WHEN federated.exports_training(export_header.version)
 					   THEN (federated.training_of(w, version.version)
 							 - '{config,given_keys,metric_bounds,requires_fed,weight_rms}'::text[])::text END]) END
 	FROM federated.workloads w JOIN federated.model_versions s ON s.id = coalesce(version.source_id, version.id)

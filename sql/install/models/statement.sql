@@ -195,8 +195,8 @@ AS $$
 		'evaluations', federated.stated_evaluations(version),
 		'held_out', version.held_out, 'creator_test', federated.creator_test(version.held_out) -> 'summary',
 		'test_thresholds', federated.test_thresholds(version.held_out), 'guarantee', guarantee,
-		-- Clients before 0.9.0 print this statement as the version's guarantee.
-		'privacy', federated.corrected_privacy(version) || federated.record_caveats(version)
+		-- A reader could take this statement for the version's guarantee, so it must say the same.
+		'privacy', nullif(version.provenance -> 'privacy', 'null') || federated.record_caveats(version)
 			|| jsonb_build_object('statement', guarantee -> 'statement'),
 		'secure_aggregation', (SELECT federated.uses_secagg(s.config) FROM federated.sessions s WHERE s.id = (federated.full_version(version)).session_id))
 		|| federated.stated_columns(federated.training_of(w, version.version) -> 'options')

@@ -84,7 +84,7 @@ CREATE INDEX ON federated.model_versions (frozen_id) WHERE frozen_id IS NOT NULL
 COMMENT ON TABLE federated.model_versions IS 'Model versions, imported or produced by a round';
 COMMENT ON COLUMN federated.model_versions.version IS 'Number within the workload, from 1';
 COMMENT ON COLUMN federated.model_versions.kind IS
-	'import, or the kind of its session; unknown if that was deleted before version 0.6.0';
+	'import, or the kind of its session; unknown if that was deleted without a record';
 COMMENT ON COLUMN federated.model_versions.converged IS
 	'Whether a regression has converged; NULL for other models, and if it is unknown';
 COMMENT ON COLUMN federated.model_versions.parent_id IS 'Version that the round started from; NULL for an import';

@@ -124,6 +124,55 @@ END
 $$;
 COMMENT ON FUNCTION federated.check_recipe(text) IS 'Refuse (22023) a recipe that is neither built in nor "module:class"; NULL is valid';
 
+-- TrainingSpec.closed_reason in the Python package has the same revisions and the same sentence.
+CREATE OR REPLACE FUNCTION federated.closed_reason(training jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('revision %s of the recipe "%s" can no longer be trained, so this workload is closed: to go on,'
+				  ' create a new workload with "fed workload create" and invite the sites to it', c.revision, c.recipe)
+	FROM (VALUES ('table', '1'), ('table', '2'), ('text', '1')) c (recipe, revision)
+	WHERE c.recipe = training ->> 'recipe' AND c.revision = coalesce(training ->> 'recipe_revision', '1')
+$$;
+COMMENT ON FUNCTION federated.closed_reason(jsonb) IS
+	'Return why no site can train or evaluate a workload with this training any more, or NULL if it is not closed';
+
+CREATE OR REPLACE FUNCTION federated.refuse_closed(workload federated.workloads) RETURNS void
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	reason CONSTANT text := federated.closed_reason(workload.training);
+BEGIN
+	IF reason IS NOT NULL THEN
+		RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = reason;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.refuse_closed(federated.workloads) IS 'Refuse (55000) a session of a closed workload';
+
+-- Keeping a closed workload for its models is no fault, so this check never fails.
+CREATE OR REPLACE FUNCTION federated.check_closed_workloads()
+RETURNS TABLE ("check" text, ok boolean, detail text, hint text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	closed CONSTANT text[] := ARRAY(SELECT w.name FROM federated.workloads w
+									WHERE federated.closed_reason(w.training) IS NOT NULL ORDER BY w.name COLLATE "C");
+BEGIN
+	"check" := 'closed workloads';
+	ok := true;
+	detail := 'no workload is closed';
+	IF closed <> '{}' THEN
+		detail := format('these workloads can no longer be trained: %s', federated.first_names(closed));
+		hint := 'Their models still work. To train further, create a new workload with "fed workload create".';
+	END IF;
+	RETURN NEXT;
+END
+$$;
+COMMENT ON FUNCTION federated.check_closed_workloads() IS 'The row of federated.health() that names closed workloads';
+
 CREATE OR REPLACE FUNCTION federated.training_of(workload federated.workloads, version integer) RETURNS jsonb
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -165,7 +214,7 @@ BEGIN
 	PERFORM federated.require_owner(workload.owner_role, format('set the recipe of workload "%s"', workload.name));
 	PERFORM federated.require_json_size('training', training, 1048576);
 	PERFORM federated.check_training(training);
-	-- Version 0.3.0 accepted any name, and a workload may keep the one that it has.
+	-- A workload may keep the name that it has, even an unknown one.
 	PERFORM federated.check_recipe(nullif(training ->> 'recipe', workload.training ->> 'recipe'));
 	PERFORM federated.lock_workload(workload.id);
 	training := federated.store_public_answers(federated.get_workload(workload.id), training);

@@ -237,6 +237,7 @@ BEGIN
 		INTERSECT SELECT federated.trashed_base_vectors()));
 	IF version IS NULL THEN
 		PERFORM federated.bring_back_workload(entry), federated.tell_lost(entry.content);
+		PERFORM federated.migrate_workload(w) FROM federated.workloads w WHERE w.id = entry.workload_id;
 	ELSE
 		PERFORM federated.bring_back_version(entry);
 	END IF;

@@ -62,7 +62,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	paid CONSTANT numeric := federated.session_credits(session) ->> 'paid';
-	config jsonb := coalesce(session.given, session.config) || federated.continued_participants(session)
+	config jsonb := session.given || federated.continued_participants(session)
 		|| federated.continued_schedule(session, done)
 		|| jsonb_build_object('base_version', base_version::text, 'continues', session.id);
 BEGIN

@@ -24,8 +24,8 @@ RETURN CASE WHEN seconds < 1.5 THEN 'a second'
 			ELSE round(seconds / 86400)::text || ' days' END;
 COMMENT ON FUNCTION federated.duration_words(numeric) IS 'Return a duration in the unit that suits it';
 
--- The evaluation does not shrink with a round. A longer round is scaled without it, because a site that joined before
--- version 0.9.0 has timed none.
+-- The evaluation does not shrink with a round. A longer round is scaled without it, because not every site has
+-- timed one.
 CREATE OR REPLACE FUNCTION federated.round_ratio(epochs numeric, timed_epochs numeric, evaluation numeric)
 RETURNS numeric
 LANGUAGE sql IMMUTABLE STRICT

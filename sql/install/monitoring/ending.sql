@@ -215,10 +215,15 @@ DECLARE
 	workload CONSTANT text := federated.workload_argument(session.workload_id);
 	diverged CONSTANT record := federated.divergence(session);
 	later CONSTANT uuid := (SELECT s.id FROM federated.continuations(session) s ORDER BY s.created_at DESC LIMIT 1);
-	continuation CONSTANT jsonb := CASE WHEN later IS NULL THEN federated.continuation_step(session) END;
+	continuation jsonb := CASE WHEN later IS NULL THEN federated.continuation_step(session) END;
 	result federated.model_versions;
 	steps jsonb[] := '{}';
 BEGIN
+	IF continuation IS NOT NULL
+		AND federated.closed_reason((federated.get_workload(session.workload_id)).training) IS NOT NULL THEN
+		continuation := federated.command_step('To go on in a new workload, because this one is closed',
+											   'fed workload create', '--help');
+	END IF;
 	SELECT * INTO result FROM federated.model_versions v WHERE v.id = session.result_version_id AND v.status = 'ready';
 	IF result.id IS NOT NULL AND (result.id >= diverged.version_id) IS NOT TRUE THEN
 		steps := federated.result_steps(session, result, in_use);

@@ -123,12 +123,14 @@ BEGIN
 		CASE WHEN waiting > 0 THEN 'Unless the check "housekeeping" reports an error, a transaction is still reading'
 			' them. Look for long-running transactions in pg_stat_activity.' END;
 	RETURN QUERY SELECT * FROM federated.check_housekeeping();
+	RETURN QUERY SELECT * FROM federated.check_migration();
 	RETURN QUERY SELECT * FROM federated.check_schema();
 	RETURN QUERY SELECT * FROM federated.check_logins();
 	RETURN QUERY SELECT * FROM federated.check_writable();
 	RETURN QUERY SELECT * FROM federated.check_stopped();
 	RETURN QUERY SELECT * FROM federated.check_islands();
 	RETURN QUERY SELECT * FROM federated.check_site_versions();
+	RETURN QUERY SELECT * FROM federated.check_closed_workloads();
 	RETURN QUERY SELECT * FROM federated.check_outage();
 	RETURN QUERY SELECT * FROM federated.check_pacing();
 	RETURN QUERY SELECT * FROM federated.check_room();

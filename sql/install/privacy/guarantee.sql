@@ -222,33 +222,6 @@ $$;
 COMMENT ON FUNCTION federated.guarantee(federated.model_versions) IS
 	'Return the unit, epsilon, delta, scope, statement and exceptions of a version''s differential privacy';
 
--- Releases before 0.10.0 stored totals that began anew at each import, and did not limit a region's statement. Their
--- rows can still arrive in a dump. All others stay as they are, so that their exported files keep their bytes.
-CREATE OR REPLACE FUNCTION federated.corrected_privacy(version federated.model_versions) RETURNS jsonb
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	privacy CONSTANT jsonb := nullif(version.provenance -> 'privacy', 'null');
-	stages jsonb[];
-	caveat text;
-BEGIN
-	IF privacy IS NULL OR version.provenance #>> '{software,federated}' !~ '^0[.][1-9][.]' THEN
-		RETURN privacy;
-	END IF;
-	stages := federated.privacy_stages(version.id);
-	caveat := federated.region_caveat(stages);
-	IF jsonb_array_length(nullif(privacy -> 'lineage', 'null')) < cardinality(stages) THEN
-		RETURN privacy || federated.lineage_totals(version.workload_id, stages);
-	ELSIF strpos(privacy ->> 'statement', caveat) = 0 THEN
-		RETURN privacy || jsonb_build_object('statement', (privacy ->> 'statement') || caveat);
-	END IF;
-	RETURN privacy;
-END
-$$;
-COMMENT ON FUNCTION federated.corrected_privacy(federated.model_versions) IS
-	'Return the privacy in a version''s provenance, corrected if an earlier release claimed too much';
-
 CREATE OR REPLACE FUNCTION federated.import_statement(version federated.model_versions) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -273,7 +246,7 @@ $$;
 COMMENT ON FUNCTION federated.noiseless_statement(federated.model_versions) IS
 	'Say that the session of a version added no noise';
 
--- Clients before 0.9.0 print a session's statement as that of its model.
+-- A reader could take a session's statement for that of its model.
 CREATE OR REPLACE FUNCTION federated.session_caveat(session federated.sessions) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

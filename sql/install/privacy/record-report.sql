@@ -163,7 +163,7 @@ AS $$
 		ELSE '{}' END
 $$;
 COMMENT ON FUNCTION federated.record_caveats(federated.model_versions) IS
-	'Return the exceptions and the note on calibration for a version''s provenance, also for versions of earlier releases';
+	'Return the exceptions and the note on calibration for a version''s provenance';
 
 CREATE OR REPLACE FUNCTION federated.record_provenance(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE

@@ -106,7 +106,7 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.charge_records(federated.sessions, integer) IS 'Add rounds to a session''s charges';
 
--- Only a round's first upload locks the row. Version 0.4.0 charged a round when it opened: see at_opening().
+-- Only a round's first upload locks the row.
 CREATE OR REPLACE FUNCTION federated.charge_upload(round federated.rounds) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -182,7 +182,7 @@ BEGIN
 	WITH charged AS (
 		SELECT c.plan, c.rounds - (SELECT count(*) FROM federated.rounds r
 								   WHERE spent_on_records.island_id IS NOT NULL AND r.session_id = c.session_id AND r.kind = 'train'
-									 AND r.round_no <= coalesce(c.last_round, r.round_no)
+									 AND r.round_no <= c.last_round
 									 AND NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = r.id AND t.island_id = spent_on_records.island_id)) AS rounds
 		FROM federated.record_charges c
 		WHERE c.workload_id = spent_on_records.workload_id AND c.session_id = coalesce(spent_on_records.session_id, c.session_id)

@@ -139,7 +139,7 @@ BEGIN
 	-- A round is not charged until its first upload.
 	RETURN greatest(0, federated.charged_rounds(session_id) - (
 		SELECT count(*) FROM federated.rounds r JOIN federated.record_charges c ON c.session_id = r.session_id
-		WHERE r.session_id = lost_record_rounds.session_id AND r.kind = 'train' AND r.round_no <= coalesce(c.last_round, r.round_no)))
+		WHERE r.session_id = lost_record_rounds.session_id AND r.kind = 'train' AND r.round_no <= c.last_round))
 	WHERE federated.sees_session(session_id);
 END
 $$;

@@ -84,7 +84,7 @@ COMMENT ON TABLE federated.record_charges IS 'Rounds that each session with reco
 COMMENT ON COLUMN federated.record_charges.plan IS 'dp_record of the session''s config';
 COMMENT ON COLUMN federated.record_charges.rounds IS
 	'Training rounds in which an upload began, those reserved when the session was deleted, and those charged as lost';
-COMMENT ON COLUMN federated.record_charges.last_round IS 'Latest round that was charged; NULL if version 0.4.0 charged it when it was opened';
+COMMENT ON COLUMN federated.record_charges.last_round IS 'Latest round that was charged';
 
 CREATE TYPE federated.privacy_cost AS (noise_multiplier float8, sampling_rate float8, sampling text, rounds bigint, exact boolean);
 COMMENT ON TYPE federated.privacy_cost IS

@@ -1,6 +1,6 @@
 -- State machine: closing a round and its session.
 
--- Earlier releases accepted any number under this name, so an impossible count is ignored instead of refused.
+-- A trainer may report any number under this name, so an impossible count is ignored instead of refused.
 CREATE OR REPLACE FUNCTION federated.evaluated_examples(metrics jsonb) RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -251,7 +251,6 @@ BEGIN
 		'digest', encode(result.digest, 'hex'), 'current', decision -> 'current'));
 	veto := CASE WHEN NOT (decision -> 'current')::boolean THEN decision - '{current,cause,caveat}'::text[] END;
 	IF session.kind = 'training' THEN
-		-- Released clients match this phrase.
 		veto := veto || jsonb_build_object('hint', format('The current version stays;'
 			' federated_rollback(%s, %s) makes version %2$s current', result.workload_id, result.version));
 	END IF;

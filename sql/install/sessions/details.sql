@@ -3,7 +3,7 @@
 -- Islands read sessions, rounds and model_versions, and creators read each other's published versions, so these tables hold
 -- only what all of them may know: of a mean over two Islands, each could subtract its own value. Writers set the full values,
 -- and triggers move the rest to session_details, round_details and version_details. The same triggers handle dumps and the
--- trash of earlier releases, and leave rows that are already screened as they are. Code that needs the full values calls
+-- trash, and leave rows that are already screened as they are. Code that needs the full values calls
 -- full_session(), full_round() or full_version(). Reasons come with both texts, and reasons.sql stores them.
 --
 -- Views under the tables' names could show each reader its own values. But a dump would no longer restore if an application
@@ -76,33 +76,6 @@ END
 $$;
 COMMENT ON FUNCTION federated.screen_best_value(uuid) IS 'Show best_value in federated.sessions if federated.rounds shows the same metric';
 
--- A parallel restore loads the tables in any order, so the triggers cannot rely on rows of other tables.
-CREATE OR REPLACE FUNCTION federated.screen_earlier_sessions(until timestamptz DEFAULT 'infinity') RETURNS bigint
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	session uuid;
-BEGIN
-	FOR session IN
-		SELECT s.id FROM federated.sessions s
-		WHERE NOT s.best_value_screened
-		  AND NOT EXISTS (SELECT FROM federated.rounds r WHERE r.session_id = s.id AND r.few_reports IS NULL AND r.state IN ('closed', 'abandoned'))
-		ORDER BY s.id FOR NO KEY UPDATE OF s SKIP LOCKED
-	LOOP
-		-- This fires screen_round() again, for versions that arrived after their rounds.
-		UPDATE federated.rounds r SET few_reports = r.few_reports
-		FROM federated.model_versions v JOIN federated.version_details d ON d.version_id = v.id
-		WHERE r.session_id = session AND r.state = 'closed' AND v.id = r.base_version_id AND NOT v.metrics_screened AND d.metrics IS NOT NULL;
-		PERFORM federated.screen_best_value(session);
-		EXIT WHEN clock_timestamp() > until;
-	END LOOP;
-	RETURN (SELECT count(*) FROM federated.sessions s WHERE NOT s.best_value_screened);
-END
-$$;
-COMMENT ON FUNCTION federated.screen_earlier_sessions(timestamptz) IS
-	'Show the best values and version metrics that every reader may see, for sessions of releases before 0.5.0; returns how many sessions are left';
-
 CREATE OR REPLACE FUNCTION federated.full_round(round federated.rounds) RETURNS federated.rounds
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -122,8 +95,8 @@ END
 $$;
 COMMENT ON FUNCTION federated.full_round(federated.rounds) IS 'A round with the values from round_details';
 
--- Runs when count_round() sets few_reports, in the transaction that closes the round. A round from a dump of 0.2.0 shows
--- nothing until it has been counted.
+-- Runs when count_round() sets few_reports, in the transaction that closes the round. A round shows nothing until
+-- it has been counted.
 CREATE OR REPLACE FUNCTION federated.screen_round() RETURNS trigger
 LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp
@@ -172,6 +145,11 @@ AS $$
 DECLARE
 	moved federated.version_details;
 BEGIN
+	-- Only a restore and an undelete insert a finished version. No other trigger is sure to fire in a restore.
+	IF TG_OP = 'INSERT' AND NEW.status NOT IN ('importing', 'building') THEN
+		INSERT INTO federated.unmigrated_workloads VALUES (NEW.workload_id) ON CONFLICT DO NOTHING;
+		PERFORM federated.request_turn();
+	END IF;
 	IF NOT NEW.metrics_screened AND NEW.metrics <> '{}' THEN
 		moved.metrics := NEW.metrics;
 		NEW.metrics := '{}';

@@ -92,7 +92,6 @@ AS $$
 BEGIN
 	IF round.kind = 'train' AND federated.protects_records(session.config) THEN
 		PERFORM federated.charge_records(session, 0);
-		UPDATE federated.record_charges c SET last_round = round.round_no - 1 WHERE c.session_id = session.id AND c.last_round IS NULL;
 	END IF;
 	IF federated.masks_round(session, round.kind) THEN
 		PERFORM federated.begin_attempt(session, round, 1, '{}');
@@ -217,7 +216,6 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	PERFORM federated.backfill_versions();
 	PERFORM federated.keep_trainers(s), federated.keep_estimate(s) FROM federated.sessions s WHERE s.id = session_id;
 	-- The result of a later part may have been evaluated in this one.
 	PERFORM federated.keep_estimate(later) FROM federated.sessions s, federated.continuations(s) later

@@ -17,10 +17,7 @@ BEGIN
 		WHEN 'drop retired tables' THEN RETURN federated.drop_retired_tables();
 		WHEN 'move small updates' THEN PERFORM federated.move_small_updates(NULL);
 		WHEN 'erase small updates' THEN RETURN federated.turn_small_updates();
-		-- Sessions do not wait until all rounds of a large dump are counted.
-		WHEN 'count earlier rounds' THEN RETURN federated.count_earlier_rounds(until => clock_timestamp() + interval '200 milliseconds');
-		WHEN 'screen earlier sessions' THEN RETURN federated.screen_earlier_sessions(clock_timestamp() + interval '200 milliseconds');
-		WHEN 'backfill earlier versions' THEN PERFORM federated.backfill_versions();
+		WHEN 'migrate' THEN PERFORM federated.migrate();
 		WHEN 'store judgements' THEN
 			RETURN federated.store_judgements(clock_timestamp() + interval '200 milliseconds');
 		WHEN 'delete session' THEN
@@ -124,7 +121,7 @@ AS $$
 BEGIN
 	-- A table whose rows a restore is still to bring must not go before.
 	PERFORM federated.hold_restores();
-	IF federated.restoring() THEN
+	IF federated.restoring() OR federated.migrate_restored() THEN
 		RETURN 1;
 	END IF;
 	-- These two can take seconds, in which steps of sessions wait.
@@ -135,8 +132,8 @@ BEGIN
 	END IF;
 	RETURN (SELECT sum(federated.try_chore(chore))
 			FROM unnest(ARRAY['delete expired tokens', 'delete old heartbeats', 'delete old deliveries', 'empty the trash', 'follow renamed roles',
-							  'apply retention', 'drop retired tables', 'erase small updates', 'count earlier rounds',
-							  'screen earlier sessions', 'backfill earlier versions', 'store judgements']) chore);
+							  'apply retention', 'drop retired tables', 'erase small updates',
+							  'store judgements']) chore);
 END
 $$;
 COMMENT ON FUNCTION federated.maintain() IS 'Housekeeping of a database; returns how much is still to be done: page tables that wait to be dropped, and what was due by age';

@@ -135,7 +135,7 @@ AS $$
 DECLARE
 	stored CONSTANT jsonb := (SELECT o.reasons FROM federated.session_outcomes o WHERE o.session_id = session.id);
 BEGIN
-	-- A paused session, or one that an earlier release ended, has only one text.
+	-- A paused session, or one that ended without a stored outcome, has only one text.
 	IF stored IS NULL THEN
 		RETURN array_remove(ARRAY[federated.message(session.reason_code, federated.shown_reason(session))], NULL);
 	END IF;

@@ -1,4 +1,4 @@
--- Session defaults of a workload with a recipe. The server has them, so that workloads of earlier releases get them too.
+-- Session defaults of a workload with a recipe. The server has them, so that every stored workload gets them.
 
 -- The bound of a loss is far above that of any usable model. A larger one would make the masked mean less precise.
 CREATE OR REPLACE FUNCTION federated.recipe_metric_bounds(training jsonb) RETURNS jsonb

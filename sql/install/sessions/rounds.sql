@@ -296,33 +296,6 @@ $$;
 COMMENT ON FUNCTION federated.count_round(bigint) IS
 	'Keep how many tasks and updates a round had, unless that is secret, and which metrics few Islands reported, when no task can leave it any more';
 
--- Up to version 0.2.0 nothing was counted, and a dump of it may be restored into this one.
-CREATE OR REPLACE FUNCTION federated.count_earlier_rounds(only_session uuid DEFAULT NULL, until timestamptz DEFAULT 'infinity') RETURNS bigint
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	session uuid;
-	round bigint;
-BEGIN
-	FOR session, round IN
-		SELECT s.id, r.id FROM federated.sessions s JOIN federated.rounds r ON r.session_id = s.id
-		WHERE s.id = coalesce(only_session, s.id) AND r.few_reports IS NULL AND r.state IN ('closed', 'abandoned')
-		ORDER BY s.id FOR NO KEY UPDATE OF s SKIP LOCKED
-	LOOP
-		PERFORM federated.count_round(round);
-		IF NOT EXISTS (SELECT FROM federated.rounds r
-					   WHERE r.session_id = session AND r.few_reports IS NULL AND r.state IN ('closed', 'abandoned')) THEN
-			PERFORM federated.count_all_updates(session);
-		END IF;
-		EXIT WHEN clock_timestamp() > until;
-	END LOOP;
-	RETURN (SELECT count(*) FROM federated.rounds r WHERE r.few_reports IS NULL AND r.state IN ('closed', 'abandoned'));
-END
-$$;
-COMMENT ON FUNCTION federated.count_earlier_rounds(uuid, timestamptz) IS
-	'Count the updates and tasks of rounds that ended in a version that did not: of one session, or of all that nobody has locked; returns how many rounds are left';
-
 CREATE OR REPLACE FUNCTION federated.abandon_round(session_id uuid, reason text) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp

@@ -180,7 +180,7 @@ $$;
 COMMENT ON FUNCTION federated.recruiting_ends(jsonb) IS
 	'Return the deadline of a session that begins to recruit now, or NULL if it has none';
 
--- Released Python packages turn a NOTICE into a warning. The server sends an INFO whatever client_min_messages is.
+-- The Python package turns a NOTICE into a warning. The server sends an INFO whatever client_min_messages is.
 CREATE OR REPLACE FUNCTION federated.inform(sentence text) RETURNS void
 LANGUAGE plpgsql STABLE STRICT
 SET search_path = pg_catalog, pg_temp
@@ -247,7 +247,6 @@ BEGIN
 		PERFORM federated.require_read_committed(), federated.lock_workload(workload.id);
 		workload := federated.get_workload(workload.id);
 	END IF;
-	PERFORM federated.backfill_versions();
 	session := federated.planned_session(workload, total_rounds, config);
 	PERFORM federated.check_part(session) WHERE session.config ? 'validation';
 	session := federated.create_session(name, session);
@@ -353,7 +352,6 @@ BEGIN
 	IF NOT FOUND THEN
 		PERFORM federated.refuse_status(id, 'resumed');
 	END IF;
-	PERFORM federated.count_earlier_rounds(id);
 	PERFORM federated.lock_round(r.id) FROM federated.open_round_of(id) r WHERE federated.takes_messages(r);
 	UPDATE federated.rounds r SET deadline = statement_timestamp() + federated.round_timeout(session)
 	WHERE r.id = (federated.open_round_of(federated_resume_session.id)).id AND federated.takes_messages(r);

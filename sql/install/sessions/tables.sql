@@ -128,12 +128,12 @@ COMMENT ON COLUMN federated.sessions.config IS 'Complete config: defaults, the a
 COMMENT ON COLUMN federated.sessions.kind IS
 	'training, evaluation (zero rounds), or the training of a cross-validation: fold or left_out';
 COMMENT ON COLUMN federated.sessions.rules IS
-	'Inputs of the decision about its result, fixed at the start; NULL if it was started before version 0.6.0';
+	'Inputs of the decision about its result, fixed at the start';
 COMMENT ON COLUMN federated.sessions.reason_code IS 'Stable code of reason, or of its last part';
 COMMENT ON COLUMN federated.sessions.stop_code IS 'Stable code of stop_reason';
 COMMENT ON COLUMN federated.sessions.queued_after IS 'Part of the same validation that must end before this one begins';
 COMMENT ON COLUMN federated.sessions.auto_settings IS 'The settings that config key auto_settings chose, and why';
-COMMENT ON COLUMN federated.sessions.given IS 'Config keys that were specified; NULL if the session was started before version 0.3.0';
+COMMENT ON COLUMN federated.sessions.given IS 'Config keys that were specified';
 COMMENT ON COLUMN federated.sessions.current_version_id IS 'Version that the next round starts from';
 COMMENT ON COLUMN federated.sessions.best_version_id IS 'Version with the best evaluation so far';
 COMMENT ON COLUMN federated.sessions.best_value IS 'Best value of best_metric so far; NULL if fewer than three Islands reported it.'

@@ -36,7 +36,7 @@ BEGIN
 		'model_digest', encode(v.digest, 'hex'),
 		'participants', federated.round_size(round, session), 'epsilon', federated.epsilon_of_task(round, session, island_id),
 		'deadline', round.deadline, 'config', federated.round_config(session, round.round_no),
-		'given_keys', ARRAY(SELECT k FROM unnest('{local_epochs,batch_size}'::text[]) k WHERE coalesce(session.given ? k, true)),
+		'given_keys', ARRAY(SELECT k FROM unnest('{local_epochs,batch_size}'::text[]) k WHERE session.given ? k),
 		'evaluate', federated.evaluates(session, round), 'active', federated.active_tensors(session, round),
 		'sum_slots', federated.offered_slots(session, island_id),
 		'external', (SELECT p.is_external FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = task_document.island_id),
@@ -267,7 +267,7 @@ BEGIN
 	PERFORM federated.require_argument('round_id', round_id);
 	PERFORM federated.require_argument('reason', reason);
 	round := federated.share_current_round(round_id, me.id);
-	-- A site of an earlier release stops for consent without saying so.
+	-- A trainer that stops for new consent may only report that it has disconnected.
 	reason := coalesce(federated.why_untrained(round, me.id), (
 		SELECT federated.outdated_consent(s.workload_id, me.id) FROM federated.sessions s WHERE s.id = round.session_id
 	), reason);

@@ -52,7 +52,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.round_cohort(federated.rounds) IS
-	'Return the frozen cohort of a round. One of an earlier release has none until housekeeping has reached it';
+	'Return the frozen cohort of a round, or the present one if none was frozen';
 
 CREATE OR REPLACE FUNCTION federated.freeze_cohort(round federated.rounds) RETURNS void
 LANGUAGE plpgsql VOLATILE

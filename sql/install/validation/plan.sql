@@ -93,7 +93,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	-- The workload's defaults may have changed since. Epochs and batch size stay unset if they can adapt to a site.
 	SELECT (coalesce(jsonb_object_agg(d.key, session.config -> d.key), '{}')
-			|| jsonb_build_object('seed', session.config -> 'seed') || coalesce(session.given, session.config)
+			|| jsonb_build_object('seed', session.config -> 'seed') || session.given
 			|| federated.repeated_auto_settings(session))
 		-- These keys let held-out rows choose, or depend on who takes part.
 		- '{best_metric,best_goal,patience,target,publish,make_current,keep_every,keep_versions,base_version,islands,

@@ -1,5 +1,5 @@
 -- A cross-validation is a run of ordinary sessions, its parts. They are created together, and each waits for the one
--- before it. The run has no state of its own, so parts that a client of 0.5.0 starts one by one form a run too.
+-- before it. The run has no state of its own, so parts that a client starts one by one form a run too.
 
 CREATE OR REPLACE FUNCTION federated.validation_kind(part federated.sessions) RETURNS text
 LANGUAGE plpgsql IMMUTABLE

@@ -125,7 +125,7 @@ DECLARE
 	subject federated.model_versions := base;
 BEGIN
 	IF base.kind = 'fold' AND NOT session.config ? 'base_version' THEN
-		-- Version 0.5.0 allowed a rollback to a fold.
+		-- A rollback to a fold is refused, but a stored workload can have one behind it.
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = format('the current version, %s, is the model of a fold', base.version),

@@ -157,7 +157,6 @@ BEGIN
 	workload := federated.get_workload((federated.known_version(version_id)).workload_id);
 	-- The second of two equal calls must find the run of the first.
 	PERFORM federated.require_read_committed(), federated.lock_workload(workload.id) WHERE method <> 'evaluation';
-	PERFORM federated.backfill_versions();
 	plan := @extschema@.federated_plan_validation(version_id, method, folds, rounds, start_version, config, again);
 	-- Each part checks its own cost, but the caller needs to know the total.
 	PERFORM federated.require_credit(federated.open_account('owner', federated.caller_name()), credits * 1000000)

@@ -12,9 +12,6 @@ package Consortium;
 use strict;
 use warnings;
 
-use FindBin;
-use lib "$FindBin::RealBin/../compat/lib";
-
 use BaseModel;
 use Compare qw(broken);
 use Digest::SHA qw(hmac_sha256_hex sha256 sha256_hex);
@@ -56,6 +53,7 @@ sub new
 	install($fed->node, 'elsewhere', 'learning');
 	$self->$_ for qw(write_reports open_books finish_one finish_pair start_private start_trained begin_import hand_out);
 	if ($self->has('0.2.0')) { $self->$_ for qw(start_corrected start_buffered start_region) }
+	if ($self->has('0.3.0')) { $self->start_closed }
 	if ($self->has('0.4.0')) { $self->$_ for qw(start_group start_record start_intermittent change_recipe invite_as_owner) }
 	if ($self->has('0.5.0')) { $self->$_ for qw(finish_study start_devices) }
 	if ($self->has('0.6.0')) { $self->$_ for qw(delete_evaluation stop_early start_validation reserve_epsilon) }
@@ -63,6 +61,7 @@ sub new
 	if ($self->has('0.8.0')) { $self->$_ for qw(finish_better start_automatic) }
 	if ($self->has('0.9.0')) { $self->$_ for qw(finish_declared start_slow) }
 	if ($self->has('0.10.0')) { $self->$_ for qw(change_options start_retried) }
+	if ($self->has('0.11.0')) { $self->start_continued }
 	# Hosts come last, because they poll for as long as they run.
 	$self->$_ for qw(start_open start_masked start_aggregating);
 	# what has to be there afterwards
@@ -70,6 +69,7 @@ sub new
 	$self->{anchors} = $fed->sql('SELECT federated_event_anchors()');
 	$self->{trained} = $self->trained;
 	$self->{reports} = $self->reports;
+	$self->{spent} = $self->spent;
 	$self->{additions} = $self->additions if $self->has('0.4.0');
 	# 0.7.0 called one version better on an assumed variance. Its Islands' reports measure none.
 	$self->{additions}{judgements} =~ s/"better"/"not_judged"/ if $self->has('0.7.0') && !$self->has('0.8.0');
@@ -104,7 +104,7 @@ sub running
 {
 	return grep { $_[0]->session($_) }
 	  qw(aggregating trained private open masked hidden corrected buffered group record intermittent devices
-	  left_out queued chosen automatic slow retried);
+	  left_out queued chosen automatic slow retried continued);
 }
 
 # Those that cannot resume on another cluster until an administrator has charged their lost rounds.
@@ -293,7 +293,8 @@ sub start_record
 	my $workload = $fed->new_workload($self->players);
 	my %config = (min_participants => PLAYERS, epsilon_budget => 1);
 
-	$fed->sql(qq{SELECT federated_set_training($workload, '{"recipe": "table", "privacy": {"epsilon": 3, "delta": 1e-5, "unit": "row",
+	$fed->sql(qq{SELECT federated_set_training($workload, '{"recipe": "table", "recipe_revision": 3,
+		"privacy": {"epsilon": 3, "delta": 1e-5, "unit": "row",
 		"sampling_rate": 0.2, "steps": 10, "learning_rate": 0.002, "clip_norm": 1}}')});
 	$_->sql("SELECT federated_accept_workload($workload, NULL, 'row')") for $self->players;
 	my $deleted = $fed->start_session($workload, 1, %config);
@@ -547,6 +548,39 @@ sub start_retried
 	$fed->island(3)->sql("SELECT federated_accept_workload($workload), federated_heartbeat()");
 	$fed->island(1)->work($session);
 	$fed->wait_for("bool_or(retries = 1) FROM federated.tasks WHERE round_id = $round") or die 'there is no retry';
+	return;
+}
+
+# A session continues one that was cancelled after its first round.
+sub start_continued
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $first = $self->start('interrupted', 3, [ 1 .. PLAYERS ], keep_versions => 'all');
+	my $workload = $fed->sql("SELECT workload_id FROM federated.sessions WHERE id = '$first'");
+
+	$self->play_round($first, 1);
+	$fed->wait_for_round($first, 2);
+	$fed->sql("SELECT federated_cancel_session('$first')");
+	my $session = $fed->start_session($workload, 1, min_participants => PLAYERS,
+		continues => $first, base_version => '2');
+	$self->{sessions}{continued} = $session;
+	$fed->wait_for_round($session, 1);
+	return;
+}
+
+# A paid session has an open round, with a recipe's revision that can no longer be trained.
+sub start_closed
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $workload = $fed->new_workload($self->players);
+
+	$fed->sql(qq{SELECT federated_set_training($workload, '{"recipe": "table"}')});
+	$self->{sessions}{closed} = $fed->start_session($workload, 1, min_participants => PLAYERS, price => { per_round => 1 });
+	$fed->wait_for_round($self->session('closed'), 1);
+	$fed->sql("SELECT balance > 0 FROM federated.accounts WHERE holder = '" . $self->session('closed') . "'") eq 't'
+	  or die 'there is nothing to refund';
 	return;
 }
 
@@ -907,6 +941,52 @@ sub reports
 		  . " WHERE s.status = 'completed' ORDER BY r.id");
 }
 
+# Returns the epsilon that each private session has spent.
+sub spent
+{
+	my ($self) = @_;
+	my $spent = $self->fed->sql("SELECT id, round(epsilon::numeric, 9) FROM federated.sessions,
+		json_extract_path_text(federated_session(id), 'privacy', 'epsilon') epsilon WHERE epsilon::numeric > 0 ORDER BY id");
+	return $spent || die 'no session has spent epsilon';
+}
+
+# Returns by view the rows that an update and a restore must agree on. Unfinished sessions go on after an update and
+# pause after a restore, so of those only the migrated columns count.
+sub views
+{
+	my ($self) = @_;
+	my $ended = "SELECT id FROM federated.sessions WHERE status IN ('completed', 'cancelled')
+		AND id::text <> '" . ($self->session('closed') // '') . "'";
+	my %query = (
+		(map { $_ => "SELECT * FROM federated.$_ JOIN (SELECT id AS version_id FROM federated.model_versions
+			WHERE status IN ('ready', 'retired')) v USING (version_id)" } qw(versions cargos lineage version_islands)),
+		(map { $_ => "SELECT * FROM $_ WHERE session_id IN ($ended)" }
+			  qw(federated_api.rounds federated.rounds federated.participants federated.contributions)),
+		(map { $_ => "SELECT * FROM federated.$_" } qw(privacy_spent record_charges round_evidence)),
+		session_list => "SELECT * FROM federated.session_list WHERE id IN ($ended)",
+		sessions => 'SELECT id, kind, given, rules, best_value, stop_code FROM federated.sessions',
+		outcomes => "SELECT id, federated_session(id) -> 'outcome' FROM ($ended) s",
+		statements => 'SELECT federated_statement(id) FROM federated.model_versions WHERE published_at IS NOT NULL',
+		islands => 'SELECT host_id, capabilities, federated.full_capabilities(i) FROM federated.islands i');
+	return { map { $_ => [ sort split /\n/, $self->fed->sql("SELECT q::text FROM ($query{$_}) q") ] } keys %query };
+}
+
+sub is_migrated
+{
+	my ($self, $name) = @_;
+	my $fed = $self->fed;
+
+	ok($fed->wait_for(q{ok FROM federated.health() WHERE "check" = 'migration'}), "$name: the rows are migrated");
+	$fed->sql('BEGIN; SELECT federated.migrate()');
+	is($fed->sql('SELECT pg_current_xact_id_if_assigned()'), '', "$name: a second migration writes nothing");
+	$fed->sql('COMMIT');
+	my $closed = $self->session('closed') or return;
+	like($fed->sql("SELECT s.status, a.balance, s.reason FROM federated.sessions s JOIN federated.accounts a
+			ON a.holder = s.id::text WHERE s.id = '$closed'"),
+		qr/^cancelled\|0\|.* this workload is closed/, "$name: the session of a closed workload is cancelled and refunded");
+	return;
+}
+
 # Whether the tables hold sample counts and metrics of a session, where every reader of a row sees them.
 sub public_values
 {
@@ -1066,14 +1146,14 @@ sub keeps_data
 	my ($self, $name) = @_;
 	my $fed = $self->fed;
 
+	$self->is_migrated($name);
 	is_deeply([ $self->lost_models ], [], "$name: every model is exported to the same bytes");
 	is($fed->sql("SELECT bool_and(ok) AND count(*) > 5 FROM federated_check_anchors('$self->{anchors}')"), 't',
 		"$name: the chains of events lead through their anchors");
 	is($fed->sql('SELECT count(*) FROM federated_audit_ledger()'), 0, "$name: the ledger is right");
-	# After a restore the worker counts them.
-	$fed->wait_for("NOT EXISTS (SELECT FROM federated.rounds WHERE state IN ('closed', 'abandoned') AND few_reports IS NULL)");
 	is($self->trained, $self->{trained}, "$name: who has trained how often is known");
 	is($self->reports, $self->{reports}, "$name: the views show the same reasons, metrics and samples");
+	is($self->spent, $self->{spent}, "$name: spent epsilon is as before");
 	is($self->public_values('finished'), 't|t|t|t', "$name: the tables show those of three Islands");
 	is($self->public_values('pair'), 'f|f|f|f', "$name: but not those of two");
 	like($fed->sql("SELECT reason FROM federated.sessions WHERE id = '" . $self->session('pair') . "'"), qr/^target reached: accuracy after round/,
@@ -1111,6 +1191,13 @@ WHERE d.refclassid = 'pg_extension'::regclass AND d.deptype = 'e' AND c.relnames
   AND c.relname <> 'judgements'
 \\gexec
 SQL
+	# The update cancels this session, and refunds its owner. is_migrated() checks that.
+	my $closed = $self->session('closed') or return;
+	$self->fed->sql("DELETE FROM remembered
+		WHERE source ~ '(sessions|rounds|accounts|event_chains)\$' AND strpos(stored::text, '$closed') > 0
+		   OR source = 'federated.accounts' AND stored \@> '{\"kind\": \"owner\", \"holder\": \"alice\"}'
+		   OR source = 'federated.tasks'
+			  AND (stored ->> 'round_id')::bigint IN (SELECT id FROM federated.rounds WHERE session_id = '$closed')");
 	return;
 }
 

@@ -84,6 +84,8 @@ sub check
 	$old->move_to(restore($from, $old));
 	is_like_new($from, $old, $wanted);
 	$old->keeps_data($from);
+	my $views = $old->views;
+	is_deeply($views->{$_}, $old->{views}{$_}, "$from: $_ is as after the update") for sort keys %$views;
 	go_on($from, $old) if $is_live;
 	$old->completes_uploads($from);
 	$old->end;
