@@ -7,7 +7,6 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from decimal import Decimal
-from enum import IntEnum
 from itertools import product
 from typing import Any, NamedTuple
 
@@ -22,20 +21,6 @@ NOT_JSON = (ValueError, ArithmeticError, RecursionError)
 
 # A field's value, with its type.
 Typed = tuple[type, Any]
-
-
-class ScoringRules(IntEnum):
-    """Names the release by whose rules JSON is compared. The earlier ones serve to recognise a recorded test."""
-
-    # A null, an empty object and an empty list are fields.
-    V0_9 = 9
-    # An empty list is a field.
-    V0_10 = 10
-    # None of these is a field, and a string that holds an object is that object.
-    V0_11 = 11
-
-
-RULES = ScoringRules.V0_11
 
 
 class Embedded(dict[str, Any]):
@@ -54,10 +39,10 @@ class FieldPair(NamedTuple):
         return self.given == self.wanted
 
 
-def parse(text: str, rules: ScoringRules = RULES) -> Any:
+def parse(text: str) -> Any:
     """Return a JSON text as a value that can be compared, or None for any other text. A code fence is allowed."""
     try:
-        return comparable(loads(FENCE.sub("", text.strip())), rules)
+        return comparable(loads(FENCE.sub("", text.strip())))
     except NOT_JSON:
         return None
 
@@ -72,21 +57,19 @@ def rewritten(text: str) -> str:
     return cell_text(value) if is_structure(value) else text
 
 
-def comparable(value: Any, rules: ScoringRules, depth: int = 0) -> Any:
+def comparable(value: Any, depth: int = 0) -> Any:
     """Pair each field's value with its type, because true equals 1 in Python. A null field counts as absent."""
     # Only NaN and Infinity are parsed as floats.
     if isinstance(value, float) or depth > MAX_DEPTH:
         raise ValueError("not valid JSON")
-    if depth and ((value == [] and rules <= ScoringRules.V0_10) or (value == {} and rules == ScoringRules.V0_9)):
-        return type(value), value
     if isinstance(value, dict):
-        parts = {name: part for name, part in value.items() if part is not None or rules == ScoringRules.V0_9}
-        return {composed(name): comparable(part, rules, depth + 1) for name, part in parts.items()}
+        parts = {name: part for name, part in value.items() if part is not None}
+        return {composed(name): comparable(part, depth + 1) for name, part in parts.items()}
     if isinstance(value, list):
-        return [comparable(part, rules, depth + 1) for part in value]
-    if depth and rules >= ScoringRules.V0_11 and isinstance(value, str) and value.lstrip().startswith("{"):
+        return [comparable(part, depth + 1) for part in value]
+    if depth and isinstance(value, str) and value.lstrip().startswith("{"):
         with suppress(*NOT_JSON):
-            return Embedded(comparable(loads(value), rules, depth))
+            return Embedded(comparable(loads(value), depth))
     return type(value), composed(value) if isinstance(value, str) else value
 
 
