@@ -1,11 +1,15 @@
 """What a new workload stores, and what happens to an existing one that is created again or is closed."""
 
 import random
+import re
+import subprocess
 
+import old_revisions
 import pytest
 
-from federated import FederatedError
+from federated import FederatedError, _program
 from federated import _commands as commands
+from federated._training import TrainingSpec
 from federated._version import REQUIRES_FED
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -67,3 +71,20 @@ def test_a_workload_of_another_revision_is_not_created_again(server):
     with pytest.raises(FederatedError, match=r'revision 2 of the recipe "table", but .* choose another name'):
         server.create("second revision", "table", **TABLE)
     assert stored(server, "second revision") == earlier and server.version("second revision").number == 1
+
+
+def test_a_closed_workload_answers_and_exports_but_does_not_train(server, tmp_path, capsys):
+    version = old_revisions.create(server, "closed", "table", 2, **TABLE)
+    reason, where = TrainingSpec.parse(version.training).closed_reason, ["--dsn", server.dsn]
+    with pytest.raises(FederatedError, match=re.escape(reason)):
+        server.start("closed", 1)
+    start = [_program.path(), "session", "start", "--workload", "closed", "--rounds", "1", *where]
+    refused = subprocess.run(start, capture_output=True, text=True)
+    assert refused.returncode == 1 and reason in refused.stderr
+    assert commands.run(["model", "validate", "closed", "--at", "north", *where]) == 1
+    assert reason in capsys.readouterr().err
+
+    assert commands.run(["ask", "closed", "x=0.5", *where]) == 0
+    assert commands.run(["model", "export", "closed", str(tmp_path / "model"), "--as", "merged", *where]) == 0
+    assert commands.run(["model", "export", "closed", str(tmp_path / "model.sql"), "--as", "sql", *where]) == 0
+    assert commands.run(["ask", str(tmp_path / "model"), "x=0.5"]) == 0

@@ -51,7 +51,7 @@ def test_the_option_restores_or_narrows_the_layers(server, tmp_path):
     assert new["adapter"] == {"target_modules": [f"model.layers.*.self_attn.{name}_proj" for name in "qkvo"]}
     assert adapted(unrecorded) == adapted(restored) > adapted(new) > adapted(narrow)
     assert restored["options"] == {}
-    with pytest.raises(FederatedError, match="tensor"):
+    with pytest.raises(FederatedError, match="does not match the workload"):
         server.create("all experts", "chat", base=base)
     assert server.version("all experts").training == restored
     for value, message in (("query", "any of: q_proj, k_proj, v_proj, o_proj"), (7, "is 7, but must be all-linear")):
@@ -123,9 +123,9 @@ def test_large_weights_get_the_fast_rate_under_any_name(server, tmp_path, monkey
     measured, rate = created("large weights", tmp_path / "copy")
     assert (measured.pop("weight_rms"), rate) == (pytest.approx(size, abs=0.005), 0.005)
     assert created("small weights", small)[1] == 0.002
-    # An older coordinator would refuse the key. Nothing else differs, so the same sites are admitted.
-    monkeypatch.setattr(type(server._way), "require", lambda *_: "0.10.0")
-    assert created("unmeasured weights", tmp_path / "copy") == (measured, 0.002)
+    server._way.call("set_training", workload_id=server._workload("large weights"), training=measured)
+    plan = server._way.call("plan_session", base_workload_id=server._workload("large weights"), total_rounds=10)
+    assert plan["config"]["learning_rate"] == 0.002, "a stored workload may lack the key"
 
 
 def test_the_trial_refuses_a_base_that_cannot_learn(server, tmp_path):
@@ -142,7 +142,7 @@ def test_an_untrained_end_token_gives_way_to_eos(server, tmp_path):
     version = server.create("never ends", "chat", base=str(base))
     recipe = recipe_of(version.training)
     assert learned(recipe.encoder, [*REASONED, *REASONED]) == ["Here.</s>"] * 2
-    assert "Ask them to update" in list(recipe._creation_notes())[-1]
+    assert 'answers end with "</s>"' in list(recipe._creation_notes())[-1]
     assert 'stop "</s>"' in (version.save(tmp_path / "out", "ollama") / "Modelfile").read_text()
     rewrite(base, lambda weights: weights["lm_head.weight"][:9].fill_(0.1))
     with pytest.raises(FederatedError, match="cannot learn to end an answer"):

@@ -214,9 +214,9 @@ def test_the_manuals_command_scores_the_saved_model_on_unseen_persons(patients, 
         assert site["test_rows"] == is_own.sum() and found == pytest.approx(expected, abs=0.002)
     assert comparison["test_groups"] == pytest.approx(unseen.patient_id.nunique())
     assert comparison["federation"]["is_plain_average"]
-    (quote,) = re.findall('<section class="quote">.*?</section>', report)
+    (quote,) = re.findall('(?s)<section class="quote">.*?</section>', report)
     assert figures.figure_text(models["federated"]["auc"]) in quote
-    plots = [ElementTree.fromstring(svg).get("aria-label") for svg in re.findall("<svg.*?</svg>", report)]
+    plots = [ElementTree.fromstring(svg).get("aria-label") for svg in re.findall("(?s)<svg.*?</svg>", report)]
     assert plots == ["Gain by site, with 95% intervals", "Calibration", "ROC curve"]
     again = "patients.csv --by hospital --target died --option columns=@result/columns.json"
     assert simulate.parse(simulate.parser(), again.split()).options["columns"][1]["name"] == "age"
