@@ -2,7 +2,7 @@
 
 import importlib as _importlib
 
-from . import _moved, _version
+from . import _version
 
 __version__ = _version.VERSION
 
@@ -25,8 +25,6 @@ _PUBLIC = {
 }
 # Not in __all__, so that `from federated import *` works without their optional dependencies.
 _MODULES = ("flower", "writers")
-
-_moved.install()
 
 # Importing the constant from typing would slow down the start of every fed command.
 TYPE_CHECKING = False
@@ -51,7 +49,7 @@ else:
     __all__ = sorted(_PUBLIC)
 
     def __getattr__(name):
-        if name in _MODULES or _moved.new_paths(name) is not None:
+        if name in _MODULES:
             return _importlib.import_module(f".{name}", __name__)
         if name in _PUBLIC:
             return getattr(_importlib.import_module(f".{_PUBLIC[name]}", __name__), name)

@@ -14,8 +14,6 @@ DEFAULT_MAX_LENGTH = 512
 # The kinds of answer.
 JSON, LABEL, TEXT = "json", "label", "text"
 KIND_NAMES = {JSON: "JSON", LABEL: "labels", TEXT: "text"}
-# The first release that stores the kind of answer, and reads by it.
-KIND_RELEASE = "0.10.0"
 # The generation settings of transformers that act on a token because it has occurred before.
 PENALTIES = ("repetition_penalty", "no_repeat_ngram_size", "encoder_repetition_penalty", "encoder_no_repeat_ngram_size")
 # Every warning about a guessed task ends with this.

@@ -4,8 +4,3 @@ VERSION = "0.12.0"
 # A new workload with a recipe admits only sites of at least this version. Raise it when a workload can ask for
 # something that such a site would ignore.
 REQUIRES_FED = "0.12.0"
-
-
-def is_older(version: str, other: str) -> bool:
-    """Compare two versions such as "0.4.0" by their numbers."""
-    return [int(part) for part in version.split(".")] < [int(part) for part in other.split(".")]

@@ -112,6 +112,21 @@ def test_no_message_advises_installing_this_package_from_pypi() -> None:
     assert [str(path) for path in ROOT.rglob("*.py") if advice.search(path.read_text())] == []
 
 
+def test_only_the_migration_names_a_release() -> None:
+    """All other code sees today's data, so a release's number there is a sign of a second set of rules."""
+    minors = "|".join(str(minor) for minor in range(1, int(VERSION.split(".")[1]) + 1))
+    release = re.compile(rf"(?<![\d.])0([._])({minors})\1\d+(?!\.?\d)")
+    assert release.search("before 0.9.0.") and release.search("is_of_0_3_0") and not release.search("127.0.1.1")
+    found = [
+        f"{path.relative_to(ROOT)}:{number}"
+        for path in (*ROOT.rglob("*.py"), *ROOT.rglob("*.sql"))
+        if path not in (ROOT / "_site/migrate.py", ROOT / "_version.py")
+        for number, line in enumerate(path.read_text().splitlines(), 1)
+        if release.search(line)
+    ]
+    assert found == []
+
+
 def test_no_two_classes_share_a_name() -> None:
     nodes = (node for path in files().values() for node in ast.walk(ast.parse(path.read_text())))
     names = Counter(node.name for node in nodes if isinstance(node, ast.ClassDef))

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from typing import Any
 
 from .._connections.coordinator import OVER, Coordinator
-from .._moved import Aliased
 from .._signals import resending_lost
 from .._tables import Table, frame_if_possible
 from ..errors import FederatedError, SessionError
@@ -31,7 +30,7 @@ def only_look(function: Callable[..., None], *arguments: Any) -> None:
         warnings.warn(f"{getattr(function, '__qualname__', function)} raised an exception: {error!r}", stacklevel=2)
 
 
-class Run(Aliased):
+class Run:
     """A session, as returned by `simulate()`, `Server.start()` and `Server.run()`.
 
     As the last expression of a notebook cell, it plots the session's progress until the session ends.
@@ -41,22 +40,6 @@ class Run(Aliased):
         id: The id of the session.
         server: The `Server` that runs the session.
     """
-
-    _aliases = (
-        "end_with_best",
-        "judge",
-        "judge_new",
-        "measure_new",
-        "measured",
-        "notices_of",
-        "on_round",
-        "rows_of",
-        "tell",
-        "told",
-        "version",
-        "watch",
-        "way",
-    )
 
     def __init__(self, server: Any, session: str, judge: Judge | None = None) -> None:
         # The class Server knows this one, so its type is not named here.

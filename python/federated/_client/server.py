@@ -22,7 +22,6 @@ from .._bases.vocabulary import require_tokenizer
 from .._connections.coordinator import Coordinator, Database
 from .._connections.web import Web, token_of
 from .._models import Model, adapt
-from .._moved import Aliased
 from .._results.origins import origin_of
 from .._tables import Table
 from .._text import say, shell_words
@@ -66,14 +65,12 @@ def connect(
     return Server(way=Web(url, token_of(token, token_file), ca_file, env))
 
 
-class Server(Aliased):
+class Server:
     """A connection to a coordinator, as returned by `connect()`.
 
     Attributes:
         dsn: The PostgreSQL connection string. Empty over HTTPS.
     """
-
-    _aliases = ("call", "cluster", "connection", "database", "env", "fed", "judge", "models", "open", "way", "workload")
 
     # fed workload create prints these before it loads the base, which can take long or exhaust the memory.
     _on_creation_notes: Callable[..., None] | None = None

@@ -16,7 +16,6 @@ from .._bases import Base, base_of, load_tokenizer, terms
 from .._bases.files import with_other_files
 from .._connections.coordinator import Coordinator
 from .._models import adapt
-from .._moved import Aliased
 from .._results.cards import card_of, libraries
 from .._results.correction import NO_ADAPTER, is_corrected
 from .._results.forms import FORMS, open_model, template_of, unpack
@@ -38,7 +37,7 @@ TEST_ROWS = "creator_test_rows"
 FILES = (".bin", ".ckpt", ".h5", ".npy", ".npz", ".onnx", ".pkl", ".pt", ".pth", ".safetensor", ".zip")
 
 
-class Version(Aliased):
+class Version:
     """A model version: one set of a workload's weights, stored on the coordinator.
 
     Attributes:
@@ -47,8 +46,6 @@ class Version(Aliased):
         facts: The coordinator's record of the version, with its digest, status and session.
         server: The `Server` that stores the version.
     """
-
-    _aliases = ("base", "export", "note_held_out", "save_as", "statement", "way", "write_card")
 
     def __init__(self, server: Any, facts: dict[str, Any]) -> None:
         # The class Server knows this one, so its type is not named here.

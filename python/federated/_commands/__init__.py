@@ -36,9 +36,6 @@ COMMANDS = {
     "simulate": "simulate",
     # Only with --as. The fed executable handles the other exports itself.
     "model export": "export",
-    "export": "export",
-    # The name of install-model in 0.3.0.
-    "keep": "keep",
 }
 # An idle OpenMP thread polls this often before it sleeps. With libgomp's default of 300,000, it holds its core for
 # milliseconds while the thread that it waits for cannot run, so two Islands on one machine stall each other.
