@@ -142,7 +142,7 @@ def expects_secure_aggregation(settings: Settings) -> bool:
 def resume(site: Site, request: Request) -> None:
     if not service.is_service():
         return review_and_start(site, request)
-    # A service ends without a failure if only its owner can help, because systemd would restart it for ever.
+    # A service ends without a failure if only its owner can help, because systemd would keep restarting it.
     if site.status.state is State.LEFT:
         return None
     if site.settings.pending_changes and not site.settings.closed_reason and not request.accept_changes:
