@@ -55,11 +55,12 @@ static json_t *
 invite(FedTransport *t, int64_t id, const char *island, const char *ca, int64_t max_islands, FedError *err)
 {
 	FedArgument cap = {"max_islands", FED_ARGUMENT_INTEGER, .number = max_islands, .null = max_islands == 0};
+	const FedNamedCall call = {"create_invitation", 4,
+	{FED_NUMBER("workload_id", id), FED_TEXT("host_id", island), cap, FED_TEXT("ca", ca)}, .once = true};
 	char	   *answer = NULL;
 	json_t	   *invitation = NULL;
 
-	if (fed_named_call(t, &(FedNamedCall) {"create_invitation", 4, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island),
-					   cap, FED_TEXT("ca", ca)}, .once = true}, &answer, err))
+	if (fed_named_call(t, &call, &answer, err))
 		invitation = fed_json_parse(answer, "the invitation", FED_ERR_PROTOCOL, err);
 	free(answer);
 	if (invitation == NULL || fed_json_text(invitation, "code") != NULL)

@@ -133,7 +133,8 @@ test_released_state(void)
 	memset(file.data + 30884, 0xab, 524);
 	memcpy(file.data + 31424, &(uint32_t) {38}, 4);
 	check(fed_sha256(&file, sizeof(file) - sizeof(file.digest), file.digest) && fed_write_file(in_dir("state"), &file, sizeof(file), &err) &&
-		  fed_state_load(dir, SESSION, &state, &err) && state.round == 3 && state.reveal_len == 38, "a short state is read");
+		  fed_state_load(dir, SESSION, &state, &err) && state.round == 3 && state.reveal_len == 38,
+		  "a short state is read");
 	check(memcmp(state.aux, file.data + 30884, 524) == 0 && state.aux[524] == 0, "with its masked auxiliary values");
 	state.aux[0] = 1;
 	check(fed_state_save(dir, &state, &err) && fed_state_load(dir, SESSION, &again, &err) && again.aux[0] == 1,

@@ -101,7 +101,8 @@ test_rebuilt(FedTransport *t)
 	check(is_borne(t, 2, true, "42501", "permission denied for function federated_next_task"), "with all privileges");
 	check(is_borne(t, 1, false, "42883", "function federated.owed_round(bigint) does not exist"), "and calls again after an update");
 	check(is_borne(t, 2, true, "54000", "database is not accepting commands"), "and when transaction ids are short");
-	check(!is_borne(t, 1, false, "42883", "function public.federated_next_task(uuid, text) does not exist"), "a function that stays unknown is none of these");
+	check(!is_borne(t, 1, false, "42883", "function public.federated_next_task(uuid, text) does not exist"),
+		  "a function that stays unknown is none of these");
 	check(!is_borne(t, 1, true, "42501", "Island \"clinic\" is suspended"), "nor is a suspension");
 	check(!is_borne(t, 1, true, "42501", "\"clinic\" is not an Island"), "or the removal of an Island");
 	check(!is_borne(t, 1, false, "42501", "permission denied"), "or a refusal of this call alone");

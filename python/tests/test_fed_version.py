@@ -14,7 +14,7 @@ import federated
 from federated import _program
 from federated._simulation.cluster import Cluster
 
-MAJOR, MINOR, _ = map(int, federated.__version__.split("."))
+MAJOR, MINOR = map(int, federated.__version__.split(".")[:2])
 REFUSAL = (
     f"the coordinator runs version 0.9.7, which is older than this fed ({federated.__version__});"
     " ask its administrator to upgrade it first"
