@@ -91,11 +91,11 @@ def test_an_island_checks_only_at_its_start(own_cluster, set_version, tmp_path):
     last_seen = "SELECT last_seen FROM federated_api.islands WHERE host_id = 'north'"
     with subprocess.Popen(command) as island, ExitStack() as stack:
         stack.callback(island.terminate)
-        until(lambda: sql(own_cluster, "SELECT count(*) FROM federated.consents"))
+        until(lambda: sql(own_cluster, "SELECT count(*) FROM federated.consents"), lambda: island.poll() is None)
         set_version("0.9.7")
         sql(own_cluster, "SELECT count(pg_terminate_backend(pid, 60000)) FROM pg_stat_activity WHERE usename = 'north'")
         before = sql(own_cluster, last_seen)
-        until(lambda: sql(own_cluster, last_seen) > before)
+        until(lambda: sql(own_cluster, last_seen) > before, lambda: island.poll() is None)
     refused = subprocess.run(command, capture_output=True, text=True)
     assert refused.returncode == 1 and REFUSAL in refused.stderr
 
@@ -107,4 +107,4 @@ def test_an_application_name_does_not_hide_the_version(own_cluster, tmp_path):
     eligible = "SELECT eligible FROM federated_island_readiness('south') WHERE host_id = 'south'"
     with subprocess.Popen(command, env={**os.environ, "PGAPPNAME": "cardiology"}) as island, ExitStack() as stack:
         stack.callback(island.terminate)
-        until(lambda: sql(own_cluster, eligible))
+        until(lambda: sql(own_cluster, eligible), lambda: island.poll() is None)
