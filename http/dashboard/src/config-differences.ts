@@ -12,7 +12,7 @@ const IGNORED = ['seed', 'base_version', 'continues'];
 
 export function differences(sessions: Pick<Session, 'config' | 'given'>[]): Difference[] {
   const keys = [...new Set(sessions.flatMap(({ config }) => Object.keys(config)))].filter((key) => !IGNORED.includes(key)).sort();
-  const isGiven = (key: string): boolean => sessions.some(({ config, given }) => key in (given ?? config));
+  const isGiven = (key: string): boolean => sessions.some(({ given }) => key in given);
   return keys
     .map((key) => ({ key, values: sessions.map(({ config }) => config[key]), isGiven: isGiven(key) }))
     .filter(({ values }) => new Set(values.map((value) => JSON.stringify(value))).size > 1);

@@ -13,7 +13,6 @@ export interface SessionRequest {
   base_workload_id?: number;
   total_rounds?: number;
   config: Config;
-  isComplete?: boolean; // the config has defaults, too, since nobody knows what was given
 }
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -36,11 +35,11 @@ const nextName = (name: string): string => {
   return `${words!.slice(0, 190)} ${number === undefined ? 2 : Number(number) + 1}`;
 };
 
-export const requestOf = ({ name, workload_id, total_rounds, config, given }: Session): SessionRequest => ({
+export const requestOf = ({ name, workload_id, total_rounds, given }: Session): SessionRequest => ({
   name,
   base_workload_id: workload_id,
   total_rounds,
-  config: given ?? config,
+  config: given,
 });
 
 const STARTING_POINT = ['base_version', 'continues'];
@@ -49,7 +48,7 @@ const STARTING_POINT = ['base_version', 'continues'];
 export function requestAgain(session: Session, version: number | null): SessionRequest {
   const request = requestOf(session);
   const config = Object.fromEntries(Object.entries(request.config).filter(([key]) => !STARTING_POINT.includes(key)));
-  return { ...request, name: nextName(session.name), config: version === null ? config : { ...config, base_version: String(version) }, isComplete: !session.given };
+  return { ...request, name: nextName(session.name), config: version === null ? config : { ...config, base_version: String(version) } };
 }
 
 function textOf(value: unknown): string {
@@ -67,23 +66,13 @@ function textsOf(rule: ConfigKey, value: unknown): [string, string][] {
   });
 }
 
-const same = (one: unknown, other: unknown): boolean => JSON.stringify(one) === JSON.stringify(other);
-
-function withoutDefaults(config: Config, { rules, algorithms, stages }: Schema): Config {
-  const preset = algorithms.find(({ name }) => name === config.algorithm)?.settings ?? {};
-  const chosen = Object.entries(stages).flatMap(([key, kinds]) => kinds.filter(({ name }) => name === config[key]).map(({ settings }) => settings));
-  const defaults: Config = Object.assign({}, ...rules.map(({ key, default_value }) => ({ [key]: default_value })), ...chosen, preset);
-  return Object.fromEntries(Object.entries(config).filter(([key, value]) => key !== 'seed' && !same(value, defaults[key])));
-}
-
 export interface Filled {
   texts: Texts;
   on: Set<string>; // groups of the start form
   unknown: string[]; // keys that this server does not have
 }
 
-export function fillFrom({ name, base_workload_id, total_rounds, config: given, isComplete }: SessionRequest, schema: Schema): Filled {
-  const config = isComplete ? withoutDefaults(given, schema) : given;
+export function fillFrom({ name, base_workload_id, total_rounds, config }: SessionRequest, schema: Schema): Filled {
   const { choices } = groupKeys(schema.rules, schema.stages);
   const boxes = choices.filter(({ turnsOn }) => turnsOn && String(config[turnsOn[0]]) === turnsOn[1]);
   const byBox = new Set(boxes.map(({ turnsOn }) => turnsOn![0]));

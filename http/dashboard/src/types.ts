@@ -146,7 +146,7 @@ export interface Session extends Omit<SessionRow, ListColumn> {
   config: Config;
   settings_note?: SettingsNote | null;
   expected_duration?: { seconds: number; text: string } | null;
-  given?: Config | null; // of the config; null where nobody has kept it
+  given: Config; // the keys of the config that its owner has set
   base_version: number | null;
   result_version: number | null;
   last_error: string | null;

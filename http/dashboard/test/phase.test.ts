@@ -17,7 +17,7 @@ const session = (given: Partial<Session>): Session => ({
   kind: 'training',
   id: 'x', name: 'Test', status: 'training', current_round: 1, total_rounds: 3, workload: 'w', owner: 'o', reason: null,
   created_at: '2026-01-01T12:00:00Z', started_at: null, finished_at: null, participants: [], workload_id: 1,
-  config: { min_participants: 2 }, base_version: 1, result_version: null, last_error: null, rounds: [], ...given,
+  config: { min_participants: 2 }, given: {}, base_version: 1, result_version: null, last_error: null, rounds: [], ...given,
 });
 
 const deadline = '2026-01-01T13:00:00Z';

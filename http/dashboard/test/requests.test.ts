@@ -61,10 +61,11 @@ for (const config of CONFIGS) {
   });
 }
 
-test('of a session whose request nobody has kept, defaults are left out', () => {
-  const config = { algorithm: 'fed_avg', aggregation: 'mean', local_epochs: 1, learning_rate: 0.5, secure_aggregation: false, seed: 123 };
-  const session = { name: 'Digits 9', workload_id: 7, total_rounds: 2, config, given: null } as unknown as Session;
-  assert.deepEqual(sentAgain(requestAgain(session, null)), { name: 'Digits 10', base_workload_id: 7, total_rounds: 2, config: { learning_rate: 0.5 } });
+test('a session that starts again gets the next name, and only the keys that were given', () => {
+  const given = { learning_rate: 0.5 };
+  const session = { name: 'Digits 9', workload_id: 7, total_rounds: 2, config: { ...given, seed: 123 }, given };
+  const expected = { name: 'Digits 10', base_workload_id: 7, total_rounds: 2, config: given };
+  assert.deepEqual(sentAgain(requestAgain(session as unknown as Session, null)), expected);
 });
 
 test('a session starts again from the version that was chosen', () => {
@@ -87,7 +88,6 @@ test('in what sessions differ, and what of that somebody has set', () => {
     { key: 'keep_versions', values: ['last', 'best'], isGiven: false },
   ];
   assert.deepEqual(differences([one, other]), found);
-  assert.ok(differences([one, { ...other, given: null }]).every(({ isGiven }) => isGiven));
 });
 
 test('loaded settings select the purpose that they serve', () => {

@@ -31,6 +31,19 @@ test('a session is started again with its settings, from the same version or fro
   await cancelSession(request, openedSession(page));
 });
 
+test('the start form says why a closed workload cannot be trained, and how to go on', async ({ page, request }) => {
+  const id = await workloadId(request);
+  sql(`SELECT federated_set_training(${id}, '{"recipe": "table", "recipe_revision": 2}')`);
+  try {
+    await openAs(page, 'creator', '/training/');
+    await page.getByRole('link', { name: 'Start a session' }).first().click();
+    await page.getByLabel('Workload', { exact: true }).selectOption(String(id));
+    await expect(page.getByText(/can no longer be trained.*fed workload create/)).toBeVisible();
+  } finally {
+    sql(`SELECT federated_set_training(${id}, NULL)`);
+  }
+});
+
 test('settings go into a file, come back from it, and start a session with fed', async ({ page, request, finished: { id, workload_id } }, info) => {
   const asked = { name: 'Already finished', base_workload_id: workload_id, total_rounds: 2, config: SHARED };
   const saved = async () => (await downloaded(page, page.getByRole('button', { name: 'Save settings' }))).bytes;
