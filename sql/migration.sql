@@ -28,6 +28,7 @@ CALL test.finish(:'done', '{1}');
 SELECT test.start('paid', :w, 2, '{"min_participants": 2, "max_participants": 2, "price": {"per_round": 1}}') AS paid \gset
 SELECT test.start('paused', :w, 2) AS paused \gset
 SELECT test.until_null(:'paid'), federated_pause_session(:'paused');
+SELECT test.submit('a', :'paid', 1, '{1}'), test.submit('b', :'paid', 1, '{1}'), test.until_null(:'paid');
 SELECT federated_set_training(:w, '{"recipe": "table", "recipe_revision": 2}');
 TABLE test.balance;
 SELECT role, test.outcome(role, 'SELECT federated.migrate()') FROM unnest('{regress_creator,regress_admin}'::name[]) role;
@@ -39,6 +40,12 @@ SELECT bool_and(ok), (SELECT count(*) FROM federated_audit_ledger()) FROM federa
 BEGIN;
 SELECT federated.migrate(), pg_current_xact_id_if_assigned() IS NULL AS wrote_nothing;
 COMMIT;
+
+-- A stored decision is reworded, so that it cannot deny the headline
+UPDATE federated.session_outcomes SET decision = decision || '{"text": "the result is worse than version 1"}'
+WHERE session_id = :'done';
+SELECT federated.migrate();
+SELECT federated_session(:'done') #>> '{outcome,reason}';
 
 -- No site could train or evaluate it. Everything else works
 SELECT test.try('regress_creator', $$SELECT federated_start_session('again', 'risk', 1)$$);

@@ -12,7 +12,7 @@ import federation
 PRIVACY = dict(epsilon=100, delta=1e-5, unit="row", sampling_rate=0.5, steps=1, learning_rate=0.1, clip_norm=1)
 TRAINING = {
     "plain": {"recipe": "table", "recipe_revision": 3},
-    "group": {"recipe": "table", "recipe_revision": 3, "recipe_revision": 3},
+    "group": {"recipe": "table", "recipe_revision": 3},
     "epsilon": {"recipe": "table", "recipe_revision": 3, "privacy": PRIVACY},
     "regression": {"recipe": "regression"},
     "noisy": None,

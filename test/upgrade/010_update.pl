@@ -128,6 +128,8 @@ sub update_beside_island
 	my ($elsewhere) = @_;
 	my $real = FederatedTest::Processes->new($fed);
 	$elsewhere->sql(q{GRANT USAGE ON SCHEMA learning TO island_1; SELECT learning.federated_register_island('island-1', role_name => 'island_1')});
+	# The fed of the tree refuses a coordinator that is older than itself.
+	local $ENV{PATH} = Releases::folder($releases[-1]) . "/bin:$ENV{PATH}";
 	$real->run(1, '--dsn', 'dbname=elsewhere', '--train', 'true');
 	$real->wait_for_log(1, qr/ready/);
 	$elsewhere->sql("BEGIN; $update");
