@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # globals shared with the other files here
-# Installations beside that of the tree, for tests of upgrades and compatibility: a released version, and the tree's own
+# Installations beside that of the tree, for tests of upgrades: a released version, and the tree's own
 # version for a newer PostgreSQL.
 
 # The released versions and their commits. The history has them; an archive or a shallow clone of the repository does not.
@@ -83,21 +83,11 @@ build_release() {
 		# Its server finds these, as one does that was not restarted after an installation.
 		cp "$top"/federated--*--*.sql "$dir$("$PG_CONFIG" --sharedir)/extension/"
 	done <<<"$releases"
-	make_package_python "$1.python"
 }
 
-# make_package_python DIR: a Python with the package of the tree and the libraries that it cannot do without.
-make_package_python() {
-	cp -r "$(printf '%s\n' numpy psutil 'psycopg>=3.1' rich safetensors | find_environment)" "$1"
-	cp -r "$top/python/federated" "$1"/lib/python3*/site-packages
-	# The tests' user cannot write the bytecode, so each of its processes would compile these libraries again.
-	"$1/bin/python" -I -c 'import federated, numpy, psycopg; federated.simulate'
-}
-
-# use_release DIR: exports FEDERATED_RELEASES, unless there are none, and FEDERATED_PYTHON.
+# use_release DIR: exports FEDERATED_RELEASES, unless there are none.
 use_release() {
 	local dir=${FEDERATED_RELEASES:-$1} version
-	export FEDERATED_PYTHON=$1.python/bin/python
 	if [ -d "$dir" ]; then export FEDERATED_RELEASES=$dir; fi
 	# The tests loop over the releases that are present, and would not notice a missing one.
 	while read -r version _; do
