@@ -35,7 +35,7 @@ AS $$
 	SELECT w.name, r.reason FROM federated.workloads w, test.readiness(w.id) r ORDER BY w.id;
 $$;
 SELECT client, r.*
-FROM unnest('{fed/0.10.0,fed/0.11.0,"fed/0.12.0 (Python)",fed/1.0.0,stuffed/9.0.0}'::text[]) client, test.reasons(client) r;
+FROM unnest('{fed,fed/0.10.0,fed/0.11.0,"fed/0.12.0 (Python)",fed/1.0.0,stuffed/9.0.0}'::text[]) client, test.reasons(client) r;
 DELETE FROM federated.consents;
 
 -- The invitation is refused, and stays valid
@@ -108,6 +108,6 @@ DELETE FROM federated.island_processes;
 SELECT test.runs('a', 'fed/0.12.0'), test.runs('b', 'fed/0.11.0'), test.runs('c', 'fed/0.2.0');
 SELECT test.start('masked', :workload, 1, '{"min_participants": 3, "secure_aggregation": true}') AS sid \gset
 SELECT test.until_null(:'sid'), test.status(:'sid'), test.missing(:'sid');
-SELECT test.runs('c', 'fed');
+SELECT test.runs('c', 'a program of its own');
 SELECT test.until_null(:'sid'), test.status(:'sid');
 SELECT federated.wide_statistics(:'sid');

@@ -32,9 +32,11 @@ END
 $$;
 COMMENT ON FUNCTION federated.require_version(text) IS 'Refuse (22023) a malformed fed_version; NULL is valid';
 
+-- A fed whose label has no version is older than any that reports one.
 CREATE OR REPLACE FUNCTION federated.client_version(fed_version text, label text) RETURNS text
 LANGUAGE sql IMMUTABLE
-RETURN coalesce(fed_version, substring(label FROM '(?:^| )fed/([0-9]{1,6}[.][0-9]{1,6}[.][0-9]{1,6})'));
+RETURN coalesce(fed_version, substring(label FROM '(?:^| )fed/([0-9]{1,6}[.][0-9]{1,6}[.][0-9]{1,6})'),
+				CASE label WHEN 'fed' THEN '0.0.0' END);
 COMMENT ON FUNCTION federated.client_version(text, text) IS
 	'Return the version that a client has stated, or else the one in its label, or else NULL';
 
@@ -162,7 +164,8 @@ COMMENT ON FUNCTION federated.is_for_newer_process(uuid, federated.tasks, text) 
 -- This is asked of every device of a fleet, so it must stay inlined.
 CREATE OR REPLACE FUNCTION federated.states_version(heartbeat federated.heartbeats) RETURNS boolean
 LANGUAGE sql IMMUTABLE
-RETURN heartbeat.fed_version IS NOT NULL OR coalesce(heartbeat.client LIKE '%fed/%', false);
+RETURN heartbeat.fed_version IS NOT NULL
+	OR coalesce(heartbeat.client = 'fed' OR heartbeat.client LIKE '%fed/%', false);
 COMMENT ON FUNCTION federated.states_version(federated.heartbeats) IS
 	'Test whether an Island''s last heartbeat names a version of fed, as an argument or in its label';
 
