@@ -171,9 +171,9 @@ MODES = [
             **all_of(REFUSED, "--option target=age", "--keep 1", "--redact-pattern x"),
             "--sites 2": "--by cannot be used with --sites",
             "--recipe none": 'no recipe "none"',
-            "--device": "python/tests/test_study_answers.py",
+            **all_of("python/tests/test_study_answers.py", "--device", "--epsilon"),
             "--public-examples sample.csv": REFUSED,
-            **all_of(STUDY, "--rounds", "--compare", "--base", "--revision", "--group", "--epsilon", "--like"),
+            **all_of(STUDY, "--rounds", "--compare", "--base", "--revision", "--group", "--like"),
             **all_of(STUDY, "--time", "--exposure", "--columns", "--map", "--missing", "--ignore", "--answer"),
         },
         exit_code=1,
@@ -205,9 +205,8 @@ MODES = [
         "--resume site",
         {
             **all_of("python/tests/test_site.py", "--answer a=b", "--map a:1=2", "--ca-file f", "--policy f"),
-            **all_of(
-                "python/tests/test_site.py", "--recipe r", "--code-file f", "--dry-run", "--yes", "--accept-changes"
-            ),
+            **all_of("python/tests/test_site.py", "--recipe r", "--code-file f", "--dry-run", "--yes"),
+            "--accept-changes": "python/tests/test_site_migration.py",
             **all_of("python/tests/test_consent.py", "--max-epochs 7", "--require noise"),
             **{option: SITE_DATA[option] for option in ("--group colour", "--use tuned", "--compare no")},
             **all_of("python/tests/test_hospitals.py", "--max-epsilon 5", "--dataset ward"),

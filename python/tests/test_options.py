@@ -452,7 +452,8 @@ def test_login(
         calls: list[tuple[str, ...]] = []
         patch.setattr(_program, "run", lambda *words, **options: calls.append(words))
         patch.setattr("federated._connections.coordinator.Database.open", lambda self: None)
-        federated.Island("north").fetch("toy", tmp_path / "toy.safetensors")
+        patch.setattr("federated._connections.coordinator.Database.extension_version", lambda self: VERSION)
+        federated.Island("north")._fetch("toy", tmp_path / "toy.safetensors")
         federated.connect()._fed("session", "list")
     assert [words[-2:] for words in calls] == [("--dsn", "")] * 2
 
