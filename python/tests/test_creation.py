@@ -84,7 +84,12 @@ def test_a_closed_workload_answers_and_exports_but_does_not_train(server, tmp_pa
     assert commands.run(["model", "validate", "closed", "--at", "north", *where]) == 1
     assert reason in capsys.readouterr().err
 
-    assert commands.run(["ask", "closed", "x=0.5", *where]) == 0
+    (rows := tmp_path / "rows.csv").write_text("x\n0.5\n")
+    ask = ["--file", str(rows), "--out", "-"]
+    assert commands.run(["ask", "closed", *ask, *where]) == 0
+    answers = capsys.readouterr().out
+    assert "p(a)" in answers
     assert commands.run(["model", "export", "closed", str(tmp_path / "model"), "--as", "merged", *where]) == 0
     assert commands.run(["model", "export", "closed", str(tmp_path / "model.sql"), "--as", "sql", *where]) == 0
-    assert commands.run(["ask", str(tmp_path / "model"), "x=0.5"]) == 0
+    capsys.readouterr()
+    assert commands.run(["ask", str(tmp_path / "model"), *ask]) == 0 and capsys.readouterr().out == answers

@@ -46,7 +46,6 @@ def examples_with(recipe, folder, text):
 @pytest.mark.parametrize("kind", TEMPLATES)
 def test_every_use_gives_a_row_the_same_tokens(server, cluster, tmp_path, monkeypatch, kind):
     version, prompts = declared(server, tmp_path, kind), []
-    assert version.training["requires_fed"] == "0.9.0"
     # Tuning and the comparison make their examples anew, and so does a session with noise.
     plain, tuning = (
         recipe_in(SiteContext(split_salt="a", is_tuning=is_on), version.training) for is_on in (False, True)

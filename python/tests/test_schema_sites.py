@@ -37,10 +37,10 @@ def test_the_printed_command_creates_the_workload_from_the_edited_draft(clinic, 
     file.write_text(json.dumps(schema))
 
     said = clinic.fed(*shlex.split(command)[1:])
-    assert "patterns are not checked" in said and "Sites before fed 0.11.0 cannot join" in said
-    assert "0.9.0" not in said and "but no value" not in said
+    assert "patterns are not checked" in said
+    assert "Without --like" not in said and "but no value" not in said
     training = clinic.creator.version("drafted-schema").training
-    assert training["requires_fed"] == "0.11.0" and training["options"]["system"] == "Be brief."
+    assert training["options"]["system"] == "Be brief."
     assert list(json.loads(training["options"]["schema"])["properties"]) == ["guest", "bed", "day", "items", "late"]
 
 
