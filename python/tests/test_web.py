@@ -155,8 +155,10 @@ def recording(target: str | None = None) -> Iterator[tuple[str, list[str]]]:
     handler = type("Handler", (Recorder,), {"target": target, "seen": seen})
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.05,)).start()
-        yield f"http://127.0.0.1:{server.server_port}", seen
-        server.shutdown()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}", seen
+        finally:
+            server.shutdown()
 
 
 def test_a_token_goes_to_its_server_alone(monkeypatch: pytest.MonkeyPatch) -> None:
