@@ -577,7 +577,8 @@ sub start_closed
 	my $workload = $fed->new_workload($self->players);
 
 	$fed->sql(qq{SELECT federated_set_training($workload, '{"recipe": "table"}')});
-	$self->{sessions}{closed} = $fed->start_session($workload, 1, min_participants => PLAYERS, price => { per_round => 1 });
+	$self->{sessions}{closed} = $fed->start_session($workload, 1, min_participants => PLAYERS,
+		max_participants => PLAYERS, price => { per_round => 1 });
 	$fed->wait_for_round($self->session('closed'), 1);
 	$fed->sql("SELECT balance > 0 FROM federated.accounts WHERE holder = '" . $self->session('closed') . "'") eq 't'
 	  or die 'there is nothing to refund';
@@ -1000,7 +1001,7 @@ sub public_values
 sub additions
 {
 	my ($self) = @_;
-	my ($record, $declared) = map { $self->session($_) } qw(record declared);
+	my ($record, $declared, $closed) = map { $self->session($_) } qw(record declared closed);
 	my %query = (
 		groups => 'SELECT host_id, max_islands, group_name, retired_at FROM federated.islands WHERE max_islands > 0 OR group_name IS NOT NULL',
 		'record-level charges' => 'SELECT session_id, workload_id, plan, rounds FROM federated.record_charges',
@@ -1019,9 +1020,9 @@ sub additions
 		'sums of rounds' => 'SELECT round_id, sums FROM federated.round_sums') if $self->has('0.5.0');
 	%query = (
 		%query,
-		outcomes => 'SELECT s.id, s.kind, s.rules, s.reason_code, s.stop_code, o.reasons, o.decision
+		outcomes => "SELECT s.id, s.kind, s.rules, s.reason_code, s.stop_code, o.reasons, o.decision
 			FROM federated.session_outcomes o JOIN federated.sessions s ON s.id = o.session_id
-			WHERE s.finished_at IS NOT NULL',
+			WHERE s.finished_at IS NOT NULL AND s.id <> '$closed'",
 		'kinds of versions' => 'SELECT id, kind, converged FROM federated.model_versions WHERE converged IS NOT NULL',
 		'kept trainers' => 'SELECT session_id, site, members, workload_id FROM federated.kept_trainers',
 		'kept estimates' => 'SELECT workload_id, version, source, owner_role, estimate FROM federated.kept_estimates',
@@ -1111,14 +1112,16 @@ sub declare_fitted_rows
 sub study
 {
 	my ($self) = @_;
-	my $found = JSON::PP::decode_json($self->fed->sql("SELECT federated_validation($self->{validated})"));
+	# Up to 0.11.0, a note named a release.
+	my $reworded = sub { $self->fed->sql($_[0]) =~ s/created before version 0[.]6[.]0/created without the adjusted fit/gr };
+	my $found = JSON::PP::decode_json($reworded->("SELECT federated_validation($self->{validated})"));
 	my ($estimates, $fit) = @$found{qw(estimates regression)};
 	my $kinds = join ' ', uniq map { $_->{kind} } grep { $_->{overall}{metrics}{accuracy}{low} } @$estimates;
 
 	$kinds eq 'external folds held_out' or die "the study has intervals only for: $kinds";
 	$fit->{coefficients}[1]{low} or die 'the study has no coefficients with intervals';
 	delete @$_{qw(plot plots)} for $fit, @$estimates;
-	my $report = $self->fed->sql("SELECT federated_report($self->{validated})") =~ s{<(style|svg)\b.*?</\1>}{}gsr;
+	my $report = $reworded->("SELECT federated_report($self->{validated})") =~ s{<(style|svg)\b.*?</\1>}{}gsr;
 
 	# A summary's second figure is accuracy in 0.5.0, and calibration later. The tables have both.
 	my $second = qr{(?:, within sites [\d.]+,)? and (?:accuracy|observed/expected) [\d.]+ \(95% CI [^)]*\)};
@@ -1195,7 +1198,8 @@ SQL
 	my $closed = $self->session('closed') or return;
 	$self->fed->sql("DELETE FROM remembered
 		WHERE source ~ '(sessions|rounds|accounts|event_chains)\$' AND strpos(stored::text, '$closed') > 0
-		   OR source = 'federated.accounts' AND stored \@> '{\"kind\": \"owner\", \"holder\": \"alice\"}'
+		   OR source = 'federated.accounts' AND stored ->> 'kind' = 'owner'
+			  AND stored ->> 'holder' = (SELECT owner_role FROM federated.sessions WHERE id = '$closed')
 		   OR source = 'federated.tasks'
 			  AND (stored ->> 'round_id')::bigint IN (SELECT id FROM federated.rounds WHERE session_id = '$closed')");
 	return;
