@@ -3,6 +3,7 @@
 --
 -- Two creators have the same: a workload, sessions of each kind, and Islands, of which a and d take part with one of them
 -- alone. What a role can do with the first creator's is called own, and with both all.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 \set SHOW_CONTEXT never

@@ -1,4 +1,5 @@
 -- The config key auto_settings chooses the training settings that nobody has given.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 CREATE FUNCTION test.sized(workload bigint, VARIADIC sizes bigint[]) RETURNS void LANGUAGE sql AS $$

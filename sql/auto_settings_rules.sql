@@ -1,4 +1,5 @@
 -- The rules of auto_settings, on both sides of each limit. The values follow from docs/reference/auto-settings.md.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 SET client_min_messages = error;

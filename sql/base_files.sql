@@ -1,4 +1,5 @@
 -- Base models on the coordinator: uploads, access, sharing, storage, deletion and lineage.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 \set SHOW_CONTEXT never

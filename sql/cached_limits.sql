@@ -1,4 +1,5 @@
 -- Stored counts and verdicts that guard a limit follow every event that changes them.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 

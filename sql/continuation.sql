@@ -1,4 +1,5 @@
 -- The ending of a failed or cancelled session has the command that continues it.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 SET client_min_messages = error;

@@ -1,4 +1,5 @@
 -- The creator's test in the judgement and the model card.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 SELECT test.wake('ab');

@@ -1,4 +1,5 @@
 -- The ending of a session: the version in use, and the next commands.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 SELECT test.wake('ab');

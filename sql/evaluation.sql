@@ -1,4 +1,5 @@
 -- Evaluations: their weights, what they decide, and that published ones stay.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 SELECT test.workload('evaluated', 0) AS workload \gset

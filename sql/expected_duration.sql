@@ -1,4 +1,5 @@
 -- A start says how long the session should take, from the round times that its sites have reported.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 CREATE FUNCTION test.report(island text, summary jsonb) RETURNS void LANGUAGE sql AS $$
@@ -55,7 +56,8 @@ SELECT config, test.deadline(:w, 10000, config::jsonb) FROM unnest(ARRAY[
 	'{"auto_settings": false}', '{"round_timeout": 3600}', '{"round_timeout": 10000}', '{"local_epochs": 1}',
 	'{"islands": ["island-b", "island-c"]}', '{"dp_sigma": 1, "dp_mode": "central"}']) config;
 SELECT federated.hides_sizes('{"secagg_weights": "hidden"}'), federated.hides_sizes('{"secagg_weights": "declared"}');
-SELECT federated_set_training(:w, training::jsonb), training, test.deadline(:w, 10000) FROM unnest(ARRAY[
+SELECT federated_set_training(:w, training::jsonb), test.accept(:w, 'abc'), training, test.deadline(:w, 10000)
+FROM unnest(ARRAY[
 	'{"recipe": "chat", "config": {"local_epochs": 2, "round_timeout": 3600}}', '{"recipe": "own:Recipe"}',
 	'{"recipe": "chat", "recipe_revision": 2, "config": {"local_epochs": 1, "batch_size": 4}}']) training;
 SELECT test.run_as('regress_a', format('SELECT federated_accept_workload(%s, 100, privacy_unit => ''row'')', :w));

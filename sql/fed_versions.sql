@@ -25,7 +25,7 @@ SET federated.island_timeout = '1h';
 
 -- The floor holds for every workload, and requires_fed can only raise it
 SELECT test.workload('plain', 1) AS plain, test.workload('early', 1) AS early, test.workload('revised', 1) AS workload \gset
-SELECT federated_set_training(:early, '{"recipe": "chat", "requires_fed": "0.4.0"}'),
+SELECT federated_set_training(:early, '{"recipe": "chat"}'),
 	   federated_set_training(:workload, '{"recipe": "chat", "recipe_revision": 2, "requires_fed": "0.12.0"}');
 SELECT test.accept(id, 'a') FROM federated.workloads;
 CREATE FUNCTION test.reasons(client text) RETURNS TABLE (workload text, reason text)

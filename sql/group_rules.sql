@@ -1,5 +1,6 @@
 -- What each function, config key, setting and view that takes or lists an Island means for a group and for a member.
 -- docs/reference/groups.md is made of the table at the end.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 \set SHOW_CONTEXT never

@@ -1,4 +1,5 @@
 -- Groups: one role or token for many Islands, up to a cap, and never for an Island outside the group.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 SELECT test.workload('tickets', 0) AS w \gset

@@ -1,4 +1,5 @@
 -- Help for people who type SQL: names instead of ids, hints, notices, narrow views and column comments.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 SELECT test.try('regress_viewer', 'SELECT federated_find_workload(''heart'')');
 SELECT test.workload('heart', 1, 2) AS workload \gset
 SELECT role, test.try(role, 'SELECT federated_find_workload(''heart'')') = :'workload' AS found

@@ -1,4 +1,5 @@
 -- Replacing and revoking invitation codes, and what a token from a code may read.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 SELECT test.workload('first', 1) AS first, test.workload('second', 1) AS second, test.workload('third', 1, 1, 1) AS third \gset

@@ -1,4 +1,5 @@
 -- Invitation codes for Islands that already exist.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 SELECT test.workload('first', 1) AS first, test.workload('second', 1) AS second \gset
 SELECT count(federated_set_training(id, '{"recipe": "table"}')) FROM federated.workloads WHERE id IN (:first, :second);
 CREATE PROCEDURE test.redeem(host text)

@@ -1,4 +1,5 @@
 -- A round with fewer than half of its updates is extended while the other Islands are still working.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 SELECT test.wake('abc');

@@ -1,4 +1,5 @@
 -- Closed workloads, and the migration of rows from a dump or the trash. test/upgrade has the real releases.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 \set SHOW_CONTEXT never

@@ -1,4 +1,5 @@
 -- Model cards: from the rows, with nothing that a user wrote meaning anything in Markdown.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \set SHOW_CONTEXT never
 SELECT test.wake('ab');
 SELECT test.workload('model card', 0) AS workload \gset

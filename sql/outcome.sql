@@ -1,4 +1,5 @@
 -- The outcome of a session: verdicts, codes, goals of metrics, the median, and early stopping.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 \pset tuples_only on

@@ -1,4 +1,5 @@
 -- The owner of a workload invites sites to it, but never gets the identity of another Island.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 CREATE FUNCTION test.invite(role name, workload bigint, host_id text) RETURNS text
 LANGUAGE sql
 AS $$ SELECT test.try(role, format('SELECT length(federated_invite_site(%s, %L))', workload, host_id)) $$;

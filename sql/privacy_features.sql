@@ -1,4 +1,5 @@
 -- Privacy rules that name another feature: what is refused together, and what a private session withholds.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 SELECT test.workload(name, 0) > 0 FROM unnest('{plain,record,noisy,regression,selecting}'::text[]) name;

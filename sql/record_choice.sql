@@ -1,4 +1,5 @@
 -- Record-level differential privacy as a session's choice: the plan, eligibility, the default, and the guarantee.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 SELECT test.workload('chosen', 0, 0, 0, 0) AS workload \gset

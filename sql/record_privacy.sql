@@ -1,4 +1,5 @@
 -- Record-level differential privacy: the workload's terms, a session's plan, and the budget that sessions share.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 SELECT test.workload('record', 0, 0, 0, 0) AS workload \gset
 CREATE FUNCTION test.terms(changed jsonb) RETURNS jsonb
 LANGUAGE sql

@@ -1,4 +1,5 @@
 -- Record-level differential privacy: a statement names a conversation only if every charge has protected one.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 SELECT test.workload('chosen', 0, 0, 0, 0) AS chosen, test.workload('fixed', 0, 0, 0, 0) AS fixed \gset

@@ -1,4 +1,5 @@
 -- Who is there when training begins: Islands come and go while a session looks for participants.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 SELECT test.workload('come and go', 0, 0) AS workload \gset
 SELECT test.wake('abcd');
 

@@ -1,4 +1,5 @@
 -- Who may do what, who sees what, and that nothing can be put in between.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 \set SHOW_CONTEXT never

@@ -1,4 +1,5 @@
 -- Changing a workload's options, and the consents that a change leaves outdated.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 SELECT test.workload('attempts', 0) AS workload \gset
@@ -75,12 +76,6 @@ SELECT test.readiness() AS same_number;
 SELECT federated_set_training(:workload, NULL);
 SELECT federated_set_training(:workload, :'training');
 SELECT test.readiness() AS restored;
-
--- A program that is not fed is not known to compare the workload with its consent
-SELECT test.accept(:workload, 'a');
-UPDATE federated.heartbeats SET client = 'a program of its own';
-SELECT federated_set_training(:workload, jsonb_set(:'training', '{options,max_length}', '32'));
-SELECT test.readiness() AS own_program;
 ROLLBACK;
 SELECT federated_cancel_session(:'second');
 

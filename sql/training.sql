@@ -1,4 +1,5 @@
 -- How a workload is trained by those who bring data alone.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 SELECT test.run_as('regress_creator', 'SELECT federated_create_workload(''support'')') AS workload \gset
 SELECT training IS NULL AS nobody_has_said_it FROM federated.workloads WHERE id = :workload;
 \set digest 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef

@@ -1,4 +1,5 @@
 -- Uploads of bases and imports: free disk space, size limits, and cancellation.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 \set SHOW_CONTEXT never

@@ -1,4 +1,5 @@
 -- Validation: sessions of zero rounds, sums, consent, experiments and the report.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 SET federated.island_timeout = '1h';

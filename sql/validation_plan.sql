@@ -1,4 +1,5 @@
 -- Validations that the coordinator plans and runs, and the figures that outlive their sessions.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset footer off
 \pset tuples_only on

@@ -1,4 +1,5 @@
 -- Whose updates a version contains, who may know that, and the notices about absent and departed Islands.
+SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on
 SET federated.island_timeout = '1h';

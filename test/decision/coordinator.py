@@ -27,6 +27,8 @@ class Coordinator(federation.Server):
         super().__init__(0)
         # A savepoint also undoes heartbeats, so the Islands are silent throughout an enumeration of sequences.
         self.run("SET federated.island_timeout = '1d'")
+        # A workload with a recipe admits only Islands that state their version.
+        self.run("SET application_name = 'test fed/0.11.0'")
         for creator in "owner", "guest":
             self.run(f"CREATE ROLE {creator} LOGIN IN ROLE federated_creator")
         for site in "north", "south", "west", "chain":

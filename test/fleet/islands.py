@@ -119,6 +119,7 @@ class Sites(Workload):
             database.add_role(name)
             database.call("register_island", name, {}, name)
             self.connections[name] = database.connect(name)
+            self.connections[name].run("SET application_name = 'test fed/0.11.0'")
             self.players[name] = MaskingSite(number, self.connections[name])
             site = self.islands[name] = Island(name, self.clock.now, self.clock.now)
             self.call(site, "heartbeat", {"data": {"sites": {"terms": {"share": ["validation", "site-results"]}}}})

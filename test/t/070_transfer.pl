@@ -246,7 +246,11 @@ my $rejected = upload_base(scalar reverse $weights);
 is("$rejected->{status} $rejected->{json}{code}", '400 wrong_digest', 'a base with other content is refused');
 my $file_id = upload_base($weights)->{json}{files}[0]{id};
 my $base = "/api/v1/federated/base-files/$file_id/data";
-sub invite { return rpc(undef, 'invitation', '{"code": "' . $fed->sql("SELECT federated_invite_site($_[0], '$_[1]')") . '"}')->{json}{invite} }
+sub invite
+{
+	my $code = $fed->sql("SELECT federated_invite_site($_[0], '$_[1]')");
+	return rpc(undef, 'invitation', qq({"code": "$code", "fed_version": "0.12.0"}))->{json}{invite};
+}
 my ($north, $south) = map { invite($based, $_) } qw(north south);
 is($site->curl($north, '/rpc/base?workload=main')->{json}{status}, 'stored', 'the right one is stored');
 ok($site->curl($north, $base)->{content} eq $weights, 'an invited site downloads it before it enrolls');
@@ -257,7 +261,8 @@ $holder = FederatedTest::Connection->new($node);
 $holder->sql('BEGIN; LOCK TABLE federated.' . $fed->sql(q{SELECT relation FROM federated.vectors WHERE relation ~ '^base_'}));
 ok($site->curl($south, $base, '-r', '2000001-')->{content} eq substr($weights, 2_000_001), 'the next site resumes from the cache');
 $holder->close;
-my $enrolled = $site->curl($north, '/rpc/enroll', '-d', '{}', '-H', 'X-Federated-Request-Key: once')->{json}{token};
+my $enrolled = $site->curl($north, '/rpc/enroll', '-d', '{"fed_version": "0.12.0"}',
+	'-H', 'X-Federated-Request-Key: once')->{json}{token};
 $fed->sql("SELECT federated_revoke_invitation($based, 'south')");
 my $other = $fed->sql(q{SELECT federated_create_workload('other')});
 $fed->sql(qq{SELECT federated_set_training($other, '{"recipe": "chat"}')});

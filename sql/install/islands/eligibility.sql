@@ -249,7 +249,7 @@ BEGIN
 	LEFT JOIN LATERAL (SELECT * FROM federated.heartbeats a WHERE a.island_id = c.island_id OFFSET 0) b ON true
 	CROSS JOIN LATERAL (
 		SELECT greatest(b.last_seen, (SELECT max(s.last_seen) FROM federated.spare_heartbeats s WHERE s.island_id = i.id)),
-			   CASE WHEN c.island_id IS NOT NULL AND (federated.states_version(b) OR workload.training ? 'requires_fed')
+			   CASE WHEN c.island_id IS NOT NULL AND (federated.states_version(b) OR workload.training IS NOT NULL)
 					THEN federated.island_too_old(b, workload)
 			   END OFFSET 0) h (at, outdated)
 	CROSS JOIN LATERAL (SELECT CASE

@@ -40,7 +40,7 @@ RETURN coalesce(fed_version, substring(label FROM '(?:^| )fed/([0-9]{1,6}[.][0-9
 COMMENT ON FUNCTION federated.client_version(text, text) IS
 	'Return the version that a client has stated, or else the one in its label, or else NULL';
 
--- A client without a version is a program of its own, such as a device, and the floor is about fed.
+-- A client without a version is a program of its own, such as a device. Only fed runs recipes.
 CREATE OR REPLACE FUNCTION federated.too_old_for(training jsonb, version text) RETURNS text
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -50,7 +50,7 @@ DECLARE
 	minimum text := federated.min_fed_version();
 	subject text := 'the coordinator';
 BEGIN
-	IF version IS NULL AND required IS NULL THEN
+	IF version IS NULL AND training IS NULL THEN
 		RETURN NULL;
 	ELSIF federated.version_parts(required) >= federated.version_parts(minimum) THEN
 		minimum := required;
@@ -181,7 +181,7 @@ DECLARE
 		JOIN federated.heartbeats h ON h.island_id = c.island_id
 		JOIN federated.effective_islands i ON i.id = c.island_id
 		WHERE i.suspended_at IS NULL
-		  AND CASE WHEN federated.states_version(h) OR w.training ? 'requires_fed'
+		  AND CASE WHEN federated.states_version(h) OR w.training IS NOT NULL
 				   THEN federated.island_too_old(h, w) IS NOT NULL END
 		ORDER BY 1);
 BEGIN

@@ -25,10 +25,8 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT EXISTS (
-		SELECT FROM federated.islands i JOIN federated.heartbeats h ON h.island_id = i.id
-		JOIN federated.islands site ON site.host_id = coalesce(i.group_name, i.host_id)
-		WHERE i.id = stops_for_consent.island_id AND site.capabilities -> 'data' ? workload
-		  AND federated.states_version(h))
+		SELECT FROM federated.islands i JOIN federated.islands site ON site.host_id = coalesce(i.group_name, i.host_id)
+		WHERE i.id = stops_for_consent.island_id AND site.capabilities -> 'data' ? workload)
 $$;
 COMMENT ON FUNCTION federated.stops_for_consent(text, bigint) IS
 	'Test whether an Island is known to stop when a workload changes. Only "fed join" sends a summary of its data';

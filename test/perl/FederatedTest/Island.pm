@@ -29,6 +29,14 @@ sub new
 	return $self;
 }
 
+# A workload with a recipe admits only Islands that state their version.
+sub connect
+{
+	my ($self) = @_;
+	local $ENV{PGAPPNAME} = 'test fed/0.11.0';
+	return $self->SUPER::connect;
+}
+
 my %patterns;
 
 # Little-endian float32, irregular enough that any change in their weights shows.
