@@ -1,6 +1,9 @@
 import { CoordinatorError, Paused, UsageError } from './errors.js';
 import type { Credentials } from './token.js';
 
+// A test compares this with package.json, which bundlers do not all let a module import.
+const VERSION = '0.12.0';
+
 // One slice takes this long at 70 kbit/s. Without a limit, a dead connection would hang the Island.
 const TRANSFER_TIMEOUT_MS = 120_000;
 const CALL_TIMEOUT_MS = 30_000;
@@ -13,6 +16,18 @@ export function rpcUrl(address: string): string {
     throw new UsageError(`option "url" must begin with https:// (or http:// on loopback), but is "${address}"`);
   }
   return `${url.origin}${url.pathname.replace(/\/+$/, '')}/api/v1/federated/rpc/`;
+}
+
+/** Throws if the coordinator's major and minor version are below the package's. */
+export function checkCoordinatorVersion(version: string): void {
+  const [major = 0, minor = 0] = version.split('.').map(Number);
+  const [ownMajor = 0, ownMinor = 0] = VERSION.split('.').map(Number);
+  if (major < ownMajor || (major === ownMajor && minor < ownMinor)) {
+    throw new UsageError(
+      `the coordinator runs version ${version}, which is older than this package (${VERSION}); `
+        + 'ask its administrator to upgrade it first',
+    );
+  }
 }
 
 const parseJson = <T>(body: ArrayBuffer): T => JSON.parse(new TextDecoder().decode(body));

@@ -1,4 +1,4 @@
-import { Coordinator, rpcUrl } from './coordinator.js';
+import { checkCoordinatorVersion, Coordinator, rpcUrl } from './coordinator.js';
 import { CoordinatorError, Paused, toError, UsageError } from './errors.js';
 import { startHeartbeats } from './heartbeat.js';
 import type { CheckIn, Download } from './protocol.js';
@@ -6,7 +6,6 @@ import { defaultStore, tryWithLock } from './storage.js';
 import { runTask } from './task.js';
 import { Credentials, type DeviceToken } from './token.js';
 import type { IslandEvent, IslandOptions, PauseReason, Store, TokenSource } from './types.js';
-import { checkCoordinatorVersion } from './version.js';
 
 const REQUIRED = { url: 'string', token: 'string or function', workload: 'string', train: 'function' };
 const OPTIONAL = { evaluate: 'function', canTrain: 'function', onEvent: 'function', pollSeconds: 'number', capabilities: 'object', store: 'object' };
