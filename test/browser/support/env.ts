@@ -31,9 +31,13 @@ export const env = {
 // The Island that was started must not hold our output open.
 const run = (command: string): void => void execFileSync('/bin/sh', ['-c', command], { stdio: ['ignore', 'ignore', 'inherit'] });
 
+// Islands that a test plays itself state this version, because a workload with a recipe admits none without.
+export const FED_VERSION = '99.0.0';
+const sqlEnv = { ...process.env, PGAPPNAME: `test fed/${FED_VERSION}` };
+
 // What no request can do; answers rows, their columns with | between.
 export const sql = (statements: string): string =>
-  execFileSync(env.sqlCommand, [statements], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }).trim();
+  execFileSync(env.sqlCommand, [statements], { encoding: 'utf8', env: sqlEnv, stdio: ['ignore', 'pipe', 'inherit'] }).trim();
 
 // No trainer finishes a round with this number until the returned function is called: see support/trainer.
 export function holdRound(round: number): () => void {

@@ -1,6 +1,6 @@
 // What a team does between sessions: models, Islands, and settings that are used again.
 import { cancelSession, runSession, startSession, workloadId } from '../support/api';
-import { env, sql } from '../support/env';
+import { env, FED_VERSION, sql } from '../support/env';
 import { become, expect, openAs, SHARED, test } from '../support/fixtures';
 import { expectGoodLooks } from '../support/looks';
 import { Machine } from '../support/machine';
@@ -191,7 +191,7 @@ test('the owner of a workload invites a site and sees it, unless that is switche
     const message = islands.getByRole('region', { name: 'Invitation for clinic-east' });
     await expect(message).toContainText('fed join ');
     const code = (await message.innerText()).split('\n').at(-1);
-    expect((await request.post('/rpc/invitation', { data: { code } })).status()).toBe(200);
+    expect((await request.post('/rpc/invitation', { data: { code, fed_version: FED_VERSION } })).status()).toBe(200);
     await expect(invited).toContainText('Invited');
 
     await become(page, 'viewer');
