@@ -66,13 +66,14 @@ def test_the_key_of_a_declared_cell_is_a_stored_format(cell, text):
 @pytest.mark.parametrize("answer", [None, {"kind": "json", "keys": []}], ids=["without a kind", "with a kind"])
 @pytest.mark.parametrize(
     ("inputs", "held_out"),
-    [(["text"], [3, 4, 9, 17]), (["text", "meta"], [2, 4, 17, 23]), (["meta.dose", "meta.n"], [2, 17, 18, 19, 34])],
+    [(["text"], [3, 4, 9, 17]), (["text", "meta"], [4, 7, 17, 23, 33, 38]), (["text", "meta.n"], [9, 14, 15, 16, 26])],
 )
 def test_a_declared_task_holds_out_the_same_rows(base, tmp_path, answer, inputs, held_out):
     """A kind writes these objects differently from the file, and must move no row by that."""
     with (file := tmp_path / "rows.csv").open("w", newline="") as stream:
-        metas = ("{{'n': {}, 'dose': 1.50}}", '{{"n": {}, "dose": 1.50}}')
-        rows = [(f"Note  {n}", metas[n % 2].format(n), f"{{'row': {n}}}") for n in range(40)]
+        # Only a task with a kind finds the fields of the first object.
+        metas = ("{{'n': {}, 'dose': Decimal('1.50')}}", "{{'n': {}, 'dose': 1.50}}", '{{"n": {}, "dose": 1.50}}')
+        rows = [(f"Note  {n}", metas[n % 3].format(n), f"{{'row': {n}}}") for n in range(40)]
         csv.writer(stream).writerows([("text", "meta", "out"), *rows])
     training = recipes.new_training("chat", inputs=inputs, target="out")
     recipe = recipes.recipe_of({**training, "base": {"name": str(base)}, "answer": answer}, "salt")
