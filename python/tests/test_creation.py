@@ -73,7 +73,7 @@ def test_a_workload_of_another_revision_is_not_created_again(server):
     assert stored(server, "second revision") == earlier and server.version("second revision").number == 1
 
 
-def test_a_closed_workload_answers_and_exports_but_does_not_train(server, tmp_path, capsys):
+def test_a_closed_workload_answers_and_exports_but_does_not_train(server, tmp_path, capfd):
     version = old_revisions.create(server, "closed", "table", 2, **TABLE)
     reason, where = TrainingSpec.parse(version.training).closed_reason, ["--dsn", server.dsn]
     with pytest.raises(FederatedError, match=re.escape(reason)):
@@ -82,14 +82,14 @@ def test_a_closed_workload_answers_and_exports_but_does_not_train(server, tmp_pa
     refused = subprocess.run(start, capture_output=True, text=True)
     assert refused.returncode == 1 and reason in refused.stderr
     assert commands.run(["model", "validate", "closed", "--at", "north", *where]) == 1
-    assert reason in capsys.readouterr().err
+    assert reason in capfd.readouterr().err
 
     (rows := tmp_path / "rows.csv").write_text("x\n0.5\n")
     ask = ["--file", str(rows), "--out", "-"]
     assert commands.run(["ask", "closed", *ask, *where]) == 0
-    answers = capsys.readouterr().out
+    answers = capfd.readouterr().out
     assert "p(a)" in answers
     assert commands.run(["model", "export", "closed", str(tmp_path / "model"), "--as", "merged", *where]) == 0
     assert commands.run(["model", "export", "closed", str(tmp_path / "model.sql"), "--as", "sql", *where]) == 0
-    capsys.readouterr()
-    assert commands.run(["ask", str(tmp_path / "model"), *ask]) == 0 and capsys.readouterr().out == answers
+    capfd.readouterr()
+    assert commands.run(["ask", str(tmp_path / "model"), *ask]) == 0 and capfd.readouterr().out == answers

@@ -303,7 +303,7 @@ def test_inviting_without_the_python_package(
     assert ("pip install" if over_http else "'EOF'\n-----BEGIN CERTIFICATE-----\nEOF") in done.stderr
     assert re.fullmatch("([0-9A-Z]{4}-){3}[0-9A-Z]{4}\n", done.stdout)
     with cluster.connect() as admin:
-        opened = admin.execute("SELECT federated.open_invitation(%s) ->> 'workload'", [done.stdout.strip()])
+        opened = admin.execute("SELECT federated.open_invitation(%s, '0.12.0') ->> 'workload'", [done.stdout.strip()])
         assert opened.fetchone() == (name,)
 
     assert commands.run(["workload", "invite", name, name, "--json", *where]) == 0
@@ -313,7 +313,9 @@ def test_inviting_without_the_python_package(
     done = in_c(name, f"{name}-group", "--max-islands", "7")
     assert "--by COLUMN" in done.stderr and "up to 7 Islands" in done.stderr
     with cluster.connect() as admin:
-        opened = admin.execute("SELECT federated.open_invitation(%s) ->> 'max_islands'", [done.stdout.strip()])
+        opened = admin.execute(
+            "SELECT federated.open_invitation(%s, '0.12.0') ->> 'max_islands'", [done.stdout.strip()]
+        )
         assert opened.fetchone() == ("7",)
         admin.execute("SELECT federated_create_workload(%s)", [f"{name}-plain"])
     assert commands.run(["workload", "invite", f"{name}-plain", f"{name}-group", "--max-islands", "3", *where]) == 1
