@@ -17,7 +17,8 @@ use_new_node() {
 test_phones() (
 	dir=$work/phones-$1 fed=$bindir/fed
 	mkdir --mode=755 "$dir"
-	trap 'stop_islands "$dir"; http_stop "$dir/http"; cluster_stop "$dir/server"' EXIT
+	# shellcheck disable=SC2064 # this folder
+	trap "stop_islands ${dir@Q}; http_stop ${dir@Q}/http; cluster_stop ${dir@Q}/server" EXIT
 	choose_postgrest "phones-$1"
 	install_browser_tests
 	prepare_phones "$dir" $(($1 + 2))
