@@ -12,10 +12,10 @@ from pathlib import Path
 def replacing(path: Path, mode: int = 0o666, is_durable: bool = False) -> Iterator[Path]:
     """Yield a temporary path to write to, which replaces `path` unless the block raises.
 
-    The umask applies to `mode`. With `is_durable`, the new file also survives a power failure.
+    The umask applies to `mode`. With `is_durable`, the new file also survives a power failure. Each process
+    has its own temporary name, so writers need no lock, but a killed one leaves its file behind.
     """
-    # NumPy and others choose a format by the suffix, so it stays last.
-    new = path.with_name(f"{path.stem}.{os.getpid()}.new{path.suffix}")
+    new = path.with_name(f"{path.name}.{os.getpid()}.new")
     try:
         # A killed process may have left a file of this name with another mode.
         new.unlink(missing_ok=True)

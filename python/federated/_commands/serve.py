@@ -15,6 +15,7 @@ from pathlib import Path
 
 from psycopg.conninfo import conninfo_to_dict
 
+from .._files import replacing
 from .._serve import http, tokens
 from .._serve.network import free_port, is_address, own_address
 from .._serve.trial import TrialCoordinator, dump
@@ -123,11 +124,9 @@ def log_in(trial: TrialCoordinator, plain_port: int | None = None) -> str:
     if not is_here and is_elsewhere(file, trial):
         return f"You are still logged in to another coordinator. To use this one, add {option} to your commands."
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    new = file.with_suffix(f".{os.getpid()}")
-    new.touch(0o600)
     urls = [url for url in (trial.url, plain_port and f"http://127.0.0.1:{plain_port}") if url]
-    new.write_text(json.dumps({"dsn": trial.user_dsn(), "api_urls": urls}) + "\n")
-    new.replace(file)
+    with replacing(file, 0o600) as new:
+        new.write_text(json.dumps({"dsn": trial.user_dsn(), "api_urls": urls}) + "\n")
     with suppress(FederatedError):
         if settings_of([])["source"] == "fed serve":
             return f"You are logged in as {trial.user}. Next, in another terminal: fed workload create --help"

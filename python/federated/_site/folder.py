@@ -13,6 +13,7 @@ import time
 from pathlib import Path
 from typing import IO, Any
 
+from .._files import replacing
 from ..errors import FederatedError
 
 
@@ -25,25 +26,8 @@ def write_file(path: Path, text: str, mode: int = 0o600, is_durable: bool = Fals
     """Replace a file atomically. An unchanged file is left alone, so that a full disk does no harm."""
     if path.exists() and path.read_bytes() == text.encode():
         return
-    new = path.with_name(f"{path.name}.{os.getpid()}.new")
-    try:
-        new.touch(mode)
+    with replacing(path, mode, is_durable) as new:
         new.write_text(text)
-        if is_durable:
-            sync(new)
-        new.replace(path)
-    finally:
-        new.unlink(missing_ok=True)
-    if is_durable:
-        sync(path.parent)
-
-
-def sync(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def write_json(path: Path, value: object, mode: int = 0o600) -> None:

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 import torch
 
+from .._files import replacing
 from .._text import say, warn
 
 INTERVAL_SECONDS = 180.0
@@ -119,17 +120,13 @@ class Checkpoint:
         if self.file is None or self.position.steps == self.saved_steps:
             return
         state = (tuple(self.position), [one.detach() for one in self.tensors], self.optimizer.state_dict())
-        new = self.file.with_name("new")
         try:
-            new.parent.mkdir(0o700, exist_ok=True)
-            new.touch(0o600)
-            with new.open("wb") as stream:
+            self.file.parent.mkdir(0o700, exist_ok=True)
+            with replacing(self.file, 0o600) as new, new.open("wb") as stream:
                 torch.save(state, stream)
                 stream.flush()
                 os.fsync(stream.fileno())
-            new.replace(self.file)
             self.saved_steps = self.position.steps
         except (OSError, RuntimeError) as error:
-            new.unlink(missing_ok=True)
-            warn(f'no checkpoint can be saved in "{new.parent}", so a restart would repeat work: {error}')
+            warn(f'no checkpoint can be saved in "{self.file.parent}", so a restart would repeat work: {error}')
         self.saved_at = time.monotonic()
