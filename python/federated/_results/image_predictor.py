@@ -9,6 +9,7 @@ from typing import Any
 from .._data import Sheet
 from .._data.cache import Cache
 from .._data.image_sheet import ImageSheet, images_to_classify, of_table, scan
+from .._progress import tracked
 from .predictions import ClassifierPredictor, Prediction
 
 BATCH_SIZE = 8
@@ -35,16 +36,14 @@ class ImagePredictor(ClassifierPredictor):
 
     def _logits(self, inputs: Sequence[Any]) -> Any:
         import torch
-        from tqdm.auto import tqdm
 
         from ..recipes.image.recipe import pixel_values
 
         logits = torch.zeros(len(inputs), len(self.class_names))
-        with torch.no_grad(), tqdm(total=len(inputs), unit=" images", disable=None, leave=False, delay=2) as bar:
-            for begin in range(0, len(inputs), BATCH_SIZE):
+        with torch.no_grad():
+            for begin in tracked(range(0, len(inputs), BATCH_SIZE), "classifying"):
                 pixels = pixel_values(self.processor, inputs[begin : begin + BATCH_SIZE]).to(self.net.device)
                 logits[begin : begin + BATCH_SIZE] = self.net(pixel_values=pixels).logits.float().cpu()
-                bar.update(len(pixels))
         return logits
 
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:

@@ -14,6 +14,7 @@ from .._data.file_sheet import FileSheet
 from .._data.questions import TITLES, question_column
 from .._data.text_files import document_text, texts_to_classify
 from .._models import adapt
+from .._progress import tracked
 from ..errors import FederatedError
 from ..recipes import recipe_of
 from .predict_options import PredictOptions
@@ -94,13 +95,12 @@ class TextPredictor(BaseTextPredictor):
 
     def _logits(self, texts: Sequence[str]) -> Any:
         import torch
-        from tqdm.auto import tqdm
 
         # Sort by length to minimize padding. A base of recipe revision 1 may have no padding token.
         order = sorted(range(len(texts)), key=lambda index: len(texts[index]))
         size = BATCH_SIZE if self.net.config.pad_token_id is not None and self.tokenizer.pad_token else 1
         logits = torch.zeros(len(texts), len(self.class_names))
-        for begin in tqdm(range(0, len(order), size), disable=None, leave=False, delay=2):
+        for begin in tracked(range(0, len(order), size), "classifying"):
             batch = order[begin : begin + size]
             tokens = self.tokenizer(
                 [texts[index] for index in batch],

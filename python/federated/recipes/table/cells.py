@@ -21,6 +21,7 @@ from ..._data.mapping import site_mapping
 from ..._data.numbers import CURRENCY, currency_of, decimal_sign, is_missing, is_number, limit_of, number
 from ..._data.sheet import PERCENT, Percent, text_of_cell, yes_or_no
 from ..._data.units import known_unit, unit_in_name
+from ..._progress import tracked
 from ..._text import one_line, shell_words
 from ...errors import FederatedError
 from .columns import Column
@@ -95,13 +96,6 @@ def locate(sheet: Sheet, columns: Sequence[Column]) -> dict[str, str]:
     return places
 
 
-def with_progress(columns: Sequence[Column]) -> Iterable[Column]:
-    # Small tables can be read without this optional package.
-    from tqdm.auto import tqdm
-
-    yield from tqdm(columns, "encoding", leave=False, unit=" columns", disable=None, delay=2)
-
-
 def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool, is_training: bool = False) -> EncodedTable:
     places = locate(sheet, columns)
     numbers = [column for column in columns if not column.classes and not column.is_date]
@@ -109,7 +103,7 @@ def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool, is_trainin
     date_order = first_part(sheet, [places[column.name] for column in columns if column.is_date])
     encoded = {
         column.name: ColumnReader(sheet, column, decimal, date_order, clamps).read(sheet.cells(places[column.name]))
-        for column in (with_progress(columns) if sheet._stored else columns)
+        for column in (tracked(columns, "encoding") if sheet._stored else columns)
     }
     if is_training:
         sheet.losses = losses_of(encoded, sheet.row_count)
