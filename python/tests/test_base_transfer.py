@@ -34,6 +34,7 @@ from federated import _commands as commands
 from federated._base_transfer.download import check_manifest, download_base
 from federated._base_transfer.upload import Upload
 from federated._bases import files
+from federated._bases.contents import weights_of
 from federated._client.server import exported_version
 from federated._serve import tokens
 from federated._site import enrollment
@@ -332,7 +333,7 @@ def test_an_export_is_the_base_of_the_next_workload(creator, trial, tmp_path, mo
 
     move_to_site()
     export = creator.version("second").save(tmp_path / "export", "merged")
-    assert files.weights_of(export) and len(list((tmp_path / "site").rglob("model.safetensors"))) == 1
+    assert weights_of(export) and len(list((tmp_path / "site").rglob("model.safetensors"))) == 1
 
 
 @pytest.mark.parametrize(("version", "digest"), [("3", "tuned"), ("0", "a" * 64)])

@@ -14,8 +14,7 @@ from typing import Any
 from .._text import one_line
 from ..errors import FederatedError
 from .checksums import digest
-from .contents import POOLING, PREPROCESSING, SETTINGS, WEIGHTS, defect_of, matches, model_files, names_in
-from .contents import weights_of as weights_of
+from .contents import POOLING, PREPROCESSING, SETTINGS, WEIGHTS, defect_of, matches, model_files, names_in, weights_of
 from .stamps import differs_in_stamps
 from .state import state_folder
 

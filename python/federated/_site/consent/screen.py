@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ..._bases import files
+from ..._bases.contents import weights_of
 from ..._bases.loading import stored_weights
 from ..._comparison.training import MAX_TUNING_ROUNDS
 from ..._data.conversations.units import NO_UNIT_NOTE
@@ -291,7 +292,7 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
         origin = f"from your folder {folder.resolve()}, publisher and revision unknown"
     terms = files.terms(folder)
     license_name = terms.get("license_name") or terms.get("license") or "not stated"
-    length = sum(path.stat().st_size for path in files.weights_of(folder))
+    length = sum(path.stat().st_size for path in weights_of(folder))
     unpinned = "" if base.get("files") else " The workload has no digests of its files, so they are not verified."
     return screen_line(
         f'Base model: "{base["name"]}" {origin}; license {license_name:.80};'
@@ -301,7 +302,7 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
 
 def disk_line(settings: Settings, base: Path, update: int) -> str:
     """State the most space that the site's folder takes. `update` is the size of the trained tensors."""
-    stored, weights = sum(path.stat().st_size for path in files.weights_of(base)), sum(stored_weights(base).values())
+    stored, weights = sum(path.stat().st_size for path in weights_of(base)), sum(stored_weights(base).values())
     merged = 4 * weights if settings.spec.descriptor.has_head else max(stored, 2 * weights)
     # These are the previous, the current and an incomplete model. A tuned one keeps its joint model beside it.
     models = 3 + (settings.use == "tuned" and not settings.tenants)
