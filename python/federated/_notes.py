@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import Enum, auto
 
 WARNING = "Warning: "
@@ -30,6 +30,8 @@ class Note(str):
 
     code: NoteCode
     column: str | None
+    # A table's row keeps its cells, so that a narrow terminal can lay them out again.
+    cells: Sequence[str]
 
 
 class JoinedNotes(str):
@@ -38,9 +40,9 @@ class JoinedNotes(str):
     notes: list[str]
 
 
-def coded(code: NoteCode, text: str, column: str | None = None) -> Note:
+def coded(code: NoteCode, text: str, column: str | None = None, cells: Sequence[str] = ()) -> Note:
     note = Note(text)
-    note.code, note.column = code, column
+    note.code, note.column, note.cells = code, column, cells
     return note
 
 
@@ -51,7 +53,7 @@ def has_code(note: str, code: NoteCode, column: str | None = None) -> bool:
 
 def with_text(note: str, text: str) -> str:
     """Return the text with the code of the note, if that has one."""
-    return coded(note.code, text, note.column) if isinstance(note, Note) else text
+    return coded(note.code, text, note.column, note.cells) if isinstance(note, Note) else text
 
 
 def join_notes(notes: Iterable[str]) -> JoinedNotes:
@@ -67,6 +69,9 @@ def split_notes(text: str) -> list[str]:
     return [with_text(note, line) for note in notes for line in note.splitlines()]
 
 
-def table_rows(table: object, indent: str = "") -> list[str]:
-    """Return the lines of an aligned table, marked so that a narrow terminal divides it between columns."""
-    return [coded(NoteCode.TABLE_ROW, indent + row) for row in str(table).splitlines()]
+def aligned_rows(rows: Sequence[Sequence[str]], indent: str = "") -> list[str]:
+    """Return a line for each row of cells, marked so that a narrow terminal divides the table between columns."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return [
+        coded(NoteCode.TABLE_ROW, indent + "  ".join(map(str.ljust, row, widths)).rstrip(), cells=row) for row in rows
+    ]

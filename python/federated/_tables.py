@@ -6,6 +6,8 @@ import html
 from collections.abc import Iterable
 from typing import Any
 
+from ._notes import aligned_rows
+
 
 class Table(list[dict[str, Any]]):
     """A list of rows that renders as a text or HTML table."""
@@ -27,11 +29,7 @@ class Table(list[dict[str, Any]]):
         return [[show(row.get(name)) for name in self.columns] for row in self]
 
     def __str__(self) -> str:
-        lines = [self.columns, *self.cells()]
-        widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-        return "\n".join(
-            "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in lines
-        )
+        return "\n".join(table_rows(self))
 
     __repr__ = __str__
 
@@ -41,6 +39,10 @@ class Table(list[dict[str, Any]]):
             "<tr>" + "".join(f"<td>{html.escape(cell)}</td>" for cell in line) + "</tr>" for line in self.cells()
         )
         return f"<table><tr>{head}</tr>{rows}</table>"
+
+
+def table_rows(table: Table, indent: str = "") -> list[str]:
+    return aligned_rows([table.columns, *table.cells()], indent) if table else []
 
 
 def show(value: object) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Sequence
+from itertools import zip_longest
 from typing import TextIO
 
 DEFAULT_SIZE = os.terminal_size((80, 24))
@@ -68,20 +69,13 @@ def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
     return lines
 
 
-def table_columns(rows: Sequence[str]) -> list[list[str]]:
-    """Cut aligned rows at the gaps that all of them share."""
-    padded = [row.ljust(max(map(len, rows))) for row in rows]
-    outline = "".join(" " if set(characters) == {" "} else "x" for characters in zip(*padded, strict=True))
-    return [[row[cell.start() : cell.end()].rstrip() for row in padded] for cell in re.finditer("x+(?: x+)*", outline)]
-
-
-def fit_table(rows: Sequence[str], width: int) -> Iterator[str]:
+def fit_table(rows: Sequence[str], cells: Sequence[Sequence[str]], width: int) -> Iterator[str]:
     """Continue a table below itself with the columns that do not fit. Each part repeats the first column."""
     if max(map(text_width, rows)) <= width:
         yield from rows
         return
     indent = min(len(row) - len(row.lstrip(" ")) for row in rows if row.strip())
-    first, *others = table_columns(rows)
+    first, *others = (column for column in zip_longest(*cells, fillvalue="") if "".join(column).strip())
     parts = [[first]]
     for column in others:
         if len(parts[-1]) > 1 and indent + table_width([*parts[-1], column]) > width:

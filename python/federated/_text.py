@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import TextIO
 
-from ._notes import WARNING, NoteCode, has_code, with_text
+from ._notes import WARNING, Note, NoteCode, has_code, with_text
 from ._terminal import fit_table, terminal_size, wrap
 
 CONTROL_CHARACTERS = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]+")
@@ -65,7 +65,8 @@ def fitted(texts: Iterable[str], width: int) -> Iterator[str]:
     """Yield the lines that a terminal of this width shows."""
     for is_table, group in groupby(texts, lambda text: has_code(text, NoteCode.TABLE_ROW)):
         if is_table:
-            yield from fit_table(list(group), width)
+            rows = [row for row in group if isinstance(row, Note)]
+            yield from fit_table(rows, [list(map(one_line, row.cells)) for row in rows], width)
             continue
         for text in group:
             for line in text.split("\n"):

@@ -3,9 +3,8 @@
 import subprocess
 import sys
 
-from federated._notes import table_rows
-from federated._tables import Table
-from federated._text import fitted
+from federated._tables import Table, table_rows
+from federated._text import fitted, one_line
 
 
 def test_a_wide_table_continues_below_itself_and_its_cells_stay_text():
@@ -29,9 +28,20 @@ def test_a_wide_table_continues_below_itself_and_its_cells_stay_text():
     ]
 
 
+def test_a_cell_stays_whole_and_cannot_control_the_terminal():
+    table = Table([{"site": "a\x1b[2J", "n": "one  two", "remark": "three four"}])
+    assert list(fitted(map(one_line, table_rows(table)), 20)) == [
+        "site   n",
+        "a [2J  one  two",
+        "",
+        "site   remark",
+        "a [2J  three four",
+    ]
+
+
 def test_only_a_wide_table_imports_rich():
     code = (
         "import sys; from federated import _notes, _text;"
-        " list(_text.fitted(['word ' * 50, *_notes.table_rows('a  b')], 80)); sys.exit('rich' in sys.modules)"
+        " list(_text.fitted(['word ' * 50, *_notes.aligned_rows(['ab'])], 80)); sys.exit('rich' in sys.modules)"
     )
     subprocess.run([sys.executable, "-c", code], check=True)

@@ -5,12 +5,12 @@ from __future__ import annotations
 import argparse
 import json
 
-from .._notes import table_rows
 from .._site.report import SiteReport
 from .._site.settings import NewerSettings
 from .._site.site import Site, all_sites, open_sites, readable_sites
 from .._site.tenants import report
 from .._site.tenants.members import find_tenant, groups_among
+from .._tables import table_rows
 from .._text import print_wrapped, say
 from .options import Parser, given_options, warn_ignored
 

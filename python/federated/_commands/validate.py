@@ -10,8 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from .._client.validation import Validation
-from .._notes import table_rows
-from .._tables import Table
+from .._tables import Table, table_rows
 from .._text import one_line, print_wrapped, say, shell_words
 from ..errors import FederatedError
 from .config import add_config, read_config, without_replaced_objects

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from .._notes import NoteCode, coded
+from .._notes import aligned_rows
 from .gain import (
     CANNOT_TELL,
     MIN_CASES,
@@ -101,9 +101,7 @@ def table(title: str, report: Mapping[str, Any], in_use: str | None = None) -> I
             accuracy = f"{model['accuracy']:.1%}" if "accuracy" in model else ""
             loss = "diverged" if model["loss"] is None else f"{model['loss']:#.3g}"
             rows.append((f"  {name}{' (in use)' * (key == in_use)}", loss, accuracy))
-    width = max(len(name) for name, _, _ in rows)
-    for name, loss, accuracy in rows:
-        yield coded(NoteCode.TABLE_ROW, f"{name:{width}}  {loss:>8}  {accuracy:>8}".rstrip())
+    yield from aligned_rows([(name, f"{loss:>8}", f"{accuracy:>8}") for name, loss, accuracy in rows])
 
 
 def verdict(report: Mapping[str, Any], in_use: str = "tuned") -> str:

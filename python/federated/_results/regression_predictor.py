@@ -6,8 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from .._notes import table_rows
-from .._tables import Table
+from .._tables import Table, table_rows
 from ..errors import FederatedError
 from ..recipes.regression.design import Design
 from ..recipes.regression.summary import per_step, summary_of

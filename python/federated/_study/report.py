@@ -10,8 +10,8 @@ from typing import Any
 import jinja2
 
 from .._comparison.gain import direction
-from .._notes import WARNING, table_rows
-from .._tables import Table
+from .._notes import WARNING
+from .._tables import Table, table_rows
 from .._text import first_sentence, say
 from .figures import FEDERATED, HEADINGS, POOLED, comparison_table, figure_text
 from .plots import Plot, gain_chart

@@ -6,10 +6,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from .._comparison.gain import CANNOT_TELL, GAINS, LOSES
-from .._notes import table_rows
 from .._results.scoring.measures import LABELS, Figure
 from .._results.scoring.next_step import ENOUGH_EXAMPLES
-from .._tables import Table
+from .._tables import Table, table_rows
 from .._text import first_sentence, short_list
 from .figures import FEDERATED, POOLED
 from .partition import TEST_SHARE

@@ -13,11 +13,11 @@ from ..._data.field_paths import path_of
 from ..._data.values import json_text
 from ..._data.verbatim import SearchedText, is_copied
 from ..._declaration import LABEL
+from ..._notes import aligned_rows
 from ..._terminal import DEFAULT_SIZE
 from ..._text import fitted, shortened
 from ..answer_scores import Case, closest_fields, expected_value, is_exact
 from .json_values import FieldPair, Typed, fields_in
-from .measures import aligned
 from .texts import composed
 
 # Each pair of fields is right, or has exactly one of these errors.
@@ -112,7 +112,7 @@ def field_table(paths: PathCounts, limit: int, model: str) -> list[str]:
         counts = paths[path]
         cells = [f"{counts[name]:,}" if counts["copied"] or name != "not_in_input" else "-" for name in errors]
         rows.append([shortened(path, MAX_PATH_LENGTH), f"{counts['right']:,} of {counts['expected']:,}", *cells])
-    return [f"The worst fields of {model}, {len(shown)} of {len(paths):,}:", *aligned(rows)] if shown else []
+    return [f"The worst fields of {model}, {len(shown)} of {len(paths):,}:", *aligned_rows(rows, "  ")] if shown else []
 
 
 def label_text(value: Any) -> str:

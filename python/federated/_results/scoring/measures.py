@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,7 +12,7 @@ import numpy as np
 from ..._comparison.intervals import MIN_AUC_CASES, auc_figure, figure, mean_figure, wilson
 from ..._comparison.scores import Array
 from ..._comparison.statistics import Z_95, effective_groups, paired, student_quantile
-from ..._notes import NoteCode, coded
+from ..._notes import aligned_rows
 from ...recipes.sums import auc_influence
 
 Figure = dict[str, Any]
@@ -144,9 +144,4 @@ def figure_table(columns: Mapping[str, Mapping[str, Figure]], brief: str | None 
         if metric in shown:
             cells = {name: figure_text(figures.get(metric)) for name, figures in columns.items()}
             rows.append([label, *(text.split()[0] if name == brief else text for name, text in cells.items())])
-    return aligned(rows)
-
-
-def aligned(rows: Sequence[Sequence[str]]) -> list[str]:
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return [coded(NoteCode.TABLE_ROW, "  " + "  ".join(map(str.ljust, row, widths)).rstrip()) for row in rows]
+    return aligned_rows(rows, "  ")

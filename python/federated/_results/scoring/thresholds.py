@@ -8,7 +8,8 @@ from typing import Any
 import numpy as np
 
 from ..._comparison.scores import Array
-from .measures import aligned, figure_text, share
+from ..._notes import aligned_rows
+from .measures import figure_text, share
 
 THRESHOLDS = (0.5, 0.8, 0.9, 0.95, 0.99)
 
@@ -50,4 +51,4 @@ def threshold_table(model: str, scores: Sequence[Mapping[str, Any]]) -> list[str
         rows.append([f"{one['threshold']:.2f}", f"{one['rows']:,}", figure_text(one["reached"]), *right])
         if not one["rows"]:
             break
-    return [f"A probability only ranks answers. These thresholds hold only for {model}:", *aligned(rows)]
+    return [f"A probability only ranks answers. These thresholds hold only for {model}:", *aligned_rows(rows, "  ")]

@@ -6,8 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ..._client.display import confidence
-from ..._notes import table_rows
-from ..._tables import Table
+from ..._tables import Table, table_rows
 from ..dataset import is_query
 from ..settings import Settings
 from .evaluate import current_report, weakness
@@ -60,7 +59,7 @@ def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
     if len(names) > MATRIX_CLASSES:
         yield from commonest_errors(names, report["confusion"])
         return
-    yield from table_rows("\n".join(confusion_matrix(names, report["confusion"])), "    ")
+    yield from table_rows(confusion_matrix(names, report["confusion"]), "    ")
     if report["positive"] is not None and metrics.get("recall", 1) < 0.5:
         yield (
             f'The model misses most cases of "{report["positive"]}".'
@@ -80,18 +79,18 @@ def label_table(labels: Mapping[str, Mapping[str, float]]) -> Iterator[str]:
         yield "The figures of a label are unreliable if it has fewer than ten rows of either kind."
 
 
-def confusion_matrix(names: list[str], confusion: list[list[int]]) -> list[str]:
-    """Return the lines of the matrix. Its columns are numbered if their names make it too wide."""
+def confusion_matrix(names: list[str], confusion: list[list[int]]) -> Table:
+    """Return the matrix. Its columns are numbered if their names make it too wide."""
 
-    def lines(corner: str, rows: list[str], columns: list[str]) -> list[str]:
+    def table(corner: str, rows: list[str], columns: list[str]) -> Table:
         cells = (dict(zip(columns, counts, strict=True)) for counts in confusion)
-        return str(Table({corner: row, **counts} for row, counts in zip(rows, cells, strict=True))).splitlines()
+        return Table({corner: row, **counts} for row, counts in zip(rows, cells, strict=True))
 
-    named = lines("", [f"actual {name}" for name in names], [f"predicted {name}" for name in names])
-    if len(named[0]) <= MATRIX_WIDTH:
+    named = table("", [f"actual {name}" for name in names], [f"predicted {name}" for name in names])
+    if len(table_rows(named)[0]) <= MATRIX_WIDTH:
         return named
     numbers = [f"({number})" for number in range(1, len(names) + 1)]
-    return lines("predicted", [f"actual {number} {name}" for number, name in zip(numbers, names, strict=True)], numbers)
+    return table("predicted", [f"actual {number} {name}" for number, name in zip(numbers, names, strict=True)], numbers)
 
 
 def commonest_errors(names: list[str], confusion: list[list[int]]) -> Iterator[str]:

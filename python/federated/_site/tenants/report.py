@@ -110,10 +110,10 @@ def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     yield from (one.pending_work() for one in pending_comparisons(site)[:1])
 
 
-def table(facts: Sequence[Mapping[str, Any]]) -> str:
+def table(facts: Sequence[Mapping[str, Any]]) -> Table:
     columns: tuple[str, ...] = ("tenant", "host_id", "state", "examples", "updates", "credits", "model", "workload")
     columns = columns if len({one["workload"] for one in facts}) > 1 else columns[:-1]
-    return str(Table({key: "" if one[key] is None else one_line(str(one[key])) for key in columns} for one in facts))
+    return Table({key: "" if one[key] is None else one_line(str(one[key])) for key in columns} for one in facts)
 
 
 def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iterator[str]:
