@@ -28,6 +28,10 @@ from machine import Ended
 from readings import Reading, read_sites
 from releases import NEW, RELEASES, released
 from store import store
+from trial import sites_of
+
+# The status of the other sites has no further facts than those that are pinned.
+COMPARED_STATUS = ("table", "tenants", "private", "noisy", "triage", "notes")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -96,7 +100,8 @@ def before(restored: Archive) -> Before:
     if restored.since("0.4.0"):
         with restored.serving(package := released(restored.version)):
             assert restored.extension_version() == restored.version
-            found.status, found.trainings = restored.status(package), restored.trainings()
+            compared = [name for name in COMPARED_STATUS if name in restored.workloads]
+            found.status, found.trainings = restored.status(package, sites_of(compared)), restored.trainings()
             found.identities, found.samples = restored.identities(), restored.samples()
     return found
 
@@ -111,7 +116,7 @@ def archive(restored: Archive, before: Before) -> Iterator[Archive]:
 @pytest.fixture(scope="session")
 def status(archive: Archive) -> dict[str, Any]:
     """Return the status of the sites before any of them has started."""
-    return archive.status(NEW)
+    return archive.status(NEW, sites_of(archive.workloads))
 
 
 @pytest.fixture(scope="session")
@@ -174,4 +179,4 @@ def trained(archive: Archive, observed: object, readings: object) -> dict[str, A
             archive.wait_for_hook()
 
     archive.visit_sites(NEW, {name: [] for name in TRAINED[archive.version]}, train)
-    return archive.status(NEW)
+    return archive.status(NEW, sites_of(TRAINED[archive.version]))

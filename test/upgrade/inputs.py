@@ -53,9 +53,12 @@ def write_bases(folder: Path) -> None:
     bpe = tokenizers.ByteLevelBPETokenizer()
     bpe.train_from_iterator(["Where is the red or blue parcel? At desk 1."] * 9, 300, special_tokens=["<pad>", "<end>"])
     template = (
-        "{% for message in messages %}{{ message.role }}\n{{ message.content }}<end>{% endfor %}{% if add_generation_prompt %}assistant\n{% endif %}"
+        "{% for message in messages %}{{ message.role }}\n{{ message.content }}<end>{% endfor %}"
+        "{% if add_generation_prompt %}assistant\n{% endif %}"
     )
-    tokenizer = transformers.PreTrainedTokenizerFast(tokenizer_object=bpe._tokenizer, pad_token="<pad>", eos_token="<end>", chat_template=template)
+    tokenizer = transformers.PreTrainedTokenizerFast(
+        tokenizer_object=bpe._tokenizer, pad_token="<pad>", eos_token="<end>", chat_template=template
+    )
     shape = {"hidden_size": 32, "intermediate_size": 32, "num_hidden_layers": 1, "num_attention_heads": 2}
     shape |= {"vocab_size": len(tokenizer), "initializer_range": 0.2, "pad_token_id": 0}
     (folder / "table").mkdir(parents=True)
@@ -169,7 +172,10 @@ def pretrain(base: Path, rows: list[list[str]], result: Path) -> None:
 def write_texts(folder: Path) -> None:
     """Write texts with random labels. With separable classes all probabilities would be 0 or 1, and hide any change."""
     draw = random.Random(0)
-    rows = [["text", "label"], *([f"{draw.choice(['red', 'blue'])} parcel {n}", draw.choice(["red", "blue"])] for n in range(100))]
+    rows = [
+        ["text", "label"],
+        *([f"{draw.choice(['red', 'blue'])} parcel {n}", draw.choice(["red", "blue"])] for n in range(100)),
+    ]
     with (folder / "text.csv").open("w", newline="") as file:
         csv.writer(file).writerows(rows)
 
@@ -184,7 +190,13 @@ def write_images(folder: Path) -> None:
             pixels = bytes(value + draw.randrange(-50, 50) for value in colour * 400)
             Image.frombytes("RGB", (20, 20), pixels).save(folder / "images" / label / f"{number}.png")
     torch.manual_seed(0)
-    config = transformers.Dinov2Config(hidden_size=16, num_hidden_layers=1, num_attention_heads=2, image_size=16, patch_size=8)
+    config = transformers.Dinov2Config(
+        hidden_size=16, num_hidden_layers=1, num_attention_heads=2, image_size=16, patch_size=8
+    )
     transformers.Dinov2Model(config).save_pretrained(folder / "bases/image")
-    preprocessing = {"image_processor_type": "BitImageProcessor", "size": {"shortest_edge": 16}, "crop_size": {"height": 16, "width": 16}}
+    preprocessing = {
+        "image_processor_type": "BitImageProcessor",
+        "size": {"shortest_edge": 16},
+        "crop_size": {"height": 16, "width": 16},
+    }
     (folder / "bases/image/preprocessor_config.json").write_text(json.dumps(preprocessing))

@@ -7,7 +7,7 @@ import os
 import shutil
 import socket
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -87,15 +87,13 @@ class Machine:
         """Run commands that must succeed, and return the JSON documents that they print."""
         return [document for result in self.run(package, *commands) for document in result.documents]
 
-    def status(self, package: dict[str, str]) -> dict[str, Any]:
-        """Return the documents of fed status, by workload or tenant."""
-        sites, tenants = self.attempt(package, ("", ["status", "--json"]), ("", ["status", "--tenants", "--json"]))
-        assert sites.returncode == 0, sites.output
-        found = {site["workload"]: site for site in sites.documents[0]}
-        if "tenants" in found:
-            assert tenants.returncode == 0, tenants.output
-            found |= {tenant["tenant"]: tenant for tenant in tenants.documents[0]}
-        return found
+    def status(self, package: dict[str, str], sites: Collection[str]) -> dict[str, Any]:
+        """Return the documents of fed status for these sites, by workload or tenant."""
+        commands = [("", ["status", *sites, "--json"])]
+        if "tenants-site" in sites:
+            commands.append(("", ["status", "tenants-site", "--tenants", "--json"]))
+        rows = [row for document in self.documents(package, *commands) for row in document]
+        return {row.get("tenant") or row["workload"]: row for row in rows}
 
 
 def free_port() -> int:

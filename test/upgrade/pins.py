@@ -15,6 +15,7 @@ from archives import STORED, WIDENED, Archive, unpacked
 from packaging.version import Version
 from readings import Reading, read_sites
 from releases import released
+from trial import sites_of
 
 FILE = STORED / "pins.json"
 PREDICTED_ROWS = 4
@@ -59,7 +60,7 @@ def compute(version: str, package: dict[str, str]) -> dict[str, dict[str, Any]]:
     with unpacked(version) as archive:
         archive.restore()
         with archive.served_by(package):
-            names, status = archive.workloads, archive.status(package)
+            status = archive.status(package, sites_of(names := archive.workloads))
             answers = results.answers(archive, package, [(name, "site") for name in names])
             readings = read_sites(archive, package, names, WIDENED.get(version, []))
         return {

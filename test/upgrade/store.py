@@ -13,7 +13,7 @@ from inputs import COLUMNS, TENANTS, write_all
 from machine import Command, free_port, prepared_folder
 from releases import RELEASES, released
 from snapshots import pack
-from trial import Trial
+from trial import Trial, sites_of
 
 STORED_FILES = "*.csv *.dump *.safetensors results.json hook-versions bases images home state exported-*".split()
 SYSTEM = "Be brief."
@@ -88,7 +88,7 @@ def train(trial: Trial, package: dict[str, str]) -> None:
     trial.wait_for_hook()
     current = trial.current_versions()
     compared = {"table": current["table"], "notes": current["notes"], **dict.fromkeys(TENANTS, current["tenants"])}
-    trial.wait_for_comparisons(package, compared)
+    trial.wait_for_comparisons(package, sites_of(["table", "notes", "tenants"]), compared)
     trial.run(package, ("", results.VALIDATE), ("", ["leave", "tenants-site", "--tenant", TENANTS[-1]]))
     trial.stop_sites()
 
@@ -110,7 +110,7 @@ def write_results(trial: Trial, package: dict[str, str]) -> None:
     loaded = [*results.LOADED, *results.LOADED_CHATS]
     found = {
         "answers": results.answers(trial, package, results.ASKED),
-        "predictions": results.predictions(trial, package, loaded, trial.status(package)),
+        "predictions": results.predictions(trial, package, loaded, trial.status(package, sites_of(WORKLOADS))),
         "study": results.study(trial, package),
         "scores": results.scores(trial, package, results.RECORD),
     }

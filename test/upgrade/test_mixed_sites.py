@@ -1,12 +1,13 @@
 """A site of the oldest admitted release runs on while its coordinator is updated, and trains beside newer sites."""
 
 import json
+import signal
 
 import pytest
 from inputs import write_bases, write_data
-from machine import free_port, prepared_folder
+from machine import free_port, prepared_folder, results_of
 from releases import FLOOR, NEW, RELEASES, released
-from trial import Trial
+from trial import IS_READY, Trial
 
 pytestmark = pytest.mark.skipif(not (RELEASES / FLOOR).exists(), reason="the released versions are not here")
 
@@ -48,7 +49,9 @@ def trial():
             trial.stop_sites()
 
 
-def test_old_and_new_sites_train_with_secure_aggregation(trial):
+@pytest.fixture(scope="module")
+def session(trial):
+    """Let two sites of this version join, and return the ID and the document of a session of all three."""
     for site in ("south", "lakeside"):
         trial.sites[site] = trial.start(environment(trial, site), site, joining(trial, NEW, "desk", site))
     trial.wait_until(lambda: all("is ready" in site.log.read_text() for site in trial.sites.values()))
@@ -59,14 +62,34 @@ def test_old_and_new_sites_train_with_secure_aggregation(trial):
     start = "SELECT federated_start_session('mixed', federated_find_workload('desk'), %s, %s)"
     session = trial.sql(start, ROUNDS, json.dumps(config | {"seed": 1}))
     trial.wait_until(lambda: trial.sql("SELECT finished_at FROM federated.sessions WHERE id = %s", session))
-    trial.stop_sites()
-    document = trial.sql("SELECT federated_session(%s)", session)
+    return session, trial.sql("SELECT federated_session(%s)", session)
+
+
+def test_old_and_new_sites_train_with_secure_aggregation(trial, session):
+    session_id, document = session
     assert document["status"] == "completed", document
     assert document["settings_note"]["chosen"].items() >= {"learning_rate": 0.005, "publish": "last"}.items()
     assert trial.current_versions()["desk"] == document["result_version"]
     tasks = """SELECT count(*) FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id
                WHERE r.session_id = %s AND r.kind = 'train' AND t.state = 'done'"""
-    assert trial.sql(tasks, session) == ROUNDS * len(PACKAGES)
+    assert trial.sql(tasks, session_id) == ROUNDS * len(PACKAGES)
+
+
+def test_a_changed_option_needs_new_consent_and_still_admits_the_old_site(trial, session):
+    running = {site: trial.sites.pop(site) for site in PACKAGES}
+    (killed := running.pop("south")).send_signal(signal.SIGKILL)
+    killed.wait()
+    trial.run(NEW, (BASE, ["workload", "set", "desk", "--option", "system=Answer briefly."]))
+    results = trial.attempt(environment(trial, "south"), (BASE, ["join", "--resume", "south"]))
+    for process in running.values():
+        process.wait()
+        results += results_of(process)
+    for stopped in results:
+        assert stopped.returncode == 1 and 'to "Answer briefly."' in stopped.words, stopped.output
+    accept = BASE, ["join", "--resume", "north", "--accept-changes"]
+    started_at = trial.sql("SELECT now()")
+    trial.sites["north"] = trial.start(environment(trial, "north"), "north", accept)
+    trial.wait_until(lambda: trial.sql(IS_READY, started_at, "desk"))
 
 
 def test_an_old_site_is_told_to_update_for_a_new_workload_and_keeps_its_invitation(trial):
@@ -75,5 +98,4 @@ def test_an_old_site_is_told_to_update_for_a_new_workload_and_keeps_its_invitati
     (refused,) = trial.attempt(environment(trial, "harbour", released(FLOOR)), command)
     assert refused.returncode == 1 and "update fed" in refused.words and "0.12.0" in refused.words, refused.output
     trial.sites["harbour"] = trial.start(environment(trial, "harbour", NEW), "harbour", command)
-    ready = "SELECT bool_or(eligible) FROM federated_eligible_islands(federated_find_workload('new-desk'))"
-    trial.wait_until(lambda: trial.sql(ready))
+    trial.wait_until(lambda: trial.sql(IS_READY, "-infinity", "new-desk"))

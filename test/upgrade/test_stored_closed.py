@@ -11,10 +11,17 @@ pytestmark = pytest.mark.releases(*CLOSED)
 
 @pytest.fixture(scope="session")
 def refusals(archive, observed):
-    """Return the results of starting each closed site in each way."""
+    """Return the results of starting each closed site with each kind of consent."""
     cases = [(name, option) for name in CLOSED[archive.version] for option in ("--yes", "--accept-changes")]
     commands = [(name, ["join", "--resume", f"{name}-site", option]) for name, option in cases]
     return dict(zip(cases, archive.attempt(NEW, *commands), strict=True))
+
+
+@pytest.fixture(scope="session")
+def services(archive, refusals):
+    """Return the results of starting each closed site as a service. A test that changes a site requests this first."""
+    commands = [(name, ["join", "--resume", f"{name}-site"]) for name in CLOSED[archive.version]]
+    return archive.attempt(NEW | {"FEDERATED_SERVICE": "1"}, *commands)
 
 
 def test_only_these_sites_are_closed(archive, status):
@@ -35,14 +42,13 @@ def test_a_closed_site_refuses_to_train_with_one_sentence(refusals):
         assert "closed" in refused.words and "new workload" in refused.words and ". " not in refused.words
 
 
-def test_the_service_of_a_closed_site_ends_without_a_failure(archive, refusals):
+def test_the_service_of_a_closed_site_ends_without_a_failure(services):
     """Otherwise systemd would restart it for ever."""
-    commands = [(name, ["join", "--resume", f"{name}-site"]) for name in CLOSED[archive.version][:-1]]
-    for ended in archive.run(NEW | {"FEDERATED_SERVICE": "1"}, *commands):
-        assert "closed" in ended.words
+    for ended in services:
+        assert ended.returncode == 0 and "closed" in ended.words, ended.output
 
 
-def test_a_closed_site_leaves_and_keeps_its_journal(archive, refusals):
+def test_a_closed_site_leaves_and_keeps_its_journal(archive, services):
     journal = archive.home / "chat-site/journal"
     known = journal.read_text()
     consents = "SELECT count(*) FROM federated.consents WHERE workload_id = federated_find_workload('chat')"
@@ -50,6 +56,16 @@ def test_a_closed_site_leaves_and_keeps_its_journal(archive, refusals):
     archive.run(NEW, ("chat", ["leave", "chat-site"]))
     assert archive.sql(consents) == 0
     assert journal.read_text().startswith(known) and '"left"' in journal.read_text().removeprefix(known)
+
+
+@pytest.mark.releases("0.3.0")
+def test_a_closed_site_leaves_a_workload_in_the_trash(archive, services):
+    workload = archive.sql("SELECT federated_find_workload('text')")
+    archive.sql("SELECT count(federated_delete_session(id)) FROM federated.sessions WHERE workload_id = %s", workload)
+    archive.sql("SELECT federated_delete_workload(%s, true)", workload)
+    archive.run(NEW, ("text", ["leave", "text-site"]))
+    assert archive.sql("SELECT federated_undelete('text')") == workload
+    assert archive.sql("SELECT count(*) FROM federated.consents WHERE workload_id = %s", workload) == 0
 
 
 def train_in_new_workload(archive, name):
@@ -68,19 +84,17 @@ def train_in_new_workload(archive, name):
     archive.run_sessions(new, [new])
     archive.stop_sites()
     assert list(archive.updates(new, new)) == [f"{name}-site"]
-    return archive.status(NEW)[new]
+    return archive.status(NEW, [f"{name}-site@{new}"])[new]
 
 
-@pytest.mark.parametrize(
-    "name",
-    [pytest.param("table", marks=pytest.mark.releases("0.3.0")), pytest.param("support", marks=pytest.mark.since("0.7.0"))],
-)
-def test_a_closed_site_trains_in_a_new_workload(archive, refusals, name):
+@pytest.mark.releases("0.3.0", "0.7.0")
+def test_a_closed_site_trains_in_a_new_workload(archive, services):
+    name = "support" if archive.since("0.7.0") else "table"
     assert train_in_new_workload(archive, name)["state"] == "joined"
 
 
 @pytest.mark.releases("0.4.0")
-def test_the_spent_epsilon_follows_a_closed_site_into_its_new_workload(archive, refusals):
+def test_the_spent_epsilon_follows_a_closed_site_into_its_new_workload(archive, services):
     old, new = pinned("epsilon", archive.version)["private"], train_in_new_workload(archive, "private")["privacy"]
     assert new["spent"] == pytest.approx(old["spent"], abs=0.02)
     assert new["site_spent"] > 1.2 * old["site_spent"] > 0 and new["site_epsilon"] == old["site_epsilon"]

@@ -35,6 +35,10 @@ SELECT jsonb_object_agg(host_id, updates) FROM (
 """
 
 
+def sites_of(workloads: Iterable[str]) -> list[str]:
+    return [f"{name}-site" for name in workloads]
+
+
 def session_of(workload: str) -> tuple[int, dict[str, Any]]:
     """Return the number of rounds and the config of a workload's sessions."""
     config = {"seed": 1, "heartbeat_timeout": 600, "publish": "last", "make_current": "always"}
@@ -145,11 +149,11 @@ class Trial(Machine):
         current = self.current_versions()
         self.wait_until(lambda: all(self.installed_version(name) == current[name] for name in workloads))
 
-    def wait_for_comparisons(self, package: dict[str, str], versions: dict[str, int]) -> None:
-        """Wait until these sites or tenants have compared these versions."""
+    def wait_for_comparisons(self, package: dict[str, str], sites: list[str], versions: dict[str, int]) -> None:
+        """Wait until these sites or their tenants have compared these versions."""
 
         def is_done() -> bool:
-            began, status = time.monotonic(), self.status(package)
+            began, status = time.monotonic(), self.status(package, sites)
             if all((status[name]["comparison"] or {}).get("version") == versions[name] for name in versions):
                 return True
             # Each fed status is a new process, which takes the processor from the sites.
