@@ -123,9 +123,9 @@ def predict_in_sql(trial: Trial, workload: str) -> list[Any]:
         return connection.execute(f"SELECT json_agg(p ORDER BY age) FROM t, {workload}_predict(t) p").fetchone()[0]
 
 
-def scores(trial: Trial, package: dict[str, str], workloads: Collection[str]) -> list[Any]:
-    """Score the models on files with the expected answers, record these tests, and return the scores."""
-    commands = [(name, [*RECORD[name], "--out", f"{name}-scored.csv", "--record", "--json"]) for name in workloads]
+def scores(trial: Trial, package: dict[str, str], workloads: Collection[str], *options: str) -> list[Any]:
+    """Score the models on files with the expected answers, and return the scores."""
+    commands = [(name, [*RECORD[name], "--out", f"{name}-scored.csv", "--json", *options]) for name in workloads]
     documents = trial.documents(package, *commands)
     for name in workloads:
         (trial.folder / f"{name}-scored.csv").unlink()

@@ -112,7 +112,7 @@ def write_results(trial: Trial, package: dict[str, str]) -> None:
         "answers": results.answers(trial, package, results.ASKED),
         "predictions": results.predictions(trial, package, loaded, trial.status(package, sites_of(WORKLOADS))),
         "study": results.study(trial, package),
-        "scores": results.scores(trial, package, results.RECORD),
+        "scores": results.scores(trial, package, results.RECORD, "--record"),
     }
     (trial.folder / "results.json").write_text(json.dumps(found))
 

@@ -5,6 +5,7 @@ import re
 
 import pytest
 from comparing import assert_kept, assert_words_kept
+from releases import NEW
 from results import CHATS, RECORD
 
 
@@ -62,6 +63,16 @@ def test_a_recorded_test_can_be_repeated(archive, before, scores):
     query = """SELECT json_object_agg(workload, held_out -> 'creator_test_rows') FROM federated.versions
                WHERE version = 2 AND held_out ? 'creator_test_rows'"""
     assert archive.sql(query).items() >= {"table": 80, "notes": 12}.items()
+
+
+@pytest.mark.releases("0.9.0")
+def test_a_repeat_with_other_intervals_leaves_the_recorded_test(archive, scores):
+    recorded = "SELECT held_out FROM federated.versions WHERE workload = 'notes' AND version = 2"
+    stored = archive.sql(recorded)
+    command = [*RECORD["notes"], "--version", "2", "--out", "repeated.csv", "--record"]
+    (repeated,) = archive.attempt(NEW, ("notes", command))
+    assert "another test" in repeated.words, repeated.output
+    assert archive.sql(recorded) == stored
 
 
 @pytest.mark.since("0.10.0")
