@@ -74,3 +74,18 @@ SELECT federated.advance(:'done');
 SELECT kind FROM federated.model_versions WHERE workload_id = :trashed;
 SELECT ok FROM test.health WHERE "check" = 'migration';
 COMMIT;
+
+-- No session takes a step after a failed migration. Running it by hand ends the report of the failure
+BEGIN;
+SELECT test.accept(:trashed, 'ab'), test.start('waiting', :trashed, 1, '{"min_participants": 2}') AS waiting \gset
+INSERT INTO federated.unmigrated_workloads VALUES (:trashed);
+SET CONSTRAINTS ALL IMMEDIATE;
+CREATE FUNCTION test.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'refused'; END $$;
+CREATE TRIGGER refuse BEFORE DELETE ON federated.unmigrated_workloads EXECUTE FUNCTION test.refuse();
+SELECT federated.advance(:'waiting') IS NULL;
+SELECT ok, detail FROM federated.health() WHERE "check" = 'housekeeping';
+DROP TRIGGER refuse ON federated.unmigrated_workloads;
+SELECT federated.migrate();
+SELECT ok FROM federated.health() WHERE "check" = 'housekeeping';
+SELECT federated.advance(:'waiting') IS NULL;
+ROLLBACK;

@@ -289,3 +289,11 @@ DELETE FROM federated.session_outcomes;
 UPDATE federated.sessions SET kind = NULL, reason_code = NULL, reason = reason WHERE id IN (:'s', :'rmse');
 SELECT test.brief(s), test.doc(s, 'a') -> 'outcome', test.codes(test.doc(s) -> 'reason_details')
 FROM unnest(ARRAY[:'s', :'rmse']::uuid[]) s;
+-- Its reason stands for the decision, in words that cannot deny the headline. An Island reads no values
+SELECT test.run('[[1, 1], [2, 2]]') AS s \gset
+DELETE FROM federated.session_outcomes;
+UPDATE federated.sessions SET kind = NULL, reason = 'the result is worse than the current version: loss 2 instead of 1'
+WHERE id = :'s';
+SELECT federated.migrate();
+SELECT who, d #> '{outcome,code}', d #> '{outcome,became_current}', d #> '{outcome,reason}', d #> '{reason_details,0,text}'
+FROM unnest('{creator,a}'::text[]) who, test.doc(:'s', who) d;

@@ -218,6 +218,14 @@ AS $$
 DECLARE
 	worse CONSTANT text := 'the result is worse than ';
 BEGIN
+	-- Before 0.6.0 no decision was stored, and the session's reason stands for it.
+	INSERT INTO federated.session_outcomes (session_id, reasons, decision)
+	SELECT s.id, jsonb_build_array(federated.message(s.reason_code, whole.reason, brief => s.reason)),
+		   federated.decision_of(s) || federated.message('unknown', whole.reason, brief => s.reason)
+	FROM federated.sessions s, federated.full_session(s) whole
+	WHERE s.workload_id = workload.id AND s.kind = 'training' AND s.result_version_id IS NOT NULL
+	  AND strpos(s.reason, worse) > 0
+	  AND NOT EXISTS (SELECT FROM federated.session_outcomes o WHERE o.session_id = s.id);
 	-- This wording can deny the headline.
 	UPDATE federated.session_outcomes o
 	SET decision = replace(o.decision::text, worse, 'the result did not reach the score of ')::jsonb
@@ -290,6 +298,7 @@ BEGIN
 	PERFORM federated.migrate_workload(w) FROM federated.workloads w ORDER BY w.id;
 	-- These workloads were deleted meanwhile.
 	DELETE FROM federated.unmigrated_workloads;
+	DELETE FROM federated.failed_chores f WHERE f.chore = 'migrate';
 END
 $$;
 COMMENT ON FUNCTION federated.migrate() IS
@@ -306,12 +315,14 @@ BEGIN
 		RETURN false;
 	END IF;
 	PERFORM federated.hold_restores();
-	RETURN CASE WHEN federated.restoring() OR '' IN (SELECT federated.postponed_targets('migrate')) THEN true
-				ELSE federated.try_chore('migrate') > 0 END;
+	IF NOT federated.restoring() AND '' NOT IN (SELECT federated.postponed_targets('migrate')) THEN
+		PERFORM federated.try_chore('migrate');
+	END IF;
+	RETURN EXISTS (SELECT FROM federated.unmigrated_workloads);
 END
 $$;
 COMMENT ON FUNCTION federated.migrate_restored() IS
-	'Migrate the rows of a dump once all have arrived. Returns whether the worker must call again soon';
+	'Migrate the rows of a dump once all have arrived. Returns whether they still wait for that';
 
 CREATE OR REPLACE FUNCTION federated.check_migration() RETURNS TABLE ("check" text, ok boolean, detail text, hint text)
 LANGUAGE plpgsql STABLE
