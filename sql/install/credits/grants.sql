@@ -17,7 +17,7 @@ BEGIN
 							' holder must have 1 to 200 characters.',
 							left(kind, 100), length(holder));
 	END IF;
-	-- Accounts of earlier versions may have such names.
+	-- An existing account keeps its name, even one that is not printable.
 	IF federated.find_account(kind, holder) IS NULL THEN
 		PERFORM federated.require_printable('holder', holder);
 	END IF;

@@ -134,7 +134,7 @@ $$;
 COMMENT ON FUNCTION federated.store_task_text(federated.sessions) IS
 	'Build the canonical task text of a session whose training starts, with what was settled then; it is never built again';
 
--- A session that an earlier version has started has no word of them in its text: there they are summed like weights.
+-- A session's stored text decides. If it does not name running statistics, they are summed like weights.
 CREATE OR REPLACE FUNCTION federated.wide_statistics(session_id uuid) RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
