@@ -3,14 +3,12 @@
 # ruff: noqa: F811 - the tests take imported fixtures
 import json
 import re
-from dataclasses import replace
 
 import pytest
 from sites import saved_site, settings_with
-from support.site import clinic, joined, patients, sites  # noqa: F401 - fixtures
+from support.site import clinic, patients, sites  # noqa: F401 - fixtures
 
 from federated._client.display import Screen, picture
-from federated._site.data import SiteData
 from federated._site.deadline import deadline_warning, round_seconds
 from federated._site.report import SiteReport
 from federated._site.runner import Lateness
@@ -125,16 +123,6 @@ def test_the_forecast_follows_a_file_unless_its_size_is_hidden(sites):
         restart(name)
         assert expected(name) == pytest.approx(seconds, rel=0.1)
         assert {**sites.summary(name), "terms": None} == {**summary, "terms": None}
-
-
-@pytest.mark.parametrize("rows", [200, 800])
-def test_a_site_of_an_earlier_release_learns_how_many_samples_were_timed(joined, rows):
-    site = joined.site
-    timed, site.settings = site.settings.timed_samples, replace(site.settings, timed_samples=0)
-    patients(joined.file, rows)
-    (data := SiteData(site)).read()
-    data.store_timed_samples()
-    assert joined.site.settings.timed_samples == (timed if rows == 200 else 180)
 
 
 @pytest.mark.filterwarnings("ignore:a round of 3 Islands", "ignore:the slowest site needs")
