@@ -197,6 +197,18 @@ def test_only_accept_changes_ends_the_wait(joined, monkeypatch):
     assert "consent" not in joined.fed(*resume) + joined.fed("status")
 
 
+def test_a_new_invitation_ends_the_wait_only_in_a_terminal(joined, monkeypatch):
+    write_format_3(joined.home, agreed=list(joined.site.settings.agreed))
+    join = ("join", *joined.invitation())
+    said = said_by(joined, *join, "--yes", status=1)
+    assert "paired sums" in said and "the code is still valid" in said and joined.site.settings.pending_changes
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("builtins.input", lambda *_: "yes")
+    said = said_by(joined, *join)
+    assert "needs new consent: it would send paired sums" in said and "started" in said
+    assert "paired sums" in joined.events("agreed")[-1]["changes"][0] and not joined.site.settings.pending_changes
+
+
 def test_a_closed_site_does_everything_but_train(clinic, monkeypatch):
     resume, closed = ("join", "--resume", clinic.name), "this site is closed: to go on"
     clinic.start(*clinic.invitation(), "--yes")
@@ -285,3 +297,6 @@ def test_another_encoding_cannot_regroup_a_table_unasked(joined):
     assert "200 of its rows may differ" in said and 'line 2 has "Mьller0"' in said
     said = said_by(joined, "join", *joined.invitation(), "--answer", "encoding=cp1251", "--yes", status=1)
     assert "200 of its rows may differ" in said
+    assert "Mьller" in joined.fed(*resume, "--answer", "encoding=cp1251", "--accept-changes")
+    (change,) = joined.events("agreed")[-1]["changes"]
+    assert "may differ" in change and "ller" not in change, "the journal quotes no row"

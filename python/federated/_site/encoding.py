@@ -47,9 +47,8 @@ def encoding_changes(data: SiteData, saved: Settings) -> list[str]:
     count = sum(map(count_unfamiliar, data.members.values()))
     if not count:
         return []
-    sample = decoding.sample_line(data.largest.reading.sheet)
     change = (
         f"with the encoding {encoding or 'UTF-8'}, {count:,} of its rows may differ from those that it has read so far,"
         " so they can move between the training and held-out sets"
     )
-    return [one_line(f"{change} ({sample})" if sample else change)]
+    return [one_line(change)]

@@ -14,6 +14,7 @@ from .._bases.files import with_other_files
 from .._connections import trial
 from .._data import Question
 from .._data.conversations.decisions import decisions_in
+from .._data.decoding import sample_line
 from .._data.sheet import GROUP, MAP
 from .._notes import NoteCode, has_code
 from .._text import WARNING_FILTER, one_line, print_wrapped, say, warn
@@ -73,6 +74,8 @@ def join(url: str, code: str, request: Request) -> None:
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
     if site.settings.closed_reason:
         raise FederatedError(f"{runner.Closed(site)}. {NOT_JOINED}")
+    if (pending := site.settings.pending_changes) and not request.is_deliberate:
+        raise FederatedError(f"{waiting_notice(site)}, or use the invitation in a terminal without --yes. {NOT_JOINED}")
     site.settings = apply_options(site.settings, request.options, request.answers)
     asks_about_redaction = request.is_attended and redaction.is_undecided(site.settings)
     if asks_about_redaction:
@@ -91,7 +94,7 @@ def join(url: str, code: str, request: Request) -> None:
     saved = Site(site.folder).settings if site.folder.settings.exists() else None
     if saved and saved.url != url:
         say(f"If you agree, {site.name} will move from the trial coordinator at {saved.url} to {url}.")
-    say(screen.offer(invitation))
+    say(*(f"{site.name} needs new consent: {change}." for change in pending), screen.offer(invitation))
     if site.name != site.host_id:
         say(f"{site.host_id} has joined another workload from here too, so commands name this one {site.name}.")
     data = data_of(site)
@@ -114,7 +117,7 @@ def join(url: str, code: str, request: Request) -> None:
     ensure_not_running(site, request)
     enrollment.redeem(site, invitation, code, ca)
     # The code is used up, so the site is saved at once. --resume does whatever is left.
-    save_consent(site)
+    save_consent(site, pending)
     site.folder.invitation.unlink()
     for sibling in site.siblings():
         # A service that repeats an earlier fed leave ISLAND would also leave this workload.
@@ -302,6 +305,9 @@ def check_encoding(data: SiteData, saved: Settings, request: Request) -> list[st
     """Return the changes that another encoding brings. Only a deliberate consent covers them."""
     encoding.refuse_undecodable(data)
     changes = encoding.encoding_changes(data, saved)
+    # The sample is not part of the change, because the journal keeps that and must not quote the data.
+    if changes and (sample := sample_line(data.largest.reading.sheet)):
+        say(f"With that encoding, {sample}.")
     if changes and not request.is_deliberate:
         raise runner.NeedsConsent(data.site, changes[0])
     return changes
