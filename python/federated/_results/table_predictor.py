@@ -74,9 +74,12 @@ class Predictor(BasePredictor):
         """The PyTorch module. It is built on first use, and predictions then follow changes to its weights."""
         import torch
 
+        from .._bases import device
+
         net = self._schema.build().eval()
         net.load_state_dict({name: torch.tensor(array) for name, array in self._weights.items()}, strict=False)
-        return net
+        # An exact fit is always computed on the CPU.
+        return net if self._spec.descriptor.is_exact else net.to(device(prefers_cpu=True))
 
     def _fold(self, weights: Mapping[str, Any]) -> Formula:
         return self._schema.formula({name: array_of(value).astype(float) for name, value in weights.items()})
