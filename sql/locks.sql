@@ -13,6 +13,7 @@ WITH RECURSIVE work AS (
 	UNION
 	SELECT w.entry, c.called FROM work w JOIN test.calls c ON c.caller = w.oid
 	WHERE c.called::regproc::text !~ '^federated.log_events?$' -- they wait for nobody, and nobody for them
+	  AND c.called <> 'federated.migrate_restored()'::regprocedure -- it works once after a restore, and in no round
 )
 TABLE work;
 CREATE TABLE test.locks AS

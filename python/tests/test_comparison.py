@@ -447,7 +447,7 @@ def test_an_overtrained_chat_model(
     with torch.no_grad():
         losses = [float(recipe.example_losses(model.target, [one])) for one in data.trained]
         np.testing.assert_allclose(recipe_scores(recipe, model.target, data.trained).losses[:, 0], losses, rtol=1e-4)
-    config = {"local_epochs": 60, "learning_rate": 0.003, "batch_size": 16}
+    config = {"local_epochs": 100, "learning_rate": 0.003, "batch_size": 16}
     recipe_trainer(recipe, model, data, config, "", tmp_path).one_round(
         "joint", weights_of(model, model.travels()), 1, 1
     )

@@ -314,7 +314,7 @@ def test_chat_in_two_layouts(capsys):
     [
         "--recipe regression --group id --target y --time days --like s.csv --columns id,y,days --map y:2=1",
         "--recipe regression --target y --exposure years --like s.csv --missing x=0 --ignore z --answer header=yes",
-        "--recipe chat --base some/model --revision v1",
+        "--recipe chat --base some/model --revision v1 --option mask=true",
     ],
 )
 def test_the_commands_for_real_sites_repeat_the_options(options):

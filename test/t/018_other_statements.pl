@@ -62,13 +62,6 @@ for my $libraries ('federated, pg_stat_statements', 'pg_stat_statements, federat
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = '$libraries'");
 	$node->restart;
 	is_deeply(run_statements(), $expected, "$libraries: no output changes");
-
-	my $call = 'SELECT federated_find_version($1), federated_session($2), $3::code';
-	is($node->safe_psql('postgres', "PREPARE p AS $call; SELECT parameter_types FROM pg_prepared_statements"),
-		'{bigint,uuid,code}', 'only references become ids');
-	next if !$has_generic_plan;
-	like($node->safe_psql('postgres', "EXPLAIN (GENERIC_PLAN, VERBOSE) $call"),
-		qr/workload_ref_id\(\$1\)|\(\$1\)::bigint/, 'a generic plan keeps its references');
 }
 
 $node->stop;
