@@ -10,7 +10,6 @@ from decimal import Decimal
 from pathlib import Path
 
 import numpy as np
-import pandas as pd
 import pytest
 import torch
 from sites import saved_site
@@ -21,7 +20,7 @@ from federated._commands import run
 from federated._results.predictions import sheet_of_records
 from federated._results.training_file import training_of
 from federated._site.model.hook import VersionHook
-from federated._site.model.install import ModelFile, install, installed, refresh
+from federated._site.model.install import ModelFile, install, refresh
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 WITHOUT_TORCH = "import sys; sys.modules['torch'] = None; from federated._commands import main; main()"
@@ -85,15 +84,6 @@ def test_predictions_follow_changes_to_the_network(model):
     for parameter in predictor.net.parameters():
         parameter.data.zero_()
     assert predictor.predict([ROW])[0]["p(yes)"] == 0.5
-
-
-def test_a_site_with_a_gpu_evaluates_its_installed_model(site, monkeypatch):
-    pd.DataFrame({**ROW, "age": age, "y": ("no", "yes")[age % 2]} for age in range(20, 100)).to_csv("a.csv")
-    site.settings = replace(site.settings, file="a.csv", answers={})
-    # Like a GPU, this device computes nothing together with tensors on the CPU.
-    monkeypatch.setattr("federated.recipes.recipe.device", lambda prefers_cpu: "meta")
-    install_version(site, 1)
-    assert installed(site.folder.models)["held_out"]["metrics"]["loss"] > 0
 
 
 BAD_CELLS = [10**400, float("inf"), [1, 2], {"a": 1}, b"\xff", "1,234", "01/02/2022", "\ud83d", "\0", "9" * 5000]

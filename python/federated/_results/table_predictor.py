@@ -89,8 +89,6 @@ class Predictor(BasePredictor):
         return self._fold(self.net.state_dict()) if "net" in vars(self) or not self._weights else self._saved_formula
 
     def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
-        # The trainer would put the rows on a GPU that the site has chosen, but this network is on the CPU.
-        self._recipe.device = "cpu"
         report: dict[str, Any] = self._recipe.report(self.net, examples)
         return report
 
