@@ -218,7 +218,7 @@ def test_a_closed_site_does_everything_but_train(clinic, monkeypatch):
     site, log = clinic.site, clinic.folder / "versions"
     # A custom recipe that reads conversations is closed by these two values, whatever its model is.
     closing = {"has_obsolete_split": True, "decisions": {"decided:answers": "00"}}
-    site.settings = replace(site.settings, **closing, compare=True, on_version=f"echo $FED_VERSION >>{log}")
+    site.settings = replace(site.settings, **closing, compare=True)
     site.save()
     monkeypatch.setattr(runner, "run", lambda data: pytest.fail("a closed site has started"))
 
@@ -227,7 +227,8 @@ def test_a_closed_site_does_everything_but_train(clinic, monkeypatch):
     assert json.loads(clinic.fed("status", "--json"))[0]["state"] == "closed"
     assert closed in said_by(clinic, "join", *clinic.invitation(), "--yes", status=1)
     clinic.roll_back(first)
-    assert closed in said_by(clinic, *resume, "--accept-changes", status=1)
+    hook = ("--on-version", f"echo $FED_VERSION >>{log}")
+    assert closed in said_by(clinic, *resume, *hook, "--accept-changes", status=1)
     clinic.expect(first, warning="is stopped")
     assert log.read_text() == f"{first}\n"
     monkeypatch.setenv("FEDERATED_SERVICE", "1")
@@ -285,6 +286,23 @@ def test_a_site_that_relied_on_a_guessed_encoding_stops_until_it_answers(clinic,
     said = said_by(clinic, *resume, "--answer", "encoding=cp1252")
     assert "started" in said and "consent" not in said
     assert "started" in clinic.fed(*resume, "--answer", "encoding=cp1251", "--accept-changes")
+
+
+def test_a_byte_order_mark_that_now_overrides_the_answer_cannot_move_rows_unasked(clinic, monkeypatch):
+    monkeypatch.setattr(runner, "run", lambda data: print("started"))
+    text = clinic.file.read_text().replace(",yes", ",sí")
+    maps = ("--map", "ill:sí=yes", "--map", "ill:sÃ\xad=no")
+    # These bytes give the rows that the answer gave while it overrode the mark.
+    clinic.file.write_bytes(text.encode())
+    clinic.fed("join", *clinic.invitation(), "--yes", *maps, "--answer", "encoding=cp1252")
+    resume = ("join", "--resume", clinic.name, "--yes")
+    write_format_3(clinic.home)
+    assert "started" in clinic.fed(*resume)
+
+    write_format_3(clinic.home)
+    clinic.file.write_bytes(text.encode("utf-8-sig"))
+    assert "of its rows may differ" in said_by(clinic, *resume, status=1)
+    assert "started" in clinic.fed(*resume, "--accept-changes")
 
 
 def test_another_encoding_cannot_regroup_a_table_unasked(joined):

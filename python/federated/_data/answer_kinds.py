@@ -126,7 +126,7 @@ def warn_of_spelling(sheet: Sheet, task: Declaration, lines: Collection[int]) ->
     if not rows:
         return
     if task.kind is None:
-        sheet.warn(old_reading(sheet, with_kind(sheet, task, lines), rows))
+        sheet.warn(format_dependent_cells(sheet, with_kind(sheet, task, lines), rows))
         return
     *inputs, target = columns = columns_found(sheet, task)
     if not task.schema:
@@ -137,7 +137,7 @@ def warn_of_spelling(sheet: Sheet, task: Declaration, lines: Collection[int]) ->
     sheet.notes += [note for note in padded_numbers(columns, rows) if note not in sheet.notes]
 
 
-def old_reading(sheet: Sheet, task: Declaration, rows: Sequence[Row]) -> str | None:
+def format_dependent_cells(sheet: Sheet, task: Declaration, rows: Sequence[Row]) -> str | None:
     """Name the columns that `task`, which has a kind, would write differently from a task that has none."""
     columns, lines = columns_found(sheet, task), dict[str, list[int]]()
     for line, row in rows:

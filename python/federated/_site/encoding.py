@@ -40,9 +40,10 @@ def refuse_undecodable(data: SiteData) -> None:
 
 
 def encoding_changes(data: SiteData, saved: Settings) -> list[str]:
-    """Describe the effect of a new answer about the encoding, unless it gives the rows that the site knows."""
+    """Describe the effect of a new or unchecked answer about the encoding, unless it gives the known rows."""
     encoding = data.site.settings.answers.get("encoding")
-    if encoding == saved.answers.get("encoding"):
+    is_unchecked = saved.is_encoding_unchecked and encoding is not None
+    if encoding == saved.answers.get("encoding") and not is_unchecked:
         return []
     count = sum(map(count_unfamiliar, data.members.values()))
     if not count:

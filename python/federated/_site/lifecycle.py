@@ -34,6 +34,8 @@ from .site import Site
 from .status import State
 from .tenants.data import data_of
 
+# The options that concern only the installed model, and so still apply at a closed site.
+MODEL_OPTIONS = ("--use", "--on-version", "DIRECTORY", "--device")
 NOT_JOINED = "You have not joined. None of your data was sent, and the code is still valid."
 NOT_CHANGED = "Nothing was changed, and none of your data was sent."
 
@@ -174,6 +176,10 @@ def waiting_notice(site: Site) -> str:
 def stop_closed(site: Site, request: Request) -> NoReturn:
     """Bring the model of a closed site up to date, and refuse to train."""
     if not request.dry_run and site.status.state is not State.LEFT and not site.folder.is_running():
+        given = {name: request.options.get(name) for name in MODEL_OPTIONS}
+        if (settings := with_options(site.settings, given)) != site.settings:
+            site.settings = settings
+            site.save()
         runner.follow_once(site)
     raise runner.Closed(site)
 

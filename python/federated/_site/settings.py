@@ -149,7 +149,7 @@ class Settings(Baseline):
     pending_changes: Sequence[str] = ()
     # Whether the site's conversations were split by a rule that no longer exists.
     has_obsolete_split: bool = False
-    # True until a reading has shown that the file can be decoded without an answer about its encoding.
+    # True until a reading has shown that the file still decodes to the rows that the site knows.
     is_encoding_unchecked: bool = False
 
     @cached_property
