@@ -165,7 +165,11 @@ def gap_between_means(model):
 
 @pytest.mark.parametrize(
     ("terms", "reason"),
-    [({"needs_crowd": True}, "fewer than four"), ({"consents": False}, "withholds"), ({"is_old": True}, "before 0.6")],
+    [
+        ({"needs_crowd": True}, "fewer than four"),
+        ({"consents": False}, "withholds"),
+        ({"is_old": True}, "cannot adjust"),
+    ],
 )
 def test_the_means_of_sites_can_be_reconstructed_only_if_all_agree(fit, terms, reason):
     rows, options = visits().loc[[0, 3]].groupby(level=0).head(50), options_of("linear")

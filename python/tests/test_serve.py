@@ -87,7 +87,7 @@ def enroll(trial: TrialCoordinator, code: str) -> Site:
     url = url_of(trial)
     invitation = enrollment.find_invitation(url, code, None)
     site = enrollment.invited_site(url, invitation, "f")
-    site.settings = replace(site.settings, summary={"examples": 7})
+    site.settings = replace(site.settings, summary={"examples": 7}, agreed=["row_counts"])
     enrollment.redeem(site, invitation, code, None)
     lifecycle.save_consent(site)
     site.folder.invitation.unlink()
