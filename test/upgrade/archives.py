@@ -100,20 +100,26 @@ class Archive(Trial):
                JOIN federated.islands i ON i.id = c.island_id JOIN federated.workloads w ON w.id = c.workload_id"""
         )
 
-    def restore(self) -> None:
-        """Make a folder for fed serve from the dumps, with the release's own version of the extension."""
+    @contextmanager
+    def cluster(self, package: dict[str, str], **settings: str) -> Iterator[Cluster]:
+        """Run a plain coordinator in the folder of fed serve. This creates or updates the extension."""
         with pytest.MonkeyPatch.context() as patch:
-            patch.setenv("PG_CONFIG", released(self.version)["PG_CONFIG"])
-            cluster = Cluster(self.folder / "trial", fsync="off", **{"federated.worker": "off"})
+            patch.setenv("PG_CONFIG", package.get("PG_CONFIG") or os.environ.get("PG_CONFIG", "pg_config"))
+            cluster = Cluster(self.folder / "trial", fsync="off", **settings)
         try:
+            yield cluster
+        finally:
+            cluster.close()
+
+    def restore(self) -> None:
+        """Load the dumps, with the release's own version of the extension."""
+        with self.cluster(released(self.version), **{"federated.worker": "off"}) as cluster:
             # The extension has created some of the roles already.
             for file, is_strict in (("roles", False), ("database", True)):
                 options = ["-Xq", "-v", f"ON_ERROR_STOP={is_strict}", "-f", self.folder / f"{file}.dump"]
                 command = [RELEASES / self.version / "bin/psql", *options, cluster.dsn()]
                 done = subprocess.run(command, capture_output=True)
                 assert done.returncode == 0, done.stderr
-        finally:
-            cluster.close()
 
     @contextmanager
     def served_by(self, package: dict[str, str]) -> Iterator[None]:
@@ -122,9 +128,11 @@ class Archive(Trial):
             with self.serving(package):
                 yield
         else:
-            with self.serving(package, free_port()), self.serving_http():
+            with self.cluster(package) as cluster, cluster.connect() as self.connection:
+                self.dsn = cluster.dsn()
                 self.renew_tokens()
-                yield
+                with self.serving_http():
+                    yield
 
     @contextmanager
     def serving_http(self) -> Iterator[None]:

@@ -146,8 +146,8 @@ def study(archive: Archive, status: object) -> dict[str, Any]:
 def scores(archive: Archive, status: object) -> list[Any]:
     workloads = [name for name in results.RECORD if name in archive.workloads]
     # The intervals that 0.9.0 has recorded were too narrow, so a repeat counts as another test.
-    record = ["--record"] if archive.since("0.10.0") else []
-    return results.scores(archive, NEW, workloads, *record) if archive.since("0.9.0") else []
+    options = ["--record"] if archive.since("0.10.0") else ["--dsn", archive.dsn]
+    return results.scores(archive, NEW, workloads, *options) if archive.since("0.9.0") else []
 
 
 @pytest.fixture(scope="session")

@@ -72,7 +72,8 @@ def train_in_new_workload(archive, name):
     """Follow the advice of the refusal, and return the status of the site in its new workload."""
     creation, joining = WORKLOADS[name]
     new = f"new-{name}"
-    archive.run(NEW, ("chat" if name == "support" else name, ["workload", "create", new, *creation]))
+    base = "chat" if name == "support" else name
+    archive.run(NEW, (base, ["workload", "create", new, *creation, "--dsn", archive.dsn]))
     if archive.since("0.4.0"):
         (invitation,) = archive.documents(NEW, ("", ["workload", "invite", new, f"{name}-site", "--json"]))
         address, code = f"127.0.0.1:{archive.port}", invitation["code"]

@@ -8,7 +8,7 @@ from releases import FLOOR, NEW
 from store import CHANGED_LENGTH, WORKLOADS, create_commands
 
 
-def test_fed_serve_updates_its_folder(archive):
+def test_the_coordinator_is_updated_and_keeps_its_sessions(archive):
     assert archive.extension_version() != archive.version
     completed = "SELECT count(*) FROM federated.sessions WHERE name = 'before' AND status = 'completed'"
     assert archive.sql(completed) == len(archive.workloads)

@@ -61,10 +61,10 @@ class Trial(Machine):
     sites: dict[str, Forked] = field(default_factory=dict)
 
     @contextmanager
-    def serving(self, package: dict[str, str], port: int | None = None) -> Iterator[None]:
+    def serving(self, package: dict[str, str]) -> Iterator[None]:
         # The command needs openssl and a shell.
         package = {"PG_CONFIG": shutil.which(os.environ.get("PG_CONFIG", "pg_config")), **package, "PATH": os.defpath}
-        server = self.start(package, "serve", ("", ["serve", "trial", "--port", str(port or self.port)]))
+        server = self.start(package, "serve", ("", ["serve", "trial", "--port", str(self.port)]))
         try:
             until(lambda: "Ctrl-C" in server.log.read_text(), lambda: server.poll() is None, server.log.read_text)
             command = [package.get("FEDERATED_FED") or os.environ["FEDERATED_FED"], "connection", "--json"]
