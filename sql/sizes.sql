@@ -16,7 +16,7 @@ SELECT what,
 	   test.given('regress_creator', $$federated_create_workload('w ' || what, CASE jsonb_typeof(value) WHEN 'string' THEN jsonb_build_object('tags', jsonb_build_array(value))
 			ELSE jsonb_build_object('minimum', (SELECT jsonb_object_agg(n, v) FROM jsonb_path_query(value, '$[*]') WITH ORDINALITY e (v, n))) END)$$, what) AS requirements,
 	   test.given('regress_creator', format($$federated_start_session('s', %s, 1, jsonb_build_object('hyperparameters', jsonb_build_object('v', value)))$$, :workload), what) AS hyperparameters,
-	   test.given('regress_creator', format($$federated_set_training(%s, jsonb_build_object('recipe', 'table', 'options', jsonb_build_object('v', value)))$$, :workload), what) AS training
+	   test.given('regress_creator', format($$federated_set_training(%s, jsonb_build_object('recipe', 'table', 'recipe_revision', 3, 'options', jsonb_build_object('v', value)))$$, :workload), what) AS training
 FROM test.samples;
 SELECT test.try('regress_a', format($$SELECT federated_heartbeat(jsonb_build_object('v', value)) FROM test.samples WHERE what = %L$$, what))
 FROM unnest('{1e100000,300 times 1e300}'::text[]) what;

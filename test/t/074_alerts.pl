@@ -82,12 +82,15 @@ my @faults = (
 	[ 'indexes', "UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'federated.trash_pkey'::regclass" ],
 	[ 'locks', q{UPDATE federated.sessions SET config = config || '{"min_participants": 100000}'; UPDATE federated.model_versions SET parameters = 10000000} ],
 	[ 'schema', "UPDATE pg_extension SET extnamespace = 'federated'::regnamespace WHERE extname = 'federated'" ],
+	[ 'migration', 'INSERT INTO federated.unmigrated_workloads SELECT id FROM federated.workloads' ],
+	[ 'site versions', "UPDATE federated.heartbeats SET fed_version = '0.10.0'; DELETE FROM federated.island_processes" ],
 	[ 'logins', 'UPDATE federated.logins SET system_identifier = 1' ],
 	[ 'webhooks', "INSERT INTO federated.webhooks (url, receiver, events, owner_role, covers_all) VALUES ('https://a', 'https://a', '{*}', 'a', true)" ],
 );
 
 my %before = wrong('SELECT');
 my %played = map { $_ => 1 } 'wal', 'nodes';    # what only a standby and Citus have
+$played{'closed workloads'} = 1;    # this check only informs
 for my $fault (@faults)
 {
 	my ($checks, $cause, @alerts) = @$fault;
