@@ -122,11 +122,14 @@ def test_an_unknown_encoding_is_an_error(name):
             read_texts(source, (), {"encoding": name})
 
 
-def test_an_answer_that_garbles_utf8_is_reported():
-    path = write("notes/a.txt", "text\nGrüße\n".encode())
-    for source in (path, path.parent):
-        (note,) = read_texts(source, ["text"], {"encoding": "cp1252"}).notes
-        assert "valid UTF-8, but --answer encoding=cp1252" in note
+def test_an_answer_never_garbles_utf8():
+    path, remedy = write("notes/a.txt", "text\nGrüße\n".encode()), "would garble; use --answer encoding=utf-8"
+    with pytest.raises(FederatedError, match=remedy):
+        read_texts(path, ["text"], {"encoding": "cp1252"})
+    write("notes/b.txt", "Grüße".encode("cp1252"))
+    sheet = read_texts(path.parent, (), {"encoding": "cp1252"})
+    ((row, reason),) = sheet.rejected
+    assert row.line.name == "a.txt" and remedy in reason and texts_of(sheet, CONTENT) == ["Grüße"]
 
 
 @pytest.mark.parametrize(("name", "content"), [("a.txt", b"Caf\xe9"), ("a.html", b"<p>Caf\xe9")])

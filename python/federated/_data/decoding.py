@@ -95,6 +95,11 @@ def overrides_utf8(content: bytes, encoding: str | None) -> bool:
     return True
 
 
+def garbling(encoding: str | None) -> str:
+    """Say why a file is not read if overrides_utf8() holds for it."""
+    return f"valid UTF-8, which --answer encoding={encoding} would garble; use --answer encoding=utf-8"
+
+
 def invalid_line(text: str, encoding: str) -> str:
     """Describe the first line that has not decoded, quoting the part around its first invalid byte."""
     position = cast(re.Match[str], INVALID.search(text)).start()

@@ -14,8 +14,10 @@ from .database import query
 from .decoding import (
     INVALID,
     UNDECODABLE,
+    EncodingError,
     answered_encoding,
     decode,
+    garbling,
     has_too_many_undecodable,
     is_undecodable,
     overrides_utf8,
@@ -94,7 +96,8 @@ def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], kee
 
         return typed_file(kind, content, path, answers, keeps_space)
     answer = answered_encoding(answers)
-    is_overridden = overrides_utf8(content, answer)
+    if overrides_utf8(content, answer):
+        raise EncodingError(f'"{path}" is {garbling(answer)}')
     text, encoding = decode(content, answer)
     # A large file must not stay in memory twice.
     del content
@@ -108,8 +111,6 @@ def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], kee
     has_invalid_header = INVALID.search("".join([*sheet.columns, *sheet.notes]))
     if has_invalid_header or has_too_many_undecodable(sheet, sheet.row_count + len(sheet.rejected)):
         require_decoded(text, encoding, path)
-    if is_overridden:
-        sheet.warn(f"the file is valid UTF-8, but --answer encoding={answer} reads other characters from it.")
     return sheet
 
 

@@ -23,6 +23,7 @@ from .decoding import (
     EncodingError,
     answered_encoding,
     decode,
+    garbling,
     has_too_many_undecodable,
     invalid_line,
     overrides_utf8,
@@ -104,13 +105,13 @@ def with_contents(sheet: FileSheet, cache: Path | None) -> FileSheet:
     digest, remarks, undecodable = hashlib.sha256(), [], []
     total = len(sheet.rows) + len(sheet.rejected)
     # An unknown name is the user's mistake, and no reason to leave out each document.
-    encoding = answered_encoding(sheet.answers)
+    answered_encoding(sheet.answers)
     with Extractor(cache) as extractor:
         for row in tracked(sheet.rows, "reading"):
             scanned = extractor.omitted[SCANNED_PAGES]
             path = sheet.paths[row.line]
             try:
-                row.values[CONTENT], is_overridden = file_text(path, extractor, sheet.answers, sheet.is_folder)
+                row.values[CONTENT] = file_text(path, extractor, sheet.answers, sheet.is_folder)
             except MissingLibrary:
                 raise
             except EncodingError as error:
@@ -120,8 +121,6 @@ def with_contents(sheet: FileSheet, cache: Path | None) -> FileSheet:
             except FederatedError as error:
                 sheet.rejected.append((row, str(error)))
                 continue
-            if is_overridden:
-                remarks.append((row.line, f"valid UTF-8, but --answer encoding={encoding} reads other characters"))
             remarks += [(row.line, "some pages are scans")] * (extractor.omitted[SCANNED_PAGES] > scanned)
             digest.update(json.dumps(row.values, default=str).encode())
     if undecodable and has_too_many_undecodable(sheet, total):
@@ -149,10 +148,8 @@ def without_copies(sheet: Sheet) -> Sheet:
     return sheet
 
 
-def file_text(
-    path: Path, extractor: Extractor, answers: Mapping[str, str], is_in_folder: bool = False
-) -> tuple[str, bool]:
-    """Return a file's text, and whether the answered encoding overrides UTF-8. Listed text may have any suffix."""
+def file_text(path: Path, extractor: Extractor, answers: Mapping[str, str], is_in_folder: bool = False) -> str:
+    """Return a file's text. Listed text may have any suffix."""
     if not os.path.isfile(path):
         raise FederatedError("there is no such file")
     try:
@@ -169,10 +166,12 @@ def file_text(
     if kind := format_of(content, path.suffix.lower()):
         if yes_or_no(answers, "documents") is False and (is_stray or kind in ("pdf", "word")):
             raise FederatedError("not plain text; to read such files, add --answer documents=yes")
-        return extractor.text(kind, content, answer), False
+        return extractor.text(kind, content, answer)
     if is_stray:
         raise FederatedError("not a .txt or .md file; to use it, rename it or list it in a table of paths")
-    return plain_text(content, answer), overrides_utf8(content, answer)
+    if overrides_utf8(content, answer):
+        raise FederatedError(garbling(answer))
+    return plain_text(content, answer)
 
 
 def plain_text(content: bytes, answer: str | None) -> str:
@@ -186,7 +185,7 @@ def plain_text(content: bytes, answer: str | None) -> str:
 
 def document_text(path: Path, extractor: Extractor, answers: Mapping[str, str]) -> str:
     try:
-        return file_text(path, extractor, answers)[0]
+        return file_text(path, extractor, answers)
     except EncodingError as error:
         raise EncodingError(f'"{path}" cannot be decoded; {error}. {ADVICE}') from None
     except FederatedError as error:
