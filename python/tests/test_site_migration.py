@@ -283,6 +283,7 @@ def test_a_site_that_relied_on_a_guessed_encoding_stops_until_it_answers(clinic,
     assert "--answer encoding=NAME" in said and f"fed join --resume {clinic.name}" in said
     said = said_by(clinic, *resume, "--answer", "encoding=cp1251", status=1)
     assert f"{accented} of its rows may differ" in said and "encoding" not in clinic.site.settings.answers
+    assert f"fed join --resume {clinic.name} --answer encoding=cp1251, or add" in said
     said = said_by(clinic, *resume, "--answer", "encoding=cp1252")
     assert "started" in said and "consent" not in said
     assert "started" in clinic.fed(*resume, "--answer", "encoding=cp1251", "--accept-changes")
@@ -292,8 +293,8 @@ def test_a_byte_order_mark_that_now_overrides_the_answer_cannot_move_rows_unaske
     monkeypatch.setattr(runner, "run", lambda data: print("started"))
     text = clinic.file.read_text().replace(",yes", ",sí")
     maps = ("--map", "ill:sí=yes", "--map", "ill:sÃ\xad=no")
-    # These bytes give the rows that the answer gave while it overrode the mark.
-    clinic.file.write_bytes(text.encode())
+    # The site knows the rows that the answer gave while it overrode the mark. A stray byte makes them no UTF-8.
+    clinic.file.write_bytes(text.encode().replace(b"\n", b"\n\xff\n", 1))
     clinic.fed("join", *clinic.invitation(), "--yes", *maps, "--answer", "encoding=cp1252")
     resume = ("join", "--resume", clinic.name, "--yes")
     write_format_3(clinic.home)
@@ -303,6 +304,12 @@ def test_a_byte_order_mark_that_now_overrides_the_answer_cannot_move_rows_unaske
     clinic.file.write_bytes(text.encode("utf-8-sig"))
     assert "of its rows may differ" in said_by(clinic, *resume, status=1)
     assert "started" in clinic.fed(*resume, "--accept-changes")
+
+
+def test_a_site_does_not_start_before_its_coordinator_is_upgraded(joined, monkeypatch):
+    monkeypatch.setattr(runner, "run", lambda data: pytest.fail("the site has started"))
+    monkeypatch.setattr("federated._connections.coordinator.VERSION", "99.0.0")
+    assert "upgrade it first" in said_by(joined, "join", "--resume", joined.name, status=1)
 
 
 def test_another_encoding_cannot_regroup_a_table_unasked(joined):

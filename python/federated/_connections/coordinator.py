@@ -45,6 +45,10 @@ IS_POOLED_ISLAND = """SELECT WHERE pg_backend_pid() <> %s
     AND pg_has_role(to_regrole('federated_island'), 'usage') AND NOT current_setting('is_superuser')::boolean"""
 
 
+class OutdatedCoordinator(FederatedError):
+    """Reports that the coordinator must be upgraded before this package can use it."""
+
+
 class Coordinator(ABC):
     """A server, and the command fed for its models."""
 
@@ -84,7 +88,7 @@ class Coordinator(ABC):
         """Refuse a coordinator of an older minor version, which may lack any function that this package calls."""
         found = self.extension_version()
         if major_and_minor(found) < major_and_minor(VERSION):
-            raise FederatedError(
+            raise OutdatedCoordinator(
                 f"the coordinator runs version {found}, which is older than this fed ({VERSION});"
                 " ask its administrator to upgrade it first"
             )

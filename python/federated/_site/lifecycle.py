@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import secrets
+import shlex
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -12,6 +13,7 @@ from typing import Any, NoReturn
 
 from .._bases.files import with_other_files
 from .._connections import trial
+from .._connections.coordinator import OutdatedCoordinator
 from .._data import Question
 from .._data.conversations.decisions import decisions_in
 from .._data.decoding import sample_line
@@ -245,6 +247,8 @@ def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
     workload, saved_recipe = None, site.settings.spec.recipe
     try:
         workload = site.fetch_workload(site.connection.open(request.ca))
+    except OutdatedCoordinator:
+        raise
     except trial.LoginRefused:
         if not request.dry_run:
             raise
@@ -315,7 +319,9 @@ def check_encoding(data: SiteData, saved: Settings, request: Request) -> list[st
     if changes and (sample := sample_line(data.largest.reading.sheet)):
         say(f"With that encoding, {sample}.")
     if changes and not request.is_deliberate:
-        raise runner.NeedsConsent(data.site, changes[0])
+        # The answer is not saved without the consent, so the next command must repeat it.
+        answer = f"encoding={data.site.settings.answers.get('encoding', '')}"
+        raise runner.NeedsConsent(data.site, changes[0], "--answer", shlex.quote(answer))
     return changes
 
 

@@ -47,10 +47,11 @@ CANCEL_SECONDS = 15.0
 class NeedsConsent(FederatedError):
     """The Island stops until its owner has agreed to a change."""
 
-    def __init__(self, site: Site, change: str) -> None:
+    def __init__(self, site: Site, change: str, *options: str) -> None:
+        command = " ".join(["fed join --resume", site.name, *options])
         super().__init__(
             f"{site.name} needs new consent: {change}."
-            f" Review it in a terminal with fed join --resume {site.name}, or add --accept-changes to agree"
+            f" Review it in a terminal with {command}, or add --accept-changes to agree"
         )
 
 
