@@ -12,7 +12,8 @@ from federated.errors import FederatedError
 
 def is_no_table(args) -> bool:
     """Return whether the target has JSON or text that the recipe table would refuse."""
-    if not (args.target and has_generated_answers(args.data[0], args.target)):
+    answers = dict(answer.partition("=")[::2] for answer in args.answer)
+    if not (args.target and has_generated_answers(args.data[0], args.target, answers)):
         return False
     as_table = simulate.changed(args, like=args.data[0], recipe="table")
     try:
