@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 from forked import Forked
+from sites import settings_with
 from sklearn import metrics
 from support.coordinator import token, url  # noqa: F401 - a fixture
 from support.site import COLUMNS, FED, patients
@@ -22,7 +23,7 @@ from federated._client.validation import Validation
 from federated._site import dataset
 from federated._site.folder import Folder
 from federated._site.gate import Gate
-from federated._site.settings import SHARES, Settings
+from federated._site.settings import SHARES
 from federated._site.site import open_site
 from federated._site.validation import Declined, Turn, evaluations_this_year
 from federated.recipes import new_training, recipe_of, split
@@ -210,7 +211,7 @@ def ask(tmp_path):
         usual = {"kind": "evaluate", "round_id": 1, "total_rounds": 0, "sum_slots": 1134, "config": {}}
         files["FED_TASK"].write_text(json.dumps(usual | document))
         files["FED_MODEL"].write_text(weights)
-        settings = Settings(url="", workload="w", **{"training": {}, "share": SHARES, **terms})
+        settings = settings_with(**{"share": SHARES, **terms})
         release = partial(Gate(settings).ask, task=usual | document)
         # As in fed, the gate sees the task before the trainer does, and then its result.
         release(message={})
