@@ -9,6 +9,8 @@ import numpy
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../secagg"))
 import federation
 
+# A workload with a recipe admits only Islands that state their version.
+STATE_VERSION = "SET application_name = 'test fed/0.11.0'"
 PRIVACY = dict(epsilon=100, delta=1e-5, unit="row", sampling_rate=0.5, steps=1, learning_rate=0.1, clip_norm=1)
 TRAINING = {
     "plain": {"recipe": "table", "recipe_revision": 3},
@@ -27,8 +29,7 @@ class Coordinator(federation.Server):
         super().__init__(0)
         # A savepoint also undoes heartbeats, so the Islands are silent throughout an enumeration of sequences.
         self.run("SET federated.island_timeout = '1d'")
-        # A workload with a recipe admits only Islands that state their version.
-        self.run("SET application_name = 'test fed/0.11.0'")
+        self.run(STATE_VERSION)
         for creator in "owner", "guest":
             self.run(f"CREATE ROLE {creator} LOGIN IN ROLE federated_creator")
         for site in "north", "south", "west", "chain":
@@ -38,6 +39,11 @@ class Coordinator(federation.Server):
         self.run("SELECT federated_register_group('chain', 2, 'chain')")
         for member in "chain.1", "chain.2":
             self.call("chain", "add_member", member)
+
+    def admit(self, numbers, kind):
+        super().admit(numbers, kind)
+        for number in numbers:
+            self.players[number].db.execute(STATE_VERSION)
 
     def call(self, caller, function, *arguments):
         """Call a public function as a creator, an Island or a member of a group."""

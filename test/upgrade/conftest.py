@@ -114,6 +114,12 @@ def archive(restored: Archive, before: Before) -> Iterator[Archive]:
 
 
 @pytest.fixture(scope="session")
+def completed_sessions(archive: Archive) -> int:
+    """Count the release's sessions before a test deletes any."""
+    return archive.sql("SELECT count(*) FROM federated.sessions WHERE name = 'before' AND status = 'completed'")
+
+
+@pytest.fixture(scope="session")
 def status(archive: Archive) -> dict[str, Any]:
     """Return the status of the sites before any of them has started."""
     return archive.status(NEW, sites_of(archive.workloads))

@@ -59,7 +59,7 @@ def test_a_closed_site_leaves_and_keeps_its_journal(archive, services):
 
 
 @pytest.mark.releases("0.3.0")
-def test_a_closed_site_leaves_a_workload_in_the_trash(archive, services):
+def test_a_closed_site_leaves_a_workload_in_the_trash(archive, services, completed_sessions):
     workload = archive.sql("SELECT federated_find_workload('text')")
     archive.sql("SELECT count(federated_delete_session(id)) FROM federated.sessions WHERE workload_id = %s", workload)
     archive.sql("SELECT federated_delete_workload(%s, true)", workload)

@@ -8,10 +8,9 @@ from releases import FLOOR, NEW
 from store import CHANGED_LENGTH, WORKLOADS, create_commands
 
 
-def test_the_coordinator_is_updated_and_keeps_its_sessions(archive):
+def test_the_coordinator_is_updated_and_keeps_its_sessions(archive, completed_sessions):
     assert archive.extension_version() != archive.version
-    completed = "SELECT count(*) FROM federated.sessions WHERE name = 'before' AND status = 'completed'"
-    assert archive.sql(completed) == len(archive.workloads)
+    assert completed_sessions == len(archive.workloads)
 
 
 @pytest.mark.since("0.5.0")

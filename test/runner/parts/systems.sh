@@ -92,12 +92,9 @@ check_version() {
 with_newest_version() { conda_versions=${conda_versions##* } with_versions "$@"; }
 
 # shellcheck disable=SC2046 # a list of words
-check_quick_tests() { part_regress $(quick_arguments regress); }
+check_quick_tests() { part_regress $(quick_arguments regress) && run_tap t test/t/018_other_statements.pl; }
 
-part_versions() {
-	with_newest_version check_quick_tests
-	with_newest_version run_tap t test/t/018_other_statements.pl
-}
+part_versions() { with_newest_version check_quick_tests; }
 
 # Its results have a folder of their own, because the part versions can run in the same tree at the same time.
 check_long_tests() {

@@ -102,7 +102,7 @@ sub run_session
 	my $session = $fed->start_session($workload, $rounds, islands => [ map { "island-$_" } @$numbers ],
 		min_participants => scalar @islands, max_participants => scalar @islands, %config);
 
-	no warnings qw(once redefine);
+	no warnings qw(once redefine);    ## no critic (ProhibitNoWarnings)
 	local *FederatedTest::Island::update_bytes = sub { update($_[1]{round}) };
 	local *FederatedTest::Island::metrics = sub {
 		my ($island, $task) = @_;
