@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -30,6 +31,8 @@ from releases import NEW, RELEASES, released
 from store import store
 from trial import sites_of
 
+# A command that a shell has started in the background ignores interrupts, with which these tests stop sites.
+signal.signal(signal.SIGINT, signal.default_int_handler)
 # The status of the other sites has no further facts than those that are pinned.
 COMPARED_STATUS = ("table", "tenants", "private", "noisy", "triage", "notes")
 
