@@ -38,7 +38,8 @@ model_versions privacy_spent secret_digests updates upper_rounds
 """.split()
 # An Island gets the same from these as any other Island does, which includes no site's figures.
 NO_FIGURES = """
-/rpc/openapi /rpc/renew_token aggregation_rules algorithms config_keys federated_accept_workload federated_away
+/rpc/extension_version /rpc/openapi /rpc/renew_token
+aggregation_rules algorithms config_keys federated_accept_workload federated_away
 federated_check_in federated_epsilon federated_find_tag federated_find_version federated_find_workload
 federated_heartbeat federated_identity_keys federated_noise_multiplier federated_plan_privacy federated_refuse_workload
 federated_report_trust federated_validations metric_catalog prices server_optimizers tensors version_tags workload_heads
@@ -54,8 +55,8 @@ OUTSIDERS = {
         {REQUEST_HELPERS} /rpc/coordinator_proof /rpc/invitation /rpc/invitation_authority coordinator_proof
         invitation_authority open_invitation""",
     "invited": f"""
-        {REQUEST_HELPERS} /rpc/base /rpc/base_data /rpc/base_slice /rpc/enroll download_base_file enroll federated_base
-        federated_base_slice""",
+        {REQUEST_HELPERS} /rpc/base /rpc/base_data /rpc/base_slice /rpc/enroll /rpc/extension_version
+        download_base_file enroll federated_base federated_base_slice""",
     "authenticator": "postgrest_config",
 }
 

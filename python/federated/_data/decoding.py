@@ -97,7 +97,7 @@ def overrides_utf8(content: bytes, encoding: str | None) -> bool:
 
 def garbling(encoding: str | None) -> str:
     """Say why a file is not read if overrides_utf8() holds for it."""
-    return f"valid UTF-8, which --answer encoding={encoding} would garble; use --answer encoding=utf-8"
+    return f"valid UTF-8, which {encoding} would garble; use --answer encoding=utf-8"
 
 
 def invalid_line(text: str, encoding: str) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import secrets
-import shlex
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -321,7 +320,7 @@ def check_encoding(data: SiteData, saved: Settings, request: Request) -> list[st
     if changes and not request.is_deliberate:
         # The answer is not saved without the consent, so the next command must repeat it.
         answer = f"encoding={data.site.settings.answers.get('encoding', '')}"
-        raise runner.NeedsConsent(data.site, changes[0], "--answer", shlex.quote(answer))
+        raise runner.NeedsConsent(data.site, changes[0], "--answer", answer)
     return changes
 
 

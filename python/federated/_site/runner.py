@@ -23,7 +23,7 @@ from .._connections.trial import LoginRefused
 from .._island.conversation import TAKEN_BACK, Conversation
 from .._island.worker import Declined
 from .._signals import resending_lost
-from .._text import WARNING_FILTER, one_line, print_wrapped, say
+from .._text import WARNING_FILTER, one_line, print_wrapped, say, shell_words
 from ..errors import FederatedError
 from . import checkpoints, keys, service
 from .budget import accounts, describe, repair
@@ -48,7 +48,7 @@ class NeedsConsent(FederatedError):
     """The Island stops until its owner has agreed to a change."""
 
     def __init__(self, site: Site, change: str, *options: str) -> None:
-        command = " ".join(["fed join --resume", site.name, *options])
+        command = shell_words("fed", "join", "--resume", site.name, *options)
         super().__init__(
             f"{site.name} needs new consent: {change}."
             f" Review it in a terminal with {command}, or add --accept-changes to agree"
