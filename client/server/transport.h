@@ -222,7 +222,7 @@ struct FedTransport
 	const char *workload;
 
 	/*
-	 * The next call first checks that the coordinator is not older than this program. Success clears it for good, so
+	 * The next call first checks that the coordinator is not older than this program. Success clears it, so
 	 * a running Island stays through its coordinator's restarts and updates.
 	 */
 	bool		needs_version_check;

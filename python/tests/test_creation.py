@@ -1,4 +1,4 @@
-"""What a new workload stores, and what happens to an existing one that is created again or is closed."""
+"""Checks what a new workload stores, and what happens to an existing one that is created again or is closed."""
 
 import random
 import re

@@ -83,7 +83,8 @@ my @faults = (
 	[ 'locks', q{UPDATE federated.sessions SET config = config || '{"min_participants": 100000}'; UPDATE federated.model_versions SET parameters = 10000000} ],
 	[ 'schema', "UPDATE pg_extension SET extnamespace = 'federated'::regnamespace WHERE extname = 'federated'" ],
 	[ 'migration', 'INSERT INTO federated.unmigrated_workloads SELECT id FROM federated.workloads' ],
-	[ 'site versions', "UPDATE federated.heartbeats SET fed_version = '0.10.0'; DELETE FROM federated.island_processes" ],
+	[ 'site versions',
+		"UPDATE federated.heartbeats SET fed_version = '0.10.0'; DELETE FROM federated.island_processes" ],
 	[ 'logins', 'UPDATE federated.logins SET system_identifier = 1' ],
 	[ 'webhooks', "INSERT INTO federated.webhooks (url, receiver, events, owner_role, covers_all) VALUES ('https://a', 'https://a', '{*}', 'a', true)" ],
 );

@@ -86,7 +86,7 @@ def restored(version: str) -> Iterator[Archive]:
 
 @dataclass
 class Before:
-    """What the release has left, as the release itself sees it."""
+    """Holds what the release has left, as the release itself sees it."""
 
     results: dict[str, Any]
     ledgers: dict[str, bytes]

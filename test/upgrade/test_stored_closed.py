@@ -43,7 +43,7 @@ def test_a_closed_site_refuses_to_train_with_one_sentence(refusals):
 
 
 def test_the_service_of_a_closed_site_ends_without_a_failure(services):
-    """Otherwise systemd would restart it for ever."""
+    """Otherwise systemd would keep restarting it."""
     for ended in services:
         assert ended.returncode == 0 and "closed" in ended.words, ended.output
 

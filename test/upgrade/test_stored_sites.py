@@ -131,7 +131,7 @@ def test_the_command_of_an_installed_service_starts_a_site(archive, readings):
 
 @pytest.mark.releases(FLOOR)
 def test_the_service_of_a_waiting_site_ends_without_a_failure(version):
-    """Otherwise systemd would restart it for ever."""
+    """Otherwise systemd would keep restarting it."""
     with unpacked(version) as archive:
         (ended,) = archive.run(NEW | {"FEDERATED_SERVICE": "1"}, ("invoices", ["join", "--resume", "invoices-site"]))
     assert "--accept-changes" in ended.words
