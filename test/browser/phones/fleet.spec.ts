@@ -18,6 +18,10 @@ test(`${parts.length - 2} browsers and two fed Islands finish while pages reload
     partOf[host] = part;
     pages.push(await openTab(context));
   }
+  // A page that goes offline before it has its token would report that instead.
+  const consents = `SELECT count(*) FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
+    WHERE i.host_id = ANY ('{${Object.keys(partOf).join(',')}}')`;
+  await expect.poll(() => Number(sql(consents))).toBe(parts.length);
   const config = { local_epochs: 5, learning_rate: 0.2, batch_size: 16, seed: 1 };
   const session = startSession('digits', Object.keys(partOf), { ...config, intermittent: true, min_updates: parts.length - 1, grace: 0 }, rounds);
   const closedRounds = () => Number(sql(`SELECT count(*) FROM federated.rounds WHERE session_id = '${session}' AND state = 'closed'`));
