@@ -51,7 +51,7 @@ def seconds(base: Path, file: Path, by_field: bool) -> tuple[float, float]:
     """Return the time to read a letter, and to redact and tokenise it for one step."""
     training = recipes.new_training("chat", inputs=["letter"], target="answer", max_length=2048, redact=True)
     # Free text is redacted by the rule for conversations.
-    answer = {"kind": "json" if by_field else "text", "keys": []}
+    answer: dict[str, Any] = {"kind": "json" if by_field else "text", "keys": []}
     recipe: Any = recipes.recipe_of({**training, "base": {"name": str(base)}, "answer": answer}, "salt")
     sheet = recipe.read_data(file, {})
     # The tokenizer and the base's configuration are loaded only once.
