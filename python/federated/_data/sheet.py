@@ -36,9 +36,11 @@ FILE_ANSWERS = (
     "sheet",
     "documents",
 )
-MAP, PERCENT, INTERNAL = PREFIXES = "map:", "percent:", "internal:"
-# The answer that names the column that identifies persons or customers.
-GROUP = "group-column"
+MAP, PERCENT, INTERNAL, VALUES = PREFIXES = "map:", "percent:", "internal:", "values:"
+# The answer that names the column that identifies persons or customers, and its value if no column does.
+GROUP, NO_GROUP = "group-column", "none"
+# With fewer values, a column can look wrong by chance, so it gets only a warning.
+MIN_DOUBTED_VALUES = 30
 # In `found`, this prefix marks a column that only keeps rows out of the training, for one of these reasons.
 FILTER = "filter:"
 BAD_ANSWER = "all of its answers are excluded from training (weight 0, label false or a bad rating)"
@@ -56,6 +58,19 @@ class Question(FederatedError):
         self.key, self.text, self.choices, self.default = key, text, list(choices), default
         options = short_list([shell_words(f"{key}={choice}") for choice in self.choices], " or ")
         super().__init__(f"{text} Answer with {options}")
+
+
+class Doubt(Question):
+    """A question that reading does not raise, but leaves in `Sheet.doubts` for the command to act on.
+
+    A user who is present is asked. Otherwise the command stops if `stops` is set, or stores the `safe_answer` and
+    reads again. With neither, the rows have been read in the safe way. `problem` names the options that settle the
+    doubt, and quotes no message, because it is logged.
+    """
+
+    def __init__(self, question: Question, problem: str, stops: bool = False, safe_answer: str | None = None) -> None:
+        super().__init__(question.key, question.text, question.choices)
+        self.problem, self.stops, self.safe_answer = problem, stops, safe_answer
 
 
 class FileLine(int):
@@ -122,8 +137,8 @@ class Sheet:
     codes: dict[str, dict[str, Any]] = field(default_factory=dict)
     # The faults that the caller of a prediction accepts with a warning.
     allowed: Collection[str] = ()
-    # Questions for a user who is present. Each has a warning for one who is not.
-    doubts: list[Question] = field(default_factory=list)
+    # The open questions about these rows. Each also has a warning among the notes.
+    doubts: list[Doubt] = field(default_factory=list)
     # The classes of each column whose order the file declares.
     orders: dict[str, list[Any]] = field(default_factory=dict)
     # How a message log was read, in the form of answers. A site stores this when it agrees.
@@ -186,9 +201,33 @@ class Sheet:
         if problem and WARNING + problem not in self.notes:
             self.notes.append(with_text(problem, WARNING + problem))
 
-    def doubt(self, question: Question, problem: str) -> None:
-        self.doubts.append(question)
+    def doubt(self, question: Question, problem: str, stops: bool = False) -> None:
+        """Record an open question. `stops` says that the rows have no safe reading without its answer."""
+        if all(doubt.problem != problem for doubt in self.doubts):
+            self.doubts.append(Doubt(question, problem, stops))
         self.warn(problem)
+
+    def are_values_confirmed(self, name: str) -> bool:
+        """Return whether the user has answered that the values of this column of the workload are right."""
+        key = VALUES + name.replace("=", " ")
+        if (answer := self.answers.get(key)) is None:
+            return False
+        if answer not in ("right", "wrong"):
+            raise FederatedError(f'the answer to {key} must be right or wrong, but is "{answer}"')
+        self.found[key] = ""
+        return answer == "right"
+
+    def doubt_values(self, name: str, problem: str | None, count: int) -> None:
+        """Record a sign that the `count` values of a column mean something else here than in the workload."""
+        if self.are_values_confirmed(name) or not problem:
+            return
+        if count < MIN_DOUBTED_VALUES:
+            self.warn(problem)
+            return
+        key = VALUES + name.replace("=", " ")
+        question = Question(key, f"{problem} Are the values of {name} right as they are?", ["right", "wrong"])
+        option = shell_words("--answer", f"{key}=right")
+        self.doubt(question, f"{problem} If the values are right, add {option}.", stops=True)
 
     def find(self, key: str, *names: str) -> str | None:
         """Return the column for `key`: the one that its answer names, or else one named `key` or one of `names`."""
