@@ -101,6 +101,9 @@ class Settings(Baseline):
     # The PG* variables with which a query was run.
     connection: Mapping[str, str] | None = None
     split_salt: str | None = None
+    # The Unix time at which the site agreed to group its rows by another column. Versions that it had trained by then
+    # have seen rows that are now held out.
+    split_changed_at: float | None = None
     # The extra time of a first round, and the number of training examples for which the site's times hold.
     startup_seconds: int = 0
     timed_samples: int = 0
