@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from .._data import Sheet
-from .._data.sheet import GROUP
+from .._data.sheet import GROUP, NO_GROUP
 from .._data.summary import by_cause
 from .._training import TrainingSpec
 from .chat_predictor import ChatPredictor
@@ -37,6 +37,8 @@ class AnsweredFile:
 
 def scorecard_for(spec: TrainingSpec, site_answers: Mapping[str, str]) -> Scorecard:
     group = site_answers.get(GROUP) or spec.options.get("group")
+    if group == NO_GROUP:
+        group = None
     if spec.descriptor.has_predictor:
         return PredictionScorecard(spec.options.get("target") or "label", group, site_answers)
     kind = spec.declaration.kind if spec.declaration else None

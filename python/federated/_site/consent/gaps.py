@@ -1,4 +1,4 @@
-"""Finds the ways in which a site's ordinary use would weaken record-level privacy without anybody noticing."""
+"""Finds the ways in which a site's ordinary use would weaken its split or its privacy without anybody noticing."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from ..._data.conversations.units import PERSON_SPLIT
+from ..._data.conversations.units import PERSON, PERSON_SPLIT
 from ..._data.numbers import is_missing
-from ..._data.sheet import GROUP
+from ..._data.sheet import FILTER, GROUP, NO_GROUP, Doubt, Question, Sheet
 from ..._notes import NoteCode, coded
 from ..._text import shell_words
 from ...errors import FederatedError
@@ -21,10 +21,12 @@ from ..site import Site, all_sites, readable_sites
 from ..status import State
 
 if TYPE_CHECKING:
-    from ...recipes import Recipe
+    from ...recipes import Examples, Recipe
 
 # So many rows show a repeated identifier even in a shuffled table of millions.
 INSPECTED_ROWS = 100_000
+# A new split costs a joined site all figures of its versions. So few repeated rows hardly bias those figures.
+STRAY_SHARE = 0.01
 
 
 def repeated_people(recipe: Recipe, reading: Reading, protects_rows: bool = False) -> Iterator[str]:
@@ -59,6 +61,78 @@ def repeated_people(recipe: Recipe, reading: Reading, protects_rows: bool = Fals
         else:
             advice = f"add --group {shell_words(name)}, or the model is evaluated on people it was trained on."
             yield coded(NoteCode.SUGGESTED_GROUP, f"{found} {advice}", name)
+
+
+def person_doubt(recipe: Recipe, sheet: Sheet, examples: Examples, has_epsilon: bool) -> Doubt | None:
+    """Return the open question about an unused column that may identify persons with several rows."""
+    from ...recipes.person_columns import repeating_columns
+
+    if recipe.protects_persons:
+        return None
+    if has_epsilon:
+        warn_of_unprotected_persons(sheet, examples)
+    is_grouped = bool(sheet.found.get(GROUP)) or PERSON_SPLIT in sheet.layout
+    if is_grouped or NO_GROUP in (sheet.answers.get(GROUP), sheet.answers.get(PERSON)):
+        return None
+    if not (found := repeating_columns(sheet, suspected_columns(sheet, examples, has_epsilon))):
+        return None
+    column = found[0]
+    fact = f'"{column.name}" repeats, up to {column.most_rows:,} times'
+    choices = [*(one.name for one in found), NO_GROUP]
+    question = Question(GROUP, f"{fact}. Which column identifies a person?", choices)
+    option, nobody = shell_words("--group", column.name), f"If it identifies nobody, add --group {NO_GROUP}."
+    has_joined = recipe._site_context.layout is not None
+    is_stray = has_joined and column.rows - column.persons < STRAY_SHARE * column.rows
+    if has_epsilon:
+        problem = (
+            f"{fact}. If it identifies people, epsilon does not protect them, only single {units_of(examples)}:"
+            f" ask the owner for a workload with --group, or accept that with {option}. {nobody}"
+        )
+        doubt = Doubt(question, problem, stops=not is_stray)
+    elif column.is_certain and not is_stray:
+        problem = f"{fact}, so all rows of a person would be either trained on or held out. {nobody}"
+        return Doubt(question, problem, safe_answer=column.name)
+    else:
+        advice = f"If it identifies people, add {option}, or the model is evaluated on people it was trained on."
+        doubt = Doubt(question, coded(NoteCode.SUGGESTED_GROUP, f"{fact}. {advice} {nobody}", column.name))
+    sheet.warn(doubt.problem)
+    return doubt
+
+
+def suspected_columns(sheet: Sheet, examples: Examples, has_epsilon: bool) -> list[str]:
+    """Return the unused columns that may identify persons. One that only filters or counts rows is unused."""
+    from ...recipes.person_columns import may_name_persons
+
+    sources = examples.sources
+    used = {name for key, name in sheet.found.items() if not key.startswith(FILTER)} | {sources.conversation_key}
+    unused = [name for name in sheet.columns if name not in used]
+    if "role" in sheet.found:
+        # In a message log, every column repeats within a conversation.
+        unused = [name for name in unused if name in sources.customer_columns or name in sources.rows_per_person]
+    likely = {*sources.customer_columns, *(sources.rows_per_person if has_epsilon else ())}
+    return [name for name in unused if name in likely or may_name_persons(name)]
+
+
+def warn_of_unprotected_persons(sheet: Sheet, examples: Examples) -> None:
+    """Warn that epsilon does not cover the persons that the site has named, or that only a field identifies."""
+    from ...recipes.person_columns import repeating_columns
+
+    if group := sheet.found.get(GROUP):
+        most_rows = {column.name: column.most_rows for column in repeating_columns(sheet, [group])}
+    elif sheet.answers.get(GROUP) == NO_GROUP:
+        return
+    else:
+        suspected = [] if PERSON_SPLIT in sheet.layout else suspected_columns(sheet, examples, has_epsilon=True)
+        most_rows = {name: rows for name, rows in examples.sources.rows_per_person.items() if name not in suspected}
+    for name, rows in most_rows.items():
+        sheet.warn(
+            f'"{name}" repeats, up to {rows:,} times. If it identifies people, epsilon does not protect them, only'
+            f" single {units_of(examples)}. Ask the owner for a workload with --group."
+        )
+
+
+def units_of(examples: Examples) -> str:
+    return "conversations" if examples.sources.conversation_key else "rows"
 
 
 def has_same_data(site: Site, reading: Reading) -> bool:

@@ -26,6 +26,7 @@ def draft(sample: Path, wishes: table.Wishes, given: Mapping[str, Any], answers:
     outcomes = {**dict.fromkeys(times.values(), 0), wishes.target: 0 if is_numeric else 2}
     result = table.draft(sample, replace(wishes, outcomes=outcomes), answers)
     target = result.outcomes[wishes.target]
+    given = {name: value for name, value in given.items() if name != "group"}
     options = {**given, **result.options, **{option: result.outcomes[name].name for option, name in times.items()}}
     if "time" in times:
         check_status(target)

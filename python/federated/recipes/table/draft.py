@@ -14,13 +14,14 @@ from ..._data.classes import loose_name
 from ..._data.dates import first_part
 from ..._data.header import is_quantity
 from ..._data.numbers import decimal_sign, is_missing, is_number
-from ..._data.sheet import text_of_cell
+from ..._data.sheet import NO_GROUP, text_of_cell
 from ..._data.summary import by_cause, lines_of
 from ..._data.totals import reject_totals
 from ..._notes import NoteCode, coded
 from ..._text import shell_words, short_list
 from ...errors import FederatedError
 from ..metrics import AFFIRMATIVE
+from ..person_columns import drafted_group_note, person_column
 from .column_names import bookkeeping_columns
 from .leakage import gives_away
 from .people import MANY_VALUES
@@ -61,7 +62,8 @@ class Wishes:
 
 def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
     sheet = read_sample(sample, wishes, answers)
-    target, group = column_of(sheet, wishes.target), wishes.group and column_of(sheet, wishes.group)
+    target = column_of(sheet, wishes.target)
+    group = group_of(sheet, wishes)
     maps = {column_of(sheet, name): values for name, values in wishes.maps.items()}
     missing = {column_of(sheet, name): codes for name, codes in wishes.missing.items()}
     excluded = {**{column_of(sheet, name): IGNORED for name in wishes.ignored}, **({group: GROUP} if group else {})}
@@ -73,6 +75,8 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
         reject_totals(sheet)
     added_lines = subsample(sheet, target)
     result = Draft({"columns": [], "target": target, **({"group": group} if group else {})}, list(sheet.notes))
+    if group and not wishes.group:
+        result.notes.append(drafted_group_note(group))
     result.notes += by_cause((row.line, reason) for row, reason in sheet.rejected)
     result.notes += drop_extra_headers(sheet, target)
     # A row without a target is never trained on, and may be a row of totals.
@@ -85,7 +89,7 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
     for name, max_classes in wishes.outcomes.items():
         result.outcomes[name] = column = columns[column_of(sheet, name)]
         column.is_target, column.max_classes = True, max_classes
-    person = columns[group] if group else person_column(list(columns.values()))
+    person = columns[group] if group else likely_persons(list(columns.values()))
     context = context_of(
         sheet, [column for name, column in columns.items() if name not in excluded], person, added_lines
     )
@@ -103,10 +107,19 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
             result.notes += column.notes
         elif name not in excluded:
             result.notes.append(f'"{name}" is left out: {about["ignore"]}.')
-    result.notes += advice(
-        result.options, columns, context, None if group else person or person_column(list(columns.values()), 1)
-    )
+    suspect = None if group or wishes.group else person or likely_persons(list(columns.values()), 1)
+    result.notes += advice(result.options, columns, context, suspect)
     return result
+
+
+def group_of(sheet: Sheet, wishes: Wishes) -> str | None:
+    """Return the creator's group column, or else the one whose name says that it identifies persons."""
+    if wishes.group == NO_GROUP:
+        return None
+    if wishes.group:
+        return column_of(sheet, wishes.group)
+    outcomes = {column_of(sheet, name) for name in (wishes.target, *wishes.outcomes)}
+    return person_column(sheet, [name for name in sheet.columns if name not in outcomes])
 
 
 def read_sample(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Sheet:
@@ -168,7 +181,7 @@ def is_row_of_labels(first: Row, others: Sequence[Row], target: str) -> bool:
     return has_numbers
 
 
-def person_column(columns: Sequence[SampleColumn], rows_each: float = 1.49) -> SampleColumn | None:
+def likely_persons(columns: Sequence[SampleColumn], rows_each: float = 1.49) -> SampleColumn | None:
     """Return the column that identifies people with more than so many rows on average, or None."""
     candidates = [
         column
