@@ -83,8 +83,8 @@ BEGIN
 			MESSAGE = format('workload "%s" does not exist in the region', task ->> 'workload'),
 			HINT = 'Create it and import the same model file as on the parent coordinator: fed model import WORKLOAD FILE --create';
 	END IF;
-	-- The parent's rate already follows a schedule, so this default of the workload does not apply.
-	IF (federated.get_workload(workload_id)).training -> 'config' ? 'auto_settings' THEN
+	-- The parent has chosen the settings, and its rate already follows a schedule.
+	IF (federated.get_workload(workload_id)).training IS NOT NULL THEN
 		config := '{"auto_settings": false}' || config;
 	END IF;
 	session.id := @extschema@.federated_start_session(coalesce(task ->> 'session', 'session ' || (task ->> 'session_id')), workload_id,
