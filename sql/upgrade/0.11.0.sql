@@ -8,3 +8,10 @@ ALTER TABLE federated.island_processes ADD COLUMN fed_version text;
 CREATE TABLE federated.unmigrated_workloads (
 	workload_id	bigint PRIMARY KEY
 );
+
+-- Only the creators with whom a workload is shared start sessions on it. The migration fills in the names.
+ALTER TABLE federated.workloads ADD COLUMN shared_with text[],
+	ADD COLUMN shared_with_all boolean NOT NULL DEFAULT false;
+
+-- An Island states the conditions under which it trains a workload.
+ALTER TABLE federated.consents ADD COLUMN conditions jsonb;

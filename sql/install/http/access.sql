@@ -67,7 +67,7 @@ CREATE OR REPLACE VIEW federated_api.workloads WITH (security_invoker = true) AS
 SELECT w.id, w.name, w.requirements, w.trainable, w.owner_role AS owner,
 	   (SELECT v.version FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
 		WHERE h.workload_id = w.id) AS current_version, w.created_at, w.training, w.earlier_trainings,
-	   coalesce(w.training #>> '{config,dp_mode}', w.dp_mode) AS dp_mode
+	   coalesce(w.training #>> '{config,dp_mode}', w.dp_mode) AS dp_mode, w.shared_with, w.shared_with_all
 FROM federated.workloads w;
 COMMENT ON VIEW federated_api.workloads IS 'Workloads: the models that can be trained';
 

@@ -357,6 +357,7 @@ DECLARE
 BEGIN
 	SELECT json_build_object('host_id', t.host_id, 'invite', federated.token_text(t), 'expires_at', t.expires_at,
 							 'workload', w.name, 'training', w.training, 'owner', w.owner_role,
+							 'shared_with', w.shared_with, 'shared_with_all', w.shared_with_all,
 							 'max_islands', s.max_islands,
 							 'public_answers',
 							 (SELECT p.answers FROM federated.public_answers p WHERE p.workload_id = w.id))

@@ -88,7 +88,8 @@ BEGIN
 			 '{accept_workload, begin_import, cancel_upload, delete_base, delete_version, delete_workload,
 			   eligible_islands, export_model, find_tag, find_version, import_model, invite_site, island_readiness,
 			   plan_session, refuse_workload, revoke_invitation, rollback, set_dp_mode, set_options, set_price,
-			   set_training, site_data, start_session, tag_version, untag, validations}'::text[]),
+			   set_training, share_workload, site_data, start_session, tag_version, unshare_workload, untag,
+			   validations}'::text[]),
 			('federated.session_ref', 'uuid',
 			 '{cancel_session, charge_lost_rounds, delete_session, leave, pause_session, resume_session, session,
 			   stop_early, update_pages}')

@@ -259,6 +259,25 @@ $$;
 COMMENT ON FUNCTION federated.cancel_closed(federated.workloads) IS
 	'Cancel the unfinished sessions of a closed workload, which refunds their credits';
 
+-- Before 0.12.0 every creator could start sessions. Versions and estimates outlast the sessions that were deleted.
+CREATE OR REPLACE FUNCTION federated.migrate_sharing(workload federated.workloads) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	UPDATE federated.workloads w SET shared_with = ARRAY(
+		SELECT used.creator
+		FROM (SELECT s.owner_role FROM federated.sessions s WHERE s.workload_id = w.id
+			  UNION SELECT v.owner_role FROM federated.model_versions v
+					WHERE v.workload_id = w.id AND v.parent_id IS NOT NULL
+			  UNION SELECT k.owner_role FROM federated.kept_estimates k WHERE k.workload_id = w.id) used (creator)
+		WHERE used.creator <> w.owner_role ORDER BY used.creator COLLATE "C")
+	WHERE w.id = workload.id AND w.shared_with IS NULL;
+END
+$$;
+COMMENT ON FUNCTION federated.migrate_sharing(federated.workloads) IS
+	'Share a workload of an earlier release with the creators who have run sessions on it';
+
 CREATE OR REPLACE FUNCTION federated.migrate_workload(workload federated.workloads) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -271,6 +290,7 @@ BEGIN
 	PERFORM federated.migrate_privacy(workload);
 	PERFORM federated.migrate_rules(workload);
 	PERFORM federated.migrate_outcomes(workload);
+	PERFORM federated.migrate_sharing(workload);
 	PERFORM federated.cancel_closed(workload);
 	DELETE FROM federated.unmigrated_workloads u WHERE u.workload_id = workload.id;
 END

@@ -27,7 +27,8 @@ CREATE POLICY read_all ON federated.version_details FOR SELECT TO federated_admi
 	USING ((SELECT federated.caller_island()) IS NULL);
 CREATE POLICY read_own ON federated.version_details FOR SELECT TO federated_creator
 	USING ((SELECT federated.caller_island()) IS NULL
-		   AND EXISTS (SELECT FROM federated.model_versions v WHERE v.id = version_id AND v.owner_role = (SELECT federated.caller_name())));
+		   AND EXISTS (SELECT FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
+					   WHERE v.id = version_id AND (SELECT federated.caller_name()) IN (v.owner_role, w.owner_role)));
 GRANT SELECT ON federated.version_details TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
 
 CREATE OR REPLACE VIEW federated.lineage WITH (security_invoker = true) AS
@@ -88,7 +89,6 @@ ALTER TABLE federated.model_versions ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.workload_heads ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.head_moves ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.model_versions FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);
--- What is published can be trained further by every creator.
 CREATE POLICY read_published ON federated.model_versions FOR SELECT
 	TO federated_creator USING (published_at IS NOT NULL OR owner_role = (SELECT federated.caller_name())
 								OR workload_id IN (SELECT w.id FROM federated.workloads w WHERE w.owner_role = (SELECT federated.caller_name())));

@@ -84,7 +84,7 @@ BEGIN
 	END IF;
 	SELECT * INTO session FROM federated.sessions s WHERE s.id = made_by;
 	-- The version has the owner of its session, so these are the callers who could see that.
-	IF NOT FOUND AND federated.sees_reports(version.owner_role) THEN
+	IF NOT FOUND AND federated.sees_reports(version.owner_role, version.workload_id) THEN
 		RETURN facts || jsonb_build_object('session', NULL, 'sites', ARRAY(
 			SELECT federated.site_label(t.site, t.members) FROM federated.sites_in(ARRAY[made_by]) t
 			ORDER BY t.site COLLATE "C"));

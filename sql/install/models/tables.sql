@@ -10,7 +10,9 @@ CREATE TABLE federated.workloads (
 	created_at		timestamptz NOT NULL DEFAULT now(),
 	training		jsonb,
 	earlier_trainings jsonb NOT NULL DEFAULT '[]',
-	dp_mode			text
+	dp_mode			text,
+	shared_with		text[],
+	shared_with_all	boolean NOT NULL DEFAULT false
 );
 COMMENT ON TABLE federated.workloads IS 'Workloads: models to train, with their requirements for Islands';
 COMMENT ON COLUMN federated.workloads.requirements IS 'tags, minimum and predicate that an Island''s capabilities must meet';
@@ -19,6 +21,9 @@ COMMENT ON COLUMN federated.workloads.trainable IS
 COMMENT ON COLUMN federated.workloads.price IS 'Default price of the workload''s sessions; NULL: free';
 COMMENT ON COLUMN federated.workloads.dp_mode IS
 	'Default dp_mode of sessions that ask for noise, unless the config in training has one: record or NULL';
+COMMENT ON COLUMN federated.workloads.shared_with IS
+	'Creators whom the owner has allowed to start sessions; NULL only in a restored row that awaits its migration';
+COMMENT ON COLUMN federated.workloads.shared_with_all IS 'Whether every creator may start sessions';
 COMMENT ON COLUMN federated.workloads.earlier_trainings IS
 	'Replaced definitions, oldest first, as {"last_version", "training"}. A version keeps the labels, columns and base that it was trained with';
 COMMENT ON COLUMN federated.workloads.training IS

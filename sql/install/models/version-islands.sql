@@ -91,9 +91,10 @@ AS $$
 DECLARE
 	made_by CONSTANT uuid := (federated.full_version(stage)).session_id;
 BEGIN
-	-- The version's owner decides who sees the participants, because the session may have been deleted.
+	-- The version decides who sees the participants, because the session may have been deleted.
 	gap := CASE WHEN stage.parent_id IS NULL THEN 'imported'
-				WHEN NOT federated.sees_reports(stage.owner_role) OR made_by = ANY (secret_sessions) THEN 'hidden'
+				WHEN NOT federated.sees_reports(stage.owner_role, stage.workload_id)
+					OR made_by = ANY (secret_sessions) THEN 'hidden'
 				WHEN is_too_large THEN 'too_large' END;
 	IF gap = 'too_large' THEN
 		RETURN QUERY

@@ -114,8 +114,8 @@ BEGIN
 			DETAIL = format('The value is "%s": %s.', trainable, SQLERRM);
 	END;
 
-	INSERT INTO federated.workloads (name, requirements, trainable, owner_role)
-	VALUES (name, requirements, trainable, federated.caller_name())
+	INSERT INTO federated.workloads (name, requirements, trainable, owner_role, shared_with)
+	VALUES (name, requirements, trainable, federated.caller_name(), '{}')
 	ON CONFLICT DO NOTHING
 	RETURNING id INTO new_id;
 	IF new_id IS NULL THEN

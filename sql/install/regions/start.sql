@@ -120,6 +120,7 @@ BEGIN
 		END IF;
 	END IF;
 	PERFORM federated.require_owner(session.owner_role, format('take part in session %s of the parent coordinator', upper_id));
+	PERFORM federated.require_may_train(federated.get_workload(session.workload_id));
 	IF session.upper_island <> island THEN
 		-- The same updates would count twice.
 		RAISE EXCEPTION USING

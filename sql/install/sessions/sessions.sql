@@ -13,7 +13,7 @@ $$;
 COMMENT ON FUNCTION federated.at_home(federated.sessions) IS
 	'Whether this is the cluster and the database that a session runs in';
 
--- Who sees a session: administrators, viewers, auditors, its creator, its Islands.
+-- Who sees a session: administrators, viewers, auditors, its creator, its workload's owner, and its Islands.
 
 CREATE OR REPLACE FUNCTION federated.sees_session(session_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -21,8 +21,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN federated.caller_is('federated_viewer') OR federated.caller_is('federated_auditor')
-		OR EXISTS (SELECT FROM federated.sessions s WHERE s.id = sees_session.session_id AND s.owner_role = federated.caller_name()
-				   AND federated.caller_is('federated_creator'))
+		OR EXISTS (SELECT FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
+				   WHERE s.id = sees_session.session_id AND federated.caller_name() IN (s.owner_role, w.owner_role)
+					 AND federated.caller_is('federated_creator'))
 		OR EXISTS (SELECT FROM federated.participants p WHERE p.session_id = sees_session.session_id AND p.island_id = federated.reading_island());
 END
 $$;
@@ -37,7 +38,8 @@ BEGIN
 	IF federated.caller_is('federated_viewer') OR federated.caller_is('federated_auditor') THEN
 		RETURN QUERY SELECT s.id FROM federated.sessions s;
 	ELSIF federated.caller_is('federated_creator') THEN
-		RETURN QUERY SELECT s.id FROM federated.sessions s WHERE s.owner_role = federated.caller_name();
+		RETURN QUERY SELECT s.id FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
+		WHERE (SELECT federated.caller_name()) IN (s.owner_role, w.owner_role);
 	END IF;
 	RETURN QUERY SELECT p.session_id FROM federated.participants p WHERE p.island_id = federated.reading_island();
 END
@@ -229,7 +231,8 @@ $$;
 COMMENT ON FUNCTION federated.announce_session(federated.sessions) IS 'Raise the notices and warnings of a new session';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_start_session(name text, base_workload_id bigint,
-															   total_rounds integer, config jsonb DEFAULT '{}')
+															   total_rounds integer DEFAULT 10,
+															   config jsonb DEFAULT '{}')
 RETURNS uuid
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -270,14 +273,17 @@ AS $$
 DECLARE
 	session federated.sessions := federated.get_session(session_id);
 BEGIN
-	PERFORM federated.require_owner(session.owner_role, format('%s session %s', action, session_id));
+	IF (federated.get_workload(session.workload_id)).owner_role <> federated.caller_name() THEN
+		PERFORM federated.require_owner(session.owner_role, format('%s session %s', action, session_id));
+	END IF;
 	PERFORM federated.require_read_committed();
 	PERFORM federated.limit_idle();
 	RETURN session;
 END
 $$;
 COMMENT ON FUNCTION federated.require_session_owner(uuid, text) IS
-	'A session whose state the caller may change and is going to, or an error (P0002, 42501)';
+	'Return a session that the caller is about to change. Only its creator, its workload''s owner and administrators'
+	' may do that (P0002, 42501)';
 
 CREATE OR REPLACE FUNCTION federated.refuse_status(session_id uuid, action text) RETURNS void
 LANGUAGE plpgsql STABLE
@@ -334,6 +340,7 @@ DECLARE
 	away interval;
 	session federated.sessions := federated.require_session_owner(id, 'resume');
 BEGIN
+	PERFORM federated.require_may_train(federated.get_workload(session.workload_id));
 	SELECT * INTO world FROM federated.identity_for(id);
 	-- Another cluster is another world: running the session on in both of them
 	-- is an operator's decision.

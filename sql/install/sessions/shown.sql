@@ -13,6 +13,19 @@ END
 $$;
 COMMENT ON FUNCTION federated.sees_reports(text) IS 'Whether the caller may know what single Islands have reported for a version of this owner';
 
+CREATE OR REPLACE FUNCTION federated.sees_reports(owner_role text, workload_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.caller_island() IS NULL
+		AND (federated.caller_is('federated_viewer') OR federated.caller_is('federated_auditor')
+			 OR federated.caller_name() IN (owner_role, (federated.get_workload(workload_id)).owner_role));
+END
+$$;
+COMMENT ON FUNCTION federated.sees_reports(text, bigint) IS
+	'Test whether the caller may know what single Islands have reported for this creator''s version of a workload';
+
 CREATE OR REPLACE FUNCTION federated.shown_round(round federated.rounds) RETURNS federated.rounds
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -25,7 +38,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN (SELECT d.session_id FROM federated.version_details d JOIN federated.model_versions v ON v.id = d.version_id
-			WHERE d.version_id = private_session_of.version_id AND (federated.sees_reports(v.owner_role) OR federated.sees_session(d.session_id)));
+			WHERE d.version_id = private_session_of.version_id
+			  AND (federated.sees_reports(v.owner_role, v.workload_id) OR federated.sees_session(d.session_id)));
 END
 $$;
 COMMENT ON FUNCTION federated.private_session_of(bigint) IS
@@ -36,7 +50,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF federated.sees_reports(version.owner_role) THEN
+	IF federated.sees_reports(version.owner_role, version.workload_id) THEN
 		RETURN federated.full_version(version);
 	END IF;
 	version.session_id := coalesce(version.session_id, federated.private_session_of(version.id));

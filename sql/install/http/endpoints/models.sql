@@ -27,6 +27,16 @@ SELECT federated.define_endpoint('set_dp_mode', 'workload_id bigint, dp_mode tex
 	PERFORM @extschema@.federated_set_dp_mode(workload_id, dp_mode);
 	RETURN (SELECT row_to_json(w) FROM federated_api.workloads w WHERE w.id = workload_id);$$);
 
+SELECT federated.define_endpoint('share_workload',
+	'workload_id bigint, creator text DEFAULT NULL, all_creators boolean DEFAULT false', 'json', 'VOLATILE',
+	'{creator}', 'Allow a creator, or all creators, to start sessions and validations on a workload', $$
+	RETURN @extschema@.federated_share_workload(workload_id, creator, all_creators);$$);
+
+SELECT federated.define_endpoint('unshare_workload',
+	'workload_id bigint, creator text DEFAULT NULL, all_creators boolean DEFAULT false', 'json', 'VOLATILE',
+	'{creator}', 'Undo share_workload, and pause the sessions of creators who lose the right', $$
+	RETURN @extschema@.federated_unshare_workload(workload_id, creator, all_creators);$$);
+
 SELECT federated.define_endpoint('delete_workload', 'workload_id bigint, with_models boolean DEFAULT false', 'json', 'VOLATILE', '{creator}',
 	'Delete a workload that has no sessions. If it has model versions, with_models must be true', $$
 	RETURN @extschema@.federated_delete_workload(workload_id, with_models);$$);

@@ -1,7 +1,8 @@
 -- Endpoints: sessions.
 
 SELECT federated.define_endpoint('create_session',
-	'name text, base_workload_id bigint, total_rounds integer, config jsonb DEFAULT ''{}'', request_key text DEFAULT NULL', 'json', 'VOLATILE', '{creator}',
+	'name text, base_workload_id bigint, total_rounds integer DEFAULT 10, config jsonb DEFAULT ''{}'','
+	' request_key text DEFAULT NULL', 'json', 'VOLATILE', '{creator}',
 	'Start a training session from a workload''s current version. Another request with the same request_key returns the first session. Responds with 201 and the session document', $$
 	DECLARE
 		id CONSTANT uuid := @extschema@.federated_start_session(name, base_workload_id, total_rounds, config, request_key);
@@ -10,7 +11,8 @@ SELECT federated.define_endpoint('create_session',
 		RETURN @extschema@.federated_session(id);
 	END;$$);
 
-SELECT federated.define_endpoint('plan_session', 'base_workload_id bigint, total_rounds integer, config jsonb DEFAULT ''{}''', 'json', 'STABLE', '{creator}',
+SELECT federated.define_endpoint('plan_session',
+	'base_workload_id bigint, total_rounds integer DEFAULT 10, config jsonb DEFAULT ''{}''', 'json', 'STABLE', '{creator}',
 	'Validate a session without starting it. Returns the complete config, the Islands that are ready, the cost in credits and epsilon',
 	$$
 	RETURN @extschema@.federated_plan_session(base_workload_id, total_rounds, config);$$);
