@@ -61,6 +61,7 @@ DECLARE
 	planned federated.sessions;
 	earlier federated.sessions;
 BEGIN
+	PERFORM federated.require_may_train(workload);
 	PERFORM federated.refuse_closed(workload);
 	planned.workload_id := workload.id;
 	planned.kind := federated.session_kind(total_rounds, config);
