@@ -47,8 +47,6 @@ export interface WorkloadKind {
   command: (name: string, values: string[]) => string; // with quoted arguments
 }
 
-const AUTO_SETTINGS = '--config auto_settings=true';
-
 const createWithBase = (name: string, recipe: string, base = ''): string =>
   `fed workload create ${name} --recipe ${recipe} --base ${base} --upload-base`;
 
@@ -62,7 +60,7 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
     text: 'Predicts one column from the others. The sample stays on your machine, but every invited site sees its column names, ranges and classes. If it has no header, add --columns with the names. A site whose columns have other names joins with --map.',
     fields: [['Sample file', 'sample.csv'], ['Column to predict', 'outcome']],
     command: (name, [sample, target]) =>
-      `fed workload create ${name} --recipe table --like ${sample} --target ${target} ${AUTO_SETTINGS}`,
+      `fed workload create ${name} --recipe table --like ${sample} --target ${target}`,
   },
   {
     id: 'regression',
@@ -90,7 +88,7 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
     title: 'Conversations',
     text: 'Fine-tunes a language model with LoRA. Sites redact identifiers and rare phrases, which is no guarantee.',
     fields: [['Base model', 'HuggingFaceTB/SmolLM2-135M-Instruct']],
-    command: (name, [base]) => `${createWithBase(name, 'chat', base)} --option redact=true ${AUTO_SETTINGS}`,
+    command: (name, [base]) => `${createWithBase(name, 'chat', base)} --option redact=true`,
   },
   {
     id: 'own',
