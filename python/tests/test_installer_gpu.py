@@ -97,6 +97,23 @@ def test_it_downloads_only_the_build_that_fits(driver, capabilities, build, site
     assert nvidia.fitting_build(nvidia.nvidia_cards()[0]) == (None if build == "cpu" else f"torch {index}".strip())
 
 
+def test_on_arm_an_older_card_has_no_build(site, monkeypatch):
+    site.add_gpu("580.1", "7.5")
+    (site.folder / "uname").write_text('#!/bin/sh\nif [ "$1" = -m ]; then echo aarch64; else echo Linux; fi')
+    (site.folder / "uname").chmod(0o755)
+    (site.get / "federated-1-py3-none-linux_aarch64.whl").touch()
+    assert site.install() == [f"{INDEX}/cpu torch"] and "will use the CPU" in site.said
+    monkeypatch.setattr(platform, "machine", lambda: "aarch64")
+    assert nvidia.fitting_build(nvidia.Card("T4G", "580.1", None, 75)) is None
+
+
+def test_a_build_that_has_dropped_the_card_is_replaced(site):
+    site.add_gpu("575.57", "10.0")
+    site.install()
+    site.add_gpu("575.57", "7.0")
+    assert site.install() == [f"--force-reinstall {INDEX}/cu126 torch"]
+
+
 def test_without_a_gpu_it_installs_the_build_for_cpus(site):
     assert site.install() == [f"{INDEX}/cpu torch"] and "No NVIDIA GPU was found." in site.said
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import platform
 import re
 import subprocess
 import warnings
@@ -70,8 +71,15 @@ def hides_gpus() -> bool:
     return not re.match(r"\s*(\d|GPU-|MIG-)", os.environ.get("CUDA_VISIBLE_DEVICES", "0"))
 
 
+def is_too_old(card: Card) -> bool:
+    oldest = 80 if platform.machine() == "aarch64" else min(capabilities.start for _, capabilities, _ in BUILDS)
+    return card.capability is not None and card.capability < oldest
+
+
 def fitting_build(card: Card) -> str | None:
     """Return pip's arguments for a build of PyTorch that supports the card and its driver, if there is one."""
+    if is_too_old(card):
+        return None
     for cuda, capabilities, arguments in BUILDS:
         if card.driver_branch >= MIN_DRIVERS[cuda] and (card.capability is None or card.capability in capabilities):
             return arguments
@@ -81,7 +89,7 @@ def fitting_build(card: Card) -> str | None:
 def remedy_for(card: Card) -> str:
     if arguments := fitting_build(card):
         return f"In the Python environment of fed, run: pip install --force-reinstall {arguments}"
-    if card.capability is not None and card.capability < min(capabilities.start for _, capabilities, _ in BUILDS):
+    if is_too_old(card):
         return "No current build of PyTorch supports this card, so use a newer one."
     return f"Install NVIDIA driver {MIN_DRIVERS[12]} or newer, and then run: fed doctor"
 
