@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,6 +21,12 @@ class MemoryLimit(NamedTuple):
     total: int
     # Cached files count as free, because the kernel drops them when it must.
     free: int
+
+
+def total_memory() -> int:
+    """Return the machine's memory in bytes, or the lowest limit that applies to this process."""
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    return min([memory, *(limit.total for limit in memory_limits())])
 
 
 def memory_limits() -> Iterator[MemoryLimit]:

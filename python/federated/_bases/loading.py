@@ -15,7 +15,7 @@ from typing import Any
 
 from safetensors import SafetensorError, safe_open
 
-from .._cgroups import memory_limits
+from .._cgroups import total_memory
 from .._progress import progress
 from .._text import one_line, pip_command, warn
 from ..errors import FederatedError
@@ -96,8 +96,7 @@ def device_memory(kind: str | None = None) -> int:
         return int(torch.mps.recommended_max_memory())
     if kind == "cuda":
         return int(torch.cuda.get_device_properties(0).total_memory)
-    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    return min([memory, *(limit.total for limit in memory_limits())])
+    return total_memory()
 
 
 def has_native_bf16() -> bool:

@@ -11,7 +11,7 @@ from importlib import metadata
 from pathlib import Path
 
 from .._bases.nvidia import Card, nvidia_cards
-from .._cgroups import memory_limits
+from .._cgroups import total_memory
 from .._version import VERSION
 
 LIBRARIES = ("torch", "transformers", "peft")
@@ -41,13 +41,12 @@ def describe_machine() -> Machine:
     with suppress(OSError):
         system = platform.freedesktop_os_release()["PRETTY_NAME"]
     model = re.search(r"^model name\s*: (.+)", cpu_info, re.MULTILINE)
-    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     return Machine(
         system=f"{system}, {platform.machine()}",
         processor=model[1] if model else platform.machine(),
         cores=len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1,
         instruction_sets=[name for name in INSTRUCTION_SETS if re.search(rf"\b{name}\b", cpu_info)],
-        memory=min([memory, *(limit.total for limit in memory_limits())]),
+        memory=total_memory(),
         gpus=nvidia_cards(),
         versions={"fed": VERSION, "python": platform.python_version(), **{one: version_of(one) for one in LIBRARIES}},
     )

@@ -19,6 +19,7 @@ from typing import Any
 import psycopg
 from psycopg.conninfo import make_conninfo
 
+from .._cgroups import total_memory
 from .._children import ends_with_this
 from .._connections.coordinator import words_of
 from ..errors import FederatedError
@@ -146,6 +147,11 @@ def server_user() -> dict[str, Any]:
     )
 
 
+def shared_buffers(memory: int) -> str:
+    """Return PostgreSQL's advised quarter of the memory. Aggregation is fastest if a round's updates fit into it."""
+    return f"{max(128, memory // 4 >> 20)}MB"
+
+
 def give_to_server(*paths: Path) -> None:
     if user := server_user():
         for path in paths:
@@ -228,6 +234,11 @@ class Cluster:
         done = subprocess.run(command, capture_output=True, text=True, cwd="/", env=env, **server_user())
         if done.returncode != 0:
             raise FederatedError(f"initdb failed: {done.stderr.strip()}")
+        if self.directory != self.folder:
+            # In the file and not on the command line, so that an administrator can change it.
+            config = new / "postgresql.conf"
+            setting = f"shared_buffers = {shared_buffers(total_memory())}"
+            config.write_text(re.sub(r"(?m)^shared_buffers = \S+", setting, config.read_text()))
         new.rename(self.data)
 
     def has_ended(self) -> bool:
