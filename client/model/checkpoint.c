@@ -8,13 +8,13 @@
 #include "model/checkpoint.h"
 
 #include <dirent.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/json.h"
-#include "common/log.h"
 #include "common/text.h"
 
 #define FILE_END ".safetensors"
@@ -323,16 +323,20 @@ choose_in(const char *folder, FedError *err)
 	return path;
 }
 
-/* Shards are files of their own, so a part can be taken for the whole. */
-static void
-warn_of_part(const char *path)
+/* A shard is a valid file by itself, so only its name shows that it is not the whole model. */
+static bool
+is_whole(const char *path, FedError *err)
 {
-	const char *of = strstr(path, "-of-");
-	int			n;
+	const char *slash = strrchr(path, '/');
+	const char *of = strstr(slash == NULL ? path : slash, "-of-");
+	int			n,
+				end = 0;
 
-	if (of != NULL && sscanf(of, "-of-%5d" FILE_END, &n) == 1 && n > 1)
-		fed_log_warning("\"%s\" appears to be one of %d shards of a model; specify the index or the folder to import all of them",
-						path, n);
+	if (of == NULL || sscanf(of, "-of-%5d" FILE_END "%n", &n, &end) != 1 || end == 0 || n <= 1)
+		return true;
+	fed_error_set(err, FED_ERR_LOCAL, "\"%s\" is one of %d shards of a model; specify their index or its folder",
+				  path, n);
+	return false;
 }
 
 char *
@@ -352,10 +356,7 @@ fed_checkpoint_open(const char *path, FedModelFile *out, FedError *err)
 	if (ok && ends_with(chosen, INDEX_END))
 		ok = open_index(chosen, out, err);
 	else if (ok)
-	{
-		warn_of_part(chosen);
-		ok = fed_model_file_open(chosen, FED_ERR_LOCAL, out, err);
-	}
+		ok = is_whole(chosen, err) && fed_model_file_open(chosen, FED_ERR_LOCAL, out, err);
 	free(chosen);
 	return ok;
 }

@@ -130,6 +130,9 @@ test_refusals(void)
 	put_model("x.safetensors", "{}", 0, 0);
 	put_model("y.safetensors", "{}", 0, 0);
 	check(!fed_checkpoint_open(dir, &file, &err) && strstr(err.message, "contains 2 safetensors files") != NULL, "one of several is not guessed");
+	put_model("m-00001-of-00002.safetensors", "{}", 0, 0);
+	check(!fed_checkpoint_open(in_dir("m-00001-of-00002.safetensors"), &file, &err) &&
+		  strstr(err.message, "is one of 2 shards") != NULL, "a shard is not taken for the model");
 }
 
 int
