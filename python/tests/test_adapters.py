@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import warnings
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -66,19 +65,15 @@ def test_another_base_is_named(desk: Callable[..., Any], tmp_path: Path) -> None
 
     published = adapt(build(1))
     at = desk(published.read(published.save(tmp_path / "published") or published.kept()))  # type: ignore[attr-defined]
-    for seed, differs in ((1, False), (2, True)):
-        worker = Worker("north", adapt(build(seed)), lambda net, task: None, None, 1)
-        worker.fetch = fetch
-        with warnings.catch_warnings(record=True) as said:
-            warnings.simplefilter("always")
-            worker.do(at.files)
-        assert (
-            any(
-                f"the base model in {tmp_path / str(seed)} has different weights" in str(found.message)
-                for found in said
-            )
-            is differs
-        )
+    same, other = (Worker("north", adapt(build(seed)), lambda net, task: None, None, 1) for seed in (1, 2))
+    same.fetch = other.fetch = fetch
+    # A refusal holds for every task.
+    for _ in range(2):
+        with pytest.raises(ModelError, match=f"the base model in {tmp_path / '2'} has different weights"):
+            other.do(at.files)
+    assert not Path(at.files["FED_UPDATE"]).exists()
+    with pytest.warns(UserWarning, match="did not change the model"):
+        same.do(at.files)
 
 
 def test_what_nobody_trains_comes_once(desk: Callable[..., Any], tmp_path: Path) -> None:

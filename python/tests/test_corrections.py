@@ -13,7 +13,7 @@ import torch
 from torch import nn
 
 import federated
-from federated import Task
+from federated import FederatedError, Task
 from federated._models import adapt
 
 RATE, STEPS, ROUNDS, ALPHA = 0.1, 10, 6, 0.5
@@ -112,7 +112,6 @@ def trainer(folder: Path, **options: Any) -> Any:
     return transformers.Trainer(Parabola(), arguments, train_dataset=[{"site": SITES["north"]}])
 
 
-@pytest.mark.filterwarnings("error:SCAFFOLD")
 def test_a_trainers_schedule_does_not_distort_scaffold(tmp_path: Path) -> None:
     own = trainer(tmp_path, optim="sgd", warmup_steps=5)
     sites = {name: [{"site": site}] for name, site in SITES.items()}
@@ -129,7 +128,7 @@ def test_a_trainers_schedule_does_not_distort_scaffold(tmp_path: Path) -> None:
         ("sgd", partial(torch.optim.SGD, lr=0.01, momentum=0.9), "SGD with momentum"),
     ],
 )
-def test_scaffold_warns_of_other_steps(
+def test_scaffold_refuses_other_steps(
     desk: Callable[..., Any], tmp_path: Path, optim: str, own_optimizer: Any, used: str
 ) -> None:
     own = trainer(tmp_path, optim=optim)
@@ -137,5 +136,5 @@ def test_scaffold_warns_of_other_steps(
         own.optimizer = own_optimizer(own.model.parameters())
     at, model = desk({"weight": np.zeros(1)}, server_optimizer="scaffold", learning_rate=0.01), adapt(own)
     at.files["FED_CORRECTION"] = at.files["FED_MODEL"]
-    with pytest.warns(UserWarning, match=f"SCAFFOLD needs plain SGD .* 0.01, but this round used {used}"):
+    with pytest.raises(FederatedError, match=f"SCAFFOLD needs plain SGD .* 0.01, but this round used {used}"):
         at.do(model, model.train)

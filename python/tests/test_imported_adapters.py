@@ -157,7 +157,7 @@ def test_a_workload_without_a_recipe_keeps_the_adapters_settings(server: Server,
     assert gap(by_peft(base, tmp_path / "installed"), by_peft(base, adapter)) == 0
 
     weaker = by_peft(base, write_adapter(base, tmp_path / "weaker", use_dora=True, lora_alpha=16))
-    with pytest.warns(UserWarning, match=r"0\.5 times its strength.*lora_alpha=32"):
+    with pytest.raises(FederatedError, match=r"0\.5 times its strength.*lora_alpha=32"):
         version.load(weaker)
     server.publish("own-adapter", weaker)
     import_(server, "own-adapter", tmp_path / "weaker")

@@ -146,12 +146,29 @@ def test_training_that_changes_nothing_is_noticed(desk: Callable[..., Any]) -> N
         desk({"w": np.ones(3)}).do({"w": np.ones(3)}, lambda net, task: None)
 
 
-def test_a_term_that_is_not_used_is_noticed(desk: Callable[..., Any]) -> None:
+def test_an_update_without_the_proximal_term_is_not_sent(desk: Callable[..., Any]) -> None:
     def train(net: Any, task: Any) -> None:
-        net["w"] += 1
+        net["w"] += task.config["learning_rate"]
 
-    with pytest.warns(UserWarning, match="needs a proximal term"):
-        desk({"w": np.ones(3)}, proximal_mu=0.1).do({"w": np.ones(3)}, train)
+    at = desk({"w": np.ones(3)}, proximal_mu=0.1)
+    with pytest.raises(FederatedError, match="needs a proximal term"):
+        at.do({"w": np.ones(3)}, train)
+    assert not Path(at.files["FED_UPDATE"]).exists()
+
+
+@pytest.mark.parametrize(
+    "mu_of",
+    [
+        lambda task: task.proximal_mu,
+        lambda task: task.config["proximal_mu"],
+        lambda task: task.config.get("proximal_mu"),
+    ],
+)
+def test_a_trainer_may_add_the_proximal_term_itself(desk, mu_of):
+    def train(net, task):
+        net["w"] += mu_of(task)
+
+    assert desk({"w": np.ones(1)}, proximal_mu=0.5).do({"w": np.ones(1)}, train)["w"] == [1.5]
 
 
 def test_a_metric_that_cannot_be_worked_out_is_left_out(desk: Callable[..., Any]) -> None:

@@ -57,6 +57,8 @@ INPUTS = {"chat": chat, "image": image, "regression": table, "table": table, "te
 def expected_refusal(name, variant, algorithm):
     if name == "regression" and algorithm != "fed_avg":
         return "a regression must be exact"
+    if algorithm == "scaffold":
+        return "SCAFFOLD needs"
     return "privacy" if "epsilon" in variant and algorithm == "q_fed_avg" else None
 
 

@@ -16,7 +16,6 @@ SESSIONS = {
     "default": (10, {}),
     "30 rounds": (30, {}),
     "FedProx": (10, {"algorithm": "fed_prox"}),
-    "SCAFFOLD": (10, {"server_optimizer": "scaffold"}),
 }
 # The sites that have each class.
 TABLES = {"iris": ["ab", "b", "c"], "wine": ["a", "ab", "c"], "digits": [*"aaabbbcccc"]}

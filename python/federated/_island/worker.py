@@ -149,8 +149,7 @@ class Worker:
             self.model.rest(set(received) - set(task.active))
             with self.model.counting_steps() as steps:
                 metrics = self.train(self.model.target, task)
-            task._check_term()
-            task._check_steps()
+            task._require_algorithm()
             # Some return the model itself, as they are used to.
             returned = {} if metrics is self.model.target else numbers(metrics, self.train)
             # FedNova and SCAFFOLD ask for them.

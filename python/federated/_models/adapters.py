@@ -6,7 +6,6 @@ import json
 import math
 import re
 import tempfile
-import warnings
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any
@@ -206,29 +205,32 @@ class AdapterModel(ModuleModel):
         return super().save(path)
 
     def restore(self, path: Path, received: Collection[str] = ()) -> None:
-        super().restore(path, received)
         with safe_open(path, "np") as file:
             metadata = file.metadata() or {}
-        self.check_scale(metadata)
-        expected = json.loads(metadata.get("base_weights", "[]"))
-        if not self.knows_base and expected and (actual := self.base_weights()) and not set(actual) <= set(expected):
-            warnings.warn(
-                f"the base model in {self.base} has different weights from the one that the workload was created with."
-                " Training on a different base model degrades the result for all Islands",
-                stacklevel=2,
-            )
+        self.require_same_scale(metadata)
+        if not self.knows_base:
+            self.require_same_base(metadata)
+        super().restore(path, received)
         self.knows_base = True
 
-    def check_scale(self, metadata: Mapping[str, str]) -> None:
-        """Warn if the same tensors have another strength in this model than in the workload's exports."""
+    def require_same_base(self, metadata: Mapping[str, str]) -> None:
+        """Raise if the adapter was trained on another base. Updates from two bases cannot be averaged."""
+        expected = set(json.loads(metadata.get("base_weights", "[]")))
+        if expected and not set(self.base_weights()) <= expected:
+            raise ModelError(
+                f"the base model in {self.base} has different weights from the one that the workload was created with."
+                " Load the workload's base instead. To quantize it, pass a quantization_config to from_pretrained()"
+            )
+
+    def require_same_scale(self, metadata: Mapping[str, str]) -> None:
+        """Raise if the same tensors have another strength in this model than in the workload's exports."""
         stored = json.loads(metadata.get("adapter_config") or metadata.get("imported_adapter_config") or "{}")
         own, wanted = scale_of(vars(self.module.peft_config[self.adapter])), scale_of(stored)
         if own and wanted and not math.isclose(own, wanted):
-            warnings.warn(
+            raise ModelError(
                 f"this model applies the adapter at {own / wanted:.3g} times its strength. Build it with the"
-                f" workload's settings: r={stored['r']}, lora_alpha={stored['lora_alpha']},"
-                f" use_rslora={bool(stored.get('use_rslora'))}",
-                stacklevel=3,
+                f" workload's ratio of lora_alpha to r: r={stored['r']}, lora_alpha={stored['lora_alpha']},"
+                f" use_rslora={bool(stored.get('use_rslora'))}"
             )
 
     def for_site(self, data: Any) -> Model:

@@ -17,6 +17,19 @@ from ..errors import FederatedError, ModelError
 from .model import Arrays, Model
 
 
+class Config(dict[str, Any]):
+    """A session's config. It notices a trainer that reads proximal_mu in order to add the term itself."""
+
+    was_mu_read = False
+
+    def __getitem__(self, key: str) -> Any:
+        self.was_mu_read |= key == "proximal_mu"
+        return super().__getitem__(key)
+
+    def get(self, key: str, default: Any = None) -> Any:
+        return self[key] if key in self else default  # noqa: SIM401 - this is get()
+
+
 class Task:
     """One round of work for an Island, as passed to `train(net, task)` and `evaluate(net, task)`.
 
@@ -42,7 +55,8 @@ class Task:
         self, files: Mapping[str, str], model: Model, received: Arrays, data: Any, report: Callable[..., None]
     ) -> None:
         self.document: dict[str, Any] = json.loads(Path(files["FED_TASK"]).read_text())
-        self.config: dict[str, Any] = self.document["config"]
+        self._config = Config(self.document["config"])
+        self.config: dict[str, Any] = self._config
         self.host_id = files["FED_HOST_ID"]
         self.session = files["FED_SESSION"]
         self.round = int(files["FED_ROUND"])
@@ -65,9 +79,10 @@ class Task:
         self._model = model
         self._report = report
         self._correction: Arrays = load_file(files["FED_CORRECTION"]) if "FED_CORRECTION" in files else {}
-        self._has_term = self.trains and (self.config.get("proximal_mu", 0) > 0 or bool(self._correction))
+        mu = self.document["config"].get("proximal_mu", 0)
+        self._has_term = self.trains and (mu > 0 or bool(self._correction))
         self._is_scaffold = bool(self._correction) and self.config.get("server_optimizer") == "scaffold"
-        # Whether train() has requested the proximal term or one of its inputs.
+        # Whether train() has requested the proximal term or the correction.
         self._heeds_term = False
         if self._has_term:
             # Save the weights before the first step, because train() may call proximal() only later.
@@ -76,8 +91,6 @@ class Task:
 
     def __getattr__(self, name: str) -> Any:
         config = self.__dict__.get("config", {})
-        if name == "proximal_mu":
-            self._heeds_term = True
         if name in config:
             return config[name]
         if name in config.get("hyperparameters", {}):
@@ -105,23 +118,19 @@ class Task:
         self._heeds_term = True
         return self._correction
 
-    def _check_term(self) -> None:
-        """Warn if train() ignored the proximal term, because the session then runs a different algorithm."""
-        if self._has_term and not self._heeds_term:
-            warnings.warn(
-                "the session's algorithm needs a proximal term, but train() did not use it;"
-                " add task.proximal() to the loss",
-                stacklevel=2,
+    def _require_algorithm(self) -> None:
+        """Raise if train() did not follow the session's algorithm, so that its update is not sent."""
+        if self._has_term and not self._heeds_term and not self._config.was_mu_read:
+            raise FederatedError(
+                "the session's algorithm needs a proximal term, but train() did not use it."
+                " Add task.proximal() to the loss, or start the session with the algorithm fed_avg"
             )
-
-    def _check_steps(self) -> None:
-        """Warn if SCAFFOLD cannot recover the mean gradient, which it takes to be -update / (steps * rate)."""
+        # SCAFFOLD takes the mean gradient to be -update / (steps * rate).
         if self._is_scaffold and (used := self._model.deviation_from_sgd(self.learning_rate)):
-            warnings.warn(
+            raise FederatedError(
                 f"SCAFFOLD needs plain SGD at the session's learning rate, {self.learning_rate:g}, but this round used"
-                f" {used}. Its corrections have the wrong size, so they may do nothing or make training diverge."
-                ' Use SGD at that rate (for a Trainer, set optim="sgd" and learning_rate), or the algorithm fed_prox',
-                stacklevel=2,
+                f' {used}. Use SGD at that rate (for a Trainer, set optim="sgd" and learning_rate), or start the'
+                " session with the algorithm fed_prox"
             )
 
     def confirm_record_privacy(self) -> None:
