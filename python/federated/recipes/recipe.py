@@ -17,9 +17,9 @@ import torch
 from .._bases import device, fetch, load, precision
 from .._bases.loading import device_memory, has_native_bf16, load_for_training
 from .._bases.shared import shared
-from .._data import Sheet, read
+from .._data import Question, Sheet, read
 from .._data.numbers import is_missing
-from .._data.sheet import GROUP
+from .._data.sheet import GROUP, NO_GROUP
 from .._models.task import Task
 from .._progress import progress
 from .._training import TrainingSpec
@@ -373,9 +373,16 @@ class Recipe(ABC):
         name = self.given.get("group")
         if self.protects_persons:
             return sheet.need(GROUP, f"each person's ID ({name}), which the privacy guarantee needs", name or GROUP)
+        if sheet.answers.get(GROUP) == NO_GROUP:
+            sheet.found[GROUP] = ""
+            return None
         if GROUP in sheet.answers:
             return sheet.find(GROUP)
-        return sheet.need(GROUP, f"the group ({name})", name) if name else None
+        if name and sheet.find(GROUP, name) is None:
+            question = sheet.which_column(GROUP, f"the group ({name})")
+            text = f'{question.text} Choose "{NO_GROUP}" if no person has several rows.'
+            raise Question(GROUP, text, [*question.choices, NO_GROUP])
+        return sheet.found[GROUP] if name else None
 
     def autocast(self) -> torch.autocast:
         """bf16 where the machine is quick with it."""
