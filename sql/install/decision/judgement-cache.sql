@@ -97,7 +97,7 @@ BEGIN
 	SELECT * INTO cached FROM federated.judgements j
 	WHERE j.version_id = version.id AND j.held_out IS NOT DISTINCT FROM version.held_out;
 	IF NOT cached.is_shared THEN
-		RETURN CASE WHEN federated.sees_reports(version.owner_role) THEN cached.judgement END;
+		RETURN CASE WHEN federated.sees_reports(version.owner_role, version.workload_id) THEN cached.judgement END;
 	ELSIF cached.is_shared AND federated.caller_is('federated_viewer') THEN
 		RETURN cached.judgement;
 	END IF;

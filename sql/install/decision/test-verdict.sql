@@ -126,7 +126,7 @@ DECLARE
 	verdict text;
 BEGIN
 	-- A caller who may not read the sites' evidence must not take the test for the best evidence.
-	IF test IS NULL OR judgement IS NULL AND NOT federated.sees_reports(version.owner_role) THEN
+	IF test IS NULL OR judgement IS NULL AND NOT federated.sees_reports(version.owner_role, version.workload_id) THEN
 		RETURN judgement;
 	END IF;
 	judgement := coalesce(judgement, '{"code": "not_compared", "tone": "plain", "details": []}');

@@ -308,7 +308,7 @@ AS $$
 	), kept AS (
 		SELECT k.source, k.estimate FROM federated.kept_estimates k
 		WHERE (k.workload_id, k.version) = (estimates_of.version.workload_id, estimates_of.version.version)
-		  AND federated.sees_reports(k.owner_role)
+		  AND federated.sees_reports(k.owner_role, k.workload_id)
 	)
 	SELECT e FROM live FULL JOIN kept USING (source), jsonb_strip_nulls(CASE
 		-- The deleted session was one that the figures by site do not need.
