@@ -89,9 +89,9 @@ sub aggregate
 	return $peak;
 }
 
-# The worker caches the plans of each function that it runs. A first session fills that cache, which would otherwise count
-# against the larger model alone.
-aggregate($megabytes[0]);
+# The worker's cache of plans would otherwise count against the larger model. PostgreSQL keeps a statement's plan only
+# from its sixth run on, and some statements run once in a session.
+aggregate(2) for 1 .. 7;
 my ($small, $large) = map { aggregate($_) } @megabytes;
 cmp_ok($large - $small, '<', 4 * MB, 'nor more for the larger model');
 
