@@ -37,23 +37,26 @@
 /* The coordinator invites Islands a moment after a session has started. */
 #define INVITATION_SECONDS 3.0
 
+#define DEFAULT_ROUNDS 10
 #define MIN_ID_PREFIX 4
 #define NOTICE_INDENT 4
 
 #define SESSION_USAGE "  SESSION               session name, id, or id prefix of at least 4 characters\n"
 
 static const char start_usage[] =
-"usage: fed session start [NAME] --workload W --rounds N [--config SETTING]... [--watch | --dry-run]\n"
+"usage: fed session start [NAME] --workload W [--rounds N] [--config SETTING]... [--no-watch | --dry-run]\n"
 "       fed session start [NAME] --config @FILE [OPTION]...\n"
 "  Starts a session from the workload's current version and prints its id.\n"
+"  On a terminal it then follows the session. Ctrl-C stops watching, and leaves the session running.\n"
 "  Warnings from the coordinator go to standard error.\n"
 "  NAME                  name of the session (default: W)\n"
 "  --workload W          name or id of the workload\n"
-"  --rounds N            number of rounds; with 0 the session only evaluates\n"
+"  --rounds N            number of rounds (default 10); with 0 the session only evaluates\n"
 "  --config SETTING      session config: KEY=VALUE, such as min_participants=3; JSON or @FILE. Repeatable.\n"
 "                        A settings file of the dashboard also gives defaults for NAME, W and N\n"
-"  --watch               follow the session until it ends, like fed session watch\n"
-"  --dry-run             show the settings, Islands, duration, credits and epsilon, and start nothing\n"
+"  --watch               follow the session until it ends, also without a terminal or with --json\n"
+"  --no-watch            exit as soon as the session has started\n"
+"  --dry-run             show the settings, the Islands, the duration and any costs, and start nothing\n"
 FED_COMMON_USAGE;
 
 static const char show_usage[] =
@@ -86,9 +89,12 @@ SESSION_USAGE
 FED_COMMON_USAGE;
 
 static const char delete_usage[] =
-"usage: fed session delete SESSION\n"
+"usage: fed session delete SESSION [--yes]\n"
 "  Deletes a session that has ended, with its rounds and events. Its versions are kept.\n"
-SESSION_USAGE FED_COMMON_USAGE;
+"  On a terminal it asks first.\n"
+SESSION_USAGE
+"  --yes                 do not ask for confirmation\n"
+FED_COMMON_USAGE;
 
 /* The notices that were printed when the session started, as far as they fit. */
 static char start_notices[8192];
@@ -99,9 +105,6 @@ pass_on(const char *text)
 {
 	size_t		used = strlen(start_notices);
 
-	/* The start repeats the notices of a plan that spends all epsilon. */
-	if (strstr(start_notices, text) != NULL)
-		return;
 	fed_print_lines(stderr, text, NOTICE_INDENT);
 	snprintf(start_notices + used, sizeof(start_notices) - used, "%s", text);
 }
@@ -184,47 +187,13 @@ unwrap_settings(Request *request, FedError *err)
 	return request->config != NULL || fed_error_set(err, FED_ERR_LOCAL, "out of memory");
 }
 
-static void
-print_planned(const char *notice)
-{
-	char		line[2048];
-
-	if (notice == NULL)
-		return;
-	snprintf(line, sizeof(line), "NOTICE:  %s\n", notice);
-	pass_on(line);
-}
-
-/* A plan that fails is ignored, because the start reports the same error. */
-static bool
-warn_of_budget(FedTransport *t, int64_t workload_id, int64_t rounds, const char *config, FedError *err)
-{
-	FedError	ignored = {0};
-	json_t	   *plan = fed_plan_session(t, workload_id, rounds, config, &ignored);
-	const json_t *notices = json_object_get(plan, "notices");
-	bool		spends_all = json_is_true(json_object_get(plan, "spends_all"));
-	bool		waits = spends_all && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
-
-	for (size_t i = 0; spends_all && i < json_array_size(notices); i++)
-		print_planned(json_string_value(json_array_get(notices, i)));
-	if (waits)
-		print_planned(json_string_value(json_object_get(json_object_get(plan, "expected_duration"), "text")));
-	if (spends_all)
-		fed_print_message(stderr, "fed: warning: this session will spend all of the privacy budget that the workload"
-						  " has left. To keep some, set \"epsilon_budget\" in --config.%s\n",
-						  waits ? " It starts in 10 seconds; press Ctrl-C to stop." : "");
-	json_decref(plan);
-	return !waits || fed_sleep(10) || fed_error_stopped(err);
-}
-
 static bool
 start(FedTransport *t, const Request *request, char **id, FedError *err)
 {
-	int64_t		rounds = fed_option_int("--rounds", request->rounds, 0, 0);
+	int64_t		rounds = fed_option_int("--rounds", request->rounds, 0, DEFAULT_ROUNDS);
 	int64_t		workload_id;
 
-	t->heard = NULL;			/* the start repeats the plan's warnings */
-	if (!fed_need_workload(t, request->workload, &workload_id, err) || !warn_of_budget(t, workload_id, rounds, request->config, err))
+	if (!fed_need_workload(t, request->workload, &workload_id, err))
 		return false;
 	t->heard = pass_on;
 	return fed_start_session(t, request->name != NULL ? request->name : request->workload, workload_id, rounds, request->config, id, err);
@@ -234,7 +203,7 @@ start(FedTransport *t, const Request *request, char **id, FedError *err)
 static int
 dry_run(FedTransport *t, const Request *request, bool json, FedError *err)
 {
-	int64_t		rounds = fed_option_int("--rounds", request->rounds, 0, 0);
+	int64_t		rounds = fed_option_int("--rounds", request->rounds, 0, DEFAULT_ROUNDS);
 	int64_t		workload_id;
 	json_t	   *plan = NULL;
 	char	   *document = NULL;
@@ -267,11 +236,12 @@ fed_cmd_session_start(int argc, char **argv)
 	Request		request = {0};
 	FedConfigOption config = {0};
 	bool		watches = false;
+	bool		detaches = false;
 	bool		is_dry_run = false;
 	const FedOption options[] = {
 		{"--workload", &request.workload}, {"--rounds", &request.rounds},
 		{"--config", .each = fed_config_add, .arg = &config}, {"--watch", NULL, &watches},
-		{"--dry-run", NULL, &is_dry_run}, {NULL}
+		{"--no-watch", NULL, &detaches}, {"--dry-run", NULL, &is_dry_run}, {NULL}
 	};
 	FedTransport *t = NULL;
 	FedError	err = {0};
@@ -280,13 +250,17 @@ fed_cmd_session_start(int argc, char **argv)
 
 	fed_options_parse_up_to(argc, argv, start_usage, options, &common, &request.name, 1);
 	fed_log_configure(false, false);
-	if (is_dry_run && watches)
-		fed_warn_ignored("--watch", "in a dry run");
+	if (watches && detaches)
+		return fed_usage_error(start_usage, "--watch and --no-watch cannot be used together");
+	if (is_dry_run && (watches || detaches))
+		fed_warn_ignored(watches ? "--watch" : "--no-watch", "in a dry run");
+	/* A script that captures the id or reads JSON does not expect to wait. */
+	watches |= !detaches && !common.json && isatty(STDOUT_FILENO);
 	request.config = fed_config_read_object(&config, &err);
 	if (request.config == NULL || !unwrap_settings(&request, &err) || !fed_config_merge(&config, &request.config, &err))
 		code = fed_fail(NULL, &err);
-	else if (request.workload == NULL || request.rounds == NULL)
-		code = fed_usage_error(start_usage, "--workload and --rounds are required");
+	else if (request.workload == NULL)
+		code = fed_usage_error(start_usage, "--workload is required");
 	else
 		t = fed_open_coordinator(&common, &code);
 	fed_config_free(&config);
@@ -334,6 +308,15 @@ progress_of(const FedSession *session)
 	return progress;
 }
 
+static int
+stop_watching(const char *id)
+{
+	fed_print_message(stderr, "fed: stopped watching; the session continues\n"
+					  "To watch it again: fed session watch %.8s\n"
+					  "To end it: fed session cancel %.8s\n", id, id);
+	return FED_EXIT_OK;
+}
+
 /* Until the session is over; its exit code. For grace seconds, a session that has invited nobody is not shown. */
 static int
 watch(FedTransport *t, const char *id, double min_pause, double grace, bool json, FedError *err)
@@ -353,7 +336,7 @@ watch(FedTransport *t, const char *id, double min_pause, double grace, bool json
 		{
 			free(document);
 			free(last);
-			return fed_fail("could not watch the session", err);
+			return err->kind == FED_ERR_STOPPED ? stop_watching(id) : fed_fail("could not watch the session", err);
 		}
 		if (!json && (grace <= 0 || !has_invited_nobody(session)))
 			fed_cards_show(&cards, session);
@@ -378,10 +361,8 @@ watch(FedTransport *t, const char *id, double min_pause, double grace, bool json
 		fed_session_free(session);
 		if (code >= 0 || !fed_sleep(pause))
 		{
-			if (code < 0)
-				fputs("fed: stopped watching; the session continues\n", stderr);
 			free(last);
-			return code >= 0 ? code : FED_EXIT_OK;
+			return code >= 0 ? code : stop_watching(id);
 		}
 	}
 }
@@ -457,6 +438,7 @@ typedef struct Target
 {
 	FedCommon	common;
 	const char *reason;
+	bool		is_confirmed;
 	FedTransport *t;
 	char		id[64];
 	FedError	err;
@@ -468,6 +450,7 @@ typedef struct Action
 	const char *failure;
 	int			(*run) (Target *target);	/* its exit code, or -1 with target->err filled */
 	bool		takes_reason;
+	bool		asks;
 	bool		only_reads;
 } Action;
 
@@ -476,10 +459,12 @@ act(int argc, char **argv, const Action *action)
 {
 	Target		target = {0};
 	const FedOption with_reason[] = {{"--reason", &target.reason}, {NULL}};
+	const FedOption with_yes[] = {{"--yes", NULL, &target.is_confirmed}, {NULL}};
+	const FedOption *options = action->takes_reason ? with_reason : action->asks ? with_yes : fed_no_options;
 	const char *given;
 	int			code = FED_EXIT_OK;
 
-	fed_options_parse(argc, argv, action->usage, action->takes_reason ? with_reason : fed_no_options, &target.common, &given, 1);
+	fed_options_parse(argc, argv, action->usage, options, &target.common, &given, 1);
 	fed_log_configure(false, target.common.json && !action->only_reads);
 	target.t = fed_open_coordinator(&target.common, &code);
 	if (target.t == NULL)
@@ -565,11 +550,36 @@ print_deleted(const char *document)
 	json_decref(gone);
 }
 
+/* The user may have given a prefix of the id, so the question names the session. */
+static bool
+confirm_deletion(Target *target)
+{
+	char	   *document = NULL;
+	FedSession *session = fed_session(target->t, target->id, &document, &target->err)
+		? fed_session_parse(document, &target->err) : NULL;
+	bool		ok = session != NULL;
+
+	/* The coordinator refuses to delete an active session, and says what to do instead. */
+	if (ok && fed_session_is_over(session))
+	{
+		fed_print_message(stderr, "The session's versions are kept, but they can no longer be cross-validated, and"
+						  " its sites can no longer download them. This cannot be undone.\n"
+						  "Delete session \"%s\" (%.8s) with its rounds and events? [y/N] ",
+						  session->name, session->id);
+		ok = fed_read_yes() || fed_error_set(&target->err, FED_ERR_LOCAL, "it was not confirmed");
+	}
+	fed_session_free(session);
+	free(document);
+	return ok;
+}
+
 static int
 run_delete(Target *target)
 {
 	char	   *document = NULL;
 
+	if (!target->is_confirmed && isatty(STDIN_FILENO) && !confirm_deletion(target))
+		return -1;
 	if (!fed_named_call(target->t, &(FedNamedCall) {"delete_session", 1, {FED_UUID("id", target->id)}}, &document, &target->err))
 		return -1;
 	if (target->common.json)
@@ -613,5 +623,5 @@ fed_cmd_session_cancel(int argc, char **argv)
 int
 fed_cmd_session_delete(int argc, char **argv)
 {
-	return act(argc, argv, &(Action) {delete_usage, "could not delete the session", run_delete});
+	return act(argc, argv, &(Action) {delete_usage, "could not delete the session", run_delete, .asks = true});
 }
