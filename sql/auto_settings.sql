@@ -7,7 +7,7 @@ CREATE FUNCTION test.sized(workload bigint, VARIADIC sizes bigint[]) RETURNS voi
 $$;
 CREATE FUNCTION test.auto(workload bigint, rounds integer, config jsonb DEFAULT '{}') RETURNS jsonb LANGUAGE sql
 SET client_min_messages = error AS $$
-	SELECT federated_plan_session(workload, rounds, '{"auto_settings": true}' || config)::jsonb
+	SELECT federated_plan_session(workload, rounds, config)::jsonb
 $$;
 CREATE FUNCTION test.choice(workload bigint, rounds integer, config jsonb DEFAULT '{}') RETURNS text LANGUAGE sql AS $$
 	SELECT test.auto(workload, rounds, config) #>> '{settings_note,text}'
@@ -15,7 +15,8 @@ $$;
 SELECT test.workload('auto-chat', 1, 2) AS chat, test.workload('auto-table', 1, 2) AS tab \gset
 SELECT '{"recipe": "chat", "recipe_revision": 2, "base": {"name": "HuggingFaceTB/SmolLM2-135M-Instruct"},
 		 "config": {"local_epochs": 1, "learning_rate": 0.0005, "batch_size": 4}}' AS training \gset
-SELECT test.choice(:chat, 10) AS without_a_recipe;
+-- If there is nothing to choose, only a user who has set the key hears of it.
+SELECT test.choice(:chat, 10, '{"auto_settings": true}'), test.auto(:chat, 10)::text ~ 'auto_settings';
 SELECT federated_set_training(:chat, :'training'), federated_set_training(:tab,
 	'{"recipe": "table", "recipe_revision": 3, "config": {"local_epochs": 5, "learning_rate": 0.002}}');
 SELECT test.choice(:chat, 10) AS without_sites;
@@ -30,7 +31,8 @@ SELECT rounds, test.auto(:chat, rounds) #> '{settings_note,chosen}' FROM unnest(
 
 -- Given keys win, and other features change the choice.
 SELECT config, test.choice(:chat, 10, config::jsonb) FROM unnest(ARRAY[
-	'{"local_epochs": 1}', '{"local_steps": 7, "learning_rate": 0.0005}', '{"batch_size": 20}',
+	'{"local_epochs": 1}', '{"learning_rate": 0.002}', '{"local_steps": 7, "learning_rate": 0.0005}',
+	'{"batch_size": 20}',
 	'{"learning_rate_schedule": "constant"}', '{"learning_rate_schedule": "cosine", "min_learning_rate": 0.003}',
 	'{"local_steps": 7, "learning_rate": 0.1, "learning_rate_schedule": "cosine", "publish": "best"}',
 	'{"algorithm": "fed_prox"}', '{"algorithm": "fed_prox", "proximal_mu": 0.1}',
@@ -38,12 +40,21 @@ SELECT config, test.choice(:chat, 10, config::jsonb) FROM unnest(ARRAY[
 	'{"min_participants": 4}', '{"dp_sigma": 1, "dp_mode": "central"}', '{"dp_sigma": 1, "dp_mode": "record"}',
 	'{"secure_aggregation": true, "secagg_weights": "hidden"}']) config;
 
+-- The README's request says how to train, so it gets no schedule and keeps its best round.
+SELECT test.auto(workload, 10, request) -> 'config'
+	= (test.auto(workload, 10, request || '{"auto_settings": false}') -> 'config') - 'auto_settings'
+FROM unnest(ARRAY[:chat, :tab]) workload, CAST('{"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001,
+												 "batch_size": 32, "min_participants": 3}' AS jsonb) request;
+
+SELECT test.try('regress_creator', format('SELECT federated_plan_session(%s, 10, %L)', :tab, config))
+FROM unnest(ARRAY['{"algorithm": "scaffold"}', '{"server_optimizer": "scaffold"}']) config;
+
 -- A workload's own values count as given, and its recipe's defaults do not.
 SELECT federated_set_training(:chat, jsonb_set(:'training', '{config,learning_rate}', '0.001')), test.choice(:chat, 10);
 SELECT federated_set_training(:chat, :'training'::jsonb || '{"given_keys": ["local_epochs"]}'), test.choice(:chat, 10);
-SELECT federated_set_training(:chat, jsonb_set(:'training', '{config,auto_settings}', 'true'));
-SELECT config, federated_plan_session(:chat, 10, config::jsonb) #> '{config,local_steps}'
-FROM unnest(ARRAY['{}', '{"auto_settings": false}']) config;
+SELECT federated_set_training(:chat, jsonb_set(:'training', '{config,auto_settings}', 'false'));
+SELECT config, federated_plan_session(:chat, config => config::jsonb) #> '{config,local_steps}'
+FROM unnest(ARRAY['{}', '{"auto_settings": true}']) config;
 SELECT federated_set_training(:chat, :'training');
 
 -- The rate falls with the hidden size and the rank. An old site gets epochs.
@@ -95,7 +106,7 @@ FROM (SELECT DISTINCT a.config || b.config FROM features a, features b ORDER BY 
 ROLLBACK;
 
 -- The session keeps its choice when the sizes change, and a validation repeats it.
-SELECT test.start('automatic', :chat, 10, '{"auto_settings": true}') AS s \gset
+SELECT test.start('automatic', :chat, 10) AS s \gset
 SELECT test.sized(:chat, 90, 90, 90);
 CALL test.drive(:'s');
 SELECT federated_session(:'s') #> '{settings_note,chosen}', federated.round_config(s, 6) -> 'learning_rate',
@@ -103,12 +114,9 @@ SELECT federated_session(:'s') #> '{settings_note,chosen}', federated.round_conf
 FROM federated.sessions s WHERE s.id = :'s';
 SELECT federated_cancel_session(:'s');
 
--- Without the key, the creator hears of too little training, but an Island does not.
-SELECT name, rounds, test.auto(workload, rounds, '{"auto_settings": false}') #>> '{settings_note,code}'
-FROM (VALUES ('chat', :chat, 6), ('chat', :chat, 10), ('table', :tab, 10), ('table', :tab, 40))
-	v (name, workload, rounds);
-SELECT test.start('short', :tab, 10) AS s \gset
-CALL test.drive(:'s');
-SELECT federated_session(:'s') -> 'settings_note';
-SELECT test.run_as('regress_a', format('SELECT federated_session(%L) -> ''settings_note''', :'s'));
-SELECT federated_cancel_session(:'s');
+-- A session that was stored without the key is repeated with its own settings.
+UPDATE federated.sessions SET config = config - '{auto_settings,local_steps}'::text[], auto_settings = NULL
+WHERE id = :'s';
+SELECT (federated.with_auto_settings(part, federated.get_workload(:chat), NULL)).config = s.config,
+	   (federated.with_auto_settings(s, federated.get_workload(:chat), s)).config = s.config
+FROM federated.sessions s, jsonb_populate_record(s, '{"kind": "fold"}') part WHERE s.id = :'s';

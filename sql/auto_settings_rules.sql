@@ -33,7 +33,7 @@ FROM jsonb_array_elements('[["island-a", "island-b"], ["island-a", "island-c"]]'
 SELECT config, test.chosen(:chat, '{1000,1000,1000}', 10, config) FROM jsonb_array_elements('[
 	{"local_steps": 100}, {"local_steps": 101},
 	{"local_epochs": 2, "batch_size": 20}, {"local_epochs": 3, "batch_size": 30},
-	{"server_optimizer": "scaffold"}, {"server_optimizer": "fed_adam"},
+	{"server_optimizer": "fed_adam"},
 	{"server_learning_rate": 1}, {"server_learning_rate": 1.01},
 	{"algorithm": "fed_prox"}, {"algorithm": "fed_prox", "server_optimizer": "fed_dyn"}]') config;
 

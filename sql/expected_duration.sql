@@ -17,7 +17,8 @@ BEGIN
 END
 $$;
 SELECT test.workload('tickets', 1, 2) AS w \gset
-SELECT federated_set_training(:w, '{"recipe": "chat", "config": {"local_epochs": 2, "batch_size": 4}}');
+SELECT federated_set_training(:w,
+	'{"recipe": "chat", "config": {"local_epochs": 2, "batch_size": 4, "auto_settings": false}}');
 SELECT count(*) FROM test.accept(:w, 'abc');
 
 -- No site has reported a usable time.
@@ -59,7 +60,7 @@ SELECT federated.hides_sizes('{"secagg_weights": "hidden"}'), federated.hides_si
 SELECT federated_set_training(:w, training::jsonb), test.accept(:w, 'abc'), training, test.deadline(:w, 10000)
 FROM unnest(ARRAY[
 	'{"recipe": "chat", "config": {"local_epochs": 2, "round_timeout": 3600}}', '{"recipe": "own:Recipe"}',
-	'{"recipe": "chat", "recipe_revision": 2, "config": {"local_epochs": 1, "batch_size": 4}}']) training;
+	'{"recipe": "chat", "recipe_revision": 2, "config": {"local_epochs": 1, "batch_size": 4, "auto_settings": false}}']) training;
 SELECT test.run_as('regress_a', format('SELECT federated_accept_workload(%s, 100, privacy_unit => ''row'')', :w));
 SELECT test.deadline(:w, 10000, '{"dp_sigma": 1, "dp_mode": "record"}') AS record_level;
 SELECT federated_plan_session(:w, 4) #>> '{expected_duration,text}';

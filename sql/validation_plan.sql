@@ -4,7 +4,9 @@ SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands tha
 \pset footer off
 \pset tuples_only on
 SELECT test.workload('w', 0) AS w \gset
-SELECT federated_set_training(:w, '{"recipe": "table", "recipe_revision": 3}'), federated_remove_island('island-c'),
+SELECT federated_set_training(:w, '{"recipe": "table", "recipe_revision": 3,
+									"config": {"local_epochs": 1, "learning_rate": 0.01}}'),
+	   federated_remove_island('island-c'),
 	   federated_register_group('acme', 3, 'regress_c') \gset
 
 CREATE FUNCTION test.act(host text, call text) RETURNS void LANGUAGE sql AS $$

@@ -64,24 +64,51 @@ plural(double count)
 	return count == 1 ? "" : "s";
 }
 
-/* Returns a copy whose keys are in alphabetical order. PostgreSQL sorts them by length. */
+/* Returns a copy of a config without the keys that others override, or that stand for an unused feature. */
 static json_t *
-sorted_copy(const json_t *object)
+settings_in_use(const json_t *config)
 {
-	char	   *text = json_dumps(object, JSON_SORT_KEYS);
-	json_t	   *copy = text == NULL ? NULL : json_loads(text, 0, NULL);
+	json_t	   *copy = json_deep_copy(config);
 
-	free(text);
+	if (json_object_get(config, "dp_record") != NULL)
+	{
+		json_object_del(copy, "local_epochs");
+		json_object_del(copy, "batch_size");
+	}
+	if (json_object_get(config, "local_steps") != NULL)
+		json_object_del(copy, "local_epochs");
+	if (json_is_false(json_object_get(config, "secure_aggregation")))
+		json_object_del(copy, "secure_aggregation");
 	return copy;
 }
 
-/* Prints the config in the syntax of --config. */
+/* Appends a setting in the syntax of --config, unless the session lacks it, and removes it from the config. */
+static void
+move_setting(json_t *config, const char *key, FILE *list)
+{
+	const json_t *value = key == NULL ? NULL : json_object_get(config, key);
+	char	   *shortest;
+	const char *shown;
+
+	if (value == NULL)
+		return;
+	shortest = json_is_string(value) ? NULL : fed_json_shortest(value);
+	shown = json_is_string(value) ? json_string_value(value) : shortest;
+	fprintf(list, "%s%s=%s", ftell(list) > 0 ? " " : "", key, shown != NULL ? shown : "?");
+	free(shortest);
+	json_object_del(config, key);
+}
+
+/* Prints the settings that decide how the model trains and is protected, and then the others that a user has set. */
 static void
 print_settings(const json_t *plan)
 {
+	static const char *const main_keys[] = {
+		"algorithm", "local_steps", "local_epochs", "batch_size", "learning_rate", "learning_rate_schedule",
+		"secure_aggregation", "dp_mode", "dp_sigma", "dp_record"
+	};
 	const char *note = fed_json_text(json_object_get(plan, "settings_note"), "text");
-	const char *key;
-	json_t	   *value;
+	const json_t *given = json_object_get(plan, "given_keys");
 	json_t	   *config;
 	char	   *text = NULL;
 	size_t		size = 0;
@@ -89,15 +116,11 @@ print_settings(const json_t *plan)
 
 	if (list == NULL)
 		return;
-	config = sorted_copy(json_object_get(plan, "config"));
-	json_object_foreach(config, key, value)
-	{
-		char	   *shortest = json_is_string(value) ? NULL : fed_json_shortest(value);
-		const char *shown = json_is_string(value) ? json_string_value(value) : shortest;
-
-		fprintf(list, "%s%s=%s", ftell(list) > 0 ? " " : "", key, shown != NULL ? shown : "?");
-		free(shortest);
-	}
+	config = settings_in_use(json_object_get(plan, "config"));
+	for (size_t i = 0; i < sizeof(main_keys) / sizeof(*main_keys); i++)
+		move_setting(config, main_keys[i], list);
+	for (size_t i = 0; i < json_array_size(given); i++)
+		move_setting(config, json_string_value(json_array_get(given, i)), list);
 	json_decref(config);
 	fclose(list);
 	print_row("Settings", "%s", text);
@@ -106,6 +129,7 @@ print_settings(const json_t *plan)
 		print_row("", "the steps and sampling_rate of dp_record apply instead of batch_size and local_epochs");
 	if (note != NULL)
 		print_row("", "%s", note);
+	print_row("", "--json shows the complete config");
 }
 
 static void
@@ -152,10 +176,7 @@ print_credits(const json_t *plan, int64_t rounds)
 	double		participants = number_of(plan, "participants");
 
 	if (!json_is_object(credits))
-	{
-		print_row("Credits", "none");
 		return;
-	}
 	print_row("Credits", "up to %.15g for %.0f round%s with %.0f Island%s", number_of(credits, "expected"),
 			  paid_rounds, plural(paid_rounds), participants, plural(participants));
 	print_row("", "the start reserves %.15g, and refunds what is not spent; your balance is %.15g",
@@ -200,10 +221,6 @@ print_epsilon(const json_t *plan, int64_t rounds)
 	else if (json_is_object(record))
 		print_row("Epsilon", "%.15g per record at delta %g", rounded_up(number_of(record, "epsilon_budget")),
 				  number_of(record, "delta"));
-	else
-		print_row("Epsilon", "none: the session is not differentially private");
-	if (json_is_true(json_object_get(plan, "spends_all")))
-		print_row("", "this is all that the workload has left; to keep some, set \"epsilon_budget\" in --config");
 }
 
 static bool

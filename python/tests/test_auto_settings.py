@@ -33,13 +33,13 @@ def test_the_coordinator_knows_the_recipes_defaults(clinic):  # noqa: F811
 def test_the_rate_suits_the_target_unless_even_the_default_is_given(clinic):  # noqa: F811
     for target, given, rate in (("ill", {}, 0.005), ("dose", {}, 0.003), ("ill", {"learning_rate": 0.002}, 0.002)):
         name = f"{target}-{len(given)}"
-        clinic.creator.create(name, "table", columns=COLUMNS, target=target, config={"auto_settings": True, **given})
+        clinic.creator.create(name, "table", columns=COLUMNS, target=target, config=given)
         plan = clinic.sql("SELECT federated_plan_session(federated_find_workload(%s), 10)", name)
         assert plan["config"]["learning_rate"] == rate
 
 
 def test_fed_session_show_repeats_the_choice(clinic):  # noqa: F811
-    run = clinic.session(auto_settings=True)
+    run = clinic.session()
     command = [_program.path(), "session", "show", run.id, "--dsn", clinic.cluster.dsn("alice")]
     shown = subprocess.run(command, capture_output=True, text=True, check=True)
     assert run.document["settings_note"]["text"] in shown.stderr
@@ -72,17 +72,10 @@ def test_small_sites_get_most_of_what_scikit_learn_gains_by_pooling(monkeypatch,
     monkeypatch.setattr(partition, "set_aside", lambda *given: splits.append(set_aside(*given)) or splits[-1])
     write_sites(8)
     torch.manual_seed(0)
-    assert fed("simulate table.csv --by site --target outcome --config auto_settings=true --config seed=1") == 0
+    assert fed("simulate table.csv --by site --target outcome --config seed=1") == 0
     assert "auto_settings chose local_epochs 10 (a typical site has about 63 rows)" in capsys.readouterr().out
     kept, tests = splits[0]
     alone = np.mean([logistic_loss(kept[site], tests[site]) for site in kept])
     pooled = logistic_loss(*(partition.pooled(list(side.values())) for side in (kept, tests)))
     models = json.loads(Path("simulation/comparison.json").read_text())["federation"]["models"]
     assert alone - models["federated"]["loss"]["value"] >= 0.7 * (alone - pooled) > 0
-
-
-def test_a_simulation_that_trains_too_little_names_the_key(capsys):
-    write_sites(2)
-    assert fed("simulate table.csv --by site --target outcome --rounds 2") == 0
-    assert "will probably train too little" in capsys.readouterr().out
-    assert "--config auto_settings=true" in Path("simulation/report.html").read_text()

@@ -1,6 +1,5 @@
 // The start form's state: what was typed and turned on, and what is wrong with it.
 import { useEffect, useState } from 'preact/hooks';
-import { asRequested, withAutoSettings } from './auto-settings';
 import { controlId } from './components/field';
 import { boxOf, groupKeys, keysOf, startsOfGroup, type Choice } from './config-groups';
 import { fieldsOf } from './config-parts';
@@ -65,7 +64,7 @@ export function useStartForm(complete: Schema) {
     const kept = readDraft();
     if (!kept?.request) return kept;
     const filled = fillFrom(kept.request, complete);
-    return { ...filled, texts: asRequested(filled.texts, kept.request), purpose: purposeOf(filled) };
+    return { ...filled, purpose: purposeOf(filled) };
   });
   const [texts, setTexts] = useState<Texts>(() => withDefaults(draft?.texts, workloads));
   const [problems, setProblems] = useState<Texts>({});
@@ -76,7 +75,7 @@ export function useStartForm(complete: Schema) {
   useEffect(() => keepDraft(texts, on, purpose), [texts, on, purpose]);
   const workload = workloads.find(({ id }) => String(id) === texts.base_workload_id);
   const terms = workload?.training?.privacy;
-  const shown = withAutoSettings(withoutGeneralBounds(texts, workload), workload);
+  const shown = withoutGeneralBounds(texts, workload);
   const { schema, groups, counting } = settingsOf(shown, on, complete, workload);
   const { rules } = schema;
   const units = {
@@ -127,7 +126,7 @@ export function useStartForm(complete: Schema) {
 
   const fill = (request: SessionRequest) => {
     const filled = fillFrom(request, complete);
-    setTexts(withDefaults(asRequested(filled.texts, request), workloads));
+    setTexts(withDefaults(filled.texts, workloads));
     setOn(filled.on);
     setPurpose(purposeOf(filled));
     setProblems({});

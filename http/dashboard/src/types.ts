@@ -275,7 +275,7 @@ export interface PlannedCredits {
 }
 
 export interface SettingsNote {
-  code: 'auto_settings' | 'little_training';
+  code: 'auto_settings';
   text: string;
 }
 

@@ -13,8 +13,7 @@ const ownCa = { ...open, ca: PEM };
 test('a shell reads a quoted word as it was', () => {
   for (const word of ['plain', 'a,b', "it's $HOME; `x`", 'two words']) assert.equal(execFileSync('/bin/sh', ['-c', `printf %s ${quoted(word)}`], { encoding: 'utf8' }), word);
   assert.equal(createCommand(WORKLOAD_KINDS[0]!, 'my ward', ['a.csv', 'came back'], URL),
-    `fed workload create 'my ward' --recipe table --like a.csv --target 'came back'` +
-    ` --config auto_settings=true --url ${URL}`);
+    `fed workload create 'my ward' --recipe table --like a.csv --target 'came back' --url ${URL}`);
 });
 
 test('a workload with a base model is created with its upload', () => {

@@ -1,4 +1,4 @@
--- The config key auto_settings, which chooses the training settings that nobody has given.
+-- The config key auto_settings, which chooses the training settings that nobody has given. It is on by default.
 --
 -- The choice is made once, when a session is created, and resolves to ordinary config keys. Every Island reads those,
 -- so they depend only on rounded row counts and times. docs/reference/auto-settings.md states the rules.
@@ -70,7 +70,8 @@ AS $$
 		UNION
 		SELECT c.key FROM jsonb_each(workload.training -> 'config') c
 		WHERE workload.training -> 'given_keys' ? c.key
-		   OR c.value IS DISTINCT FROM (SELECT p.defaults -> c.key FROM federated.recipe_profile(workload) p))
+		   OR c.value IS DISTINCT FROM (SELECT p.defaults -> c.key FROM federated.recipe_profile(workload) p)
+		ORDER BY 1)
 $$;
 COMMENT ON FUNCTION federated.given_settings(federated.sessions, federated.workloads) IS
 	'List the config keys that a user has set for a session or its workload, as opposed to the recipe''s defaults';
@@ -159,7 +160,7 @@ COMMENT ON FUNCTION federated.auto_length(federated.sessions, federated.workload
 
 CREATE OR REPLACE FUNCTION federated.amplifies_updates(config jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE
-RETURN config ->> 'server_optimizer' NOT IN ('fed_avg', 'scaffold') OR config -> 'server_learning_rate' > '1';
+RETURN config ->> 'server_optimizer' <> 'fed_avg' OR config -> 'server_learning_rate' > '1';
 COMMENT ON FUNCTION federated.amplifies_updates(jsonb) IS
 	'Return whether the server optimizer can move the model further than the mean update';
 
@@ -209,6 +210,20 @@ $$;
 COMMENT ON FUNCTION federated.last_round_is_best(jsonb, integer, numeric) IS
 	'Return whether a session of the recipe "chat" should publish its last version';
 
+-- A decay halves the mean rate. If both the rate and the length of a round are given, nothing can make up for that.
+-- Noise does not shrink with the rate, so it would drown the last rounds.
+CREATE OR REPLACE FUNCTION federated.wants_schedule(config jsonb, given text[]) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN NOT (given && '{learning_rate_schedule}' OR federated.is_private(config)
+				OR given && '{learning_rate}' AND given && '{local_epochs,local_steps}');
+END
+$$;
+COMMENT ON FUNCTION federated.wants_schedule(jsonb, text[]) IS
+	'Return whether auto_settings lets the learning rate decay in a config with these given keys';
+
 CREATE OR REPLACE FUNCTION federated.derive_settings(session federated.sessions, workload federated.workloads)
 RETURNS TABLE (key text, value jsonb, reason text)
 LANGUAGE plpgsql STABLE
@@ -234,8 +249,7 @@ BEGIN
 		RETURN QUERY SELECT 'learning_rate', to_jsonb(r.rate), r.reason
 					 FROM federated.auto_rate(config, workload, sizes.typical_rows) r;
 	END IF;
-	-- Noise does not shrink with the rate, so it would drown the last rounds.
-	IF NOT given && '{learning_rate_schedule}' AND NOT federated.is_private(config) THEN
+	IF federated.wants_schedule(config, given) THEN
 		config := config || '{"learning_rate_schedule": "linear"}';
 		RETURN QUERY VALUES ('learning_rate_schedule', '"linear"'::jsonb, 'lets the last rounds converge');
 	END IF;
@@ -320,8 +334,7 @@ $$;
 COMMENT ON FUNCTION federated.with_inherited_settings(federated.sessions, federated.workloads, federated.sessions) IS
 	'Apply the choice that auto_settings made for an earlier part, except where the planned session gives a key';
 
-CREATE OR REPLACE FUNCTION federated.with_auto_settings(session federated.sessions, workload federated.workloads,
-														earlier federated.sessions)
+CREATE OR REPLACE FUNCTION federated.with_chosen_settings(session federated.sessions, workload federated.workloads)
 RETURNS federated.sessions
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -331,16 +344,13 @@ DECLARE
 	choices text;
 	timeout record;
 BEGIN
-	IF NOT session.config @> '{"auto_settings": true}' OR session.kind = 'evaluation' THEN
-		RETURN session;
-	ELSIF earlier.id IS NOT NULL THEN
-		RETURN federated.with_inherited_settings(session, workload, earlier);
-	END IF;
 	SELECT coalesce(jsonb_object_agg(s.key, s.value), '{}'),
 		   string_agg(format('%s %s (%s)', s.key, s.value #>> '{}', s.reason), ', ' ORDER BY s.ordinality)
 	INTO chosen, choices
 	FROM federated.derive_settings(session, workload) WITH ORDINALITY s;
-	session.config := federated.complete_config(chosen || session.given, workload, session.total_rounds);
+	IF chosen <> '{}' THEN
+		session.config := federated.complete_config(chosen || session.given, workload, session.total_rounds);
+	END IF;
 	FOR timeout IN SELECT * FROM federated.derive_timeouts(session, workload) LOOP
 		chosen := chosen || jsonb_build_object(timeout.key, timeout.value);
 		session.config := session.config || jsonb_build_object(timeout.key, timeout.value);
@@ -355,5 +365,40 @@ BEGIN
 	RETURN session;
 END
 $$;
+COMMENT ON FUNCTION federated.with_chosen_settings(federated.sessions, federated.workloads) IS
+	'Choose the settings of a planned session that continues no other, and record the choice';
+
+CREATE OR REPLACE FUNCTION federated.with_auto_settings(session federated.sessions, workload federated.workloads,
+														earlier federated.sessions)
+RETURNS federated.sessions
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	is_asked CONSTANT boolean := session.config -> 'auto_settings';
+	automatic federated.sessions;
+BEGIN
+	-- The parts of a validation repeat the settings of another session, so the default applies only to training.
+	IF session.kind = 'evaluation' OR NOT coalesce(is_asked, session.kind = 'training') THEN
+		RETURN session;
+	ELSIF earlier.id IS NOT NULL THEN
+		automatic := federated.with_inherited_settings(session, workload, earlier);
+	ELSE
+		automatic := federated.with_chosen_settings(session, workload);
+	END IF;
+	-- Only a user who has asked for the feature needs to hear that it had nothing to do.
+	IF is_asked IS NULL AND automatic.auto_settings -> 'chosen' = '{}' THEN
+		RETURN session;
+	END IF;
+	automatic.config := automatic.config || '{"auto_settings": true}';
+	RETURN automatic;
+END
+$$;
 COMMENT ON FUNCTION federated.with_auto_settings(federated.sessions, federated.workloads, federated.sessions) IS
 	'Apply auto_settings to a planned session whose config is complete, and record the choice';
+
+CREATE OR REPLACE FUNCTION federated.settings_note(session federated.sessions) RETURNS jsonb
+LANGUAGE sql IMMUTABLE
+RETURN session.auto_settings || '{"code": "auto_settings"}';
+COMMENT ON FUNCTION federated.settings_note(federated.sessions) IS
+	'Return what auto_settings chose for a session, with a code and a text, or NULL if it was not applied';

@@ -12,7 +12,7 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('algorithm', 'text', NULL, false, NULL, NULL, '"fed_avg"', 'Preset of aggregation, server_optimizer and proximal_mu. Keys that you set yourself take precedence'),
 ('auto_settings', 'boolean', NULL, false, NULL, NULL, NULL, 'For a built-in recipe: choose the length of a round,'
  ' learning_rate, its schedule, proximal_mu, publish, round_timeout and heartbeat_timeout, unless they are given.'
- ' If not set: false'),
+ ' If not set: true'),
 ('local_epochs', 'integer', 1, false, 10000, NULL, '1', 'For the trainer: number of local epochs per round'),
 ('local_steps', 'integer', 1, false, 1000000, NULL, NULL, 'For the trainer: number of batches per round, in place of'
  ' local_epochs. Successive rounds continue through the data'),

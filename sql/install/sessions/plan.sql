@@ -52,6 +52,27 @@ $$;
 COMMENT ON FUNCTION federated.base_of(federated.workloads, jsonb, jsonb) IS
 	'The version that a session with a completed config starts from, or an error (P0002, 42501, 55000, 22023) if it cannot';
 
+-- SCAFFOLD derives a mean gradient from an update, which holds only for plain SGD. A regression has its own refusal.
+CREATE OR REPLACE FUNCTION federated.refuse_scaffold(workload federated.workloads, given jsonb) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	recipe CONSTANT text := workload.training ->> 'recipe';
+	config CONSTANT jsonb := coalesce(workload.training -> 'config', '{}') || given;
+BEGIN
+	IF coalesce(config ->> 'server_optimizer', config ->> 'algorithm') = 'scaffold'
+		AND recipe NOT LIKE '%:%' AND NOT federated.is_regression(workload.id) THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = format('SCAFFOLD needs plain SGD, but the recipe "%s" trains with Adam', recipe),
+			HINT = 'To limit client drift, set config key "algorithm" to fed_prox.';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.refuse_scaffold(federated.workloads, jsonb) IS
+	'Refuse (22023) a request for SCAFFOLD on a workload with a built-in recipe';
+
 CREATE OR REPLACE FUNCTION federated.planned_session(workload federated.workloads, total_rounds integer, config jsonb)
 RETURNS federated.sessions
 LANGUAGE plpgsql STABLE
@@ -63,6 +84,7 @@ DECLARE
 BEGIN
 	PERFORM federated.require_may_train(workload);
 	PERFORM federated.refuse_closed(workload);
+	PERFORM federated.refuse_scaffold(workload, config);
 	planned.workload_id := workload.id;
 	planned.kind := federated.session_kind(total_rounds, config);
 	planned.total_rounds := total_rounds;
@@ -226,7 +248,8 @@ $$;
 COMMENT ON FUNCTION federated.start_refusal(federated.sessions) IS
 	'Return the error with which a valid session could not start now, for too few credits, or NULL';
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_plan_session(base_workload_id bigint, total_rounds integer, config jsonb DEFAULT '{}')
+CREATE OR REPLACE FUNCTION @extschema@.federated_plan_session(base_workload_id bigint, total_rounds integer DEFAULT 10,
+															  config jsonb DEFAULT '{}')
 RETURNS json
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -251,17 +274,17 @@ BEGIN
 	participants := greatest(least(cardinality(ready), federated.most_participants(planned.config)),
 							 (planned.config -> 'min_participants')::bigint);
 	RETURN json_build_object(
-		'config', planned.config, 'notices', federated.notice_texts(notices), 'notice_details', notices,
+		'config', planned.config, 'given_keys', federated.given_settings(planned, workload),
+		'notices', federated.notice_texts(notices), 'notice_details', notices,
 		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
 		'not_agreed', (SELECT json_object_agg(i.host_id, reason ORDER BY i.host_id COLLATE "C")
 					   FROM unnest(federated.consenting_islands(workload.id, federated.unready_islands(planned))) u (id)
 					   JOIN federated.islands i ON i.id = u.id, federated.missing_consent(planned, i.id) reason
 					   WHERE reason IS NOT NULL),
-		'spends_all', CASE WHEN workload.training ? 'privacy'
-						   THEN federated.epsilon_left(workload) - (planned.config #> '{dp_record,epsilon_budget}')::float8 < 0.05 END,
 		'credits', federated.planned_credits(planned, participants), 'settings_note', federated.settings_note(planned),
 		'expected_duration', federated.expected_duration(planned), 'refusal', federated.start_refusal(planned),
-		'privacy', federated.planned_epsilon(planned, federated.with_recipe_defaults(config, workload.training), participants));
+		'privacy', federated.planned_epsilon(planned, federated.before_planning(config, workload, total_rounds),
+											 participants));
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_plan_session(bigint, integer, jsonb) IS
