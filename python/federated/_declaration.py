@@ -16,6 +16,10 @@ JSON, LABEL, TEXT = "json", "label", "text"
 KIND_NAMES = {JSON: "JSON", LABEL: "labels", TEXT: "text"}
 # The generation settings of transformers that act on a token because it has occurred before.
 PENALTIES = ("repetition_penalty", "no_repeat_ngram_size", "encoder_repetition_penalty", "encoder_no_repeat_ngram_size")
+# The generation settings that only sampling uses, and the one that turns it on.
+SAMPLING = (
+    "do_sample", "temperature", "top_k", "top_p", "min_p", "top_h", "typical_p", "epsilon_cutoff", "eta_cutoff",
+)  # fmt: skip
 # Every warning about a guessed task ends with this.
 ADVICE = "A workload that declares its task (--like FILE --target COLUMN) needs no guesses."
 
@@ -97,6 +101,14 @@ class Declaration:
 def ignored_settings(task: Declaration | None) -> tuple[str, ...]:
     """Name the base's generation settings that do not apply. JSON and labels copy values and repeat keys."""
     return PENALTIES if task and task.kind in (JSON, LABEL) else ()
+
+
+def exported_settings(settings: Mapping[str, Any], task: Declaration | None) -> dict[str, Any]:
+    """Return the base's generation settings for an export. A declared task generates greedily, as it was tested."""
+    if task is None:
+        return dict(settings)
+    dropped = (*SAMPLING, *ignored_settings(task))
+    return {**{name: value for name, value in settings.items() if name not in dropped}, "do_sample": False}
 
 
 def input_names(given: Any) -> tuple[str, ...]:

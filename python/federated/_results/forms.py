@@ -20,7 +20,7 @@ from .._bases.contents import weights_of
 from .._bases.loading import from_files, load_image_processor
 from .._bases.workload_template import with_default_system, workload_template
 from .._data.memory import available_memory
-from .._declaration import ignored_settings
+from .._declaration import exported_settings
 from .._progress import progress, tracked
 from .._text import size_text, warn
 from ..errors import FederatedError
@@ -284,8 +284,7 @@ def write_chat_settings(base: Base, folder: Path) -> None:
         # A processor would prefer this older file.
         (folder / "chat_template.json").unlink(missing_ok=True)
     path = folder / "generation_config.json"
-    settings = json.loads(path.read_text()) if path.exists() else {}
-    settings = {name: value for name, value in settings.items() if name not in ignored_settings(base.spec.declaration)}
+    settings = exported_settings(json.loads(path.read_text()) if path.exists() else {}, base.spec.declaration)
     eos_ids = settings.get("eos_token_id", json.loads((base.folder / CONFIG).read_text()).get("eos_token_id"))
     # If no recipe has verified the base, its template may fail, for example because it accepts only images.
     with suppress(TemplateError, TypeError):

@@ -16,7 +16,7 @@ from typing import Any
 from .._bases import load_tokenizer
 from .._bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION, end_token, render, takes_system
 from .._bases.workload_template import split_system
-from .._declaration import ignored_settings
+from .._declaration import exported_settings
 from .._text import warn
 from ..errors import FederatedError
 from .correction import require_own_head
@@ -122,8 +122,7 @@ def context_size(folder: Path, max_length: int) -> int:
 def sampling(folder: Path) -> list[str]:
     """Return the model's generation settings as PARAMETER lines. Ollama's defaults sample and penalise repetition."""
     path = folder / "generation_config.json"
-    config = json.loads(path.read_text()) if path.exists() else {}
-    config |= dict.fromkeys(ignored_settings(declaration_of(folder)))
+    config = exported_settings(json.loads(path.read_text()) if path.exists() else {}, declaration_of(folder))
     settings = {"repeat_penalty": config.get("repetition_penalty") or 1, "temperature": 0}
     if config.get("do_sample"):
         defaults = {"temperature": 1, "top_k": 50, "top_p": 1}
