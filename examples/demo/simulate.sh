@@ -29,7 +29,7 @@ write_example() {
 
 # run_simulation ARGUMENT...
 run_simulation() {
-	local programs added language
+	local programs
 	install_packages torch tls
 	# shellcheck source=../../scripts/lib/build.sh
 	. "$top/scripts/lib/build.sh"
@@ -45,15 +45,7 @@ run_simulation() {
 	if ! names_data "$@"; then
 		write_example "$work/biopsies.csv"
 		set -- "$work/biopsies.csv" --sites 5 --target diagnosis "$@"
-	# fed simulate itself explains a mistake in the arguments, and prints its help.
-	elif added=$("$programs/python" "$top/examples/demo/language_options.py" "$@" 2>/dev/null </dev/null) &&
-		[[ $added == --recipe* ]]; then
-		mapfile -t language <<<"$added"
-		say "This task needs a language model, so the demo uses: ${language[*]}"
-		set -- "${language[@]}" "$@"
 	fi
-	# Unlike KEY=VALUE, an object can be overridden by any later --config.
-	set -- --config '{"auto_settings": true}' "$@"
 	# The report describes the user's data, so their umask and time zone apply.
 	(restore_environment TZ && PG_CONFIG=$bindir/pg_config "$programs/python" -m federated._commands simulate "$@")
 }

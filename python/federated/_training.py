@@ -54,6 +54,8 @@ class Descriptor:
     contents: tuple[str, ...] = ()
     private_contents: tuple[str, ...] = ()
     has_no_base: bool = False
+    # The base of a new workload whose creator names none.
+    default_base: str | None = None
     # The model file has a classifier's head, which only the recipe can load.
     has_head: bool = False
     # The model is fitted from sums over all rows, so bounds on small cells apply.
@@ -100,6 +102,7 @@ class Descriptor:
 CHAT_1 = Descriptor(trainer=".chat:Chat", input=Input.CONVERSATIONS, record="conversation", can_stay_unmerged=True)
 CHAT_2 = replace(
     CHAT_1,
+    default_base="ibm-granite/granite-4.0-350m",
     correcting_trainer=".chat.corrected:CorrectedChat",
     private_adapter_trainer=".chat.private_adapter:PrivateAdapterChat",
     adapts_chat_template=True,

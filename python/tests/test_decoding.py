@@ -13,7 +13,7 @@ from federated._data.reader import sql_of
 from federated._data.tenants import Source
 from federated._data.text_files import CONTENT, document_text, read_texts
 from federated._study.partition import write_part
-from federated._study.reading import has_generated_answers, read_rows
+from federated._study.reading import read_rows
 from federated._training import Input
 
 OPTION = "--answer encoding=NAME"
@@ -170,7 +170,6 @@ def test_a_list_of_tenants_may_be_in_utf8_or_in_the_encoding_of_the_data(list_en
 def test_the_sites_of_a_simulation_read_the_same_text():
     answers = {"encoding": "cp1252"}
     table = write("a.csv", "text,label\nCafé,un café au lait et deux croissants\n".encode("cp1252"))
-    assert has_generated_answers(table, "label", answers)
     write("notes/Grüße.txt", "Café".encode("cp1252"))
     for source, key in ((table, "text"), (Path("notes"), CONTENT)):
         part, known = write_part(read_rows(source, Input.CONVERSATIONS, ["text"], (), answers), Path(), "part")

@@ -3,16 +3,13 @@
 import json
 import os
 import re
-import runpy
 import shlex
-import sys
 from pathlib import Path
 
 import numpy as np
 import pandas as pd
 import pytest
 from chat_bases import TEMPLATES, write_base
-from support.coordinator import TREE
 from test_study import fed, leftovers, workspace  # noqa: F401 - a fixture
 
 from federated._commands import workload
@@ -62,12 +59,12 @@ def test_the_command_makes_the_case(rows, monkeypatch, capsys):
         return size, [(len(batch), round(task.learning_rate, 6)) for batch in batches]
 
     calls = record_calls(monkeypatch, loop, "steps", describe)
-    settings = "--config auto_settings=true --config local_steps=25 --config learning_rate=0.01 --rounds 4"
+    settings = "--config local_steps=25 --config learning_rate=0.01 --rounds 4"
     assert fed(f"{COMMAND} {settings} --config seed=1 --option max_length=48 --out result") == 0 and leftovers() == []
     said, found = capsys.readouterr().out, json.loads(Path("result/comparison.json").read_text())
     order = ["This should take", "16 answers from each of 4 models", "memory: ", "--compare no would shorten it most"]
     order += ["round 1 of 4", "federated: exact match", "north alone: exact match", "all data pooled: exact match"]
-    assert sorted(order, key=said.index) == order and "too little" not in said
+    assert sorted(order, key=said.index) == order
 
     # The batch size and the rate of each step, by the number of training examples.
     sites, baselines = {}, {}
@@ -117,7 +114,7 @@ def test_sites_take_turns_and_an_interruption_keeps_the_results(rows, monkeypatc
     calls = record_calls(monkeypatch, SiteData, "release", lambda *_: "released")
     assert fed(f"{COMMAND} --rounds 2 --option redact=true --option max_length=48") == 130 and leftovers() == []
     said, found = capsys.readouterr().out, json.loads(Path("simulation/comparison.json").read_text())
-    assert said.index("take turns") < said.index("train too little") < said.index("This should take")
+    assert said.index("take turns") < said.index("This should take")
     holders, loads = set(), 0
     for pid, event in calls():
         (holders.add if event == "holds" else holders.discard)(pid)
@@ -127,7 +124,7 @@ def test_sites_take_turns_and_an_interruption_keeps_the_results(rows, monkeypatc
     assert [row["model"] for row in found["models"] if "scores" in row] == ["north alone", "federated"]
     assert not found["is_complete"] and [site["site"] for site in found["sites"]] == ["north"]
     page = Path("simulation/report.html").read_text()
-    assert "no verdict yet" in page and "Redaction: " in page and "trained all models too little" in page
+    assert "no verdict yet" in page and "Redaction: " in page
 
 
 @pytest.fixture
@@ -167,31 +164,6 @@ def test_labels_with_noise(rows):
     found, page = json.loads(Path("simulation/comparison.json").read_text()), Path("simulation/report.html").read_text()
     assert found["main_score"] == "accuracy" and not Path("simulation/schema.json").exists()
     assert "privacy for each record" in page and "epsilon 8" in page and "The comparison is fair" not in page
-
-
-@pytest.mark.parametrize("name", ["rows.csv", "rows.jsonl"])
-def test_a_json_target_gets_the_command_for_a_language_model(name, monkeypatch, capsys):
-    records = [{"site": f"s{n % 2}", "text": f"Book room {n}", "answer": {"room": f"r{n}"}} for n in range(40)]
-    Path("rows.jsonl").write_text("".join(json.dumps(record) + "\n" for record in records))
-    pd.DataFrame(records).assign(answer=[json.dumps(one["answer"]) for one in records]).to_csv("rows.csv", index=False)
-    options = "--recipe chat --base HuggingFaceTB/SmolLM2-135M-Instruct"
-    assert fed(f"simulate {name} --by site --target answer") == 1
-    command = f"fed simulate {name} --by site --target answer {options} --config auto_settings=true --rounds 10"
-    assert command in capsys.readouterr().err
-    assert fed(f"simulate {name} --by clinic --target site") == 1 and "--recipe chat" not in capsys.readouterr().err
-    for target, added in {"answer": f"{options} --rounds 10", "site": ""}.items():
-        monkeypatch.setattr(sys, "argv", ["demo", name, "--sites=2", f"--target={target}"])
-        runpy.run_path(str(TREE / "examples/demo/language_options.py"))
-        assert capsys.readouterr().out.split() == added.split()
-
-
-def test_repeated_json_answers_to_a_text_also_get_a_language_model(monkeypatch, capsys):
-    records = [(f"s{n % 2}", f"Book room {n} for me, please", json.dumps({"room": n % 3})) for n in range(60)]
-    pd.DataFrame(records, columns=["site", "text", "answer"]).to_csv("rows.csv", index=False)
-    assert fed("simulate rows.csv --by site --target answer") == 1 and "--recipe chat" in capsys.readouterr().err
-    monkeypatch.setattr(sys, "argv", ["demo", "rows.csv", "--by=site", "--target=answer"])
-    runpy.run_path(str(TREE / "examples/demo/language_options.py"))
-    assert capsys.readouterr().out.split()[:2] == ["--recipe", "chat"]
 
 
 def test_a_missing_device_is_refused_first(monkeypatch, capsys):

@@ -6,6 +6,7 @@ import os
 import re
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -13,12 +14,14 @@ from typing import Any
 from .._bases.contents import model_files, names_in
 from .._bases.files import HEADER, difference, fetch, is_of_hub, link_to, on_disk, remember, terms
 from .._connections.coordinator import Coordinator
-from .._text import shell_words, short_list, size_text
+from .._text import say, shell_words, short_list, size_text
 from ..errors import FederatedError
 from .progress import Progress
 from .selection import CARD, for_upload, replacement_card
 
 HUB_TIMEOUT = 10
+# A larger base is stored only if its owner asks for that.
+MAX_DEFAULT_BYTES = 2 * 10**9
 NO_BASE = "the workload has no base model to upload"
 
 
@@ -67,6 +70,16 @@ class Upload:
     def names(self) -> set[str]:
         return {*self.record["files"], *self.record["other_files"]}
 
+    @property
+    def size(self) -> int:
+        return sum((self.folder / name).stat().st_size for name in self.names)
+
+    @property
+    def is_default(self) -> bool:
+        """Return whether the base is stored unasked. Everybody can download such a model, so nothing is disclosed."""
+        is_published = "revision" in self.base and is_of_hub(self.folder)
+        return is_published and self.size <= MAX_DEFAULT_BYTES and not self.is_gated
+
     @cached_property
     def is_gated(self) -> bool:
         """Return whether the publisher restricts who may download the model."""
@@ -78,16 +91,15 @@ class Upload:
 
     def screen(self) -> Iterator[str]:
         names = sorted(self.names)
-        size = sum((self.folder / name).stat().st_size for name in names)
         stated = terms(self.folder)
         link = f" ({stated['license_link']})" if "license_link" in stated else ""
         yield f'Base model "{self.base["name"]}", from {self.folder}: {short_list(names, limit=20)}'
         yield from self.notes_on_files()
-        yield f"  Size: {size_text(size)}. The coordinator's database and its backups grow by that much."
+        yield f"  Size: {size_text(self.size)}. The coordinator's database and its backups grow by that much."
         yield f"  License: {stated.get('license_name') or stated.get('license') or 'not stated'}{link}"
         yield (
             "  Who can download it: the coordinator's administrators, every site that you invite, even before it joins,"
-            " and any creator or Island that trains this workload. Every creator may start a session of it."
+            " and any creator or Island that trains this workload."
         )
         if self.is_gated:
             yield "  The model is gated or private. Sites would get it without accepting its publisher's conditions."
@@ -136,6 +148,31 @@ class Upload:
         training = {**workload["training"], "base": self.record}
         remember(self.record, self.folder)
         self.coordinator.call("set_training", workload_id=workload["id"], training=training)
+
+
+def upload_by_default(coordinator: Coordinator, workload_id: int) -> bool:
+    """Store a new workload's base if it is small and public. Return False if it is not, and nothing was tried."""
+    upload = Upload(coordinator, workload_id)
+    if upload.is_stored:
+        return True
+    if not upload.is_default:
+        return False
+    again = f"fed workload upload-base {shell_words(upload.workload['name'])}"
+    say(f"Storing the base model ({size_text(upload.size)}) on the coordinator, so that sites need no other source.")
+    try:
+        upload.run()
+    except KeyboardInterrupt:
+        say(f"The workload exists, but the upload is not complete. To resume it: {again}")
+        raise
+    except FederatedError as error:
+        # The part that has arrived would keep its storage.
+        with suppress(FederatedError):
+            coordinator.call("cancel_upload", workload_id=workload_id)
+        say(
+            f"The base model was not stored: {str(error).rstrip('.')}.",
+            f"The sites will download it from the Hugging Face Hub. To try again: {again}",
+        )
+    return True
 
 
 def is_gated_on_hub(name: str) -> bool:

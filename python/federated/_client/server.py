@@ -7,7 +7,7 @@ import json
 import re
 import tempfile
 import unicodedata
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, SupportsIndex
@@ -15,7 +15,7 @@ from typing import Any, SupportsIndex
 from safetensors import safe_open
 
 from .._base_transfer.selection import for_creation
-from .._base_transfer.upload import NO_BASE, Upload
+from .._base_transfer.upload import NO_BASE, Upload, upload_by_default
 from .._bases.contents import weights_of
 from .._bases.memory import free_memory
 from .._bases.vocabulary import require_tokenizer
@@ -25,10 +25,11 @@ from .._models import Model, adapt
 from .._results.origins import origin_of
 from .._tables import Table
 from .._text import say, shell_words
-from .._training import TrainingSpec
+from .._training import TrainingSpec, descriptor_named
 from .._values import plain, whole
 from ..errors import FederatedError
 from .display import Judgement
+from .drafting import drafted_workload
 from .invitations import create_invitation
 from .judge import Judge
 from .option_change import CHANGEABLE_OPTIONS, OptionChange, why_fixed
@@ -37,6 +38,8 @@ from .versions import Version, find_version
 
 # Linux allows 128 KiB for an argument.
 LONGEST = 120_000
+# The limit of federated.check_workload_name().
+MAX_NAME_LENGTH = 200
 
 
 def connect(
@@ -173,14 +176,16 @@ class Server:
     def create(
         self,
         workload: str,
-        recipe: str,
+        recipe: str | None = None,
         *,
+        like: str | Path | None = None,
+        ignore: Sequence[str] | None = None,
         base: str | None = None,
         revision: str | None = None,
         config: Mapping[str, Any] | None = None,
         epsilon: float | None = None,
         privacy: Mapping[str, Any] | None = None,
-        upload_base: bool = False,
+        upload_base: bool | None = None,
         public_examples: str | Path | None = None,
         answers: Mapping[str, str] | None = None,
         **options: Any,
@@ -191,8 +196,12 @@ class Server:
 
         Args:
             workload: The name of the workload.
-            recipe: "chat", "text", "image", "table" or "regression".
-            base: The base model: a name on the Hugging Face Hub, or a folder.
+            recipe: "chat", "text", "image", "table" or "regression". By default it follows from `like` and `target`.
+            like: A sample file or folder, from which a table's columns, a classifier's labels or a chat model's task
+                are drafted. The draft is printed and accepted, as with `fed workload create --yes`.
+            ignore: Columns of the sample that the model must not use.
+            base: The base model: a name on the Hugging Face Hub, or a folder. For "chat" it defaults to
+                ibm-granite/granite-4.0-350m.
             revision: The branch, tag or commit of the base model on the Hub.
             config: Defaults for the config of the workload's sessions. They override the recipe's defaults.
                 `{"dp_mode": "record"}` applies only to sessions that set `dp_sigma` or `epsilon_budget`.
@@ -200,17 +209,20 @@ class Server:
                 row, or with the option `group` each person.
             privacy: With `epsilon`, other values for `delta`, `sampling_rate`, `steps`, `learning_rate` or `clip_norm`.
                 For a chat model that writes free text and has public examples, pass `{"trains": "adapter"}`.
-            upload_base: Also store the base model on the coordinator, as `upload_base()` does.
+            upload_base: Whether to store the base model on the coordinator, as `upload_base()` does. By default, a
+                public, ungated base of up to 2 GB from the Hub is stored.
             public_examples: For "chat" and "text", a file of examples on which the first version is trained. They get
                 no protection, so everybody must be allowed to see them.
-            answers: Answers to questions about the file of public examples, such as `{"encoding": "cp1252"}`.
+            answers: Answers to questions about the sample or the public examples, such as `{"encoding": "cp1252"}`.
             **options: Options of the recipe, such as `max_length=512`. For "chat", `inputs`, `target` and `system`
-                declare the task, and `schema` takes the JSON Schema of its answers, as a dict.
+                declare the task, and `schema` takes the JSON Schema of its answers, as a dict. With `like`, `target`
+                names the column to predict.
         """
         from ..recipes import add_evaluation, describe, new_training, public, recipe_class, recipe_of, with_privacy
         from ..recipes.creation import (
             add_adapter,
             add_schema_kind,
+            add_system_message,
             add_weight_size,
             check_same_revision,
             creation_notes,
@@ -218,22 +230,32 @@ class Server:
             keep_required_version,
             tried_model,
         )
+        from ..recipes.drafts import with_plain_group
         from ..recipes.privacy_option import check_privacy_option
 
+        check_workload_name(workload)
+        existing = self._untrained_workload(workload)
+        # A custom recipe can have options with the names of these arguments.
+        own_options = {} if recipe is None else recipe_class(recipe).options
+        shared = {"like": like, "ignore": ignore, "public_examples": public_examples, "answers": answers}
+        options |= {name: value for name, value in shared.items() if name in own_options and value is not None}
+        like = None if "like" in own_options else like
+        public_examples = None if "public_examples" in own_options else public_examples
+        if like is None and ignore is not None and "ignore" not in own_options:
+            raise FederatedError('"ignore" applies only to a sample; pass like= too')
+        if like is None and public_examples is None and answers is not None and "answers" not in own_options:
+            raise FederatedError('"answers" applies only to a file; pass like= or public_examples= too')
+        options, answer = with_plain_group(options), self._drafted_answer
+        if recipe is None or like is not None:
+            has_epsilon = epsilon is not None
+            recipe, drafted = drafted_workload(recipe, like, ignore, answers, base, revision, has_epsilon, options)
+            options, answer = drafted.options, drafted.answer
+        base = descriptor_named(recipe).default_base if base is None else base
         if upload_base and base is None:
             raise FederatedError(NO_BASE)
-        # A custom recipe can have options with the names of these arguments.
-        own_options = recipe_class(recipe).options
-        if public_examples is not None and "public_examples" in own_options:
-            options["public_examples"], public_examples = public_examples, None
-        if answers is not None and "answers" in own_options:
-            options["answers"] = answers
-        elif answers is not None and public_examples is None:
-            raise FederatedError('"answers" applies only to a file of public examples; pass public_examples= too')
         if public_examples is not None:
             public.check_request(recipe, Path(public_examples))
         check_privacy_option(recipe, plain(privacy or {}), public_examples is not None)
-        existing = self._untrained_workload(workload)
         public.check_unchanged(existing, public_examples is not None)
         training = new_training(recipe, **plain(options))
         check_same_revision(training, existing)
@@ -243,11 +265,12 @@ class Server:
             if origin := exported_version(base):
                 training["base"]["origin"] = origin
         add_adapter(training)
+        add_system_message(training)
         spec = TrainingSpec.parse(training)
         if spec.descriptor.is_exact:
             training["adjusted"] = True
-        if spec.declaration and self._drafted_answer:
-            training["answer"] = self._drafted_answer
+        if spec.declaration and answer:
+            training["answer"] = answer
         start = None
         if public_examples is not None:
             review = self._review_public or partial(public.read_unattended, answers=answers or {})
@@ -296,6 +319,8 @@ class Server:
         self._way.call("set_training", workload_id=self._workload(workload), training=training)
         if upload_base:
             self.upload_base(workload)
+        elif upload_base is None and base is not None:
+            upload_by_default(self._way, self._workload(workload))
         return version
 
     def _untrained_workload(self, name: str) -> dict[str, Any]:
@@ -499,6 +524,14 @@ class Server:
                 line = rows.setdefault(row["round"], {"round": row["round"]})
                 line.update({f"{label} {key}": row[key] for key in run._measured if key in row})
         return Table([rows[number] for number in sorted(rows)])
+
+
+def check_workload_name(name: str) -> None:
+    """Refuse a name at once. The coordinator sees it only after the draft, and after the base has been loaded."""
+    if not 1 <= len(name) <= MAX_NAME_LENGTH:
+        raise FederatedError(
+            f"a workload's name must have between 1 and {MAX_NAME_LENGTH} characters, but has {len(name):,}"
+        )
 
 
 def trained_workload_error(workload: Mapping[str, Any]) -> FederatedError:

@@ -20,16 +20,17 @@ from .._data.copies import restrict_copy
 from .._data.mapping import parse_maps
 from .._data.schema import schema_summary
 from .._data.schema.stored import indented, stored_text
+from .._declaration import JSON, LABEL
 from .._text import one_line, print_wrapped, prompt, say, shell_words
-from .._training import Input, descriptor_named
+from .._training import descriptor_named
 from ..errors import FederatedError
 from .connection import add_answers, add_maps, connection_options, settle
 from .options import given_options
 from .public_examples import privacy_advice
 
 if TYPE_CHECKING:
-    from ..recipes.chat.draft import TaskDraft
-    from ..recipes.classifier.sample import LabelDraft
+    from ..recipes.chat.draft import SchemaOffer
+    from ..recipes.drafts import Drafted, Drafter, Sample
     from ..recipes.table.draft import Draft
 
 T = TypeVar("T")
@@ -49,7 +50,7 @@ def add_options(create: argparse.ArgumentParser) -> argparse._ArgumentGroup:
         "--like",
         type=Path,
         metavar="FILE",
-        help="sample from which to infer a table's columns, a classifier's labels or a chat model's task",
+        help="sample from which to infer the recipe, and its columns, labels or task",
     )
     table.add_argument("--target", metavar="COLUMN", help="the column to predict")
     table.add_argument("--time", metavar="COLUMN", help="for Cox regression: the time until the event or censoring")
@@ -67,6 +68,8 @@ def add_options(create: argparse.ArgumentParser) -> argparse._ArgumentGroup:
         "--ignore", action="append", default=[], metavar="COLUMN", help="column that the model must not use"
     )
     add_answers(table)
+    # `asked` has the user's answers by file, and `choices` the lines on what was inferred.
+    create.set_defaults(asked={}, choices=[])
     return table
 
 
@@ -78,7 +81,7 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
             unused = [name for name in unused if name not in ("--answer", "--yes")]
         return f"{unused[0]} needs a sample file: add --like FILE" if unused else None
     if descriptor_named(args.recipe).is_classifier:
-        if unused := given_options(args, "--target", "--columns", "--map", "--missing", "--ignore", "--draft"):
+        if unused := given_options(args, "--columns", "--map", "--missing", "--ignore", "--draft"):
             return f'{unused[0]} works only with the recipe "table"'
         return (
             "--like cannot be used with --option labels, because both define the labels"
@@ -106,9 +109,8 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
     return None
 
 
-def draft_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> Draft:
-    from ..recipes.regression.draft import draft as regression_draft
-    from ..recipes.table.draft import Wishes, draft
+def sample_of(args: argparse.Namespace) -> Sample:
+    from ..recipes.drafts import Sample
 
     names = [name.strip() for name in args.columns.split(",")] if args.columns else []
     missing: dict[str, list[str]] = {}
@@ -117,25 +119,67 @@ def draft_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> Draft
         if not column or not codes:
             raise FederatedError(f'--missing is "{argument}", but must be COLUMN=CODES, such as chol=0 or age=-1,999')
         missing.setdefault(column, []).extend(code.strip() for code in codes.split(","))
-    group = str(options.get("group", ""))
-    wishes = Wishes(
-        str(options["target"]), names, group, parse_maps(args.map), missing, args.ignore, args.epsilon is not None
-    )
+    return Sample(args.like, file_answers(args, args.like), args.ignore, names, parse_maps(args.map), missing)
+
+
+def file_answers(args: argparse.Namespace, path: Path) -> dict[str, str]:
+    """Return the answers of --answer, and those that the user has typed for this file."""
+    return {**dict(answer.partition("=")[::2] for answer in args.answer), **args.asked.get(path, {})}
+
+
+def on_sample(args: argparse.Namespace, read: Callable[[Sample], T]) -> T:
+    """Read the sample, and ask about each ambiguity. `args.asked` keeps the answers, so that none is asked twice."""
+    while True:
+        try:
+            return read(sample_of(args))
+        except Question as question:
+            settle(question, args.asked.setdefault(args.like, {}))
+
+
+def with_drafter(args: argparse.Namespace, step: Callable[[Drafter], T]) -> T:
+    from ..recipes.drafts import Drafter
+
+    has_epsilon = args.epsilon is not None
+    return on_sample(args, lambda sample: step(Drafter(args.recipe, sample, args.base, args.revision, has_epsilon)))
+
+
+def choose_recipe(args: argparse.Namespace, options: Mapping[str, Any], data: Path | None) -> None:
+    """Complete `args` with the recipe and the base that the user has left out, and say which they are."""
+    from ..recipes.inference import infer_recipe
+
+    args.is_inferred = args.recipe is None
+    if args.is_inferred:
+        infer = partial(infer_recipe, options=options, base=args.base, revision=args.revision)
+        choice = on_sample(changed(args, like=data), infer) if data else infer(None)
+        args.recipe = choice.recipe
+        args.choices.append(one_line(choice.note))
+        args.answer = [*(f"{key}={column}" for key, column in choice.answers.items()), *args.answer]
+        # A classifier reads only the column that was chosen.
+        args.ignore = [] if choice.answers else args.ignore
     recipe = descriptor_named(args.recipe)
-    if recipe.is_exact:
+    if recipe.is_classifier and args.target is not None and data:
+        args.answer, args.target = [f"label={args.target}", *args.answer], None
+    args.has_default_base = args.base is None and recipe.default_base is not None
+    if args.has_default_base:
+        args.base = recipe.default_base
+        args.choices.append(f"Base model: {args.base}. To choose another, add --base MODEL.")
+
+
+def changed(args: argparse.Namespace, **changes: Any) -> argparse.Namespace:
+    return argparse.Namespace(**vars(args) | changes)
+
+
+def draft_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> Draft:
+    """Draft a table's columns. At a terminal, a regression asks which value is the event if nothing shows it."""
+    from ..recipes.drafts import refuse_guessed_event
+
+    result = with_drafter(args, lambda drafter: drafter.columns(options))
+    if result.doubt and sys.stdin.isatty() and not args.yes:
         chosen: dict[str, str] = {}
-
-        def drafted_event(answers: dict[str, str]) -> Draft:
-            found = regression_draft(args.like, wishes, {**options, **chosen}, answers)
-            if found.doubt and sys.stdin.isatty() and not args.yes:
-                settle(found.doubt, chosen)
-                return drafted_event(answers)
-            return found
-
-        result = answering(args, drafted_event)
-    else:
-        result = answering(args, partial(draft, args.like, wishes))
-        result.options |= {name: value for name, value in options.items() if name not in ("target", "group")}
+        settle(result.doubt, chosen)
+        return draft_columns(args, {**options, **chosen})
+    if not args.draft:
+        refuse_guessed_event(result)
     return result
 
 
@@ -161,19 +205,11 @@ def with_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[s
 
 def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
     """Print the sample's labels and return a classifier's options with them, or None if the user declines."""
-    from ..recipes import recipe_class
-
-    # This raises an error that says what to install if a library is missing.
-    recipe_class(args.recipe)
-    recipe = descriptor_named(args.recipe)
-    sample = (image_sample if recipe.input is Input.IMAGES else text_sample)(args, options)
-    counts = sample.counts
-    print_wrapped(
-        one_line(f"Labels in {args.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}.")
-    )
+    drafter, sample = with_drafter(args, lambda drafter: (drafter, drafter.labels(options)))
+    counts = ", ".join(f"{label} ({count:,})" for label, count in sample.counts.items())
+    print_wrapped(one_line(f"Labels in {args.like}: {counts}."))
     if sample.is_multi_label:
         print_wrapped("An example can have several of these labels (--option multi_label=true).")
-        options = {**options, "multi_label": True}
     for note in filter(None, sample.notes):
         print_wrapped(one_line(note))
     ranges = {name: bounds for name, bounds in sample.ranges.items() if name not in options}
@@ -181,38 +217,19 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
         print_wrapped(
             f"Drafted --option {name}={low:.10g},{high:.10g}: these values become black and white at all sites."
         )
-    options = {**options, **ranges}
     print_wrapped(
         f"Invited sites will see the labels{' and ranges' if ranges else ''}, but nothing else of the sample."
     )
+    completed, notes = drafter.label_options(sample, options)
     if args.epsilon is not None:
-        print_wrapped(UNPROTECTED)
-        if 1 < len(common := {label: count for label, count in counts.items() if count >= 10}) < len(counts):
-            print_wrapped(
-                f"Labels with fewer than 10 {args.recipe}s are left out."
-                " To keep them, use --option labels instead of --like."
-            )
-            return confirmed_labels(args, options, list(common))
-    return confirmed_labels(args, options, list(counts))
+        print_wrapped(UNPROTECTED, *notes)
+    # Ask for confirmation, because the subfolders may be named after patients.
+    return completed if is_confirmed(args) else None
 
 
-def draft_task(args: argparse.Namespace, options: Mapping[str, Any]) -> TaskDraft:
-    from ..recipes import describe, recipe_class
-
-    # This raises an error that says what to install if a library is missing.
-    recipe_class(args.recipe)
-    from ..recipes.chat.draft import draft
-
-    if args.base is None:
-        raise FederatedError('recipe "chat" needs a base model: add --base MODEL')
-    base = describe(args.base, args.revision)
-    read = partial(draft, args.like, options, args.ignore, base)
-    return answering(args, partial(read, drafts_schema=bool(args.draft), has_epsilon=args.epsilon is not None))
-
-
-def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Print the drafted task and return a chat workload's options with it, or None if the user declines."""
-    draft = draft_task(args, options)
+def drafted_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any]:
+    """Draft and print the task, and return a chat workload's options with it."""
+    draft = with_drafter(args, lambda drafter: drafter.task(options))
     say(f"Task, drafted from {args.like}:", *(f"  {note}" for note in [*draft.notes, *draft.costs]))
     say("The model will see:", *(f"    {line}" for line in draft.example.split("\n")))
     stored = "the kind of answer with its keys" if draft.answer["keys"] else "the kind of answer"
@@ -224,7 +241,65 @@ def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str,
         say(f"Invited sites will see the column names, the system message, max_length and {stored}, but no value.")
     say(*privacy_advice(args, draft.answer["kind"]))
     args.shown_notes, args.drafted_answer = draft.costs, draft.answer
-    return draft.options if is_confirmed(args) else None
+    return draft.options
+
+
+def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return a chat workload's options with the drafted task, or None if the user declines."""
+    # A schema that nobody has read could publish values, or reject a site's rows.
+    is_offered = sys.stdin.isatty() and not args.yes and "schema" not in options
+    if is_offered and (offer := with_drafter(args, lambda drafter: drafter.schema(options, [JSON]))):
+        return with_reviewed_schema(args, options, offer)
+    completed = drafted_task(args, options)
+    return completed if is_confirmed(args) else None
+
+
+def with_reviewed_schema(
+    args: argparse.Namespace, options: Mapping[str, Any], offer: SchemaOffer
+) -> dict[str, Any] | None:
+    """Let the user accept, edit or drop the drafted schema. One that rejects rows of its sample is not proposed."""
+    text = compact_schema(offer.schema)
+    completed = drafted_task(args, options if offer.violations else {**options, "schema": offer.schema})
+    print_wrapped(f"Schema, drafted from {args.like}:")
+    print(text, end="")
+    say(*(one_line(f"  {note}") for note in offer.notes))
+    with tempfile.TemporaryDirectory() as folder:
+        path = Path(folder, "schema.json")
+        path.write_text(text, "utf-8")
+        while (answer := ask_about_schema("schema" in completed)) not in ("y", "n"):
+            try:
+                if answer == "e":
+                    edit(path)
+                    completed = drafted_task(args, {**options, "schema": edited_json(path, "schema is")})
+                elif answer == "w":
+                    completed = drafted_task(args, options)
+            except FederatedError as error:
+                print_wrapped(f"fed: {error}", "The edit was not applied.", file=sys.stderr)
+    return completed if answer == "y" else None
+
+
+def ask_about_schema(is_used: bool) -> str:
+    if is_used:
+        question = "Create the workload? [y]es, [e]dit the schema, [w]ithout the schema, [n]o: "
+    else:
+        question = "Create the workload? [y]es, without a schema; [e]dit the schema; [n]o: "
+    return prompt(question).strip().lower()[:1]
+
+
+def compact_schema(schema: Mapping[str, Any]) -> str:
+    """Format a schema as JSON with a line for each top-level field, which is easy to read and edit."""
+
+    def entry(key: str, value: Any) -> str:
+        return f"{json.dumps(key, ensure_ascii=False)}: {json.dumps(value, ensure_ascii=False)}"
+
+    lines = []
+    for keyword, value in schema.items():
+        if keyword == "properties" and value:
+            fields = ",\n".join(f"    {entry(key, field)}" for key, field in value.items())
+            lines.append(f'  "properties": {{\n{fields}\n  }}')
+        else:
+            lines.append(f"  {entry(keyword, value)}")
+    return "{\n" + ",\n".join(lines) + "\n}\n"
 
 
 def with_draft(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -235,55 +310,25 @@ def with_draft(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str
     return with_labels(args, options) if recipe.is_classifier else with_columns(args, options)
 
 
-def unreviewed(args: argparse.Namespace, options: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
-    """Return the recipe's options with a draft that no other site will see, and the notes on it."""
+def unreviewed(args: argparse.Namespace, options: Mapping[str, Any]) -> Drafted:
+    """Return a draft that no other site will see."""
+    from ..recipes.drafts import Drafted
+
     recipe = descriptor_named(args.recipe)
     if recipe.is_tabular:
-        return (draft := draft_columns(args, options)).options, draft.notes
-    if recipe.generates_text:
-        task = draft_task(args, options)
-        args.drafted_answer = task.answer
-        return task.options, task.notes
-    sample = (image_sample if recipe.input is Input.IMAGES else text_sample)(args, options)
-    found = {"labels": list(sample.counts), **sample.ranges}
-    return {**found, **({"multi_label": True} if sample.is_multi_label else {}), **options}, [
-        *filter(None, sample.notes)
-    ]
-
-
-def image_sample(args: argparse.Namespace, options: Mapping[str, Any]) -> LabelDraft:
-    from ..recipes.image.labels import read_sample
-
-    return answering(args, partial(read_sample, args.like, options))
-
-
-def text_sample(args: argparse.Namespace, options: Mapping[str, Any]) -> LabelDraft:
-    """Read the sample, and add a note on how much of its text the model will read."""
-    from ..recipes import describe, new_training, recipe_of
-    from ..recipes.text.texts import length_note, read_sample
-
-    sample, texts = answering(args, partial(read_sample, args.like, options))
-    if args.base is None:
-        sample.notes.append("Without --base, the model reads whole texts as counts of words and word pairs.")
-    else:
-        training = new_training("text", **options, labels=list(sample.counts))
-        recipe: Any = recipe_of({**training, "base": describe(args.base, args.revision)})
-        sample.notes.append(length_note(recipe.tokenizer, texts, recipe.tokenizer.model_max_length))
-    return sample
-
-
-def confirmed_labels(args: argparse.Namespace, options: Mapping[str, Any], labels: list[str]) -> dict[str, Any] | None:
-    # Ask for confirmation, because the subfolders may be named after patients.
-    return {**options, "labels": labels} if is_confirmed(args) else None
+        return Drafted((draft := draft_columns(args, options)).options, draft.notes)
+    # The rows of a rare label would be left out, although nobody else sees its name.
+    own = changed(args, epsilon=None) if recipe.is_classifier else args
+    return with_drafter(own, lambda drafter: drafter.complete(options))
 
 
 def is_confirmed(args: argparse.Namespace) -> bool:
     return not sys.stdin.isatty() or args.yes or prompt("Create the workload? [y/N] ").strip().lower()[:1] == "y"
 
 
-def answering(args: argparse.Namespace, read_sample: Callable[[dict[str, str]], T]) -> T:
-    """Read the sample, asking the user about each ambiguity until it can be read."""
-    answers = dict(answer.partition("=")[::2] for answer in args.answer)
+def answering(answers: Mapping[str, str], read_sample: Callable[[dict[str, str]], T]) -> T:
+    """Read a file, asking the user about each ambiguity until it can be read."""
+    answers = dict(answers)
     while True:
         try:
             return read_sample(answers)
@@ -308,9 +353,7 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
     words += [] if args.epsilon is None else ["--epsilon", f"{args.epsilon:g}"]
     words += ["--device", args.device] if args.device else []
     words += ["--option", f"privacy={json.dumps(args.privacy)}"] if args.privacy else []
-    command = shell_words(
-        "fed", "workload", "create", args.name, "--recipe", args.recipe, *words, *connection_options(args)
-    )
+    command = shell_words("fed", "workload", "create", args.name, *words, *connection_options(args))
     print_wrapped(f"Edit {args.draft}, then run:\n    {command}")
     return {"draft": str(args.draft), "command": command}
 
@@ -325,19 +368,22 @@ def save_draft(args: argparse.Namespace, text: str) -> None:
 
 def write_schema(args: argparse.Namespace, options: Mapping[str, Any]) -> list[str]:
     """Write the schema of a chat task's answers, and return the arguments that declare the task with it."""
-    draft = draft_task(args, options)
-    text = stored_text(draft.schema)
-    notes = [f"{schema_summary(text)}.", *draft.schema_notes]
+    if (offer := with_drafter(args, lambda drafter: drafter.schema(options, [JSON, LABEL]))) is None:
+        target = options["target"]
+        raise FederatedError(f'--draft writes a schema of JSON answers or labels, but "{target}" has free text')
+    text = stored_text(offer.schema)
+    notes = [f"{schema_summary(text)}.", *offer.notes]
     say(f"Schema, drafted from {args.like}:", *(one_line(f"  {note}") for note in notes))
     save_draft(args, indented(text))
-    words = []
-    for name in ("base", "revision", "like", "target", "group", "public_examples"):
+    words = [] if args.is_inferred else ["--recipe", args.recipe]
+    words += [] if args.has_default_base else ["--base", args.base]
+    for name in ("revision", "like", "target", "group", "public_examples"):
         words += [f"--{name.replace('_', '-')}", str(getattr(args, name))] if getattr(args, name) else []
     for name in ("ignore", "answer", "option"):
         # write_draft() repeats the terms of privacy.
         values = (one for one in getattr(args, name) if name != "option" or not one.startswith("privacy="))
         words += [word for value in values for word in (f"--{name}", value)]
-    return [*words, "--option", f"schema=@{args.draft}", *(["--upload-base"] if args.upload_base else [])]
+    return [*words, "--option", f"schema=@{args.draft}", *given_options(args, "--upload-base", "--no-upload-base")]
 
 
 def write_columns(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> list[str]:
@@ -346,7 +392,8 @@ def write_columns(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -
     save_draft(args, as_json(options["columns"]))
     settings = {**options, "columns": f"@{args.draft}"}
     settings |= {name: json.dumps(value) for name, value in settings.items() if isinstance(value, dict)}
-    return [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
+    words = [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
+    return ["--recipe", args.recipe, *words]
 
 
 def reviewed(recipe: str, options: dict[str, Any]) -> dict[str, Any] | None:
@@ -378,9 +425,13 @@ def edit(path: Path) -> None:
 def validated(recipe: str, options: Mapping[str, Any], path: Path) -> dict[str, Any]:
     from ..recipes import new_training, recipe_of
 
-    try:
-        edited = {**options, "columns": json.loads(path.read_text("utf-8-sig"))}
-    except ValueError as error:
-        raise FederatedError(f"the edited columns are not valid JSON: {error}") from None
+    edited = {**options, "columns": edited_json(path, "columns are")}
     recipe_of(new_training(recipe, **edited))
     return edited
+
+
+def edited_json(path: Path, subject: str) -> Any:
+    try:
+        return json.loads(path.read_text("utf-8-sig"))
+    except (ValueError, RecursionError) as error:
+        raise FederatedError(f"the edited {subject} not valid JSON: {error}") from None

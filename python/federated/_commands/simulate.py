@@ -25,7 +25,7 @@ from .._data.mapping import as_answers, parse_maps
 from .._data.schema.stored import indented, stored_text
 from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
-from .._declaration import ADVICE, TEXT, Declaration, input_names
+from .._declaration import ADVICE, JSON, LABEL, TEXT, Declaration, input_names
 from .._notes import NoteCode, coded
 from .._site.consent import fields
 from .._site.settings import Settings
@@ -42,8 +42,9 @@ from ..recipes.context import SiteContext
 from . import ask, drafting, join, public_examples, run, workload
 from .config import add_config, read_config
 from .connection import settle
+from .drafting import changed, file_answers
 from .options import Parser, given_options
-from .simulate_steps import CELL_BOUNDS, MASK_LISTS, SCHEMA, WORKLOAD, language_advice, next_steps, site_options
+from .simulate_steps import CELL_BOUNDS, MASK_LISTS, ROUNDS, SCHEMA, WORKLOAD, next_steps, site_options
 
 if TYPE_CHECKING:
     from .._study.language import LanguageStudy
@@ -51,9 +52,9 @@ if TYPE_CHECKING:
     from ..recipes.public import PublicExamples, Reader
 
 DRAFT = "columns.json"
-LITTLE_TRAINING = "These settings train too little. Try --config auto_settings=true, or else --rounds {}."
 # A regression stops by itself when it has converged.
-ROUNDS, CHAT_ROUNDS, REGRESSION_ROUNDS = 10, 3, 25
+REGRESSION_ROUNDS = 25
+NO_TARGET = "name the column to predict with --target COLUMN, or choose --recipe text, image or chat"
 # From this share of the rows on, copies get a warning beside the verdict.
 MANY_COPIES = 0.02
 
@@ -66,14 +67,13 @@ def parser() -> Parser:
     add("--by", metavar="COLUMN", help="make a site of each value of this column")
     add("--sites", metavar="N", type=join.epochs, help="divide the rows at random among N sites")
     add("--out", metavar="DIR", type=Path, help="new folder for the model and the report (default: simulation)")
-    add("--rounds", metavar="N", type=join.epochs, help=f"number of rounds (default: {ROUNDS}; chat: {CHAT_ROUNDS})")
+    add("--rounds", metavar="N", type=join.epochs, help=f"number of rounds (default: {ROUNDS})")
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="with no, train on all rows and compare nothing")
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps; GPUs are untested")
     add_config(cli, "session config")
     for name in CELL_BOUNDS:
         add(name, metavar="N", type=join.row_count, help="regression: the sites' bound, as for fed join (default: 3)")
     join.add_mask_lists(add)
-    add("--recipe", default="table", help="table (the default), regression, text, image, chat, or MODULE:CLASS")
     workload.add_recipe_options(cli)
     drafting.add_options(cli)
     cli.set_defaults(name=WORKLOAD, draft=None, yes=False, notes=Notes(), public=None, drafted_answer=None)
@@ -84,6 +84,10 @@ def parser() -> Parser:
 def command(arguments: list[str]) -> int:
     args = parse(parser(), arguments)
     config = read_config(args.config)
+    if args.epsilon and not config.keys() & {"epsilon_budget", "dp_sigma"}:
+        # The simulated workload has no other session.
+        config["epsilon_budget"] = args.epsilon
+    say(*args.choices)
     if args.device:
         use_device(args.device)
     with ExitStack() as stack:
@@ -91,8 +95,7 @@ def command(arguments: list[str]) -> int:
             if signal.getsignal(number) != signal.SIG_IGN:
                 stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
         out = claim_folder(args.out, [*args.data, *filter(None, [args.like])], stack)
-        with advising_language_model(args):
-            sites = read_sites(args)
+        sites = read_sites(args)
         is_compared = simulate(args, sites, config, out, Consortium(stack, WORKLOAD))
     if args.descriptor.is_exact:
         say("")
@@ -112,22 +115,8 @@ def use_device(choice: str) -> None:
     device()
 
 
-@contextmanager
-def advising_language_model(args: argparse.Namespace) -> Iterator[None]:
-    """Add the right command to an error of the recipe table, if no table model can write the target."""
-    try:
-        yield
-    except FederatedError as error:
-        is_table = args.descriptor.is_tabular and not args.descriptor.is_exact
-        answers = dict(answer.partition("=")[::2] for answer in args.answer)
-        if is_table and reading.has_generated_answers(args.data[0], str(args.options["target"]), answers):
-            raise FederatedError(f"{str(error).rstrip('.')}. {language_advice(args)}") from None
-        raise
-
-
 def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
     args: argparse.Namespace = cli.parse_args(arguments)
-    args.descriptor = recipe = descriptor_named(args.recipe)
     if args.by and args.sites:
         cli.error("--by cannot be used with --sites")
     if args.sites and not 2 <= args.sites <= partition.MAX_SITES:
@@ -136,6 +125,8 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         cli.error("one file or folder is one site; add --by COLUMN or --sites N, or give one for each site")
     if len({path.resolve() for path in args.data}) < len(args.data):
         cli.error("a file or folder is given twice")
+    choose_recipe(cli, args)
+    args.descriptor = recipe = descriptor_named(args.recipe)
     if (bounds := given_options(args, *CELL_BOUNDS)) and not recipe.is_exact:
         cli.error(f"{bounds[0]} needs --recipe regression")
     if args.compare == "yes" and recipe.is_exact:
@@ -153,7 +144,7 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
     if given_options(args, *MASK_LISTS) and not masks:
         cli.error("--redact-pattern and --keep need --recipe chat, with --option redact=true")
     if recipe.is_tabular and "target" not in args.options:
-        cli.error("name the column to predict with --target COLUMN, or choose --recipe text, image or chat")
+        cli.error(NO_TARGET)
     if recipe.generates_text and not args.declares:
         args.answer += [f"{key}={text}" for key, text in as_answers(parse_maps(args.map)).items()]
         args.map = []
@@ -161,16 +152,25 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         set_aside_field_answers(args)
     args.drafts = args.declares or (recipe.has_predictor and not args.options.keys() & {"columns", "labels"})
     if recipe.is_tabular and not recipe.is_exact and args.drafts and args.base:
-        cli.error(f'--base cannot be used with the recipe "table". {language_advice(args)}')
+        cli.error('--base cannot be used with the recipe "table", which has no base model')
     # Here --answer and --columns describe the data, with or without a draft.
     own: dict[str, Any] = {"like": args.like or args.drafts or None, "answer": []}
     own |= {"columns": None} if recipe.is_tabular else {}
     if problem := drafting.unused_option(changed(args, **own), args.options):
         cli.error(problem)
-    args.rounds = args.rounds or (
-        REGRESSION_ROUNDS if recipe.is_exact else CHAT_ROUNDS if recipe.generates_text else ROUNDS
-    )
+    args.rounds = args.rounds or (REGRESSION_ROUNDS if recipe.is_exact else ROUNDS)
     return args
+
+
+def choose_recipe(cli: Parser, args: argparse.Namespace) -> None:
+    options, sample = workload.recipe_options(args), args.like or args.data[0]
+    if args.recipe is None and args.base is None and "target" not in options and not sample.is_dir():
+        cli.error(NO_TARGET)
+    ignored = args.ignore
+    # The column that names the sites is no input.
+    args.ignore = [*ignored, *filter(None, [args.by])]
+    drafting.choose_recipe(args, options, sample)
+    args.ignore = ignored if args.ignore else []
 
 
 def set_aside_field_answers(args: argparse.Namespace) -> None:
@@ -180,10 +180,6 @@ def set_aside_field_answers(args: argparse.Namespace) -> None:
     own = [answer for answer in args.answer if fields.is_about_field(answer.partition("=")[0], task)]
     args.field_answers = dict(answer.partition("=")[::2] for answer in own)
     args.answer = [answer for answer in args.answer if answer not in own]
-
-
-def changed(args: argparse.Namespace, **changes: Any) -> argparse.Namespace:
-    return argparse.Namespace(**vars(args) | changes)
 
 
 def claim_folder(given: Path | None, sources: list[Path], stack: ExitStack) -> Path:
@@ -218,13 +214,15 @@ def read_sites(args: argparse.Namespace) -> partition.Sites:
         readers = [partial(reading.read_task_rows, path, options) for path in args.data]
     else:
         readers = [partial(reading.read_rows, path, kind, wanted, names) for path in args.data]
-    sheets = [drafting.answering(args, read) for read in readers]
+    sheets = [drafting.answering(file_answers(args, path), read) for path, read in zip(args.data, readers, strict=True)]
     for path, sheet in zip(args.data, sheets, strict=True):
         causes = by_cause((row.line, reason) for row, reason in sheet.rejected)
         say(*(f"{path}: {note}" for note in [*sheet.notes, *(f"left out: {cause}" for cause in causes[:5])]))
     if kind is Input.ROWS and len(sheets) > 1:
         notation.unify_notation(sheets)
-    if "group" not in options and args.descriptor.trainer and (person := reading.repeated_person(sheets)):
+    used = [*wanted, *input_names(options["inputs"])] if "inputs" in options and args.declares else wanted
+    used = [column for name in (*used, options.get("target", "")) for column in sheets[0].matches(name)]
+    if "group" not in options and args.descriptor.trainer and (person := reading.repeated_person(sheets, used)):
         use_as_group(args, person)
     sites = partition.by_column(partition.pooled(sheets), args.by) if args.by else partition.by_file(args.data, sheets)
     if args.declares:
@@ -245,7 +243,7 @@ def read_sites(args: argparse.Namespace) -> partition.Sites:
 
 
 def use_as_group(args: argparse.Namespace, column: str) -> None:
-    say(f'"{column}" repeats, so it is used as --group. To prevent that, add --group "".')
+    say(f'"{column}" repeats, so it is used as --group. To prevent that, add --group none.')
     args.group = args.options["group"] = column
 
 
@@ -300,13 +298,15 @@ def keep_inputs_together(args: argparse.Namespace, sites: partition.Sites) -> No
 
     sample = partition.pooled(list(sites.values()))
     if args.like:
-        sample = drafting.answering(args, partial(reading.read_task_rows, args.like, args.options))
+        sample = drafting.answering(
+            file_answers(args, args.like), partial(reading.read_task_rows, args.like, args.options)
+        )
     # The sites' rows no longer have the column of --by.
     args.ignore = [name for name in args.ignore if plain_name(name) != plain_name(args.by or "")]
     args.options = with_columns(sample, args.options, [*args.ignore, *sample.matches(args.by or "")])
     task = Declaration(tuple(args.options["inputs"]), args.options["target"], kind=TEXT)
     for sheet in sites.values():
-        drafting.answering(changed(args, answer=[]), partial(reading.identify_by_input, sheet, task))
+        drafting.answering({}, partial(reading.identify_by_input, sheet, task))
 
 
 def whole_conversations(args: argparse.Namespace, sheet: Sheet) -> Sheet:
@@ -314,7 +314,7 @@ def whole_conversations(args: argparse.Namespace, sheet: Sheet) -> Sheet:
         sheet.answers = {**sheet.answers, **answers}
         return reading.with_whole_conversations(sheet, args.options.get("group"))
 
-    return drafting.answering(changed(args, answer=[]), convert)
+    return drafting.answering({}, convert)
 
 
 def with_sample(args: argparse.Namespace, sites: partition.Sites, folder: Path) -> argparse.Namespace:
@@ -330,19 +330,17 @@ def draft_schema(args: argparse.Namespace, sites: partition.Sites, folder: Path)
     # Epsilon would not protect the values that a schema lists.
     if "schema" in args.options or args.drafted_answer["kind"] == TEXT or (args.epsilon and not args.like):
         return
-    args.drafted_schema = drafting.draft_task(
-        changed(with_sample(args, sites, folder), draft=True), args.options
-    ).schema
+    sample = with_sample(args, sites, folder)
+    offer = drafting.with_drafter(sample, lambda drafter: drafter.schema(args.options, [JSON, LABEL]))
+    args.drafted_schema = offer.schema if offer and not offer.violations else None
 
 
 def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium: Consortium) -> Version:
     """Draft from --like, or else from the rows that the sites train on."""
     options = args.options
     if args.drafts:
-        sample = with_sample(args, sites, consortium.folder)
-        with advising_language_model(args):
-            options, notes = drafting.unreviewed(sample, options)
-        args.drafted_answer = sample.drafted_answer
+        drafted = drafting.unreviewed(with_sample(args, sites, consortium.folder), options)
+        options, notes, args.drafted_answer = drafted.options, drafted.notes, drafted.answer
         args.notes.say(notes if args.like else partition.with_source_lines(notes, partition.pooled([*sites.values()])))
         if not args.like:
             # The draft has seen all sites, so it lacks only keys that are rare among them.
@@ -356,8 +354,7 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
         return public
 
     consortium.server._review_public = review
-    with advising_language_model(args):
-        return workload.create_version(consortium.server, args, options, {})
+    return workload.create_version(consortium.server, args, options, {})
 
 
 def freed_fields(args: argparse.Namespace, sites: partition.Sites, training: dict[str, Any]) -> list[str]:
@@ -464,8 +461,7 @@ def simulate_language(
     timeline.begin(SAVING)
     save_result(args, language.study, session, out)
     if language.questions:
-        notes = [LITTLE_TRAINING.format(3 * args.rounds)] if language.trains_too_little else []
-        language.compare_answers(session, session.best(), timeline, out, notes)
+        language.compare_answers(session, session.best(), timeline, out)
     else:
         compare_losses(args, language.study, session, config, out, consortium.settings_note, timeline.begin)
 
@@ -514,22 +510,18 @@ def compare_losses(
         # With epsilon, the session's settings suit only clipped and noisy gradients.
         baseline_config = dict(study.recipe.config) if args.epsilon else {**note.get("chosen", {}), **config}
         comparison, plots = study.compare(version, args.rounds, baseline_config, session.document["config"], begin)
-        save_comparison({**comparison, "notes": [*remedies(args, comparison, session, version, note)]}, plots, out)
+        save_comparison({**comparison, "notes": [*remedies(args, comparison, session, version)]}, plots, out)
     elif not args.descriptor.is_exact:
         say("", *held_out_metrics(session, version))
 
 
-def remedies(
-    args: argparse.Namespace, comparison: dict[str, Any], session: Run, version: Version, note: dict[str, Any]
-) -> Iterator[str]:
+def remedies(args: argparse.Namespace, comparison: dict[str, Any], session: Run, version: Version) -> Iterator[str]:
     """Say what may give a better federated model."""
     from .._study.report import gap_to_pooled
 
     config, is_behind = session.document["config"], gap_to_pooled(comparison) < 0
     if args.epsilon or config.get("dp_sigma"):
         yield "Only the federated model was trained with noise."
-    elif note.get("code") == "little_training":
-        yield LITTLE_TRAINING.format(3 * args.rounds)
     elif is_behind:
         yield (
             f"Try --rounds {3 * args.rounds}. On tables whose sites lack whole classes, three times the rounds closed"

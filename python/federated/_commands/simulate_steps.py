@@ -16,8 +16,8 @@ WORKLOAD, SCHEMA = "study", "schema.json"
 MASK_LISTS = ("--mask-pattern", "--keep")
 CELL_BOUNDS = ("--min-class-rows", "--min-rows-per-term")
 SERVE = "  fed serve trial/ --listen 0.0.0.0    # and in another terminal:"
-# This base is small enough for a first try on a CPU.
-FIRST_BASE, LANGUAGE_ROUNDS = "HuggingFaceTB/SmolLM2-135M-Instruct", 10
+# The default of federated_start_session().
+ROUNDS = 10
 
 
 def repeated(args: argparse.Namespace, *names: str) -> list[str]:
@@ -31,16 +31,12 @@ def site_options(args: argparse.Namespace) -> list[str]:
     return repeated(args, *CELL_BOUNDS, *MASK_LISTS, *([] if args.descriptor.trainer else ["--recipe"]))
 
 
-def language_advice(args: argparse.Namespace) -> str:
-    """Name the command that trains a language model on the same data."""
-    words = [*args.data, *repeated(args, "--by", "--sites", "--target", "--group", "--ignore", "--out")]
-    words += ["--recipe", "chat", "--base", args.base or FIRST_BASE, "--config", "auto_settings=true"]
-    command = shell_words("fed", "simulate", *words, "--rounds", LANGUAGE_ROUNDS)
-    return f"For JSON or text, fine-tune a language model:\n  {command}"
-
-
 def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, sites: list[str]) -> Iterator[str]:
-    create = repeated(args, "--recipe", "--base", "--revision", "--option", "--group", "--epsilon")
+    # A classifier's target has become an answer, from which no recipe follows.
+    is_inferred = args.is_inferred and not args.descriptor.is_classifier
+    create = [] if is_inferred else repeated(args, "--recipe")
+    create += [] if args.has_default_base else repeated(args, "--base")
+    create += repeated(args, "--revision", "--option", "--group", "--epsilon")
     create += repeated(args, "--target", "--time", "--exposure", "--public-examples")
     if args.drafts:
         # Epsilon does not protect what is drafted from a sample.
@@ -53,7 +49,8 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
     questions = {Input.ROWS: "--file NEW.csv", Input.IMAGES: "FOLDER"}
     if args.declares:
         questions[Input.CONVERSATIONS] = "--file NEW.csv"
-    settings = shell_words(json.dumps({"min_participants": len(sites), **config}))
+    start = [] if args.rounds == ROUNDS else ["--rounds", str(args.rounds)]
+    start += ["--config", json.dumps(config)] if config else []
     yield ""
     yield f"The model and report.html are in {out} (simulated: no privacy guarantee)."
     if args.descriptor.trainer:
@@ -66,7 +63,7 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
     yield f"  {shell_words('fed', 'join', 'HOST:7432', 'FILE', *joining)}"
     if config.get("secure_aggregation"):
         yield f"  fed keys {shell_words(sites[0])}    # at each site, when all have joined"
-    yield f"  fed session start --workload {WORKLOAD} --rounds {args.rounds} --config {settings} --watch"
+    yield f"  {shell_words('fed', 'session', 'start', '--workload', WORKLOAD, *start)}"
     if args.declares:
         review = f"Review {out / SCHEMA}, whose values every site will see. " if args.drafted_schema else ""
         yield from (f"{review}To create the real workload:", SERVE, creation)

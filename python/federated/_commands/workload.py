@@ -9,12 +9,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from .._base_transfer.upload import upload_by_default
 from .._bases.loading import DEVICES, choose_device
-from .._client.server import Server
+from .._client.server import Server, check_workload_name
 from .._client.versions import Version
 from .._text import print_wrapped, say, shell_words
 from .._training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
+from ..recipes.drafts import with_plain_group
 from ..recipes.privacy_option import check_privacy_option
 from . import drafting, public_examples
 from .config import add_config, pairs, read_config
@@ -27,9 +29,9 @@ def parser() -> Parser:
     cli = Parser("workload create", "Creates a workload and its first model version. Sites then need only data.")
     add = cli.add_argument
     add("name", metavar="NAME")
-    add("--recipe", required=True, help="chat, text, image, table, regression, or MODULE:CLASS")
     add_recipe_options(cli)
-    add("--upload-base", action="store_true", help="store the base model on the coordinator, for the sites")
+    add("--upload-base", action="store_true", help="store any base model on the coordinator, even a folder")
+    add("--no-upload-base", action="store_true", help="do not store a public base model of up to 2 GB there")
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps, on this machine")
     add_config(cli, "default config of its sessions")
     add = drafting.add_options(cli).add_argument
@@ -42,13 +44,16 @@ def parser() -> Parser:
 
 def add_recipe_options(cli: Parser) -> None:
     add = cli.add_argument
-    add("--base", metavar="MODEL", help="base model: a name on the Hugging Face Hub, or a folder")
+    add("--recipe", help="chat, text, image, table, regression, or MODULE:CLASS (default: inferred from the data)")
+    default = descriptor_named("chat").default_base
+    add("--base", metavar="MODEL", help=f"a name on the Hugging Face Hub, or a folder (default for chat: {default})")
+    cli.set_defaults(parsed_options=None)
     add("--revision", help="revision of the base model (default: the newest)")
     add("--option", action="append", default=[], metavar="KEY=VALUE", help="option of the recipe: text, JSON or @FILE")
     add(
         "--group",
         metavar="COLUMN",
-        help="column that identifies the patient or customer, so that their rows are not split up",
+        help="column that identifies the patient or customer, so that their rows stay together, or none",
     )
     add("--epsilon", type=epsilon, metavar="E", help="total differential privacy budget for each row or group")
     add(
@@ -70,6 +75,24 @@ def command(arguments: list[str]) -> int:
     cli = parser()
     args = cli.parse_args(arguments)
     choose_device(args.device)
+    if args.upload_base and args.no_upload_base:
+        cli.error("--upload-base cannot be used with --no-upload-base")
+    check_workload_name(args.name)
+    if args.recipe is None and args.like is None and args.base is None and not args.option:
+        cli.error("add --like FILE --target COLUMN, or choose a --recipe")
+    # With --json, standard output must contain only the result.
+    with redirect_stdout(sys.stderr if args.json else sys.stdout):
+        drafting.choose_recipe(args, recipe_options(args), args.like)
+        recipe_args = usable_options(cli, args)
+        say(*args.choices)
+        result = drafting.write_draft(args, recipe_args) if args.draft else create(args, recipe_args)
+    if args.json and result:
+        print_json(**result)
+    return 0
+
+
+def usable_options(cli: Parser, args: argparse.Namespace) -> dict[str, Any]:
+    """Return the options of the recipe, and refuse or drop the arguments that it has no use for."""
     recipe_args = checked_options(cli, args)
     if problem := drafting.unused_option(args, recipe_args):
         cli.error(problem)
@@ -79,14 +102,9 @@ def command(arguments: list[str]) -> int:
     elif args.base is None or Path(args.base).is_dir():
         warn_ignored(args, "unless --base names a model on the Hugging Face Hub", "--revision")
     if args.base is None:
-        warn_ignored(args, "without a base model", "--upload-base")
+        warn_ignored(args, "without a base model", "--upload-base", "--no-upload-base")
         args.upload_base = False
-    # With --json, standard output must contain only the result.
-    with redirect_stdout(sys.stderr if args.json else sys.stdout):
-        result = drafting.write_draft(args, recipe_args) if args.draft else create(args, recipe_args)
-    if args.json and result:
-        print_json(**result)
-    return 0
+    return recipe_args
 
 
 def checked_options(cli: Parser, args: argparse.Namespace) -> dict[str, Any]:
@@ -107,7 +125,10 @@ def checked_options(cli: Parser, args: argparse.Namespace) -> dict[str, Any]:
 
 
 def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
-    values = pairs("--option", args.option)
+    # Parsing reads files and warns of repeated keys, so it happens once.
+    if args.parsed_options is None:
+        args.parsed_options = pairs("--option", args.option)
+    values = dict(args.parsed_options)
     if not TrainingSpec.parse({"recipe": args.recipe}).is_custom:
         values = system_as_text(values, args.option)
     for name in ("target", "group", "time", "exposure"):
@@ -118,7 +139,7 @@ def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
             raise FederatedError(
                 f'"{name}" is not a recipe option and cannot be set with --option; see fed workload create --help'
             )
-    return values
+    return with_plain_group(values)
 
 
 def system_as_text(values: dict[str, Any], options: list[str]) -> dict[str, Any]:
@@ -157,7 +178,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     )
     if args.upload_base:
         upload(server, args.name, is_confirmed=False)
-    elif args.base is not None:
+    elif args.base is not None and not args.no_upload_base and not upload_by_default(server._way, number):
         print_wrapped(
             f"To let sites get the base model from the coordinator: fed workload upload-base {shell_words(args.name)}"
         )
@@ -178,5 +199,6 @@ def create_version(
         config=config,
         epsilon=args.epsilon,
         privacy=args.privacy,
+        upload_base=False,
         **recipe_args,
     )

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from .._bases.memory import free_memory
 from .._client.run import Run
 from .._client.versions import Version
-from .._data.sheet import WARNING
 from .._files import replacing
 from .._progress import hiding_progress, progress
-from .._text import first_sentence, say
+from .._text import say
 from ..recipes import recipe_in
 from .answering import SiteQuestions, token_counts
 from .baselines import Baselines
@@ -37,7 +36,6 @@ class LanguageStudy:
         self.has_record_noise = "dp_record" in plan["config"]
         self.config = {**study.recipe.config, **({} if self.has_record_noise else plan["config"])}
         self.keeps_best = not self.task or plan["config"].get("publish") == "best"
-        self.trains_too_little = (plan["settings_note"] or {}).get("code") == "little_training"
         self.baselines: Baselines | None = None
         self.questions: dict[str, SiteQuestions] = {}
         self.cost: dict[str, float] = {}
@@ -61,10 +59,7 @@ class LanguageStudy:
 
     def state_cost(self) -> Timeline:
         """Print what the whole run will take, and return its stages."""
-        if self.trains_too_little:
-            problem = first_sentence(self.plan["settings_note"]["text"])
-            say(f"{WARNING}{problem} Stop with Ctrl-C, and let --config auto_settings=true --rounds 10 choose them.")
-        elif note := self.plan["settings_note"]:
+        if note := self.plan["settings_note"]:
             say(f"Note: {note['text']}.")
         with progress("timing a few steps"), hiding_progress():
             forecast = self.forecast()
@@ -100,12 +95,9 @@ class LanguageStudy:
             "epsilon": config.get("dp_record", config).get("epsilon_budget"),
             "is_matched": is_matched,
             "examples_seen": seen if is_matched else None,
-            "trains_too_little": self.trains_too_little,
         }
 
-    def compare_answers(
-        self, session: Run, version: Version, timeline: Timeline, out: Path, notes: Sequence[str]
-    ) -> None:
+    def compare_answers(self, session: Run, version: Version, timeline: Timeline, out: Path) -> None:
         """Compare a declared task's models. The folder always has the results so far."""
         study, facts = self.study, self.session_facts(session, version)
         is_plain = is_plain_average(version.training, session.document["config"], len(self.sites))
@@ -113,8 +105,8 @@ class LanguageStudy:
         def completed(content: dict[str, Any]) -> dict[str, Any]:
             content.get("federation", {})["is_plain_average"] = is_plain
             times = {"forecast": self.cost, "seconds": round(timeline.elapsed, 1)}
-            remarks = {"warnings": study.notes.warnings, "notes": list(notes)}
-            return {**content, "session": facts, **times, **remarks, "test_lines": study.test_lines}
+            remarks = {"warnings": study.notes.warnings, "test_lines": study.test_lines}
+            return {**content, "session": facts, **times, **remarks}
 
         assert self.task
         comparison = TaskComparison(

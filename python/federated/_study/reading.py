@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from statistics import median
 from typing import Any
 
 from .._data import text_files
 from .._data.cache import Cache
-from .._data.classes import plain_class
 from .._data.declared import find_columns, read_declared, unnest
 from .._data.file_sheet import FileSheet
-from .._data.numbers import is_missing, is_number
 from .._data.reader import read
 from .._data.sheet import GROUP, Row, Sheet
 from .._data.text_files import CONTENT
@@ -23,17 +20,12 @@ from .._data.white_space import as_written, trimmed
 from .._declaration import Declaration
 from .._text import say
 from .._training import Input
-from ..errors import FederatedError
 
 # A row has under this key what it must stay together with if it has no person: its text, its pixels, or the
 # row that it is a copy of.
 IDENTITY = "\0identity"
 # These answers describe the original file, not the parts that are written from its rows.
 FORMAT_ANSWERS = ("encoding", "header", "separator", "sheet")
-PERSONS = [f"{who}{end}" for who in ("patient", "subject", "person", "customer") for end in (" id", "id")]
-PERSONS += ["patient", "customer"]
-# A column with fewer values is more likely a category.
-MIN_PERSONS = 10
 
 
 def read_rows(
@@ -72,21 +64,6 @@ def read_task_rows(path: Path, options: Mapping[str, Any], answers: Mapping[str,
         row.update({name: portable(cell) for name, cell in row.items()})
     sheet.answers = {key: value for key, value in answers.items() if key not in FORMAT_ANSWERS}
     return sheet
-
-
-def has_generated_answers(path: Path, target: str, answers: Mapping[str, str]) -> bool:
-    """Return whether a file's target has JSON or free text, which only a language model can write."""
-    try:
-        sheet = read_task_rows(path, {"target": target}, answers)
-    except FederatedError:
-        return False
-    cells = [decoded(row.get(column)) for column in sheet.matches(target)[:1] for _, row in sheet.rows]
-    cells = [cell for cell in cells if cell_text(cell).strip()]
-    texts = {cell_text(cell) for cell in cells if not is_number(cell)}
-    if 2 * sum(isinstance(cell, (dict, list, Pairs)) for cell in cells) > len(cells):
-        return True
-    # Classes are short, and repeat.
-    return 2 * len(texts) > len(cells) or (len(texts) > 2 and median(len(text.split()) for text in texts) > 5)
 
 
 def portable(cell: Any) -> Any:
@@ -158,13 +135,13 @@ def group_column(sheet: Sheet, group: str | None) -> str | None:
     return replace(sheet, answers={GROUP: group}).answered(GROUP) if group else None
 
 
-def repeated_person(sheets: Sequence[Sheet]) -> str | None:
-    """Return a column of all sheets whose name and repeated values suggest that it identifies people."""
-    for name in (*filter(None, [sheets[0].found.get(GROUP)]), *PERSONS):
-        if all(sheet.matches(name) for sheet in sheets):
-            columns = [(sheet, sheet.matches(name)[0]) for sheet in sheets]
-            cells = [(id(sheet), row.get(column)) for sheet, column in columns for _, row in sheet.rows]
-            people = [(place, plain_class(cell)) for place, cell in cells if not is_missing(cell)]
-            if MIN_PERSONS <= len(set(people)) < len(people):
-                return columns[0][1]
-    return None
+def repeated_person(sheets: Sequence[Sheet], used: Collection[str]) -> str | None:
+    """Return a column of all sheets whose name and repeated values say that it identifies people."""
+    from ..recipes.person_columns import names_persons, repeating_columns
+
+    first = sheets[0]
+    names = [*filter(None, [first.found.get(GROUP)]), *filter(names_persons, first.columns)]
+    shared = [name for name in names if name not in used and all(sheet.matches(name) for sheet in sheets)]
+    # Each file is judged alone, because two sites may number their people alike.
+    found = (column for sheet in sheets for name in shared for column in repeating_columns(sheet, sheet.matches(name)))
+    return next((column.name for column in found), None)

@@ -114,8 +114,6 @@ def page_warnings(comparison: Comparison) -> Iterator[str]:
     yield from caveats(comparison)
     if "federation" in comparison and not comparison["is_complete"]:
         yield "The simulation has not finished, so the pooled model is missing."
-    if comparison["session"]["trains_too_little"]:
-        yield "The settings probably trained all models too little, so real results can be much better."
     if (chat := comparison.get("chat")) and forgetting_note(chat["forgetting"]).startswith(WARNING):
         yield "The federated model has lost much of the base model's general ability, so use it only for this task."
     # A warning may quote the data.

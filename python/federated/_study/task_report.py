@@ -167,4 +167,4 @@ def summary_lines(comparison: Comparison) -> Iterator[str]:
     yield from ("", f"Does each site gain? The {label} on its own test rows, with 95% intervals:")
     yield from table_rows(site_table(comparison), "  ")
     yield from (headline(comparison), *caveats(comparison))
-    yield from (*map(first_sentence, comparison["warnings"]), *comparison["notes"])
+    yield from map(first_sentence, comparison["warnings"])

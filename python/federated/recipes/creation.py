@@ -62,6 +62,14 @@ def add_adapter(training: dict[str, Any]) -> None:
         training["adapter"] = adapter
 
 
+def add_system_message(training: dict[str, Any]) -> None:
+    """Store the system message of a declared task, so that a later default cannot change a trained model's prompt."""
+    if TrainingSpec.parse(training).declaration:
+        from .chat.draft import default_system
+
+        training["options"].update(default_system(recipe_of(training)))
+
+
 def add_weight_size(training: dict[str, Any], net: Any) -> None:
     """Store the size of a chat base's weights, by which auto_settings chooses a rate. Sites ignore the key."""
     if descriptor_of(training).generates_text and (size := weight_rms(net)):

@@ -9,19 +9,23 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from ..._bases.chat_template import takes_system
 from ..._data import Sheet
 from ..._data.answer_kinds import drafted_kind, kind_description
+from ..._data.conversations.formats import Talk
 from ..._data.conversations.helpdesk import field_name
 from ..._data.conversations.id_columns import fields_of
 from ..._data.declared import KEY_PREFIX, key_text, read_declared, unnest
-from ..._data.schema import schema_caveats
+from ..._data.schema import schema_caveats, stored_text
+from ..._data.schema.rows import VIOLATION
 from ..._data.sheet import WARNING
 from ..._data.summary import by_cause
 from ..._data.values import cell_text
-from ..._declaration import input_names
+from ..._declaration import JSON, LABEL, Declaration, input_names
 from ..._text import shell_words, short_list
 from ...errors import FederatedError
 from .. import new_training, recipe_of
+from ..person_columns import drafted_group_note, person_column
 from ..table.column_names import hints_of
 from ..table.people import identifier_kind
 from .declared import declared_talks, print_violations
@@ -33,6 +37,8 @@ from .schema_draft import drafted_schema, null_notes
 # The drafted max_length is the smallest power of two that fits this share of the sample.
 COVERAGE = 0.99
 MIN_LENGTH = 128
+# Without a system message, most templates insert their maker's persona, whose names then appear in the answers.
+NEUTRAL_SYSTEM = "Complete the task."
 MAX_ID_LENGTH, MAX_ID_WORDS = 80, 6
 PANDAS_INDEX = re.compile(r"__index_level_\d+__|__null_dask_index__|Unnamed: 0(\.\d+)*")
 # reset_index() gives these names, which a real column may have too.
@@ -53,27 +59,52 @@ class TaskDraft:
     costs: list[str]
     # The part "answer" of the workload's `training`.
     answer: dict[str, Any]
-    # If it was asked for, a schema that fits the sample, and what the creator must know about it.
-    schema: dict[str, Any] | None = None
-    schema_notes: Sequence[str] = ()
 
 
-def draft(
+@dataclass
+class SchemaOffer:
+    """Holds a schema that was drafted from a sample, and what the creator must know about it."""
+
+    schema: dict[str, Any]
+    notes: list[str]
+    # The number of the sample's rows that violate it.
+    violations: int
+
+
+@dataclass
+class SampleTask:
+    """Holds a sample as the drafted workload would read it."""
+
+    sheet: Sheet
+    options: dict[str, Any]
+    task: Declaration
+    recipe: Any
+    talks: dict[int, Talk]
+    # The number of tokens of each usable row, by line.
+    lengths: dict[int, int]
+    left_out_notes: list[str]
+    loop_notes: Sequence[str]
+
+
+def read_task(
     sample: Path,
     options: Mapping[str, Any],
     ignored: Sequence[str],
     base: Mapping[str, Any],
     answers: Mapping[str, str],
-    drafts_schema: bool = False,
-    has_epsilon: bool = False,
-) -> TaskDraft:
-    """Complete the options of a workload with its inputs and max_length, and find the kind of its answers."""
+) -> SampleTask:
+    """Complete a workload's options with its inputs, group, system message and max_length."""
 
     def recipe_with(chosen: Mapping[str, Any], answer: Mapping[str, Any] | None = None) -> Any:
         return recipe_of({**new_training("chat", **chosen), "base": base, "answer": answer})
 
     sheet = read_declared(sample, [str(options["target"]), *ignored], answers)
     options = with_columns(sheet, options, ignored)
+    unused = [name for name in sheet.columns if name not in (*options["inputs"], options["target"])]
+    if "group" not in options and (person := person_column(sheet, unused)):
+        options["group"] = person
+        sheet.notes.append(drafted_group_note(person))
+    options |= default_system(recipe_with(options))
     task = drafted_kind(sheet, recipe_with(options)._spec.declaration, options.get("group"))
     recipe = recipe_with(options, task.answer)
     talks, left_out = declared_talks(sheet, task)
@@ -88,34 +119,71 @@ def draft(
         print_violations(sheet)
         raise FederatedError(f'no row of "{sample}" can be used: {causes[0]}')
     task, loop_notes = drafted_loops(recipe, task, talks)
-    lines = sorted(lengths, key=lengths.__getitem__)
     if not options.keys() & {"max_length", "longest"}:
-        needed = max(MIN_LENGTH, lengths[lines[math.ceil(COVERAGE * len(lines)) - 1]])
+        needed = max(MIN_LENGTH, sorted(lengths.values())[math.ceil(COVERAGE * len(lengths)) - 1])
         options["max_length"] = int(min(2 ** math.ceil(math.log2(needed)), recipe.context_length))
-    recipe = recipe_with(options, task.answer)
-    limit = recipe.given["max_length"]
+    notes = [f"Left out: {cause}" for cause in causes]
+    return SampleTask(sheet, options, task, recipe_with(options, task.answer), talks, lengths, notes, loop_notes)
+
+
+def draft(
+    sample: Path,
+    options: Mapping[str, Any],
+    ignored: Sequence[str],
+    base: Mapping[str, Any],
+    answers: Mapping[str, str],
+    has_epsilon: bool = False,
+) -> TaskDraft:
+    """Return the options of a workload that declares the sample's task, and describe that task."""
+    read = read_task(sample, options, ignored, base, answers)
+    sheet, task, recipe, lengths = read.sheet, read.task, read.recipe, read.lengths
+    lines, limit = sorted(lengths, key=lengths.__getitem__), recipe.given["max_length"]
     fitting = sum(length <= min(limit, recipe.context_length) for length in lengths.values())
     notes = [
         f"Inputs: {', '.join(task.inputs)}. Answer: {task.target}.",
         *kind_description(task),
         *schema_caveats(task.schema),
         *null_notes(sheet, task, lines),
-        *loop_notes,
+        *read.loop_notes,
         f"Columns not used: {short_list([name for name in sheet.columns if name not in task.columns]) or 'none'}.",
         f"max_length {limit} fits {fitting:,} of {len(lines):,} rows. The longest has {lengths[lines[-1]]:,} tokens.",
-        *(f"Left out: {cause}" for cause in causes),
+        *read.left_out_notes,
         *sheet.notes,
         *identifier_warnings(sheet, task.inputs),
         # With epsilon, noise replaces the rules whose cost these notes state.
         *(() if has_epsilon else draft_notes(recipe, sheet)),
     ]
     # A rather short row shows the form best.
-    example = "\n".join(recipe.shown_lines(talks[lines[len(lines) // 4]]))
-    result = TaskDraft(options, notes, example, list(recipe._creation_notes()), task.answer)
-    if drafts_schema:
-        result.schema, schema_notes = drafted_schema(recipe, sheet, task, sorted(lines))
-        result.schema_notes = [*schema_notes, *(f"Left out: {cause}" for cause in causes), *sheet.warnings]
-    return result
+    example = "\n".join(recipe.shown_lines(read.talks[lines[len(lines) // 4]]))
+    return TaskDraft(read.options, notes, example, list(recipe._creation_notes()), task.answer)
+
+
+def offered_schema(
+    sample: Path,
+    options: Mapping[str, Any],
+    ignored: Sequence[str],
+    base: Mapping[str, Any],
+    answers: Mapping[str, str],
+    kinds: Sequence[str] = (JSON, LABEL),
+) -> SchemaOffer | None:
+    """Draft a schema of the sample's answers. Return None if they are of none of these kinds."""
+    read = read_task(sample, options, ignored, base, answers)
+    if read.task.kind not in kinds:
+        return None
+    schema, notes = drafted_schema(read.recipe, read.sheet, read.task, sorted(read.lengths))
+    notes += [*read.left_out_notes, *read.sheet.warnings]
+    _, left_out = declared_talks(read.sheet, replace(read.task, schema=stored_text(schema)))
+    if violations := sum(reason == VIOLATION for reason in left_out.values()):
+        notes.append(f"{WARNING}this schema would leave out {violations:,} of the sample's {len(read.talks):,} rows.")
+    return SchemaOffer(schema, notes, violations)
+
+
+def default_system(recipe: Any) -> dict[str, str]:
+    """Return the option that gives a new declared task its system message, unless its creator has chosen one."""
+    if not recipe._spec.declaration or "system" in recipe._spec.options:
+        return {}
+    # A template without that role has no persona to displace, and would put the message before each input.
+    return {"system": NEUTRAL_SYSTEM} if takes_system(recipe.tokenizer) else {}
 
 
 def identifier_warnings(sheet: Sheet, inputs: Iterable[str]) -> Iterator[str]:

@@ -17,9 +17,8 @@ from ..._data.declared import columns_found, input_texts, written
 from ..._data.field_paths import Steps, is_frequent_key, path_of, walk
 from ..._data.values import Pairs, decoded, normalised
 from ..._data.verbatim import COPIED_SHARE, SearchedText, is_copied
-from ..._declaration import JSON, LABEL, Declaration
+from ..._declaration import JSON, Declaration
 from ..._text import short_list
-from ...errors import FederatedError
 from ..examples import reading_test_set
 from .redaction.trial import redacted
 
@@ -39,8 +38,6 @@ def drafted_schema(
     recipe: Any, sheet: Sheet, task: Declaration, lines: Sequence[int]
 ) -> tuple[dict[str, Any], list[str]]:
     """Return a schema that the answers in these lines follow, and the notes on it."""
-    if task.kind not in (JSON, LABEL):
-        raise FederatedError(f'--draft writes a schema of JSON answers or labels, but "{task.target}" has free text')
     draft = SchemaDraft(task, shareable_values(recipe, sheet))
     return draft.schema(sampled_answers(sheet, task, lines, recipe.given["group"])), list(draft.notes())
 
