@@ -24,6 +24,7 @@ from ..site import Site
 from .evaluate import fingerprint
 from .folds import complete_run
 from .install import installed
+from .splits import OLD_SPLIT, has_old_split
 
 # Seconds before a failed comparison is repeated. The pause doubles.
 FIRST_PAUSE, LONGEST_PAUSE = 60, 6 * 3600
@@ -80,8 +81,12 @@ class Comparison:
         return str(complete_run(self.member.folder, self.model["version"]).get("run", "held out"))
 
     @property
+    def has_old_split(self) -> bool:
+        return has_old_split(self.site.folder.models, self.model.get("digest"), self.site.settings)
+
+    @property
     def must_compare(self) -> bool:
-        return self.site.settings.compare and self.state.get("basis") != self.basis
+        return self.site.settings.compare and not self.has_old_split and self.state.get("basis") != self.basis
 
     @property
     def is_pending(self) -> bool:
@@ -91,7 +96,7 @@ class Comparison:
 
     def shareable(self) -> dict[str, Any] | None:
         """Return the report for the consortium once it is complete. It has no path, class name or single example."""
-        if "result" not in self.state:
+        if "result" not in self.state or self.has_old_split:
             return None
         return {
             "host_id": self.member.host_id,
@@ -106,7 +111,9 @@ class Comparison:
 
     def describe(self) -> Iterator[str]:
         state, version = self.state, self.model["version"]
-        if "result" in state:
+        if self.has_old_split and self.site.settings.compare:
+            yield f"Version {version} is not compared with training alone, because {OLD_SPLIT}."
+        elif "result" in state:
             if state["data"] != self.data_fingerprint:
                 yield "This comparison was made before your data changed:"
             yield from table(f"{self.model['workload']}, version {version}, on your", state["result"], self.in_use)

@@ -17,6 +17,7 @@ from ...errors import FederatedError
 from .. import dataset
 from ..context import context_of
 from ..settings import Settings
+from .splits import OLD_SPLIT, has_old_split
 
 # Fewer held-out rows say nothing about a model.
 LEAST_ROWS = 10
@@ -62,6 +63,8 @@ def current_report(model: Mapping[str, Any], settings: Settings, renew: bool = F
     `renew` evaluates a table's file again. A text model would load its base, perhaps beside a training Island, and a
     query might run with another connection than the Island's.
     """
+    if has_old_split(Path(model["folder"]).parent, model.get("digest"), settings):
+        return {"error": OLD_SPLIT}
     if "held_out" in model and model["held_out"].get("data") == fingerprint(settings):
         return dict(model["held_out"])
     is_cheap = renew and descriptor_of(model["training"]).is_tabular and not dataset.is_query(settings.file)

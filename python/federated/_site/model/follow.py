@@ -36,6 +36,7 @@ from ..site import Site
 from .compare import BackgroundTraining, wants_tuned_model
 from .hook import VersionHook
 from .install import ModelFile, install, installed, refresh
+from .splits import note_version
 
 # Seconds before a failed installation is repeated. The pause doubles, because each attempt may load the base model.
 FIRST_PAUSE, LONGEST_PAUSE = 30, 6 * 3600
@@ -241,6 +242,7 @@ class Follower:
             Site(site.folder, replace(site.settings, training=training)).obtain_base()
         with tempfile.TemporaryDirectory(prefix="download-", dir=site.folder.path) as folder:
             site.connection.download(coordinator, version, path := Path(folder, "model.safetensors"))
+            note_version(site.folder.models, (one.folder for one in site.members.known()), version, site.settings)
             file = ModelFile(path, version["workload"], version["version"], version["digest"])
             return install_within_memory(site.folder.models, file, replace(site.settings, training=training))
 

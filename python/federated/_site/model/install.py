@@ -13,7 +13,7 @@ from typing import Any
 from ..._bases import base_of
 from ..._bases.memory import free_memory
 from ..._data import Sheet
-from ..._data.sheet import MAP, PERCENT
+from ..._data.sheet import MAP, PERCENT, VALUES
 from ..._results.cards import card_of
 from ..._results.forms import FORMS, unpack
 from ..._results.ollama import into_ollama, model_names
@@ -30,6 +30,7 @@ from ..dataset import is_query
 from ..folder import Folder, read_json, write_json
 from ..settings import Settings
 from .evaluate import held_out_report
+from .splits import OLD_SPLIT, has_old_split
 
 # Describes the model in use.
 NEWEST = "newest.json"
@@ -82,7 +83,8 @@ def install(
     if descriptor_of(training).has_predictor and settings and settings.file and not settings.tenants:
         if has_base:
             free_memory()
-        model["held_out"] = held_out_report(new, settings)
+        is_old = has_old_split(folder, file.digest, settings)
+        model["held_out"] = {"error": OLD_SPLIT} if is_old else held_out_report(new, settings)
     if file.is_tuned:
         write_tuned_card(new, model)
     places = (folder / f"{name}-{file.version}{'-tuned' * file.is_tuned}" for name in model_names(workload))
@@ -98,6 +100,9 @@ def install(
             use += f"; Ollama could not import it: {error}"
     if settings:
         joint = Path(before.get("joint", before["folder"])) if file.is_tuned else place
+        if has_old_split(folder, before.get("digest"), settings):
+            # A figure from the old split is too good, and would make every honest one look like a decline.
+            before.pop("held_out", None)
         model |= {"digest": file.digest, "previous": previous_of(before, joint)}
         model |= {"joint": str(joint)} if file.is_tuned else {}
         ours -= earlier_folders(model)
@@ -159,7 +164,7 @@ def site_answers(training: Mapping[str, Any], settings: Settings) -> dict[str, s
     return {name: found for name in inputs for found in table.matches(name) if found != name} | {
         key: value
         for key, value in settings.answers.items()
-        if key.startswith((MAP, PERCENT)) or key in (*inputs, "decimal")
+        if key.startswith((MAP, PERCENT, VALUES)) or key in (*inputs, "decimal")
     }
 
 

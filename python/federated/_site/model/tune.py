@@ -169,6 +169,7 @@ class MemberTraining:
         saved = Comparison(local.site, self.member, self.installed)
         self.state = saved.state if saved.state.get("key") == self.key else identity(self.installed)
         self.save(key=self.key, data=saved.data_fingerprint)
+        self.may_compare = self.settings.compare and not saved.has_old_split
         self.basis, self.cross_validation = saved.basis, complete_run(self.member.folder, self.installed["version"])
         if self.cross_validation.get("data") != data.reading.digest:
             # A changed row may have moved to a fold whose model has seen it.
@@ -184,7 +185,7 @@ class MemberTraining:
             say(f"{self.local.site.name}: {text}")
 
     def run(self) -> None:
-        must_compare = self.settings.compare and self.state.get("basis") != self.basis
+        must_compare = self.may_compare and self.state.get("basis") != self.basis
         work = "tuning and training alone" if must_compare else "tuning"
         if must_compare and "tuning_rounds" in self.state:
             work = "training alone"
