@@ -16,7 +16,7 @@ from federated._site import dataset
 from federated._site.lifecycle import confirm_values
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of
-from federated.recipes.chat.draft import draft
+from federated.recipes.chat.draft import offered_schema
 
 # ruff: noqa: F811
 ITEM = {
@@ -127,8 +127,8 @@ def drafted_schema(base, tmp_path):
     def result(rows, **options):
         file = write(tmp_path / "sample.jsonl", rows)
         options = {"target": "out", "inputs": ["text"], **options}
-        found = draft(file, options, [], {"name": str(base)}, {}, drafts_schema=True)
-        return found.schema, " ".join(found.schema_notes)
+        found = offered_schema(file, options, [], {"name": str(base)}, {})
+        return found and (found.schema, " ".join(found.notes))
 
     return result
 
@@ -189,8 +189,7 @@ def test_labels_are_drafted_as_an_enum_and_free_text_is_refused(drafted_schema):
     assert drafted_schema(with_answers(lambda n: "ab"[n % 2], 12))[0] == {"type": "string", "enum": ["a", "b"]}
     schema, notes = drafted_schema(with_answers(lambda n: "ab"[n < 2], 12))
     assert schema == {"type": "string"} and "lists no values of the answer" in notes
-    with pytest.raises(FederatedError, match="has free text"):
-        drafted_schema(with_answers(lambda n: f"The order {n} has left.", 12))
+    assert drafted_schema(with_answers(lambda n: f"The order {n} has left.", 12)) is None
 
 
 def test_a_draft_without_a_schema_names_the_null_fields(drafted):
