@@ -149,7 +149,7 @@ class ChatPredictor:
         if positions:
             require_positions(self._reader.task, "positions=True")
         is_frame = is_a(rows, "pandas", "DataFrame")
-        records = records_of(rows, self._reader.task.json_inputs if self._reader.task else ()) if is_frame else rows
+        records = records_of(rows) if is_frame else rows
         questions, reasons, inputs = self._questions(records, answers or {})
         result = answer_all(self._answerer, questions, *self._limits(max_new_tokens))
         for problem in result.summary(KEYWORD):
