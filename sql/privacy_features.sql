@@ -72,7 +72,7 @@ FROM (VALUES
 	('without noise', 'plain', '{}', '[{"dp_sigma": 9, "dp_mode": "distributed"}, {"dp_unit": "conversation"},
 		{"secure_aggregation": true, "secagg_weights": "unit"},
 		{"secure_aggregation": true, "secagg_max_colluding": 0}]'),
-	('record', 'record', '{}', '[{}, {"dp_mode": "local"}, {"local_steps": 2}, {"buffer_size": 2},
+	('record', 'record', '{"epsilon_budget": 3}', '[{}, {"dp_mode": "local"}, {"local_steps": 2}, {"buffer_size": 2},
 		{"dp_adaptive_clip": {}}, {"dp_clip_norm": 1}, {"dp_delta": 1e-6}, {"dp_divisor": 2}, {"dp_sample_cap": 5},
 		{"dp_sampling": "fixed"}, {"dp_weighting": "uniform"}, {"target": {"metric": "loss", "value": 1}},
 		{"patience": 2}, {"best_metric": "loss"}, {"best_goal": "min"}, {"evaluate_every": 2}, {"publish": "best"},
@@ -82,13 +82,13 @@ FROM (VALUES
 	('correction', 'corrected', '{"dp_mode": "record", "dp_sigma": 9}', '[{}, {"algorithm": "fed_prox"},
 		{"lora": "zero_factor"}, {"train_turns": ["lora_B"]}, {"aggregation": "product_mean"},
 		{"algorithm": "fed_adam"}]'),
-	('private adapter', 'adapted', '{}', '[{}, {"algorithm": "fed_prox"}, {"lora": "zero_factor"}, {"lora": "both"},
+	('private adapter', 'adapted', '{"epsilon_budget": 3}', '[{}, {"algorithm": "fed_prox"}, {"lora": "zero_factor"}, {"lora": "both"},
 		{"train_turns": ["lora_B"]}, {"aggregation": "product_mean"}, {"algorithm": "fed_adam"},
 		{"server_optimizer": "fed_adam"}, {"secure_aggregation": true, "min_participants": 3}]'),
 	('regression', 'regression', '{}', '[{}, {"dp_sigma": 9}]'),
 	('selecting', 'selecting', '{}', '[{"dp_sigma": 9}]'),
 	('statistics', 'statistics', '{}', '[{}, {"dp_sigma": 9}]'),
-	('record statistics', 'record statistics', '{}', '[{}]')
+	('record statistics', 'record statistics', '{"epsilon_budget": 3}', '[{}]')
 ) v (name, workload, base, configs), LATERAL (SELECT v.name, v.workload, v.base::jsonb) kind,
 	jsonb_array_elements(v.configs::jsonb) WITH ORDINALITY e (config, n);
 ALTER TABLE test.examples ADD verdict text;
@@ -116,8 +116,8 @@ WHERE w.name = 'corrected';
 
 -- With a private adapter, the matrices A rest in every round
 SELECT round_no, r.name
-FROM federated.workloads w, federated.planned_session(w, 2, '{}') s, generate_series(1, 2) round_no,
-	 federated.resting_tensors(w.id, s.config, round_no) r
+FROM federated.workloads w, federated.planned_session(w, 2, '{"epsilon_budget": 3}') s,
+	 generate_series(1, 2) round_no, federated.resting_tensors(w.id, s.config, round_no) r
 WHERE w.name = 'adapted' ORDER BY round_no;
 
 -- An evaluation on all rows is outside every epsilon
@@ -130,7 +130,7 @@ SELECT test.verdict('plain', '{}', 0), test.verdict('plain', '{}', 1);
 ROLLBACK;
 
 -- Privacy sets keys of other features
-SELECT workload, given, key, (federated.planned_session(w, 1, given::jsonb)).config -> key
+SELECT workload, given, key, (federated.planned_session(w, 1, '{"dp_sigma": 9}' || given::jsonb)).config -> key
 FROM (VALUES ('plain', '{"dp_sigma": 9, "buffer_size": 2}', 'dp_divisor'), ('plain', '{"dp_sigma": 9}', 'contribution'),
 			 ('plain', '{"dp_sigma": 9}', 'keep_versions'), ('record', '{"weighting": "uniform"}', 'weighting'),
 			 ('record', '{"learning_rate": 5}', 'learning_rate'), ('record', '{}', 'publish'),

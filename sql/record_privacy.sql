@@ -15,16 +15,18 @@ SELECT count(*) FROM federated.consents WHERE workload_id = :workload;
 SELECT island, unit, test.try('regress_' || island, format('SELECT federated_accept_workload(%s, NULL, %L)', :workload, unit))
 FROM (VALUES ('a', NULL), ('a', 'row'), ('a', 'person'), ('b', 'person')) v (island, unit);
 
--- The promised config trains privately
+-- The promised config trains privately, once it names a share of the budget
 CREATE FUNCTION test.record_plan(config jsonb, path text) RETURNS text
 LANGUAGE sql
 AS $$ SELECT test.try('regress_creator', format('SELECT federated_plan_session(id, 10, %L) #>> %L FROM federated.workloads WHERE name = ''record''', $1, $2)) $$;
 SELECT jsonb_array_elements_text(test.record_plan(
-	'{"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32, "min_participants": 2}', '{notices}')::jsonb) AS notice;
+	'{"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32, "min_participants": 2,
+	  "epsilon_budget": 3}', '{notices}')::jsonb) AS notice;
 SELECT c, test.record_plan(c::jsonb, '{config,dp_record}')
-FROM unnest(ARRAY['{}', '{"dp_mode": "record", "epsilon_budget": 1}', '{"dp_sigma": 8.3}', '{"dp_sigma": 2}']) c;
+FROM unnest(ARRAY['{}', '{"dp_mode": "record", "epsilon_budget": 1}', '{"dp_sigma": 8.3}', '{"dp_sigma": 2}',
+	'{"dp_sigma": 2, "epsilon_budget": 3}']) c;
 -- No session turns it off, or decides by metrics
-SELECT c, test.record_plan(c::jsonb, '{config,dp_mode}')
+SELECT c, test.record_plan('{"epsilon_budget": 3}' || c::jsonb, '{config,dp_mode}')
 FROM unnest(ARRAY['{"dp_mode": "central", "dp_sigma": 1}', '{"dp_sigma": 0.5}', '{"epsilon_budget": 3.1}', '{"dp_clip_norm": 2}',
 	'{"patience": 2}', '{"publish": "best"}', '{"make_current": "unless_worse"}', '{"algorithm": "q_fed_avg"}', '{"buffer_size": 2}',
 	'{"algorithm": "fed_prox"}', '{"aggregation": "median"}']) c;
@@ -38,7 +40,7 @@ FROM (VALUES (8.3, 10, 0.90899), (3.2, 10, 2.74979), (1.5, 10, 7.55378), (3.2, 1
 -- A session reserves its share, and is charged for a round at its first upload
 SELECT test.wake('ab');
 SELECT test.start('first', :workload, 2, '{"epsilon_budget": 1}') AS first \gset
-SELECT test.record_plan('{"epsilon_budget": 2.5}', '{config}');
+SELECT test.record_plan('{"epsilon_budget": 2.5}', '{config}'), test.record_plan('{}', '{config}');
 SELECT test.try('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, '{"recipe": "table"}'));
 CALL test.drive(:'first');
 SELECT federated.charged_rounds(:'first') AS charged, task -> 'evaluate' AS evaluates, task -> 'epsilon' AS participant_epsilon, task::jsonb -> 'config' ? 'dp_sigma' AS has_dp_sigma
@@ -66,7 +68,7 @@ SELECT line FROM string_to_table(federated_model_card(:result), E'\n') line WHER
 SELECT jsonb_path_query_array(federated_statement(:result), 'strict $.**.accuracy_interval') AS intervals;
 
 -- A session that received nothing costs nothing
-SELECT test.start('unused', :workload, 4) AS unused \gset
+SELECT test.start('unused', :workload, 4, '{"epsilon_budget": 2}') AS unused \gset
 CALL test.drive(:'unused');
 SELECT rounds, epsilon, lost FROM federated.privacy_spent WHERE session_id = :'unused';
 BEGIN;
@@ -80,7 +82,7 @@ SELECT federated.charged_rounds(:'unused') AS charged, federated.epsilon_left(w)
 CREATE FUNCTION test.epsilon_left() RETURNS numeric
 LANGUAGE sql
 AS $$ SELECT round(federated.epsilon_left(w)::numeric, 2) FROM federated.workloads w WHERE name = 'record' $$;
-SELECT test.start('fetched', :workload, 4) AS fetched \gset
+SELECT test.start('fetched', :workload, 4, '{"epsilon_budget": 2}') AS fetched \gset
 CALL test.drive(:'fetched');
 SELECT format('SELECT federated_release_epsilon(%s)', test.round(:'fetched')) AS release \gset
 SELECT test.run_as(role, 'SELECT federated_next_task()') IS NOT NULL AS has_task
@@ -98,7 +100,7 @@ SELECT test.try('regress_b', :'release');
 SELECT test.epsilon_left();
 
 -- A cancelled session returns what it has not spent. A deleted one returns nothing.
-SELECT test.start('second', :workload, 4) AS second \gset
+SELECT test.start('second', :workload, 4, '{"epsilon_budget": 2}') AS second \gset
 CALL test.drive(:'second');
 SELECT test.submit('a', :'second', 1, '{1,1,1,1}');
 SELECT test.try('regress_a', format('SELECT federated_release_epsilon(%s)', test.round(:'second'))) AS no_refund;
@@ -108,7 +110,7 @@ SELECT federated_delete_session(:'second') ->> 'name' AS deleted;
 SELECT round(federated.epsilon_left(w)::numeric, 2) AS left FROM federated.workloads w WHERE id = :workload;
 
 -- With too little noise for all rounds, training stops at the budget
-SELECT test.start('third', :workload, 5, '{"dp_sigma": 4}') AS third \gset
+SELECT test.start('third', :workload, 5, '{"dp_sigma": 4, "epsilon_budget": 0.97}') AS third \gset
 CALL test.drive(:'third');
 CALL test.finish(:'third', '{1,1,1,1}');
 SELECT d ->> 'status' AS status, d ->> 'current_round' AS rounds, d ->> 'reason' AS reason, (d #>> '{privacy,workload_epsilon}')::float8 < 3 AS within_budget
@@ -124,7 +126,7 @@ FROM federated.workload_privacy ORDER BY host_id;
 SELECT test.workload('declined', 0, 0, 0, 0) AS workload \gset
 SELECT test.try('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, test.terms('{}')));
 SELECT test.try(role, format('SELECT federated_accept_workload(%s, NULL, ''person'')', :workload)) FROM unnest('{regress_a,regress_b}'::name[]) role;
-SELECT test.start('declined', :workload, 1) AS declined \gset
+SELECT test.start('declined', :workload, 1, '{"epsilon_budget": 3}') AS declined \gset
 CALL test.drive(:'declined');
 SELECT test.submit('a', :'declined', 1, '{1,1,1,1}'), test.run_as('regress_b', format('SELECT federated_decline_task(%s, ''no budget'')', test.round(:'declined')));
 CALL test.drive(:'declined');

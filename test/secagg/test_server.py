@@ -49,7 +49,8 @@ class Rounds(Case):
                 numpy.testing.assert_array_equal(server().weights(self.session)[:count], (base["norm.running_var"] + mean).astype(numpy.float32))
 
     def test_hidden_weights(self):
-        self.complete([1, 2, 3], 10, secagg_weights="hidden", price={"per_round": 2}, max_participants=3)
+        self.complete([1, 2, 3], 10, secagg_weights="hidden", secagg_sample_cap=300, price={"per_round": 2},
+                      max_participants=3)
         told = server().value("SELECT federated_session(%s)", self.session)
         self.assertEqual([told["rounds"][0]["samples"]] + [p["total_samples"] for p in told["participants"]], [None, 0, 0, 0])
         self.assertEqual(told["secure_aggregation"]["coordinator_learns"][2], "the sum of the Islands' weights")

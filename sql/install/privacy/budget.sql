@@ -3,7 +3,8 @@
 -- Asked under the session's lock, before a round opens and again when it is
 -- charged, so that two drivers cannot both spend the rest.
 
-CREATE OR REPLACE FUNCTION federated.spent_with_next(session federated.sessions, sampling_rate float8)
+CREATE OR REPLACE FUNCTION federated.spent_with_next(session federated.sessions, sampling_rate float8,
+													 rounds integer DEFAULT 1)
 RETURNS federated.spent_privacy
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -12,12 +13,13 @@ DECLARE
 	next federated.privacy_cost;
 BEGIN
 	next := ROW((session.config -> 'dp_sigma')::float8, sampling_rate,
-				federated.counted_sampling(session.config, sampling_rate), 1, federated.has_exact_curve(session.config ->> 'dp_mode'));
-	RETURN federated.compose_privacy(federated.session_costs(session.id) || next, federated.session_delta(session));
+				federated.counted_sampling(session.config, sampling_rate), rounds,
+				federated.has_exact_curve(session.config ->> 'dp_mode'));
+	RETURN federated.compose_privacy(federated.costs_of_parts(session) || next, federated.session_delta(session));
 END
 $$;
-COMMENT ON FUNCTION federated.spent_with_next(federated.sessions, float8) IS
-	'What a session will have spent after one more charge, with participants drawn at this rate';
+COMMENT ON FUNCTION federated.spent_with_next(federated.sessions, float8, integer) IS
+	'Return what a session and its earlier parts will have spent after further rounds at this sampling rate';
 
 CREATE OR REPLACE FUNCTION federated.budget_problem(session federated.sessions, sampling_rate float8) RETURNS text
 LANGUAGE plpgsql STABLE
@@ -35,7 +37,7 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	RETURN format('epsilon_budget is %s: %s is spent, and another round would bring it to %s', session.config ->> 'epsilon_budget',
-				  round((federated.compose_privacy(federated.session_costs(session.id), federated.session_delta(session))).epsilon::numeric, 4),
+				  round((federated.compose_privacy(federated.costs_of_parts(session), federated.session_delta(session))).epsilon::numeric, 4),
 				  round(after_next.epsilon::numeric, 4));
 END
 $$;
@@ -64,10 +66,11 @@ DECLARE
 		federated.drawn_rate(session.config, (session.config -> 'max_participants')::bigint))).epsilon;
 BEGIN
 	IF (session.config -> 'epsilon_budget')::float8 < needed THEN
+		PERFORM federated.refuse_spent_parts(session.config ->> 'continues') WHERE session.config ? 'continues';
 		PERFORM federated.refuse_private('epsilon_budget', session.config -> 'epsilon_budget',
 			format('the first round alone spends %s at delta %s', round(needed::numeric, 4), federated.session_delta(session)));
 	END IF;
 END
 $$;
 COMMENT ON FUNCTION federated.check_first_round(federated.sessions) IS
-	'Refuse (22023) a budget that does not allow a single round';
+	'Refuse (22023, 55000) a budget that does not allow a single round';

@@ -2,7 +2,7 @@
 
 INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choices, default_value, description) VALUES
 ('dp_sigma', 'number', 0, true, 1000, NULL, NULL, 'Enable differential privacy with this noise multiplier: the standard deviation of the noise divided by the clip norm'),
-('dp_mode', 'text', NULL, false, NULL, '{central,local,distributed,record}', NULL, 'central: the coordinator clips updates and adds noise to the sum. local: each Island clips its own update and adds noise. distributed: the Islands add noise together, set automatically by secure_aggregation. record: Islands protect each row or person by DP-SGD, which suits a few sites. If not set: record if that is the workload''s default or it was created with epsilon; otherwise central, or distributed with secure_aggregation'),
+('dp_mode', 'text', NULL, false, NULL, '{central,local,distributed,record}', NULL, 'central: the coordinator clips updates and adds noise to the sum. local: each Island clips its own update and adds noise. distributed: the Islands add noise together, set automatically by secure_aggregation. record: Islands protect each row or person by DP-SGD, which suits a few sites. If not set: record if that is the workload''s default, if it was created with epsilon, or if its recipe is table, text or image and the config and all invited Islands allow it; otherwise central, or distributed with secure_aggregation'),
 ('dp_unit', 'text', NULL, false, NULL, '{conversation}', NULL,
  'With dp_mode record and the recipe chat: state epsilon for one conversation, and admit only sites that protect'
  ' conversations. If not set: epsilon is stated for one row or person'),
@@ -12,7 +12,7 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('epsilon_budget', 'number', 0, true, 1000000, NULL, NULL,
  'Maximum epsilon that the session may spend. Training ends before a round that would exceed it. With dp_mode record'
  ' it chooses the noise, unless dp_sigma is set. On a workload that was created with epsilon, it is the session''s'
- ' share, by default all that is left'),
+ ' share, and required unless dp_sigma is set'),
 ('dp_weighting', 'text', NULL, false, NULL, '{uniform,samples}', NULL, 'uniform: every update has the same weight. samples: the weight grows with the samples, up to dp_sample_cap. If not set: uniform'),
 ('dp_sample_cap', 'integer', 1, false, 1000000000000, NULL, NULL, 'With dp_weighting samples: number of samples from which an update has full weight'),
 ('dp_divisor', 'number', 0, true, 1000000000, NULL, NULL, 'The noised sum is divided by this number, however many Islands take part. If not set: the planned number of Islands in a round'),
@@ -93,7 +93,7 @@ INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 SELECT true, 'record', k.key, coalesce(k.condition, format('exists($.%s)', k.key))::jsonpath,
 	   'with record-level privacy sites evaluate only the last version, which is always the result'
 FROM (VALUES ('target', NULL), ('patience', NULL), ('best_metric', NULL), ('best_goal', NULL), ('evaluate_every', NULL), ('secagg_metric_bounds', NULL),
-			 ('publish', '$.publish == "best"'), ('make_current', '$.make_current == "unless_worse"'),
+			 ('publish', '$.publish == "best"'),
 			 ('algorithm', '$.algorithm == "q_fed_avg"'), ('aggregation', '$.aggregation == "q_fed_avg"')) k (key, condition);
 
 -- Record-level privacy on a chat model with public examples. The recipe derives its step size from the noise.

@@ -18,6 +18,7 @@ AS $$
 BEGIN
 	RAISE EXCEPTION USING
 		ERRCODE = 'invalid_parameter_value',
+		COLUMN = key,
 		MESSAGE = format('config key "%s" is not valid with differential privacy', key),
 		DETAIL = format('The value is %s; %s.', coalesce(left(given::text, 200), 'nothing'), reason);
 END

@@ -94,9 +94,11 @@ DECLARE
 	unit text;
 BEGIN
 	IF scope = 'lineage' THEN
-		SELECT (federated.compose_privacy(array_agg(federated.record_cost(s, (s -> 'rounds')::bigint)
-													ORDER BY place DESC), delta)).epsilon INTO epsilon
-		FROM unnest(stages) WITH ORDINALITY u (s, place) WHERE (s -> 'rounds')::bigint > 0;
+		SELECT (federated.compose_privacy(array_agg(federated.record_cost(s, paid.rounds) ORDER BY place DESC),
+										  delta)).epsilon INTO epsilon
+		FROM unnest(stages) WITH ORDINALITY u (s, place),
+			 LATERAL (SELECT (s -> 'rounds')::bigint + coalesce(s -> 'interrupted_rounds', '0')::bigint) paid (rounds)
+		WHERE paid.rounds > 0;
 	ELSE
 		epsilon := stages[1] ->> 'workload_epsilon';
 		-- That total includes sessions outside the lineage. Only the stored statement says which unit they had.

@@ -51,7 +51,6 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF coalesce(workload.training #>> '{config,dp_mode}', workload.dp_mode) = 'record'
-		AND jsonb_typeof(given) = 'object'
 		AND (coalesce(workload.training -> 'config', '{}') || given) ?| '{dp_sigma,epsilon_budget}' THEN
 		RETURN '{"dp_mode": "record"}' || given;
 	END IF;
@@ -212,15 +211,15 @@ AS $$
 DECLARE
 	plan CONSTANT jsonb := session.config -> 'dp_record';
 	epsilon CONSTANT float8 := plan -> 'epsilon_budget';
-	stages CONSTANT jsonb[] := federated.session_stages(session, plan);
+	stages CONSTANT jsonb[] := federated.session_stages(session, plan || federated.interruption(session));
 	reason CONSTANT text := federated.unprotected_lineage(stages);
 	guarantee CONSTANT jsonb :=
 		CASE WHEN cardinality(stages) > 1 THEN federated.stages_guarantee(session.workload_id, stages) END;
 	total CONSTANT float8 := guarantee ->> 'epsilon';
 BEGIN
 	RETURN NEXT federated.message('epsilon_share', concat(
-		format('this session spends record-level epsilon %s, with dp_sigma %s; the protected unit is %s',
-			   federated.short_bound(epsilon), plan -> 'noise_multiplier', federated.unit_text(session)),
+		format('%s, with dp_sigma %s; the protected unit is %s',
+			   federated.spending_text(plan), plan -> 'noise_multiplier', federated.unit_text(session)),
 		'; with the earlier sessions of its lineage, the model will have epsilon ' || federated.short_bound(total)
 			|| CASE WHEN guarantee ->> 'unit' = federated.planned_unit(plan) THEN '' ELSE ' per row' END
 			|| CASE guarantee ->> 'scope' WHEN 'region' THEN ' for the Islands of this region' ELSE '' END,

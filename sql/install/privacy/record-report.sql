@@ -8,7 +8,8 @@ LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT ceil(40 * (plan -> 'noise_multiplier')::float8 / (plan -> 'sampling_rate')::float8
-				* sqrt(parameters / (islands * (plan -> 'rounds')::float8 * (plan -> 'steps')::float8)))
+				* sqrt(parameters / (islands * (federated.paid_rounds(plan) + (plan -> 'rounds')::float8)
+									 * (plan -> 'steps')::float8)))
 $$;
 COMMENT ON FUNCTION federated.units_needed(jsonb, bigint, bigint) IS
 	'A rule of thumb for the rows or persons per site with which the noise of a dp_record costs little, if the classes are balanced';
@@ -35,6 +36,38 @@ $$;
 COMMENT ON FUNCTION federated.calibration_notice(federated.sessions) IS
 	'Say why a session with record-level privacy drops the calibration of a table model; NULL if it does not';
 
+CREATE OR REPLACE FUNCTION federated.spending_text(plan jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('%s record-level epsilon %s',
+				  CASE WHEN plan ? 'continued' THEN 'this session and its earlier parts spend' ELSE 'this session spends' END,
+				  federated.short_bound((plan -> 'epsilon_budget')::float8))
+$$;
+COMMENT ON FUNCTION federated.spending_text(jsonb) IS 'Say what a session with this dp_record spends';
+
+CREATE OR REPLACE FUNCTION federated.share_notice(session federated.sessions, workload federated.workloads)
+RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	plan CONSTANT jsonb := session.config -> 'dp_record';
+	total CONSTANT float8 := workload.training #> '{privacy,epsilon}';
+	-- The session's own share comes from its plan, because one that is only planned has not reserved it.
+	others CONSTANT float8 := (SELECT coalesce(sum(s.share), 0) FROM federated.record_shares(workload.id) s
+							   WHERE s.first_part IS DISTINCT FROM federated.first_part(session.id, plan));
+	remaining CONSTANT numeric := round((total - others - (plan -> 'epsilon_budget')::float8)::numeric, 6);
+BEGIN
+	RETURN federated.message('epsilon_share', format(
+		'%s per %s, with dp_sigma %s; %s of the workload''s %s will be left', federated.spending_text(plan),
+		federated.planned_unit(plan), plan -> 'noise_multiplier', federated.short_number(greatest(0, remaining)::float8),
+		federated.short_number(total)));
+END
+$$;
+COMMENT ON FUNCTION federated.share_notice(federated.sessions, federated.workloads) IS
+	'Say what a planned or active session takes of its workload''s epsilon, and what will be left';
+
 CREATE OR REPLACE FUNCTION federated.record_notices(session federated.sessions) RETURNS SETOF jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -46,15 +79,7 @@ AS $$
 	  AND n IS NOT NULL
 	UNION ALL
 	SELECT unnest(array_remove(ARRAY[
-		CASE WHEN w.training ? 'privacy' THEN federated.message('epsilon_share', format(
-			'this session spends record-level epsilon %s per %s, with dp_sigma %s; %s of the workload''s %s will be'
-			' left',
-			federated.short_bound((plan -> 'epsilon_budget')::float8), federated.planned_unit(plan),
-			plan -> 'noise_multiplier',
-			-- A session that is only planned has not reserved its share.
-			federated.short_number(round((federated.epsilon_left(w) - CASE WHEN session.id IS NULL
-				THEN (plan -> 'epsilon_budget')::float8 ELSE 0 END)::numeric, 6)::float8),
-			federated.short_number((w.training #> '{privacy,epsilon}')::float8))) END,
+		CASE WHEN w.training ? 'privacy' THEN federated.share_notice(session, w) END,
 		CASE WHEN (plan -> 'rounds')::integer < session.total_rounds THEN federated.message('fewer_rounds', format(
 			'with this dp_sigma the budget lasts for only %s of the %s rounds', plan -> 'rounds', session.total_rounds))
 		END,
@@ -173,7 +198,8 @@ DECLARE
 	plan CONSTANT jsonb := session.config -> 'dp_record';
 	rounds CONSTANT bigint := federated.charged_rounds(session.id);
 	spent CONSTANT jsonb := plan - 'learning_rate' || jsonb_build_object('mode', 'record', 'rounds', rounds,
-		'epsilon', CASE rounds WHEN 0 THEN 0 ELSE federated.record_epsilon(plan, rounds) END);
+		'epsilon', CASE rounds WHEN 0 THEN 0 ELSE federated.record_epsilon(plan, rounds) END)
+		|| federated.interruption(session);
 	stages CONSTANT jsonb[] := federated.session_stages(session, spent);
 	total float8;
 	totals jsonb;

@@ -134,22 +134,44 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.record_budget_problem(federated.sessions) IS 'Why record-level privacy allows a session no further round; NULL if it does';
 
+-- An active session holds all its planned rounds. One that has used them all keeps its whole share, so that rounding
+-- leaves no rest.
+CREATE OR REPLACE FUNCTION federated.record_shares(workload_id bigint, OUT first_part uuid, OUT rounds bigint,
+												   OUT share float8) RETURNS SETOF record
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	WITH active AS (
+		SELECT s.id, s.config -> 'dp_record' AS plan FROM federated.sessions s
+		WHERE s.workload_id = record_shares.workload_id AND s.status IN ('recruiting', 'training', 'paused')
+		  AND s.config ? 'dp_record'
+	), parts (id, plan, rounds) AS (
+		SELECT a.id, a.plan, greatest((a.plan -> 'rounds')::bigint, federated.charged_rounds(a.id)) FROM active a
+		UNION ALL
+		SELECT c.session_id, c.plan, c.rounds + federated.reserved_rounds(c) FROM federated.record_charges c
+		WHERE c.workload_id = record_shares.workload_id AND c.session_id NOT IN (SELECT a.id FROM active a)
+	), totals AS (
+		SELECT federated.first_part(p.id, p.plan) AS first_part, sum(p.rounds)::bigint AS rounds,
+			   (array_agg(p.plan ORDER BY federated.paid_rounds(p.plan) DESC))[1] AS plan
+		FROM parts p WHERE p.rounds > 0 GROUP BY 1
+	)
+	SELECT t.first_part, t.rounds,
+		   CASE WHEN t.rounds = federated.paid_rounds(t.plan) + (t.plan -> 'rounds')::bigint
+				THEN (t.plan -> 'epsilon_budget')::float8 ELSE federated.record_epsilon(t.plan, t.rounds) END
+	FROM totals t
+$$;
+COMMENT ON FUNCTION federated.record_shares(bigint) IS
+	'List the rounds and the epsilon that each session of a workload has spent or reserved, with its continuations';
+
 -- Shares are added up. A filter for shares that are chosen after seeing results must fix its Renyi order in advance, but the
--- ledgers of sites choose the best order afterwards.
+-- ledgers of sites choose the best order afterwards. The parts of one session have one share, because their noise and
+-- their limit were fixed before the first round.
 CREATE OR REPLACE FUNCTION federated.epsilon_left(workload federated.workloads) RETURNS float8
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	WITH active AS (SELECT s.id, s.config -> 'dp_record' AS plan FROM federated.sessions s
-					WHERE s.workload_id = workload.id AND s.status IN ('recruiting', 'training', 'paused'))
-	SELECT greatest(0, round(((workload.training #> '{privacy,epsilon}')::float8 - coalesce(sum(taken.share), 0))::numeric, 6))
-	FROM (SELECT (a.plan -> 'epsilon_budget')::float8 FROM active a
-		  UNION ALL
-		  SELECT CASE WHEN used = (c.plan -> 'rounds')::bigint THEN (c.plan -> 'epsilon_budget')::float8
-					  ELSE federated.record_epsilon(c.plan, used) END
-		  FROM federated.record_charges c, LATERAL (SELECT c.rounds + federated.reserved_rounds(c)) r (used)
-		  WHERE c.workload_id = workload.id AND used > 0
-			AND c.session_id NOT IN (SELECT a.id FROM active a)) taken (share)
+	SELECT greatest(0, round(((workload.training #> '{privacy,epsilon}')::float8 - coalesce(sum(s.share), 0))::numeric, 6))
+	FROM federated.record_shares(workload.id) s
 $$;
 COMMENT ON FUNCTION federated.epsilon_left(federated.workloads) IS
 	'The part of a workload''s record-level epsilon that no session has spent or reserved';
@@ -222,18 +244,13 @@ BEGIN
 	IF NOT federated.needs_record_plan(config, training) OR jsonb_typeof(config) IS DISTINCT FROM 'object' THEN
 		RETURN config;
 	END IF;
-	PERFORM federated.check_config_keys(config);
+	PERFORM federated.refuse_conflicts('record', config, config);
 	IF training ? 'privacy' THEN
-		PERFORM federated.refuse_conflicts('record', config, config);
-		fixed := jsonb_build_object('learning_rate', training #> '{privacy,learning_rate}',
-									'make_current', coalesce(config ->> 'make_current', 'always'));
-		IF federated.has_private_adapter(training) THEN
-			PERFORM federated.refuse_conflicts('private adapter', config, config);
-			fixed := fixed || '{"lora": "zero_factor"}';
-		END IF;
-	ELSE
-		-- The current version may be a better model without noise, so make_current keeps its usual meaning.
-		PERFORM federated.refuse_conflicts('record', config, config - 'make_current');
+		fixed := jsonb_build_object('learning_rate', training #> '{privacy,learning_rate}');
+	END IF;
+	IF federated.has_private_adapter(training) THEN
+		PERFORM federated.refuse_conflicts('private adapter', config, config);
+		fixed := fixed || '{"lora": "zero_factor"}';
 	END IF;
 	-- Every Island reports one sample, so all updates have the same weight.
 	RETURN (config - federated.overridden_keys() - '{dp_mode,dp_sigma,dp_unit,epsilon_budget}'::text[])
@@ -246,32 +263,74 @@ $$;
 COMMENT ON FUNCTION federated.without_record_keys(jsonb, jsonb) IS
 	'With record-level privacy: check a config against it (22023), and return the part that is resolved like any other config';
 
-CREATE OR REPLACE FUNCTION federated.record_share(given jsonb, workload federated.workloads) RETURNS float8
+-- The budget never renews, so no session gets a share that it has not named.
+CREATE OR REPLACE FUNCTION federated.record_share(given jsonb, workload federated.workloads, total_rounds integer)
+RETURNS float8
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	terms CONSTANT jsonb := workload.training -> 'privacy';
 	remaining CONSTANT float8 := federated.epsilon_left(workload);
-	share CONSTANT float8 := coalesce((given -> 'epsilon_budget')::float8, remaining);
+	cost float8;
 BEGIN
 	IF remaining < 0.05 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('the privacy budget of workload "%s" is used up', workload.name),
 			DETAIL = format('The budget is epsilon %s, and only %s is left. Sessions have spent or reserved the rest.',
-							federated.short_number((workload.training #> '{privacy,epsilon}')::float8), federated.short_number(remaining)),
-			HINT = 'Further training needs a new workload, and a higher budget at each site. To divide a budget among sessions, give each an epsilon_budget.';
-	ELSIF share NOT BETWEEN 0.05 AND remaining THEN
+							federated.short_number((terms -> 'epsilon')::float8), federated.short_number(remaining)),
+			HINT = 'Further training needs a new workload, and a higher budget at each site.';
+	ELSIF NOT given ?| '{epsilon_budget,dp_sigma}' THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = format('a session of workload "%s" must name its share of the privacy budget', workload.name),
+			DETAIL = format('The budget is epsilon %s, of which %s is left. It never renews.',
+							federated.short_number((terms -> 'epsilon')::float8), remaining),
+			HINT = format(federated.by_interface(
+				'Add "epsilon_budget": %s to the config to spend all that is left, or less to keep some for later.',
+				fed => 'Add --config epsilon_budget=%s to spend all that is left, or less to keep some for later.'),
+				remaining);
+	ELSIF (given -> 'epsilon_budget')::float8 NOT BETWEEN 0.05 AND remaining THEN
 		PERFORM federated.refuse_private('epsilon_budget', given -> 'epsilon_budget',
 			format('it must be between 0.05 and %s, which is what the workload has left', remaining));
+	ELSIF given ? 'epsilon_budget' THEN
+		RETURN given -> 'epsilon_budget';
 	END IF;
-	RETURN share;
+	cost := federated.record_epsilon(
+		terms || jsonb_build_object('noise_multiplier', greatest(0.001, (given -> 'dp_sigma')::numeric)), total_rounds);
+	IF cost > remaining THEN
+		PERFORM federated.refuse_private('dp_sigma', given -> 'dp_sigma', format(
+			'%s rounds would cost epsilon %s, but the workload has only %s left. Raise dp_sigma, run fewer rounds, or'
+			' set epsilon_budget instead', total_rounds, federated.short_bound(cost), remaining));
+	END IF;
+	RETURN least(remaining, federated.short_bound(cost)::float8);
 END
 $$;
-COMMENT ON FUNCTION federated.record_share(jsonb, federated.workloads) IS
-	'The most that a new session may spend of its workload''s record-level epsilon, or an error (22023, 55000)';
+COMMENT ON FUNCTION federated.record_share(jsonb, federated.workloads, integer) IS
+	'Return the share of its workload''s record-level epsilon that a new session names, or raise (22023, 55000)';
 
-CREATE OR REPLACE FUNCTION federated.with_record_plan(resolved jsonb, given jsonb, workload federated.workloads, total_rounds integer)
+CREATE OR REPLACE FUNCTION federated.with_affordable_rounds(plan jsonb, wanted integer, share float8) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	paid CONSTANT bigint := federated.paid_rounds(plan);
+	rounds integer := 0;
+BEGIN
+	FOR place IN REVERSE 20 .. 0 LOOP
+		CONTINUE WHEN rounds + (1 << place) > wanted;
+		CONTINUE WHEN federated.record_epsilon(plan, paid + rounds + (1 << place)) > share;
+		rounds := rounds + (1 << place);
+	END LOOP;
+	RETURN plan || jsonb_build_object('rounds', rounds, 'epsilon_budget', CASE WHEN rounds > 0
+		THEN least(share, federated.short_bound(federated.record_epsilon(plan, paid + rounds))::float8) END);
+END
+$$;
+COMMENT ON FUNCTION federated.with_affordable_rounds(jsonb, integer, float8) IS
+	'Add to a dp_record how many of the wanted rounds fit a share of epsilon, and their cost with the paid rounds';
+
+CREATE OR REPLACE FUNCTION federated.new_record_plan(given jsonb, workload federated.workloads, total_rounds integer)
 RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -280,29 +339,48 @@ DECLARE
 	total CONSTANT float8 := workload.training #> '{privacy,epsilon}';
 	plan jsonb := coalesce((workload.training -> 'privacy') - 'epsilon', federated.chosen_terms(workload.training));
 	share CONSTANT float8 := CASE WHEN total IS NULL THEN federated.chosen_epsilon(given, plan, total_rounds)
-								  ELSE federated.record_share(given, workload) END;
+								  ELSE federated.record_share(given, workload, total_rounds) END;
 	-- Rounded up, so that a site's own accounting never exceeds the budget by a rounding error.
-	needed CONSTANT numeric := CASE WHEN total IS NOT NULL OR given ? 'epsilon_budget' THEN
+	needed CONSTANT numeric := CASE WHEN given ? 'epsilon_budget' THEN
 		federated.short_bound(1.000001 * @extschema@.federated_noise_multiplier(share, (plan -> 'sampling_rate')::float8,
 			total_rounds * (plan -> 'steps')::bigint, (plan -> 'delta')::float8)) END;
-	rounds integer := 0;
 BEGIN
-	IF total IS NULL AND resolved ->> 'server_optimizer' = 'scaffold' THEN
+	plan := federated.with_promised_unit(plan, given, workload)
+		|| jsonb_build_object('noise_multiplier', greatest(0.001, coalesce((given -> 'dp_sigma')::numeric, needed)));
+	plan := federated.with_affordable_rounds(plan, total_rounds, share);
+	IF NOT given ? 'dp_sigma' THEN
+		plan := plan || jsonb_build_object('epsilon_budget', share);
+	END IF;
+	IF plan -> 'rounds' = '0' OR total IS NOT NULL AND federated.workload_epsilon(workload.id, plan) > total THEN
+		PERFORM federated.refuse_private('dp_sigma', plan -> 'noise_multiplier', concat(
+			'this is too little noise for epsilon ', share,
+			'. ' || total_rounds || ' rounds need at least ' || needed || ', which is the default'));
+	END IF;
+	RETURN plan;
+END
+$$;
+COMMENT ON FUNCTION federated.new_record_plan(jsonb, federated.workloads, integer) IS
+	'Return the dp_record of a session that continues no other: its terms, noise, rounds and share of epsilon';
+
+CREATE OR REPLACE FUNCTION federated.with_record_plan(resolved jsonb, given jsonb, workload federated.workloads, total_rounds integer)
+RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	has_epsilon CONSTANT boolean := workload.training -> 'privacy' IS NOT NULL;
+	earlier CONSTANT federated.sessions := federated.earlier_part(given, workload);
+	plan CONSTANT jsonb := CASE WHEN federated.protects_records(earlier.config)
+		THEN federated.continued_record_plan(earlier, workload, total_rounds, given -> 'epsilon_budget')
+		ELSE federated.new_record_plan(given, workload, total_rounds) END;
+BEGIN
+	IF plan ? 'continued' AND (plan -> 'rounds' = '0' OR has_epsilon
+		AND federated.workload_epsilon(workload.id, plan) > (workload.training #> '{privacy,epsilon}')::float8) THEN
+		PERFORM federated.refuse_spent_parts(earlier.id::text);
+	ELSIF NOT has_epsilon AND resolved ->> 'server_optimizer' = 'scaffold' THEN
 		PERFORM federated.refuse_private('server_optimizer', resolved -> 'server_optimizer',
 			'SCAFFOLD needs the learning rate, which each trainer chooses with dp_mode record; use fed_prox');
-	END IF;
-	plan := federated.with_promised_unit(plan, given, workload);
-	plan := plan || jsonb_build_object('noise_multiplier', greatest(0.001, coalesce((given -> 'dp_sigma')::numeric, needed)));
-	FOR place IN REVERSE 20 .. 0 LOOP
-		CONTINUE WHEN rounds + (1 << place) > total_rounds OR federated.record_epsilon(plan, rounds + (1 << place)) > share;
-		rounds := rounds + (1 << place);
-	END LOOP;
-	plan := plan || jsonb_build_object('rounds', rounds, 'epsilon_budget', CASE WHEN given ? 'dp_sigma' AND rounds > 0
-		THEN least(share, federated.short_bound(federated.record_epsilon(plan, rounds))::float8) ELSE share END);
-	IF rounds = 0 OR total IS NOT NULL AND federated.workload_epsilon(workload.id, plan) > total THEN
-		PERFORM federated.refuse_private('dp_sigma', plan -> 'noise_multiplier',
-			format('this is too little noise for epsilon %s. %s rounds need at least %s, which is the default', share, total_rounds, needed));
-	ELSIF total IS NULL AND NOT given ? 'price' THEN
+	ELSIF NOT has_epsilon AND NOT given ? 'price' THEN
 		-- The workload's price was meant for sessions in which sites report their rows.
 		resolved := resolved #- '{price,per_thousand_samples}' #- '{price,max_samples}';
 	ELSIF federated.price_part(resolved, 'per_thousand_samples') > 0 THEN

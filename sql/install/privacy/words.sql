@@ -241,6 +241,9 @@ DECLARE
 	warning text;
 	notice text;
 BEGIN
+	-- Without a recipe, dp_sigma has only one meaning.
+	PERFORM federated.inform(n ->> 'text') FROM federated.noise_mode_notice(session) n
+	WHERE (federated.get_workload(session.workload_id)).training IS NOT NULL;
 	FOR notice IN SELECT n ->> 'text' FROM federated.record_notices(session) n
 	LOOP
 		RAISE NOTICE '%', notice;

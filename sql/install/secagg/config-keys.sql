@@ -6,11 +6,12 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('secagg_mode', 'text', NULL, false, NULL, '{active,semi_honest}', NULL, 'active: protects against a coordinator that deviates from the protocol. semi_honest: protects only against an honest-but-curious coordinator. If not set: active if every Island that accepts the workload has an identity key'),
 ('secagg_weights', 'text', NULL, false, NULL, '{declared,hidden,unit}', NULL, 'declared: Islands disclose their sample counts. hidden: only the sum of the weights is visible. unit: equal weights, set automatically by dp_sigma. If not set: declared'),
 ('secagg_max_cohort', 'integer', 3, false, 128, NULL, NULL, 'Maximum number of Islands in a round. A lower number makes rounding errors smaller. If not set: max_participants, else the number of Islands that accept the workload'),
-('secagg_sample_cap', 'integer', 1, false, 1000000000, NULL, NULL, 'Maximum weight of an Island, in samples. Choose a'
- ' value near the largest sample count. If not set: 10000, or 1 with scaffold and fed_dyn, which weight all Islands'
- ' equally. Not allowed with dp_sigma'),
+('secagg_sample_cap', 'integer', 1, false, 1000000000, NULL, NULL, 'Maximum weight of an Island, in samples. Required'
+ ' with secagg_weights hidden. If not set: at least twice the largest declared count, or 1 with scaffold and fed_dyn,'
+ ' which weight all Islands equally. Not allowed with distributed noise'),
 ('secagg_range', 'number', 0.000001, false, 1000000, NULL, NULL, 'Weight updates are clamped to ± this value; running'
- ' means and variances are not. If not set: 1. Not allowed with dp_sigma, where the clip norm sets the range'),
+ ' means and variances are not. If not set: the widest range at which the mean has a step below 0.000001, and at least'
+ ' 1. Not allowed with distributed noise, where the clip norm sets the range'),
 ('secagg_metrics', 'text', NULL, false, NULL, '{masked,visible,none}', NULL, 'masked: only the sums of metrics are'
  ' revealed. visible: metrics are sent unmasked. none: they are not sent. If not set: masked, or none with dp_sigma'),
 ('secagg_metric_bounds', 'object', NULL, false, NULL, NULL, NULL, 'With secagg_metrics masked: the metrics to sum, each with its maximum absolute value: {"evaluation": {"accuracy": 1}, "training": {"loss": 10}}. A bound for the evaluation''s num_examples weights its means by that count. If not set: the bounds of the workload''s recipe'),

@@ -171,6 +171,16 @@ $$;
 COMMENT ON FUNCTION federated.secagg_unnamed(bigint) IS
 	'Of the Islands that accept a workload: how many, which have no identity, and how many samples they declare on average';
 
+CREATE OR REPLACE FUNCTION federated.default_secagg_mode(workload_id bigint) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE WHEN i.without IS NULL THEN 'active' ELSE 'semi_honest' END
+	FROM federated.secagg_unnamed(workload_id) i WHERE i.islands > 0
+$$;
+COMMENT ON FUNCTION federated.default_secagg_mode(bigint) IS
+	'Return the default secagg_mode of a workload''s sessions, or NULL if no Island has accepted the workload';
+
 CREATE OR REPLACE FUNCTION federated.warn_of_secagg(config jsonb, without text[], samples numeric) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -199,7 +209,8 @@ BEGIN
 			detail => 'In mode active, all 3 Islands must finish. With 4 to 6 Islands, one may drop out.',
 			hint => 'Set min_participants to 4 or more.');
 	END IF;
-	IF log(2::numeric, levels::numeric) - log(2::numeric, (config -> 'secagg_sample_cap')::numeric / least((config -> 'secagg_sample_cap')::numeric, samples)) < 16 THEN
+	IF NOT federated.is_derived_limit(config, 'secagg_sample_cap')
+		AND log(2::numeric, levels::numeric) - log(2::numeric, (config -> 'secagg_sample_cap')::numeric / least((config -> 'secagg_sample_cap')::numeric, samples)) < 16 THEN
 		PERFORM federated.warn(
 			'updates will lose precision',
 			detail => format('secagg_max_cohort is %s, secagg_sample_cap is %s, and Islands declare %s samples'
@@ -230,9 +241,7 @@ BEGIN
 		RETURN config;
 	END IF;
 	SELECT * INTO invited FROM federated.secagg_unnamed(workload.id);
-	IF NOT config ? 'secagg_mode' AND invited.islands > 0 THEN
-		config := config || jsonb_build_object('secagg_mode', CASE WHEN invited.without IS NULL THEN 'active' ELSE 'semi_honest' END);
-	END IF;
+	config := jsonb_strip_nulls(jsonb_build_object('secagg_mode', federated.default_secagg_mode(workload.id))) || config;
 	cohort := coalesce((config -> 'secagg_max_cohort')::integer, (given -> 'max_participants')::integer,
 					   least(128, greatest(invited.islands, (config -> 'min_participants')::integer, (config -> 'min_updates')::integer)));
 	-- Who is invited fits into a round.
@@ -244,11 +253,11 @@ BEGIN
 	END IF;
 	PERFORM federated.check_distributed_start(config, (config -> 'min_participants')::bigint),
 			federated.check_distributed_start(config, cohort);
-	RETURN config;
+	RETURN federated.plan_masked_limits(config, workload);
 END
 $$;
 COMMENT ON FUNCTION federated.settle_secagg(jsonb, jsonb, federated.workloads) IS
-	'What secure aggregation of a session depends on its Islands for: mode, once and for all, and size of the cohort';
+	'What secure aggregation of a session depends on its Islands for: mode, once and for all, cohort, cap and range';
 
 CREATE OR REPLACE FUNCTION federated.settle_secagg_mode(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE

@@ -60,10 +60,10 @@ LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE WHEN federated.is_distributed(config) THEN '{"secagg_weights": "unit", "secagg_metrics": "none"}'
-		ELSE '{"secagg_weights": "declared", "secagg_range": 1, "secagg_metrics": "masked"}' END::jsonb
-		-- with a cap of 1 all updates count the same
-		|| CASE WHEN federated.is_distributed(config) THEN '{}'
-			ELSE jsonb_build_object('secagg_sample_cap', CASE config ->> 'weighting' WHEN 'uniform' THEN 1 ELSE 10000 END) END
+		ELSE '{"secagg_weights": "declared", "secagg_metrics": "masked"}' END::jsonb
+		-- With a cap of 1 all updates count the same. Any other cap depends on the Islands: see limits.sql.
+		|| CASE WHEN config ->> 'weighting' = 'uniform' AND NOT federated.is_distributed(config)
+				THEN '{"secagg_sample_cap": 1}' ELSE '{}' END::jsonb
 		|| '{"secagg_max_attempts": 3, "secagg_advertise_timeout": 600, "secagg_share_timeout": 600,
 			 "secagg_agree_timeout": 600, "secagg_reveal_timeout": 86400}'
 $$;

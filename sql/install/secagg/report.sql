@@ -63,7 +63,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF session.config ->> 'secagg_weights' IS DISTINCT FROM 'declared' OR federated.is_private(session.config)
-		OR NOT session.config ? 'secagg_sample_cap' THEN
+		OR NOT session.config ? 'secagg_sample_cap'
+		OR federated.is_derived_limit(session.config, 'secagg_sample_cap') THEN
 		RETURN NULL;
 	END IF;
 	RETURN (

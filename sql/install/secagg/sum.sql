@@ -72,6 +72,7 @@ AS $$
 DECLARE
 	problem text := federated.note_deviations(attempt);
 	aux bigint[];
+	step text;
 BEGIN
 	IF problem IS NOT NULL THEN
 		UPDATE federated.secagg_attempts a
@@ -88,6 +89,10 @@ BEGIN
 	problem := federated.aux_problem(session, round, cardinality(federated.summed_set(attempt.id)), aux);
 	IF problem IS NOT NULL THEN
 		RETURN federated.fail_secagg(session, 'secure aggregation: ' || problem);
+	END IF;
+	step := federated.guard_range(session, round, aux[3]);
+	IF step IS NOT NULL THEN
+		RETURN step;
 	END IF;
 	UPDATE federated.secagg_attempts a SET state = 'sum', aux_sum = aux, deadline = NULL
 	WHERE a.id = attempt.id AND a.state = 'reveal' RETURNING * INTO STRICT attempt;

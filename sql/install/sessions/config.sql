@@ -10,6 +10,7 @@ AS $$
 BEGIN
 	RAISE EXCEPTION USING
 		ERRCODE = 'invalid_parameter_value',
+		COLUMN = key,
 		MESSAGE = format('config key "%s" is not valid', key),
 		DETAIL = format('The value is %s. Allowed: %s.', left(given::text, 200), allowed);
 END

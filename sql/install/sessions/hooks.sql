@@ -8,7 +8,13 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	config := federated.with_default_dp_mode(config, workload);
+	IF jsonb_typeof(config) IS DISTINCT FROM 'object' THEN
+		RETURN config;
+	END IF;
+	-- The rules below compare values, so these must have their types.
+	PERFORM federated.check_config_keys(config);
+	config := federated.with_noise_mode(federated.with_inherited_privacy(config, workload), workload, total_rounds);
+	PERFORM federated.require_protections(config, workload, total_rounds);
 	-- Unlike the other defaults, this one does not apply to a session without noise.
 	IF workload.training @> '{"config": {"dp_mode": "record"}}' THEN
 		workload.training := workload.training #- '{config,dp_mode}';
@@ -18,7 +24,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.before_planning(jsonb, federated.workloads, integer) IS
-	'A config is about to be resolved: add the defaults of its kind of session and of its recipe';
+	'A config is about to be resolved: settle its privacy, and add the defaults of its kind of session and its recipe';
 
 CREATE OR REPLACE FUNCTION federated.starts_afresh(workload_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE
@@ -30,6 +36,18 @@ END
 $$;
 COMMENT ON FUNCTION federated.starts_afresh(bigint) IS
 	'Return whether a workload''s sessions keep nothing of their base version';
+
+CREATE OR REPLACE FUNCTION federated.settled_config(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	session.config := federated.settle_secagg_mode(session);
+	RETURN federated.settle_masked_limits(session);
+END
+$$;
+COMMENT ON FUNCTION federated.settled_config(federated.sessions) IS
+	'Recruiting has ended: return the config with the settings that depend on the participants';
 
 CREATE OR REPLACE FUNCTION federated.before_training(session federated.sessions) RETURNS text
 LANGUAGE plpgsql VOLATILE
@@ -136,7 +154,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN federated.guard_masked_fit(session, round);
+	RETURN coalesce(federated.guard_sample_cap(session, round), federated.guard_masked_fit(session, round));
 END
 $$;
 COMMENT ON FUNCTION federated.before_masked_sum(federated.sessions, federated.rounds) IS

@@ -23,7 +23,7 @@ DECLARE
 	problem text;
 BEGIN
 	PERFORM federated.uninvite_absent(session);
-	UPDATE federated.sessions s SET status = 'training', started_at = statement_timestamp(), config = federated.settle_secagg_mode(session)
+	UPDATE federated.sessions s SET status = 'training', started_at = statement_timestamp(), config = federated.settled_config(session)
 	WHERE s.id = session.id AND s.status = 'recruiting'
 	RETURNING * INTO session;
 	problem := federated.before_training(session);
