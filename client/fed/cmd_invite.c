@@ -11,6 +11,7 @@
 #include "common/log.h"
 #include "common/terminal.h"
 #include "common/text.h"
+#include "confirm.h"
 #include "login.h"
 #include "server.h"
 #include "server/invitation.h"
@@ -23,6 +24,7 @@ static const char usage[] =
 "  Prints an invitation for one site: how to install fed and join, and its code. ISLAND is a name such as clinic-north.\n"
 "  --authority FILE      certificate of your private CA, which the site then trusts\n"
 "  --max-islands N       invite a group of up to N Islands, such as one per tenant (administrators only)\n"
+FED_YES_USAGE
 FED_COMMON_USAGE;
 
 static const char revoke_usage[] =
@@ -50,6 +52,25 @@ find_recipe(FedTransport *t, int64_t id, char *recipe, size_t size, FedError *er
 	return true;
 }
 
+/* A code for a name that is in use can shut out a machine, so the inviter learns that before the code exists. */
+static bool
+confirm_name(FedTransport *t, int64_t id, const char *island, bool is_confirmed, FedError *err)
+{
+	const FedNamedCall call = {"invitation_notice", 2, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island)}};
+	json_t	   *response = fed_call_for_object(t, &call, err);
+	char		notice[2000];
+
+	if (response == NULL)
+		return false;
+	fed_json_copy(response, "notice", notice, sizeof(notice));
+	json_decref(response);
+	if (notice[0] == '\0')
+		return true;
+	fed_text_clean(notice);
+	fed_print_message(stderr, "NOTICE:  %s\n", notice);
+	return is_confirmed || fed_confirm(err, "Create the code?");
+}
+
 /* Returns the document of federated_create_invitation(). */
 static json_t *
 invite(FedTransport *t, int64_t id, const char *island, const char *ca, int64_t max_islands, FedError *err)
@@ -57,12 +78,8 @@ invite(FedTransport *t, int64_t id, const char *island, const char *ca, int64_t 
 	FedArgument cap = {"max_islands", FED_ARGUMENT_INTEGER, .number = max_islands, .null = max_islands == 0};
 	const FedNamedCall call = {"create_invitation", 4,
 	{FED_NUMBER("workload_id", id), FED_TEXT("host_id", island), cap, FED_TEXT("ca", ca)}, .once = true};
-	char	   *answer = NULL;
-	json_t	   *invitation = NULL;
+	json_t	   *invitation = fed_call_for_object(t, &call, err);
 
-	if (fed_named_call(t, &call, &answer, err))
-		invitation = fed_json_parse(answer, "the invitation", FED_ERR_PROTOCOL, err);
-	free(answer);
 	if (invitation == NULL || fed_json_text(invitation, "code") != NULL)
 		return invitation;
 	json_decref(invitation);
@@ -101,7 +118,10 @@ fed_cmd_workload_invite(int argc, char **argv)
 {
 	const char *ca_path = NULL;
 	const char *cap = NULL;
-	const FedOption options[] = {{"--authority", &ca_path}, {"--max-islands", &cap}, {NULL}};
+	bool		is_confirmed = false;
+	const FedOption options[] = {
+		{"--authority", &ca_path}, {"--max-islands", &cap}, {"--yes", NULL, &is_confirmed}, {NULL}
+	};
 	FedCommon	common = {0};
 	FedError	err = {0};
 	const char *names[2];
@@ -121,17 +141,13 @@ fed_cmd_workload_invite(int argc, char **argv)
 		return fed_fail("--authority", &err);
 	t = fed_open_coordinator(&common, &code);
 	if (t != NULL && (!fed_need_workload(t, names[0], &id, &err) || !find_recipe(t, id, recipe, sizeof(recipe), &err) ||
+					  !confirm_name(t, id, names[1], is_confirmed, &err) ||
 					  (invitation = invite(t, id, names[1], ca, max_islands, &err)) == NULL))
 		code = fed_fail("could not invite the site", &err);
 	if (invitation != NULL)
 	{
 		const char *url = fed_json_text(invitation, "url") != NULL ? fed_json_text(invitation, "url") : common.url;
-		char		notice[1000];
 
-		fed_json_copy(invitation, "notice", notice, sizeof(notice));
-		fed_text_clean(notice);
-		if (notice[0] != '\0')
-			fed_print_message(stderr, "NOTICE:  %s\n", notice);
 		if (common.json)
 			print_json(names[1], url, fed_json_text(invitation, "code"));
 		else

@@ -1,27 +1,75 @@
 /*
  * cmd_workload.c
- *		fed workload delete.
+ *		fed workload show and delete.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <unistd.h>
 
 #include "commands.h"
 #include "common/json.h"
 #include "common/log.h"
-#include "common/terminal.h"
-#include "common/text.h"
+#include "confirm.h"
 #include "login.h"
+#include "server.h"
 #include "server/workload.h"
+#include "workload_screen.h"
+
+static const char show_usage[] =
+"usage: fed workload show WORKLOAD\n"
+"  Shows a workload's recipe, current version, protections, sites, invitations, who may start sessions, and its\n"
+"  recent sessions.\n"
+FED_COMMON_USAGE;
 
 static const char delete_usage[] =
 "usage: fed workload delete WORKLOAD [--yes]\n"
 "  Deletes a workload with all its model versions. Delete its sessions first, with fed session delete.\n"
-"  --yes                 do not ask for confirmation\n"
+FED_YES_USAGE
 FED_COMMON_USAGE;
+
+static bool
+show_workload(FedTransport *t, int64_t id, bool as_json, FedError *err)
+{
+	json_t	   *workload = fed_call_for_object(t, &(FedNamedCall) {"workload", 1, {FED_NUMBER("workload_id", id)}}, err);
+	char	   *text = NULL;
+	bool		ok = true;
+
+	if (workload == NULL)
+		return false;
+	if (!as_json)
+		fed_print_workload(workload);
+	else if ((text = fed_json_shortest(workload)) != NULL)
+		puts(text);
+	else
+		ok = fed_error_memory(err);
+	free(text);
+	json_decref(workload);
+	return ok;
+}
+
+int
+fed_cmd_workload_show(int argc, char **argv)
+{
+	FedCommon	common = {0};
+	FedError	err = {0};
+	const char *name;
+	int64_t		id;
+	int			code = FED_EXIT_OK;
+	FedTransport *t;
+
+	fed_options_parse(argc, argv, show_usage, fed_no_options, &common, &name, 1);
+	fed_log_configure(false, false);
+	t = fed_open_coordinator(&common, &code);
+	if (t == NULL)
+		return code;
+	t->only_reads = true;
+	if (!fed_need_workload(t, name, &id, &err) || !show_workload(t, id, common.json, &err))
+		code = fed_fail("could not show the workload", &err);
+	fed_transport_free(t);
+	return code;
+}
 
 /* Only the coordinator knows whether the sessions can be deleted, but its hint for that names no session. */
 static bool
@@ -49,19 +97,11 @@ check_no_sessions(FedTransport *t, int64_t workload, FedError *err)
 }
 
 static bool
-confirm(char *name, FedError *err)
+confirm(const char *name, FedError *err)
 {
-	char		answer[16] = "";
-
 	if (!isatty(STDIN_FILENO))
 		return fed_error_set(err, FED_ERR_USAGE, "without a terminal, --yes is required");
-	fed_text_clean(name);
-	fed_print_message(stderr, "Delete workload \"%s\" with all its model versions? [y/N] ", name);
-	if (fgets(answer, sizeof(answer), stdin) == NULL)
-		fputc('\n', stderr);
-	fed_text_trim(answer);
-	return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0 ||
-		fed_error_set(err, FED_ERR_LOCAL, "it was not confirmed");
+	return fed_confirm(err, "Delete workload \"%s\" with all its model versions?", name);
 }
 
 static bool

@@ -27,6 +27,10 @@ const FedCommand fed_commands[] = {
 	{NULL, "simulate", NULL, "try federation on your own data, with simulated sites"},
 	{NULL, "workload invite", NULL, "print an invitation code for a site", fed_cmd_workload_invite},
 	{NULL, "workload revoke", fed_cmd_workload_revoke, "revoke a site's unused invitation code"},
+	{NULL, "workload remove", fed_cmd_workload_remove, "remove a site from a workload"},
+	{NULL, "workload share", fed_cmd_workload_share, "allow another creator to start sessions on a workload"},
+	{NULL, "workload unshare", fed_cmd_workload_unshare, "take back a creator's right to start sessions"},
+	{NULL, "workload show", fed_cmd_workload_show, "show a workload's model, sites and sessions"},
 	{NULL, "workload list", fed_cmd_workload_list, "list workloads"},
 	{NULL, "workload delete", fed_cmd_workload_delete, "delete a workload with its model versions"},
 	{NULL, "island list", fed_cmd_island_list, "list Islands, or show which can train a workload"},
@@ -103,7 +107,8 @@ has_package(void)
 /* The commands of the guides, in the order in which a new user needs them. */
 static const char *const main_commands[] = {
 	"simulate", "serve", "login", "workload create", "workload invite", "join", "session start", "session watch",
-	"status", "ask", "model export", "model list", "model rollback", "workload set", "keys", "leave", NULL
+	"workload show", "status", "ask", "model export", "model list", "model rollback", "workload set", "keys", "leave",
+	NULL
 };
 
 static bool

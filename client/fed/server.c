@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/json.h"
 #include "server/group_calls.h"
 #include "server/http/url.h"
 #include "server/tls.h"
@@ -85,4 +86,16 @@ fed_open_transport(const FedCommon *common, double poll, int *exit_code)
 	t->member = member;
 	t->needs_version_check = true;
 	return t;
+}
+
+json_t *
+fed_call_for_object(FedTransport *t, const FedNamedCall *call, FedError *err)
+{
+	char	   *document = NULL;
+	json_t	   *object = NULL;
+
+	if (fed_named_call(t, call, &document, err))
+		object = fed_json_parse(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
+	free(document);
+	return object;
 }

@@ -27,4 +27,7 @@ extern const char *fed_token_file(const FedCommon *common);
 /* The server of --url, or false and err filled. */
 extern bool fed_find_server(const FedCommon *common, FedHttpServer *out, FedError *err);
 
+/* Makes a call that returns a JSON object. Returns NULL, and fills err, on failure. */
+extern struct json_t *fed_call_for_object(FedTransport *t, const FedNamedCall *call, FedError *err);
+
 #endif							/* FED_FED_SERVER_H */

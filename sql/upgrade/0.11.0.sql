@@ -15,3 +15,17 @@ ALTER TABLE federated.workloads ADD COLUMN shared_with text[],
 
 -- An Island states the conditions under which it trains a workload.
 ALTER TABLE federated.consents ADD COLUMN conditions jsonb;
+
+-- A site can be removed from a workload.
+CREATE TABLE federated.removed_sites (
+	island_id	bigint REFERENCES federated.islands ON DELETE CASCADE,
+	workload_id	bigint,
+	removed_at	timestamptz NOT NULL DEFAULT now(),
+	removed_by	text NOT NULL,
+	reason		text,
+	PRIMARY KEY (island_id, workload_id)
+);
+
+-- A redeemed invitation replaces the credentials of an earlier machine, which is told so.
+ALTER TABLE federated.tokens ADD COLUMN replaced_at timestamptz;
+ALTER TABLE federated.logins ADD COLUMN lost_island text;

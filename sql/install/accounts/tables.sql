@@ -20,6 +20,7 @@ CREATE TABLE federated.logins (
 	role_name	name NOT NULL,
 	role_oid	oid,
 	system_identifier bigint NOT NULL,
+	lost_island	text,
 	UNIQUE (role_oid, system_identifier)
 );
 COMMENT ON TABLE federated.logins IS 'Database roles that own objects or are Islands. A renamed role keeps its objects,'
@@ -28,3 +29,5 @@ COMMENT ON COLUMN federated.logins.name IS 'As whom the role acts, in owner colu
 COMMENT ON COLUMN federated.logins.role_name IS 'Its name now; after a restore into another cluster it is found by this';
 COMMENT ON COLUMN federated.logins.role_oid IS 'NULL: the role was dropped, or acts as somebody else now. Nobody acts as this one until an administrator moves it';
 COMMENT ON COLUMN federated.logins.system_identifier IS 'Cluster in which role_oid means it';
+COMMENT ON COLUMN federated.logins.lost_island IS
+	'Island that the role was until another machine redeemed an invitation for it';

@@ -87,6 +87,9 @@ BEGIN
 		RETURN true;
 	END IF;
 	me := federated.reading_island();
+	IF federated.is_removed(me, workload.id) THEN
+		RETURN false;
+	END IF;
 	RETURN EXISTS (SELECT FROM federated.islands i JOIN federated.tokens t ON t.host_id IN (i.host_id, i.group_name)
 				   WHERE i.id = me AND t.workload_id = workload.id AND t.role = 'federated_island' AND NOT t.for_device
 					 AND t.revoked_at IS NULL AND t.expires_at > now())

@@ -3,6 +3,7 @@
 ALTER TABLE federated.token_secrets ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.tokens ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.invitations ENABLE ROW LEVEL SECURITY;
+ALTER TABLE federated.removed_sites ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.tokens FOR SELECT TO federated_admin USING (true);
 GRANT SELECT ON federated.tokens TO federated_admin;
 

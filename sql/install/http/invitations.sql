@@ -101,7 +101,10 @@ BEGIN
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('permission denied to invite Island "%s"', host_id),
 			DETAIL = 'The Island has already joined, or was not first invited to this workload by the workload''s owner.',
-			HINT = 'Invite the site under another name, or ask an administrator.';
+			HINT = CASE WHEN federated.is_removed((federated.get_island(host_id)).id, workload.id)
+						THEN federated.by_interface('Readmit the site with federated_readmit_site(workload_id, host_id).',
+													fed => 'Readmit the site with "fed workload remove --undo".')
+						ELSE 'Invite the site under another name, or ask an administrator.' END;
 	END IF;
 END
 $$;
@@ -141,21 +144,72 @@ $$;
 COMMENT ON FUNCTION federated.require_can_join(federated.islands, federated.workloads) IS
 	'Refuse (55000) to invite an Island or group that could not use the code';
 
--- The advice is part of the message, because the HTTP API and the Python package pass on no hint of a notice.
-CREATE OR REPLACE FUNCTION federated.invitation_notice(workload_id bigint, host_id text) RETURNS text
+CREATE OR REPLACE FUNCTION federated.other_workload_notice(site federated.islands, workload_id bigint) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format('Island "%s" also has workload "%s": redeem this code on the machine and as the user that run this Island,'
-				  ' because elsewhere it replaces the Island''s identity key and, with "fed serve", its login', $2, w.name)
+	SELECT format('Island "%s" also has workload "%s": redeem this code on the machine and as the user that run this'
+				  ' Island, because elsewhere it replaces the Island''s identity key and, with "fed serve", its login',
+				  site.host_id, w.name)
 	FROM federated.workloads w
-	WHERE federated.caller_is('federated_admin') AND w.id <> $1 AND w.id IN (
-		SELECT c.workload_id FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id WHERE $2 IN (i.host_id, i.group_name)
-		UNION SELECT t.workload_id FROM federated.tokens t WHERE t.host_id = $2 AND t.revoked_at IS NULL AND t.expires_at > now())
+	WHERE w.id <> $2 AND w.id IN (
+		SELECT c.workload_id FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
+		WHERE site.host_id IN (i.host_id, i.group_name)
+		UNION
+		SELECT t.workload_id FROM federated.tokens t
+		WHERE t.host_id = site.host_id AND t.revoked_at IS NULL AND t.expires_at > now())
 	ORDER BY w.id LIMIT 1
 $$;
+COMMENT ON FUNCTION federated.other_workload_notice(federated.islands, bigint) IS
+	'Return the notice that an Island has accepted or was invited to another workload, or NULL';
+
+-- The advice is part of the message, because the HTTP API and the Python package pass on no hint of a notice.
+CREATE OR REPLACE FUNCTION federated.invitation_notice(workload_id bigint, host_id text) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	site CONSTANT federated.islands := (SELECT i FROM federated.islands i WHERE i.host_id = invitation_notice.host_id);
+	workload CONSTANT text := (SELECT w.name FROM federated.workloads w WHERE w.id = workload_id);
+	is_removed CONSTANT boolean := federated.is_removed(site.id, workload_id);
+	ends_shared boolean;
+	notice text;
+BEGIN
+	-- Only administrators can invite a name that is in use.
+	IF site.id IS NULL OR NOT federated.caller_is('federated_admin') THEN
+		RETURN NULL;
+	END IF;
+	ends_shared := federated.replaces_shared_credentials(site, workload_id) AND (site.role_name IS NOT NULL
+		OR EXISTS (SELECT FROM federated.valid_tokens(site) t WHERE t.workload_id IS NULL OR workload IS NULL));
+	IF ends_shared OR NOT is_removed AND EXISTS (SELECT FROM federated.replaced_tokens(site, workload_id)) THEN
+		notice := format('Island "%s" has already joined%s. Once another machine redeems the new invitation, the'
+						 ' present one stops working for %s', host_id, ' workload "' || workload || '"',
+						 CASE WHEN ends_shared THEN 'all its workloads' ELSE 'this workload' END);
+	END IF;
+	RETURN nullif(concat_ws('. ', notice,
+		CASE WHEN is_removed THEN format(
+			'Island "%s" was removed from workload "%s", and the new invitation readmits it', host_id, workload) END,
+		CASE WHEN NOT ends_shared THEN federated.other_workload_notice(site, workload_id) END), '');
+END
+$$;
 COMMENT ON FUNCTION federated.invitation_notice(bigint, text) IS
-	'Return the notice for an administrator who invites an Island that has accepted or was invited to another workload; otherwise NULL';
+	'Say what an invitation to a workload, or with NULL to any, would do to an Island that is in use; otherwise NULL';
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_invitation_notice(workload_id bigint, host_id text) RETURNS json
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	PERFORM federated.require_role('federated_creator', 'invite a site');
+	PERFORM federated.require_argument('host_id', host_id);
+	PERFORM federated.get_workload(workload_id) WHERE workload_id IS NOT NULL;
+	RETURN json_build_object('notice', federated.invitation_notice(workload_id, host_id));
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_invitation_notice(bigint, text) IS
+	'Return as "notice" what a new invitation would do to an Island that is already in use, or null. Creates nothing.'
+	' A NULL workload_id stands for federated_invite_island()';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_invitation_notice(bigint, text) TO federated_admin, federated_creator;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_invite_site(workload_id bigint, host_id text, ttl interval DEFAULT '7 days',
 															 ca text DEFAULT NULL) RETURNS text
@@ -194,14 +248,14 @@ BEGIN
 			HINT = 'Pass only the certificate, because the invitation includes it.';
 	END IF;
 	PERFORM federated.require_can_join(i, workload) FROM federated.islands i WHERE i.host_id = federated_invite_site.host_id;
+	IF notice IS NOT NULL THEN
+		RAISE NOTICE USING MESSAGE = notice;
+	END IF;
 	invitation := federated.add_invitation(host_id, ttl, workload.id);
 	UPDATE federated.tokens t SET workload_id = workload.id, own_workloads_only = true WHERE t.jti = (invitation ->> 'jti')::uuid;
 	INSERT INTO federated.invitations (place, jti, workload_id, ca, ca_mac)
 	VALUES (federated.code_digest('place', code), (invitation ->> 'jti')::uuid, workload.id, authority,
 			federated.sign(authority, federated.code_digest('authority', code)));
-	IF notice IS NOT NULL THEN
-		RAISE NOTICE USING MESSAGE = notice;
-	END IF;
 	PERFORM federated.make_durable();
 	RETURN code;
 END
@@ -256,7 +310,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
 			MESSAGE = format('Island "%s" has no unused invitation to workload "%s"', federated.one_line(host_id, 100), workload.name),
-			HINT = 'If a site has already joined with the code, an administrator can lock it out with federated_suspend_island(host_id, reason).';
+			HINT = 'If a site has already joined with the code, remove it with ' || federated.by_interface(
+				'federated_remove_site(workload_id, host_id).', fed => '"fed workload remove".');
 	END IF;
 	PERFORM federated.make_durable();
 END
@@ -317,12 +372,21 @@ COMMENT ON FUNCTION federated.readable_workloads() IS 'Return the workloads whos
 GRANT EXECUTE ON FUNCTION federated.readable_workloads() TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.require_invited(island federated.islands, workload federated.workloads) RETURNS void
-LANGUAGE plpgsql STABLE
+LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	own CONSTANT federated.tokens := (SELECT t FROM federated.tokens t WHERE t.jti = federated.caller_jti());
 BEGIN
-	IF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = federated.caller_jti() AND t.workload_id <> workload.id
-			   AND (t.for_device OR workload.id NOT IN (SELECT federated.invited_workloads(island)))) THEN
+	PERFORM pg_advisory_xact_lock_shared(federated.site_gate(island, workload.id));
+	PERFORM federated.refuse_removed(island, workload.name);
+	IF (own.workload_id <> workload.id) IS NOT TRUE THEN
+		RETURN;
+	END IF;
+	-- A machine that was replaced may still have the token of another workload.
+	IF own.for_device OR workload.id NOT IN (SELECT federated.invited_workloads(island))
+		OR EXISTS (SELECT FROM federated.tokens t
+				   WHERE t.host_id = own.host_id AND t.workload_id = workload.id AND t.replaced_at IS NOT NULL) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('Island "%s" was not invited to workload "%s"', island.host_id, workload.name),
@@ -332,7 +396,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.require_invited(federated.islands, federated.workloads) IS
-	'Refuse (42501) a caller whose token comes from an invitation code, unless its Island was invited to this workload';
+	'Refuse (42501) a site that was removed from a workload, and a token from an invitation code unless its Island was'
+	' invited to the workload';
 
 CREATE OR REPLACE FUNCTION federated.is_open_invitation(jti uuid, workload_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE

@@ -23,7 +23,8 @@ CREATE TABLE federated.tokens (
 	workload_id	bigint,
 	own_workloads_only boolean NOT NULL DEFAULT false,
 	for_device	boolean NOT NULL DEFAULT false,
-	parent_jti	uuid
+	parent_jti	uuid,
+	replaced_at	timestamptz
 );
 CREATE INDEX ON federated.tokens (family);
 CREATE INDEX ON federated.tokens (expires_at);
@@ -40,6 +41,7 @@ COMMENT ON COLUMN federated.tokens.own_workloads_only IS
 	'Whether it reads only its Island''s workloads. An invitation code issues such tokens';
 COMMENT ON COLUMN federated.tokens.for_device IS 'Whether it comes from federated_device_token(), and reaches only the calls of a device';
 COMMENT ON COLUMN federated.tokens.parent_jti IS 'Token with which a group issued this device token. Revoking that one also ends this one';
+COMMENT ON COLUMN federated.tokens.replaced_at IS 'When it was revoked because a later invitation was redeemed';
 GRANT USAGE ON SCHEMA federated TO federated_authenticator;
 
 -- Errors. PostgreSQL's codes stay what they are; the status is ours, since
@@ -84,3 +86,16 @@ COMMENT ON TABLE federated.devices IS 'Members of groups that are phones or brow
 COMMENT ON COLUMN federated.devices.workload_id IS 'The only workload that the device trains. No foreign key: the limit outlasts the workload';
 COMMENT ON COLUMN federated.devices.max_samples IS 'Sample cap that the group gave with the device''s latest token';
 COMMENT ON COLUMN federated.devices.logged_at IS 'When a change that the device made was last logged';
+
+CREATE TABLE federated.removed_sites (
+	island_id	bigint REFERENCES federated.islands ON DELETE CASCADE,
+	workload_id	bigint,
+	removed_at	timestamptz NOT NULL DEFAULT now(),
+	removed_by	text NOT NULL,
+	reason		text,
+	PRIMARY KEY (island_id, workload_id)
+);
+COMMENT ON TABLE federated.removed_sites IS 'Islands and groups that were removed from a workload';
+COMMENT ON COLUMN federated.removed_sites.workload_id IS
+	'Workload that the site may not accept. No foreign key: the removal must still hold after an undelete';
+COMMENT ON COLUMN federated.removed_sites.reason IS 'Reason that the site is told';

@@ -175,6 +175,22 @@ COMMENT ON FUNCTION @extschema@.federated_issue_token(text, text, interval) IS
 	' registered host_id';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_issue_token(text, text, interval) TO federated_admin;
 
+CREATE OR REPLACE FUNCTION federated.revoke_family(family uuid, is_replaced boolean DEFAULT false) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	-- A renewal that is under way is in the family afterwards, or finds itself revoked.
+	PERFORM pg_advisory_xact_lock(hashtextextended('federated tokens of ' || family, 0));
+	PERFORM FROM federated.tokens t WHERE t.family = revoke_family.family ORDER BY t.jti FOR UPDATE;
+	UPDATE federated.tokens t SET revoked_at = now(), replaced_at = CASE WHEN is_replaced THEN now() END
+	WHERE t.family = revoke_family.family AND t.revoked_at IS NULL;
+	RETURN FOUND;
+END
+$$;
+COMMENT ON FUNCTION federated.revoke_family(uuid, boolean) IS
+	'Revoke a chain of renewals; false if all its tokens were already revoked';
+
 CREATE OR REPLACE FUNCTION @extschema@.federated_revoke_token(jti uuid) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -191,11 +207,7 @@ BEGIN
 			ERRCODE = 'no_data_found',
 			MESSAGE = format('token %s does not exist', jti);
 	END IF;
-	-- A renewal that is under way is in the family afterwards, or finds itself revoked.
-	PERFORM pg_advisory_xact_lock(hashtextextended('federated tokens of ' || revoked.family, 0));
-	PERFORM FROM federated.tokens t WHERE t.family = revoked.family ORDER BY t.jti FOR UPDATE;
-	UPDATE federated.tokens t SET revoked_at = now() WHERE t.family = revoked.family AND t.revoked_at IS NULL;
-	IF FOUND THEN
+	IF federated.revoke_family(revoked.family) THEN
 		PERFORM federated.log_event(NULL, 'token_revoked', jsonb_build_object('jti', jti, 'subject', revoked.subject));
 	END IF;
 	PERFORM federated.make_durable();
@@ -336,9 +348,16 @@ CREATE OR REPLACE FUNCTION federated.invite_island(host_id text, ttl interval) R
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	notice text;
 BEGIN
 	PERFORM federated.require_role('federated_admin', 'invite an Island');
-	RETURN federated.add_invitation(host_id, ttl, NULL);
+	notice := federated.invitation_notice(NULL, host_id);
+	IF notice IS NULL THEN
+		RETURN federated.add_invitation(host_id, ttl, NULL);
+	END IF;
+	RAISE NOTICE USING MESSAGE = notice;
+	RETURN federated.add_invitation(host_id, ttl, NULL)::jsonb || jsonb_build_object('notice', notice);
 END
 $$;
 COMMENT ON FUNCTION federated.invite_island(text, interval) IS 'See federated_invite_island()';
@@ -349,7 +368,8 @@ LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$ SELECT federated.invite_island(host_id, ttl) ->> 'invite' $$;
 COMMENT ON FUNCTION @extschema@.federated_invite_island(text, interval) IS
-	'Create a single-use invitation for "fed island enroll". Registers the Island if it is new';
+	'Create a single-use invitation for "fed island enroll". Registers the Island if it is new. Redeeming it ends the'
+	' Island''s earlier tokens and its database login';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_invite_island(text, interval) TO federated_admin;
 
 -- The answer can get lost on its way. Who then asks again with the same key gets the same token.
@@ -394,6 +414,7 @@ BEGIN
 	PERFORM federated.refuse_suspended(federated.effective_island(i)) FROM federated.islands i WHERE i.host_id = invitation.host_id;
 	PERFORM federated.require_new_fed(w.training, fed_version)
 	FROM federated.invitations i JOIN federated.workloads w ON w.id = i.workload_id WHERE i.jti = invitation.jti;
+	PERFORM federated.hand_over(invitation);
 	UPDATE federated.islands i SET capabilities = coalesce(enroll.capabilities, federated.full_capabilities(i)), revision = i.revision + 1
 	WHERE i.host_id = invitation.host_id RETURNING * INTO STRICT island;
 	PERFORM federated.allow_new_identity(island.host_id) FROM federated.invitations i WHERE i.jti = invitation.jti;

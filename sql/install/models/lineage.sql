@@ -1,14 +1,17 @@
 -- Lineage: ancestors and descendants of a version.
 
--- Through versions between rounds, of which only their owners know.
+-- Through versions between rounds, of which only their owners know. A lineage is a long chain, so each level of the
+-- recursion must look its children up by the index: a join could read the whole table once for every version.
 CREATE OR REPLACE FUNCTION federated.version_depths() RETURNS TABLE (id bigint, root_id bigint, depth integer)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 	WITH RECURSIVE tree AS (
 		SELECT v.id, v.id AS root_id, 0 AS depth FROM federated.model_versions v WHERE v.parent_id IS NULL
 		UNION ALL
-		SELECT v.id, t.root_id, t.depth + 1 FROM tree t JOIN federated.model_versions v ON v.parent_id = t.id
+		SELECT child.id, t.root_id, t.depth + 1
+		FROM tree t, LATERAL (SELECT v.id FROM federated.model_versions v WHERE v.parent_id = t.id OFFSET 0) child
 	)
 	SELECT t.id, t.root_id, t.depth
 	FROM tree t JOIN federated.model_versions v ON v.id = t.id JOIN federated.workloads w ON w.id = v.workload_id

@@ -18,7 +18,8 @@ $$;
 COMMENT ON FUNCTION federated.may_train(federated.workloads) IS
 	'Test whether the caller may give work to the Islands of a workload';
 
-CREATE OR REPLACE FUNCTION federated.require_may_train(workload federated.workloads) RETURNS void
+CREATE OR REPLACE FUNCTION federated.require_may_train(workload federated.workloads,
+													   action text DEFAULT 'run sessions on') RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -26,7 +27,7 @@ BEGIN
 	IF NOT federated.may_train(workload) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
-			MESSAGE = format('permission denied to run sessions on workload "%s"', workload.name),
+			MESSAGE = format('permission denied to %s workload "%s"', action, workload.name),
 			DETAIL = format('Its owner "%s" has not shared it with "%s".',
 							workload.owner_role, federated.caller_name()),
 			HINT = format('The owner can share it: ' || federated.by_interface(
@@ -36,7 +37,7 @@ BEGIN
 	END IF;
 END
 $$;
-COMMENT ON FUNCTION federated.require_may_train(federated.workloads) IS
+COMMENT ON FUNCTION federated.require_may_train(federated.workloads, text) IS
 	'Refuse (42501) a caller who may not start sessions or validations on a workload';
 
 CREATE OR REPLACE FUNCTION federated.user_has_role(user_name text, wanted name) RETURNS boolean

@@ -69,7 +69,7 @@ BEGIN
 					 AND federated.caller_name() IN (v.owner_role, w.owner_role))
 		OR EXISTS (SELECT FROM federated.sessions s
 				   JOIN federated.participants p ON p.session_id = s.id
-				   WHERE p.island_id = me
+				   WHERE p.island_id = me AND NOT federated.is_removed(me, s.workload_id)
 					 AND version_id IN (s.base_version_id, s.current_version_id, s.best_version_id, s.result_version_id)
 					 -- Who has left for good keeps what was there.
 					 AND (p.left_at IS NULL OR NOT EXISTS (SELECT FROM federated.rounds r WHERE r.result_version_id = version_id

@@ -154,6 +154,7 @@ DECLARE
 	has_task boolean;
 	has_lost_task boolean;
 	may_owe boolean;
+	has_removal boolean;
 	round federated.rounds;
 	session federated.sessions;
 	attempt federated.secagg_attempts;
@@ -167,9 +168,13 @@ BEGIN
 	-- Most polls end here.
 	SELECT EXISTS (SELECT FROM federated.tasks t WHERE t.island_id = me.id AND t.state = 'assigned'),
 		   EXISTS (SELECT FROM federated.tasks t WHERE t.island_id = me.id AND t.state = 'dropped'),
+		   EXISTS (SELECT FROM federated.removed_sites r WHERE r.island_id = me.id),
 		   EXISTS (SELECT FROM federated.secagg_attempts a WHERE a.state IN ('agree', 'reveal')), federated.make_lazy(),
 		   CASE WHEN me.group_name IS NULL THEN federated.note_process(me, served, fed_version) END
-	INTO has_task, has_lost_task, may_owe;
+	INTO has_task, has_lost_task, has_removal, may_owe;
+	IF has_removal THEN
+		PERFORM federated.refuse_removed(me, served);
+	END IF;
 	IF has_lost_task THEN
 		has_task := federated.reclaim_tasks(me.id, served) OR has_task;
 	END IF;
@@ -286,28 +291,25 @@ COMMENT ON FUNCTION @extschema@.federated_decline_task(bigint, text) IS
 	'Decline a task with a reason. The Island is asked again in the next round, or if this one needs it';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_decline_task(bigint, text) TO federated_island;
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_leave(session_id uuid, reason text DEFAULT NULL) RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+CREATE OR REPLACE FUNCTION federated.leave_session(session_id uuid, me federated.islands, reason text) RETURNS void
+LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	me federated.islands := federated.require_island();
 	round federated.rounds;
 	why text := coalesce(federated.one_line(reason), 'left');
 BEGIN
-	PERFORM federated.require_read_committed();
-	PERFORM federated.require_argument('session_id', session_id);
 	-- Not while a round is being opened, which would give it a task.
 	PERFORM federated.limit_idle();
-	PERFORM FROM federated.sessions s WHERE s.id = federated_leave.session_id FOR SHARE;
+	PERFORM FROM federated.sessions s WHERE s.id = leave_session.session_id FOR SHARE;
 	round := federated.share_round(r.id) FROM federated.open_round_of(session_id) r;
 	-- Before the participant, as everybody. An update that was accepted stays accepted.
 	PERFORM federated.lock_task(round.id, me.id);
 	UPDATE federated.participants p SET left_at = statement_timestamp()
-	WHERE p.session_id = federated_leave.session_id AND p.island_id = me.id AND p.left_at IS NULL AND p.status <> 'completed';
+	WHERE p.session_id = leave_session.session_id AND p.island_id = me.id AND p.left_at IS NULL AND p.status <> 'completed';
 	IF NOT FOUND THEN
 		IF NOT EXISTS (SELECT FROM federated.participants p
-					   WHERE p.session_id = federated_leave.session_id AND p.island_id = me.id) THEN
+					   WHERE p.session_id = leave_session.session_id AND p.island_id = me.id) THEN
 			RAISE EXCEPTION USING
 				ERRCODE = 'no_data_found',
 				MESSAGE = format('Island "%s" does not take part in session %s', me.host_id, session_id);
@@ -319,13 +321,28 @@ BEGIN
 	PERFORM federated.mark_dropped(session_id, me.id, why);
 	-- An Island that was stopped during a task has already dropped out, for a reason that suggests that it may return.
 	UPDATE federated.participants p SET reason = why
-	WHERE p.session_id = federated_leave.session_id AND p.island_id = me.id
-	  AND federated_leave.reason IS NOT NULL AND p.reason IS DISTINCT FROM why;
+	WHERE p.session_id = leave_session.session_id AND p.island_id = me.id
+	  AND leave_session.reason IS NOT NULL AND p.reason IS DISTINCT FROM why;
 	IF FOUND THEN
 		PERFORM federated.log_event(session_id, 'participant_dropped',
 			jsonb_build_object('host_id', me.host_id, 'reason', why));
 	END IF;
 	PERFORM federated.wake_worker();
+END
+$$;
+COMMENT ON FUNCTION federated.leave_session(uuid, federated.islands, text) IS
+	'Take an Island out of a session permanently';
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_leave(session_id uuid, reason text DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	me CONSTANT federated.islands := federated.require_island();
+BEGIN
+	PERFORM federated.require_read_committed();
+	PERFORM federated.require_argument('session_id', session_id);
+	PERFORM federated.leave_session(session_id, me, reason);
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_leave(uuid, text) IS 'Leave a session permanently. Accepted updates still count';

@@ -50,6 +50,19 @@ SELECT federated.define_endpoint('revoke_invitation', 'workload_id bigint, host_
 	PERFORM @extschema@.federated_revoke_invitation(workload_id, host_id);
 	RETURN json_build_object('status', 'revoked');$$);
 
+SELECT federated.define_endpoint('invitation_notice', 'host_id text, workload_id bigint DEFAULT NULL', 'json', 'STABLE',
+	'{admin,creator}', 'Say what a new invitation would do to an Island that is already in use. Creates nothing', $$
+	RETURN @extschema@.federated_invitation_notice(workload_id, host_id);$$);
+
+SELECT federated.define_endpoint('remove_site', 'workload_id bigint, host_id text, reason text DEFAULT NULL', 'json',
+	'VOLATILE', '{creator}', 'Remove an Island or group from a workload. Only for its owner and administrators', $$
+	RETURN @extschema@.federated_remove_site(workload_id, host_id, reason);$$);
+
+SELECT federated.define_endpoint('readmit_site', 'workload_id bigint, host_id text', 'json', 'VOLATILE', '{creator}',
+	'Let a removed site accept a workload again', $$
+	PERFORM @extschema@.federated_readmit_site(workload_id, host_id);
+	RETURN json_build_object('status', 'readmitted');$$);
+
 SELECT federated.define_endpoint('invited_sites', 'workload_id bigint', 'TABLE (host_id text, expires_at timestamptz)', 'STABLE',
 	'{admin,creator}', 'List the sites with an unused invitation for a workload. Only for its owner and administrators', $$
 	RETURN QUERY SELECT * FROM federated.invited_sites(workload_id);$$);

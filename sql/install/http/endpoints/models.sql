@@ -27,6 +27,10 @@ SELECT federated.define_endpoint('set_dp_mode', 'workload_id bigint, dp_mode tex
 	PERFORM @extschema@.federated_set_dp_mode(workload_id, dp_mode);
 	RETURN (SELECT row_to_json(w) FROM federated_api.workloads w WHERE w.id = workload_id);$$);
 
+SELECT federated.define_endpoint('workload', 'workload_id bigint', 'json', 'STABLE', '{admin,creator,viewer}',
+	'Describe a workload: recipe, current version, protections, sites, invitations, sharing and recent sessions', $$
+	RETURN @extschema@.federated_workload(workload_id);$$);
+
 SELECT federated.define_endpoint('share_workload',
 	'workload_id bigint, creator text DEFAULT NULL, all_creators boolean DEFAULT false', 'json', 'VOLATILE',
 	'{creator}', 'Allow a creator, or all creators, to start sessions and validations on a workload', $$
