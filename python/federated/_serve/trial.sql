@@ -156,6 +156,7 @@ BEGIN
 		INSERT INTO federated_trial.replaced_logins VALUES (role)
 		ON CONFLICT (role_name) DO UPDATE SET effective_at = NULL;
 	END IF;
+	PERFORM federated.hand_over(used);
 	INSERT INTO federated_trial.admissions VALUES (role, used.workload_id, used.own_workloads_only)
 	ON CONFLICT ON CONSTRAINT admissions_pkey DO UPDATE SET own_workloads_only = excluded.own_workloads_only;
 	PERFORM federated_trial.set_login(role, verifier, 8 * count(*)::integer) FROM federated_trial.admissions a WHERE a.role_name = role;
@@ -212,7 +213,8 @@ AS $$
 	WHERE NOT EXISTS (SELECT FROM federated.invitations i WHERE federated_trial.invited_role(i.place) = session_user
 					  AND federated.is_open_invitation(i.jti, workload.id))
 	  AND NOT EXISTS (SELECT FROM federated_trial.admissions a WHERE a.role_name = session_user
-					  AND a.workload_id = workload.id AND federated.reading_island() IS NOT NULL)
+					  AND a.workload_id = workload.id AND federated.reading_island() IS NOT NULL
+					  AND NOT federated.is_removed(federated.reading_island(), workload.id))
 $$;
 
 CREATE OR REPLACE FUNCTION federated_trial.federated_base(workload text, version integer DEFAULT NULL) RETURNS json
