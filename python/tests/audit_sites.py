@@ -93,7 +93,7 @@ class Site:
 
     def join(self, name, options):
         self.name, code = name, self.coordinator.admin.invite(name, name)
-        self.launch(self.url, self.file, "--yes", "--compare=no", *options, typed=code)
+        self.launch(self.url, self.file, "--yes", "--compare=no", "--redact=no", *options, typed=code)
         self.screen = self.process.log.read_text().partition("To read the full terms")[0]
 
     def restart(self):

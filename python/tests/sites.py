@@ -8,6 +8,8 @@ from typing import Any
 
 from federated._site.folder import Folder, write_json
 from federated._site.gate import Gate
+from federated._site.joining.proposal import Proposal, propose
+from federated._site.joining.request import Approver, Request
 from federated._site.migrate import FIRST_CONTENTS
 from federated._site.settings import Settings
 from federated._site.site import Site, folder_of
@@ -29,6 +31,16 @@ def saved_site(name: str, **values: Any) -> Site:
     site.folder.create()
     site.save()
     return site
+
+
+def as_agreed(settings: Settings) -> Settings:
+    return Gate(settings, is_proposal=True).as_agreed()
+
+
+def proposal_of(site: Site, approver: Approver = Approver.YES, options: dict[str, Any] | None = None) -> Proposal:
+    """Read a site's data as fed join does. A site that is not saved joins for the first time."""
+    stored = site.settings if site.folder.settings.exists() else None
+    return propose(site, stored, Request(options or {}, {}, approver, settle=None, confirm=None))
 
 
 def keep_only(folder: Folder, *keys: str) -> None:

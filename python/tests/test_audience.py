@@ -20,7 +20,7 @@ NAMES = {
     "admin": ("administrators",),
     "auditor": ("auditors",),
     "viewer": ("viewers",),
-    "creator": ("the workload's owner", "anyone who may start a session"),
+    "creator": ("the workload's owner", "the creators whom the owner allows"),
     "island": ("other sites",),
 }
 MODEL = """

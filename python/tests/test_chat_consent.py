@@ -2,7 +2,7 @@
 
 # ruff: noqa: F811 - the tests take imported fixtures
 import pytest
-from sites import saved_site
+from sites import proposal_of, saved_site
 from test_neighbouring_files import write_units
 from test_sources import base, chat, loaded, name_of  # noqa: F401 - fixtures
 
@@ -37,9 +37,7 @@ def screen_of(chat, tmp_path, monkeypatch, capsys):
         file = write_units(tmp_path / "rows.jsonl", [rows])
         site = saved_site("north", training=chat.training, file=str(file), **values)
         site.settings = apply_options(site.settings, options, {})
-        (data := SiteData(site)).read()
-        data.store_layout()
-        screen.show(data, is_dry_run=False)
+        screen.show(proposal_of(site))
         return " ".join("".join(capsys.readouterr()).split())
 
     return show

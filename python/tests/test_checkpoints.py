@@ -17,7 +17,7 @@ from test_gpu import gpu, no_device_chosen, workload  # noqa: F401 - fixtures
 from torch.optim.optimizer import register_optimizer_step_post_hook
 
 from federated._island.conversation import Cancelled
-from federated._site import checkpoints, lifecycle
+from federated._site import checkpoints, leaving
 from federated._site.data import SiteData
 from federated._site.memorised import MASKED, add_strings
 from federated._site.site import Site
@@ -196,7 +196,7 @@ def test_a_checkpoint_is_deleted_with_its_session_and_on_leaving(site_of, monkey
         checkpoints.remove_obsolete(north.site, SimpleNamespace(rows=lambda *_, rows=sessions, **__: rows))
         assert north.folder.checkpoint.exists() == stays
     north.interrupt()
-    monkeypatch.setattr(lifecycle, "finish_leaving", lambda _: None)
-    monkeypatch.setattr(lifecycle.service, "remove", lambda _: False)
-    lifecycle.leave(north.site)
+    monkeypatch.setattr(leaving, "finish_leaving", lambda _: None)
+    monkeypatch.setattr(leaving.service, "remove", lambda _: False)
+    leaving.leave(north.site)
     assert not north.folder.checkpoint.exists()

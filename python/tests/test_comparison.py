@@ -31,7 +31,7 @@ from federated._comparison.statistics import memorisation
 from federated._comparison.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from federated._simulation.datasets import split, take
 from federated._site import dataset
-from federated._site.consent.screen import extra_time
+from federated._site.consent.local_training import extra_time
 from federated._site.model import compare
 from federated._site.model.install import ModelFile, install, installed
 from federated._site.runner import CheckedTasks, Lateness

@@ -124,6 +124,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
     for name in names[1:]:
         (tmp_path / "code").write_text(admin.invite(joined.name, name))
         joined.fed("join", url, joined.file, "--code-file", tmp_path / "code", "--yes")
+    joined.fed("join", "--resume", joined.name, "--require=secure-aggregation")
     islands = [start_island(open_site(name), joined.name, tmp_path / f"{name}.hold") for name in names]
 
     def wait_for(condition: Callable[[], Any]) -> None:
@@ -139,6 +140,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
     try:
         wait_for(lambda: verified() == [False] * 3)
         assert f"2 of the 2 other sites' keys are not verified. Run fed keys {names[0]}." in joined.fed("status")
+        assert "keys are" not in joined.fed("status", *names[1:]), "these sites have no use for secure aggregation yet"
         words = joined.fed("keys", names[0]).splitlines()[1]
         assert verified() == [False] * 3
         assert "needs all eight words, but got 2" in joined.fed("keys", names[0], "--words", "dajip rozag", status=1)

@@ -8,12 +8,12 @@ from random import Random
 
 import pytest
 from chat_bases import TEMPLATES, write_base
-from sites import saved_site
+from sites import as_agreed, saved_site
 from test_field_redaction import training_of, word, write
 
 from federated import _commands as commands
 from federated._site import lifecycle, runner, service
-from federated._site.gate import Gate, as_agreed
+from federated._site.gate import Gate
 from federated._site.report import SiteReport
 from federated._site.settings import Tenancy
 from federated._site.site import Site, open_site
@@ -79,7 +79,8 @@ class Owner:
 def owner(base, tmp_path, monkeypatch, capsys):
     for name in ("XDG_DATA_HOME", "XDG_CONFIG_HOME"):
         monkeypatch.setenv(name, str(tmp_path))
-    monkeypatch.setattr(lifecycle, "adopt_workload", lambda *_: None)
+    monkeypatch.setattr(lifecycle, "fetch_workload", lambda *_: None)
+    monkeypatch.setenv("FEDERATED_BASE", str(base))
     monkeypatch.setattr(Site, "obtain_base", lambda *_: None)
     monkeypatch.setattr(runner, "run", lambda data: data.record())
     monkeypatch.setattr(SiteReport, "participation", lambda _: ())

@@ -484,10 +484,11 @@ def test_no_loss_is_stated_where_the_rule_of_phrases_is_off(base, tmp_path):
     assert "redact" not in " ".join(draft(file, {"target": "out"}, [], {"name": str(base)}, {}, has_epsilon=True).notes)
 
 
-def test_the_question_names_the_tenant_that_it_has_measured(base, tmp_path):
-    rows = [{"note": n, "out": f"{STOCK} {word(Random(n))}", "clinic": "ab"[n < 10]} for n in range(40)]
-    data = site_data(base, write(tmp_path / "rows.jsonl", rows), "text", tenants=Tenancy("00", 5, "clinic"))
-    assert "at your largest tenant" in redaction.question(data)[0]
+def test_the_question_counts_the_losses_of_small_tenants(base, tmp_path):
+    rows = [{"note": n, "out": STOCK, "clinic": "large"} for n in range(20)]
+    rows += [{"note": n, "out": STOCK, "clinic": f"small {n // 3}"} for n in range(30)]
+    data = site_data(base, write(tmp_path / "rows.jsonl", rows), "text", tenants=Tenancy("00", 20, "clinic"))
+    assert "over all tenants" in redaction.question(data)[0] and redaction.refusal(data)
 
 
 @pytest.mark.parametrize(("answers", "is_warned"), [(["yes"], True), (["yes", "no"], False)])

@@ -22,6 +22,7 @@ from federated._site.consent import fields
 from federated._site.consent.changes import sharing_changes
 from federated._site.context import context_of
 from federated._site.gate import Gate
+from federated._site.joining import questions
 from federated._site.options import apply_options
 from federated._site.settings import Bounds, read_settings, write_settings
 from federated._study.consortium import Consortium
@@ -146,9 +147,8 @@ def test_an_answer_about_a_field_waits_for_the_question_about_redaction(clinic, 
     task = {"inputs": ["text"], "target": "out", "schema": schema_with("drugs")}
     clinic.creator.create(clinic.name, "chat", base=str(base), **task)
     join = ("join", *clinic.invitation())
-    assert "add --redact yes" in clinic.fed(*join, FREE_DRUGS, "--yes", status=1)
-    monkeypatch.setattr("federated._site.lifecycle.confirm_values", lambda *_: True)
-    monkeypatch.setattr("federated._site.lifecycle.ask_about_data", lambda *_: False)
+    assert "add --redact yes" in clinic.fed(*join, FREE_DRUGS, "--yes", "--redact=no", status=1)
+    monkeypatch.setattr(questions, "about_remaining_doubts", lambda _: None)
     use_terminal(monkeypatch, ["no", "yes", "y"])
     assert "yes / no" not in clinic.fed(*join, "--answer=personal:effect=no", status=1)
     assert "needs redaction" in paragraphs([clinic.fed(*join, FREE_DRUGS, status=1)]) and not started
@@ -159,8 +159,7 @@ def test_a_terminal_shows_the_rare_values_of_all_tenants_and_keeps_none(clinic, 
     workload = clinic.admin._workload(clinic.name)
     code = clinic.folder / "code"
     code.write_text(create_invitation(clinic.admin._way, workload, clinic.name, None, 2)["code"])
-    monkeypatch.setattr("federated._site.lifecycle.confirm_values", lambda *_: True)
-    monkeypatch.setattr("federated._site.lifecycle.ask_about_data", lambda *_: False)
+    monkeypatch.setattr(questions, "about_remaining_doubts", lambda _: None)
     use_terminal(monkeypatch, ["no", "yes", "y"])
     said = paragraphs([clinic.fed("join", clinic.api.url, clinic.file, f"--code-file={code}", "--by=ward")])
     example = said.partition('32 different values in drugs[]. These are among the rarest: "')[2].partition('"')[0]

@@ -11,15 +11,18 @@ import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from sites import settings_with
+from sites import proposal_of, settings_with
 
 from federated import FederatedError, _cgroups
 from federated._bases.loading import device_memory
 from federated._data import decoding, memory, read, separated
 from federated._data.numbers import number
-from federated._site import dataset, lifecycle
+from federated._site import dataset
 from federated._site.data import SiteData
 from federated._site.dataset import Reading, account, examples_of
+from federated._site.folder import Folder
+from federated._site.joining.request import Approver
+from federated._site.site import Site
 
 pa = pytest.importorskip("pyarrow")
 torch = pytest.importorskip("torch")
@@ -334,9 +337,9 @@ def site_data(path):
 
 
 def test_joining_makes_no_object_for_each_cell(tmp_path):
-    data = site_data(write(tmp_path / "a.csv", plain_lines(1500)))
-    lifecycle.read(data, SimpleNamespace(dry_run=True, settle=None, answers={}, options={}))
-    summary, reading = data.summary(data.dry_run().seconds), data.largest.reading
+    settings = settings_with(file=str(write(tmp_path / "a.csv", plain_lines(1500))), training=table().training)
+    proposal = proposal_of(Site(Folder(tmp_path / "north"), settings), Approver.DRY_RUN)
+    summary, reading = proposal.site.settings.summary, proposal.data.largest.reading
     assert summary["examples"] == 1500 and reading.missing and reading.digest and reading.sheet._stored
 
 

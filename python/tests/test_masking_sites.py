@@ -49,7 +49,7 @@ def unwrapped(text):
 @pytest.mark.parametrize(
     ("required", "options", "message"),
     [
-        ({}, {"--keep": ("a",)}, "--keep needs redaction"),
+        ({}, {"--keep": ("a",), "--redact": False}, "--keep needs redaction"),
         ({}, {"--mask-pattern": ("a",), "--mask": False}, "--redact-pattern needs redaction"),
         ({"mask": True}, {"--mask": False}, "the workload requires masking"),
         ({"mask": True}, {"--redact-tuning": False}, "--redact-tuning needs redaction"),
@@ -64,8 +64,8 @@ def test_contradictory_options_are_refused(required, options, message):
 
 
 @pytest.mark.usefixtures("idle")
-def test_unattended_sites_get_counts_and_warnings(shop):
-    screen = unwrapped(shop.fed("join", *shop.invitation(), "--yes"))
+def test_a_site_that_does_not_redact_gets_counts_and_warnings(shop):
+    screen = unwrapped(shop.fed("join", *shop.invitation(), "--yes", "--redact=no"))
     assert "your file has identifiers (e-mail addresses: 1)" in screen and '"rating" may rate the answers' in screen
     assert "token accuracy and exact matches" in screen and not shop.site.settings.masks
 
@@ -109,7 +109,7 @@ def test_a_consent_without_the_scores_withholds_them(shop):
         message = {"evaluation": dict.fromkeys(("loss", *SCORES), 1)}
         return Gate(shop.site.settings).ask(message=message)["message"]["evaluation"].keys()
 
-    shop.fed("join", *shop.invitation(), "--yes")
+    shop.fed("join", *shop.invitation(), "--yes", "--redact=no")
     site = shop.site
     site.settings = replace(site.settings, agreed=tuple(set(site.settings.agreed) - {"answer_scores"}))
     site.save()
@@ -123,7 +123,7 @@ def test_a_consent_without_the_scores_withholds_them(shop):
 def test_a_site_stores_its_layout(shop):
     rows = (f"T{n},{row}" for n in range(12) for row in (f"user,Q{n},a", "agent,No,b", "agent,Yes,a"))
     shop.file.write_text("\n".join(["Vorgang,role,text,Art", *rows]))
-    shop.fed("join", *shop.invitation(), "--yes")
+    shop.fed("join", *shop.invitation(), "--yes", "--redact=no")
     assert shop.site.settings.layout["conversation"] == "Vorgang"
     resume = ("join", "--resume", shop.name)
     assert "matches no row" in unwrapped(shop.fed(*resume, "--answer", "internal:Art=c", status=1))
@@ -136,7 +136,8 @@ def test_all_tenants_get_the_layout_of_the_largest(shop, sites):  # noqa: F811
     shop.file.write_text("\n".join(["tenant,Vorgang,role,text,Art", *rows]))
     code = create_invitation(sites.admin._way, sites.admin._workload(shop.name), shop.name, None, 2)["code"]
     (code_file := shop.folder / "code").write_text(code)
-    shop.fed("join", shop.api.url, shop.file, "--code-file", code_file, "--by=tenant", "--answer=internal=Art", "--yes")
+    options = ("--by=tenant", "--answer=internal=Art", "--yes", "--redact=no")
+    shop.fed("join", shop.api.url, shop.file, "--code-file", code_file, *options)
     settings = shop.site.settings
     assert settings.layout.items() >= {("conversation", "Vorgang"), ("internal:Art", "b")}
     assert settings.summary["tenants"] == 2

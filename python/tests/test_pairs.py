@@ -11,12 +11,12 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
-from sites import settings_with
+from sites import as_agreed, settings_with
 from test_recipe_algorithms import INPUTS
 
 from federated._site import base_losses, dataset
 from federated._site.folder import Folder
-from federated._site.gate import Gate, as_agreed, not_agreed
+from federated._site.gate import Gate, not_agreed
 from federated._site.settings import SHARES
 from federated._site.validation import Turn
 from federated.recipes import recipe_of

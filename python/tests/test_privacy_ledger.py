@@ -12,7 +12,7 @@ pytest.importorskip("torch")
 from test_tenants import TABLE, own_home  # noqa: F401
 
 from federated import FederatedError
-from federated._site import dataset, lifecycle
+from federated._site import dataset, leaving
 from federated._site.budget import accounts, caps, describe, ledger, repair
 from federated._site.consent import gaps, guarantees
 from federated._site.settings import Budget
@@ -131,7 +131,7 @@ def test_leaving_releases_only_the_sites_own_reservations_and_no_charge():
     others = [{"workload": "risk", "host_id": "south"}, {"workload": "other", "host_id": "north"}]
     file = Path(f"{ledger.path()}.reserved")
     file.write_text(json.dumps([{"workload": "risk", "host_id": "north"}, *others]))
-    lifecycle.leave(site)
+    leaving.leave(site)
     assert json.loads(file.read_text()) == others
     assert accounts.account(site.settings, "")["spent"] == before["spent"]
 

@@ -193,7 +193,7 @@ def test_a_site_reads_the_answers_first_and_sends_nothing_new(sites, llama, monk
     assert f"Public answers:\n    {APPROVED}\n" in screen and '2 public examples from "faq.jsonl"' in screen
     assert "do not cover 25.0% of your examples' answers, and 22.5% have a word" in screen
 
-    sites.join(name, "--max-epsilon=3")
+    sites.join(name, "--max-epsilon=3", "--redact=yes")
     (data := SiteData(site := open_site(name))).read()
     examples = data.largest.reading.examples
     shown = "".join(data.recipe.show(talk) for talk in (*examples.trained, *examples.held_out))

@@ -37,7 +37,7 @@ def start(chat, tmp_path, monkeypatch):
     def read(file, **values):
         values = {"budget": OPTED_IN, "split_salt": "a", "summary": {"examples": 60}, **values}
         (data := data_of(saved_site("north", training=chat, file=str(file), **values))).read()
-        data.store_layout()
+        data.adopt(data.with_layout(data.site.settings))
         data.record()
         return data
 

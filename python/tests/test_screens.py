@@ -94,10 +94,10 @@ def test_consent_to_a_declared_task_with_warnings(clinic, monkeypatch, tmp_path)
     clinic.fed(
         "workload", "create", clinic.name, *task, "--upload-base", "--yes", f"--dsn={clinic.cluster.dsn('alice')}"
     )
-    lines, piped = join_on_terminal(clinic, monkeypatch, ["yes", "yes", "y"], "--redact=yes")
+    lines, piped = join_on_terminal(clinic, monkeypatch, ["yes", "y"], "--redact=yes")
     check_consent(lines, [line for line in piped if not line.startswith("    ")])
     text = paragraphs(lines)
-    assert "Redact them" in text and "customers" not in text and "Use the values as they are?" in text
+    assert "Redact them" in text and "customers" not in text
     assert "redaction is no guarantee" in paragraphs(lines[-24:]) and "The sums add up" in paragraphs(lines[-24:])
 
 
@@ -138,7 +138,7 @@ def test_a_real_terminal_shows_the_lost_fields_at_the_question(clinic, monkeypat
 def test_warnings_that_scroll_away_are_counted(count, has_reminder, monkeypatch, capsys):
     use_terminal(monkeypatch)
     warnings = [f"Warning: number {n}." for n in range(count)]
-    screen.show_short([screen.closing("Sent: weights."), *warnings, *warnings], "Add --dry-run.", lambda: True)
+    screen.show_short([screen.closing("Sent: weights."), *warnings, *warnings], "Add --dry-run.")
     lines = capsys.readouterr().out.splitlines()
     assert [line for line in lines if line.startswith("Warning")] == warnings
     assert lines[-1] == ("Scroll up to read all 30 warnings." if has_reminder else "Sent: weights.")

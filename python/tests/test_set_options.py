@@ -147,7 +147,7 @@ def test_a_second_attempt(clinic, base, tmp_path, monkeypatch):
     clinic.home, clinic.file = folder_of(name), write(tmp_path / "mails.csv", mails(40))
     database = ("--dsn", clinic.cluster.dsn("alice"))
     clinic.creator.create(name, "chat", base=str(base), system=FIRST, max_length=70, **TASK)
-    clinic.start(*clinic.invitation(), "--yes")
+    clinic.start(*clinic.invitation(), "--yes", "--redact=no")
     assert "which its owner can set with fed workload set" in clinic.log.read_text()
     old = clinic.train(make_current="always")
     clinic.until(lambda: clinic.events("installed"))

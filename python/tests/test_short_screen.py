@@ -44,7 +44,9 @@ def checked_screen(idle, monkeypatch):
         full = idle.fed("join", "--resume", idle.name, "--dry-run").splitlines()
         opening, sent = short[: short.index("")], described[-2]
         assert len(opening) <= 15 and opening[0].startswith("Workload") and "fed leave" in opening[-1]
-        assert len(starting("Noise: |Secure aggregation: ", opening)) == 2
+        in_use = [line.strip() for line in starting("(Noise|Secure aggregation): yes", full)]
+        assert starting("Noise: |Secure aggregation: ", short) == in_use
+        assert len(starting("Noise: |Secure aggregation: ", full)) == 2
         assert starting("Sent |Also sent", opening) == starting("Sent |Also sent", full)
         assert screen.AUDIENCE in "\n".join(opening) and screen.AUDIENCE in "\n".join(full)
         for content in sent.contents:

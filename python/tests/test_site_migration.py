@@ -15,9 +15,10 @@ import pytest
 from sites import SETTINGS_OF_0_3_0, keep_only, saved_site, snapshot, write_format_3
 from support.site import clinic, joined  # noqa: F401 - fixtures
 
-from federated._site import lifecycle, migrate, runner
+from federated._site import migrate, runner
 from federated._site.budget import caps, ledger
 from federated._site.folder import read_json, root
+from federated._site.joining import proposal
 from federated._site.settings import Budget, Tenancy
 from federated._site.site import Site, all_sites
 from federated._site.status import State
@@ -237,7 +238,7 @@ def test_a_closed_site_does_everything_but_train(clinic, monkeypatch):
 
 
 def test_a_custom_recipe_is_closed_once_it_reads_conversations(joined, monkeypatch):
-    data_of = lifecycle.data_of
+    data_of = proposal.data_of
 
     def with_decisions(site):
         data = data_of(site)
@@ -254,7 +255,7 @@ def test_a_custom_recipe_is_closed_once_it_reads_conversations(joined, monkeypat
     site.settings = replace(site.settings, has_obsolete_split=True)
     site.save()
     assert "started" in joined.fed("join", "--resume", joined.name)
-    monkeypatch.setattr(lifecycle, "data_of", with_decisions)
+    monkeypatch.setattr(proposal, "data_of", with_decisions)
     assert "is closed" in said_by(joined, "join", "--resume", joined.name, "--accept-changes", status=1)
     assert "is closed" in said_by(joined, "status")
 

@@ -9,6 +9,7 @@ from unittest import mock
 
 import pytest
 from conftest import Desk
+from sites import proposal_of
 from support.coordinator import sql
 from support.waiting import PATIENCE
 from test_tenants import TABLE, own_home, provider, table_rows, write  # noqa: F401 - a fixture
@@ -21,6 +22,7 @@ from federated._site import runner
 from federated._site.budget import accounts, ledger
 from federated._site.consent import screen
 from federated._site.folder import Folder, root
+from federated._site.joining.request import Approver
 from federated._site.runner import CheckedTasks
 from federated._site.tenants.data import TenantData
 from federated._site.turns import DeviceTurn
@@ -229,7 +231,7 @@ def test_the_screen_shows_the_tenant_with_the_least_budget(capsys: pytest.Captur
     data = private_site("acme")
     charges = [{**CHARGE, "dataset": f"tenant {name}", "site_spent": len(name)} for name in ("kept", "x" * 9)]
     ledger.path().write_text("".join(f"{json.dumps(line)}\n" for line in charges))
-    screen.show(data, is_dry_run=True)
+    screen.show(proposal_of(data.site, Approver.DRY_RUN))
     assert 'the dataset "tenant kept" is epsilon 3 per row, of which 3.00 is spent' in capsys.readouterr().out
 
 

@@ -4,14 +4,13 @@
 import json
 import time
 from random import Random
-from types import SimpleNamespace
 
 import pytest
 import torch
-from sites import saved_site
+from sites import proposal_of, saved_site
 from test_gpu import no_device_chosen, workload  # noqa: F401 - fixtures
 
-from federated._site import lifecycle
+from federated._site.consent import screen
 from federated._site.consent.dry_run import DryRun, DryRunTask, dry_run
 from federated._site.data import SiteData
 from federated._site.gate import Gate
@@ -51,9 +50,8 @@ def test_the_time_of_a_first_round_is_sent_only_with_the_row_count(
     recipe, _, file = workload("table")
     (policy := tmp_path / "policy.json").write_text(json.dumps(rules))
     site = saved_site("north", training=recipe.training, file=str(file), split_salt="a", policy=str(policy))
-    (data := SiteData(site)).read()
-    lifecycle.ask_consent(data, SimpleNamespace(options={}, dry_run=False, confirm=None, yes=True))
-    assert Gate(site.settings, is_proposal=True).summary().get("startup_seconds") == sent
+    screen.show(proposal := proposal_of(site))
+    assert Gate(proposal.site.settings).summary().get("startup_seconds") == sent
     assert ("The first one after" in " ".join(capsys.readouterr().out.split())) == (first_seconds >= 60)
 
 
@@ -76,11 +74,10 @@ def test_only_a_declared_task_skips_a_long_comparison(
     site = saved_site("north", training=recipe.training, file=str(file), split_salt="a", compare=True)
     if is_new:
         site.folder.settings.unlink()
-    (data := SiteData(site)).read()
-    lifecycle.ask_consent(data, SimpleNamespace(options={"--compare": option}, dry_run=False, confirm=None, yes=True))
+    screen.show(proposal := proposal_of(site, options={"--compare": option}))
     printed = capsys.readouterr().out
     assert (
-        site.settings.compare == compares
+        proposal.site.settings.compare == compares
         and ("--compare no skips it" if compares else "pass --compare yes.") in printed
     )
     assert ("A round takes about 2.5 hours" in printed) == (seconds == 9000) and "Disk space: up to" in printed

@@ -20,6 +20,7 @@ from .._data.sheet import GROUP
 from .._site import lifecycle
 from .._site.consent import policy
 from .._site.invitation import locate
+from .._site.joining.request import Approver, Request
 from .._site.settings import RECORD_NOISE, SHARES
 from .._site.site import open_site
 from .._site.tenants.lifecycle import take_back
@@ -49,7 +50,7 @@ def make_parser() -> Parser:
         help="CSV, Excel, JSON, JSON Lines, an SQL query (.sql), or a folder of images or texts",
     )
     add("--dry-run", "--rehearse", action="store_true", help="show what would be trained and sent, and exit")
-    add("--yes", action="store_true", help="consent without being asked, for scripts")
+    add("--yes", action="store_true", help="consent without being asked; this answers no other question")
     add("--accept-changes", action="store_true", help="with --resume: consent to any change without being asked")
     add("--background", action="store_true", help="run as a service that restarts after a reboot")
     add_answers(parser)
@@ -57,7 +58,7 @@ def make_parser() -> Parser:
     add(
         "--group",
         metavar="COLUMN",
-        help="column that identifies the patient or customer, so that their rows are not split up",
+        help="column that identifies the patient or customer, so that their rows are not split up; or none",
     )
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="also train alone, to show whether joining paid")
     add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
@@ -92,7 +93,7 @@ def make_parser() -> Parser:
     add("--address", metavar="ADDRESS", help="with --resume: the coordinator's new address")
     add = parser.add_argument_group("For conversations").add_argument
     choice: dict[str, Any] = {"choices": ("yes", "no"), "metavar": "yes|no"}
-    add("--redact", **choice, nargs="?", const="yes", help="keep identifiers and rare phrases out of training")
+    add("--redact", **choice, nargs="?", const="yes", help="keep identifiers and rare phrases out (default: yes)")
     add_mask_lists(add)
     add("--redact-tuning", **choice, help="with no, your tuned model also learns rare phrases (default: yes)")
     add("--mask", **choice, help="only replace identifiers, and learn rare phrases; prefer --redact")
@@ -206,7 +207,7 @@ def options_of(args: argparse.Namespace) -> dict[str, Any]:
     }
 
 
-def request_of(args: argparse.Namespace, url: str) -> lifecycle.Request:
+def request_of(args: argparse.Namespace, url: str) -> Request:
     if is_trial(url):
         warn_ignored(args, "with fed serve, which needs no certificate", "--ca-file")
     ca = text_of("--ca-file", args.ca_file) if args.ca_file and not is_trial(url) else None
@@ -229,17 +230,27 @@ def request_of(args: argparse.Namespace, url: str) -> lifecycle.Request:
         "DIRECTORY": args.on_version and os.getcwd(),
         "--compare": args.compare and args.compare == "yes",
     }
-    return lifecycle.Request(
+    return Request(
         options=options_of(args) | converted,
         answers=answers_of(args) | ({GROUP: args.group} if args.group else {}),
         ca=ca,
-        settle=partial(settle, confirms=args.yes or args.accept_changes or args.dry_run),
-        confirm=partial(ask_yes_or_no, "Take part?") if sys.stdin.isatty() else None,
-        **{
-            name: getattr(args, name)
-            for name in ("recipe", "address", "dry_run", "yes", "accept_changes", "background")
-        },
+        approver=approver_of(args),
+        settle=settle,
+        confirm=partial(ask_yes_or_no, "Take part?"),
+        recipe=args.recipe,
+        address=args.address,
+        background=args.background,
     )
+
+
+def approver_of(args: argparse.Namespace) -> Approver:
+    if args.dry_run:
+        return Approver.DRY_RUN
+    if args.accept_changes:
+        return Approver.ACCEPT_CHANGES
+    if args.yes:
+        return Approver.YES
+    return Approver.OWNER if sys.stdin.isatty() else Approver.NOBODY
 
 
 def read_code(file: Path | None) -> str:

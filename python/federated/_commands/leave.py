@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from .._data.tenant_ids import true_id
-from .._site import lifecycle
+from .._site import leaving
 from .._site.site import open_site, open_sites
 from .._site.tenants.lifecycle import Departure, opt_out
 from .._text import say
@@ -33,7 +33,7 @@ def command(arguments: list[str]) -> int:
     for name in given_options(args, "--all-workloads", "--erase"):
         parser.error(f"{name} needs --tenant")
     for site in open_sites(args.island):
-        problem = lifecycle.leave(site)
+        problem = leaving.leave(site)
         say(f'{site.name} has left "{site.settings.workload}". Its models and journal stay in {site.folder.path}.')
         if problem:
             say(f"The coordinator could not be notified: {problem}. Run fed status or fed leave to try again.")

@@ -17,10 +17,11 @@ from .._bases.loading import choose_device
 from .._bases.memory import free_memory
 from .._collector import freeze_imports
 from .._connections.coordinator import Coordinator
-from .._data import Question
+from .._data import Sheet
 from .._data.conversations.decisions import completed, decisions_in, without_decisions
 from .._data.decoding import EncodingError
 from .._data.memory import memory_errors_explained
+from .._data.sheet import Doubt
 from .._data.tenant_ids import true_id
 from .._island.island import show_event
 from .._island.worker import Declined, Evaluate, Train, Worker, with_count
@@ -34,7 +35,8 @@ from . import checkpoints, dataset, guesses, new_rows
 from .budget import accounts, readiness
 from .consent import units
 from .consent.changes import data_changes, usable
-from .context import context_of
+from .context import context_of, layout_of
+from .doubts import refuse_doubtful
 from .gate import Gate
 from .members import Member
 from .memorised import MASKED, strings_of
@@ -154,8 +156,6 @@ class SiteData:
         # The state of the file and the answers at the last reading.
         self.last_source: object = None
         self.declared_samples: int | None = None
-        # The extra time of a first round, as a consent screen has shown it.
-        self.startup_seconds = 0.0
         self.is_released = self.has_tried_model = False
         # By host id. The final evaluation depends on all of a member's turns, whatever was read in between.
         self.paid: defaultdict[str, Paid] = defaultdict(dict)
@@ -175,6 +175,11 @@ class SiteData:
         return Gate(self.site.settings)
 
     @cached_property
+    def has_epsilon(self) -> bool:
+        """Whether the site expects record-level privacy, for which it has to know who its persons are."""
+        return readiness.has_opted_in(Gate(self.site.settings, is_proposal=True))
+
+    @cached_property
     def shared(self) -> SharedModel:
         from .shared_model import SharedModel
 
@@ -184,6 +189,15 @@ class SiteData:
     def largest(self) -> MemberData:
         """The member that the consent screen shows."""
         return max(self.members.values(), key=lambda data: len(data.reading.examples))
+
+    @property
+    def sheets(self) -> list[Sheet]:
+        return [data.reading.sheet for data in self.members.values()]
+
+    @property
+    def doubts(self) -> list[Doubt]:
+        """The doubts in spite of which the last reading has given the site examples."""
+        return [doubt for sheet in self.sheets for doubt in sheet.doubts]
 
     @property
     def changes(self) -> list[str]:
@@ -201,26 +215,20 @@ class SiteData:
         now = sum(usable(data.reading.counts) for data in self.members.values())
         return now / max(1, usable(self.site.settings.summary))
 
-    def read(self, settle: Callable[[Question, dict[str, str]], None] | None = None, in_session: bool = False) -> None:
-        """Read the file or run the query. `settle` adds the answer to a question that the data leave open.
+    def read(self, in_session: bool = False) -> None:
+        """Read the file or run the query. This raises a `Question` or `InDoubt` if the data need an answer.
 
         With `in_session`, members come and go, but those that stay keep their examples.
         """
         file, resume = Path(self.site.settings.file), f"fed join --resume {self.site.name}"
         if not file.exists():
             raise MissingFile(f'there is no file "{file}": restore it, or give its new path: {resume} FILE')
-        while True:
-            try:
-                return self.load(file, in_session)
-            except EncodingError as error:
-                if not self.site.folder.settings.exists():
-                    raise
-                raise FederatedError(f"{str(error).rstrip('.')}. Give that option to {resume}") from None
-            except Question as question:
-                if settle is None:
-                    raise FederatedError(f"{question}, using {resume} --answer") from None
-                settle(question, answers := dict(self.site.settings.answers))
-                self.site.settings = replace(self.site.settings, answers=answers)
+        try:
+            self.load(file, in_session)
+        except EncodingError as error:
+            if not self.site.folder.settings.exists():
+                raise
+            raise FederatedError(f"{str(error).rstrip('.')}. Give that option to {resume}") from None
 
     def load(self, file: Path, in_session: bool) -> None:
         (member,) = self.site.members.known()
@@ -231,6 +239,7 @@ class SiteData:
             reading = self.largest.reading
         else:
             reading = dataset.Reading(file, *dataset.load(self.recipe, file, answers))
+            refuse_doubtful(self.recipe, reading, self.has_epsilon)
         self.members = {member.host_id: MemberData(member, self.recipe, reading)}
         self.last_source = stamp, dict(answers)
 
@@ -238,33 +247,25 @@ class SiteData:
         readings = [data.reading for data in self.members.values()]
         return dataset.summary_of(readings, self.recipe, seconds)
 
-    def take_baseline(self, summary: Mapping[str, Any]) -> None:
-        """Make the last reading the one that later ones are compared with, in the unsaved settings."""
-        reading = self.largest.reading
-        facts: Any = {"columns": reading.columns, "missing": reading.missing, "summary": summary}
-        facts |= {"startup_seconds": dataset.startup_of(self.startup_seconds), "timed_samples": self.samples}
-        self.site.settings = replace(self.site.settings, connection=dataset.query_connection(reading.file), **facts)
-        self.store_layout()
-
-    def store_layout(self) -> None:
-        """Fix the last reading's layout for all later ones, in the unsaved settings."""
+    def with_layout(self, settings: Settings) -> Settings:
+        """Return the settings with the last reading's layout, which then holds for all later ones."""
         found = self.largest.reading.sheet.layout
-        self.site.settings = replace(self.site.settings, layout=without_decisions(found), decisions=decisions_in(found))
-        self.apply_settings()
+        return replace(settings, layout=without_decisions(found), decisions=decisions_in(found))
+
+    def adopt(self, settings: Settings) -> None:
+        """Go on under settings that give the same examples, but may have another layout. This saves nothing."""
+        self.site = Site(self.site.folder, settings)
+        rebind(self.recipe, layout=layout_of(settings, settings))
 
     def store_decisions(self) -> None:
         """Save the decisions that the last reading was the first to make."""
         decisions = completed(self.site.settings.decisions, self.largest.reading.sheet.layout)
         if decisions != self.site.settings.decisions and not self.changes:
-            self.site.settings = replace(self.site.settings, decisions=decisions)
-            self.apply_settings()
+            settings = replace(self.site.settings, decisions=decisions)
+            rebind(self.recipe, layout=layout_of(settings, settings))
             # An Island can restart on a full disk.
             with contextlib.suppress(OSError):
-                self.site.save()
-
-    def apply_settings(self) -> None:
-        """Pass the changed settings on to the recipe."""
-        self.recipe._bind_context(context_of(self.site.settings, self.recipe.cache_file))
+                self.site.save(settings)
 
     def dry_run(self) -> DryRun:
         from .consent.dry_run import dry_run

@@ -39,17 +39,17 @@ def refuse_undecodable(data: SiteData) -> None:
             )
 
 
-def encoding_changes(data: SiteData, saved: Settings) -> list[str]:
+def encoding_change(data: SiteData, saved: Settings) -> str | None:
     """Describe the effect of a new or unchecked answer about the encoding, unless it gives the known rows."""
     encoding = data.site.settings.answers.get("encoding")
     is_unchecked = saved.is_encoding_unchecked and encoding is not None
     if encoding == saved.answers.get("encoding") and not is_unchecked:
-        return []
+        return None
     count = sum(map(count_unfamiliar, data.members.values()))
     if not count:
-        return []
+        return None
     change = (
         f"with the encoding {encoding or 'UTF-8'}, {count:,} of its rows may differ from those that it has read so far,"
         " so they can move between the training and held-out sets"
     )
-    return [one_line(change)]
+    return one_line(change)

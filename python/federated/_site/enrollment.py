@@ -66,7 +66,7 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
     # The site keeps its choices, its tenants' pseudonyms and its split: with another one, its held-out rows would
     # include some that the model was trained on.
     if saved.file != file:
-        saved = replace(saved, answers={}, personal={})
+        saved = replace(saved, answers={}, personal={}, is_encoding_unchecked=False)
     kept = replace(
         saved.with_training(training),
         bounds=replace(saved.bounds, max_local_epochs=saved.bounds.max_local_epochs or limit),
@@ -83,8 +83,8 @@ def public_answers_in(invitation: Mapping[str, Any]) -> tuple[str, ...] | None:
     return tuple(map(str, invitation.get("public_answers") or ()))
 
 
-def redeem(site: Site, invitation: Mapping[str, Any], code: str, ca: str | None) -> None:
-    """Exchange the code for a credential, and send the summary. The invitation is kept until the site is saved."""
+def redeem(site: Site, invitation: Mapping[str, Any], code: str, ca: str | None) -> dict[str, Any]:
+    """Exchange the code for a credential, and return the sent summary. The invitation stays until the site is saved."""
     siblings = [one for one in site.siblings() if one.connection.reaches(site.settings.url)]
     if trial.is_trial(site.settings.url):
         invitation = {"password": password_for(site, siblings), **invitation}
@@ -99,6 +99,7 @@ def redeem(site: Site, invitation: Mapping[str, Any], code: str, ca: str | None)
     # fed would refuse a new workload that has the name of one that it accepted earlier.
     for file in site.folder.path.glob("**/state/accepted.json"):
         file.unlink()
+    return summaries[site.settings.workload]
 
 
 def password_for(site: Site, siblings: list[Site]) -> str:

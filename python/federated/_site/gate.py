@@ -48,6 +48,17 @@ class Disclosure:
         return self.action in ("allow", "mask")
 
 
+@dataclass(frozen=True)
+class Tables:
+    """Holds the gate's table in each form that a proposal needs."""
+
+    # For any metric that a recipe may report.
+    general: Sequence[Disclosure]
+    # For the metrics that this recipe reports, and the same if exact label counts had to stay hidden.
+    specific: Sequence[Disclosure]
+    hiding_labels: Sequence[Disclosure]
+
+
 def has_only_loss_sums(settings: Settings) -> bool:
     """Return whether the site's recipe reports paired losses, but no counts."""
     return not settings.spec.is_custom and settings.spec.descriptor.generates_text
@@ -77,16 +88,21 @@ def consent_of(settings: Settings, is_proposal: bool) -> dict[str, Any]:
 class Gate:
     """Applies a site's terms as they are now. A proposal ignores the agreed contents, as a consent screen does."""
 
-    def __init__(self, settings: Settings, is_proposal: bool = False) -> None:
-        self.settings = settings
+    def __init__(self, settings: Settings, is_proposal: bool = False, metrics: Sequence[str] = ()) -> None:
+        self.settings, self.metrics = settings, metrics
         rules = policy.in_force(settings) if is_proposal else policy.as_consented(settings)
         self.rules = {**rules, "consent": consent_of(settings, is_proposal)}
 
     def ask(self, **request: Any) -> Any:
-        reply = json.loads(_program.run("island", "gate", given=json.dumps({"policy": self.rules, **request})))
+        (reply,) = self.ask_all(request)
         if "declined" in reply:
             raise GateRefusal(reply["declined"])
         return reply
+
+    def ask_all(self, *requests: Mapping[str, Any]) -> list[Any]:
+        """Return the replies to several requests, for which fed starts only once."""
+        lines = "\n".join(json.dumps({"policy": self.rules, **request}) for request in requests)
+        return [json.loads(line) for line in _program.run("island", "gate", given=lines).splitlines()]
 
     def write_policy(self, folder: Folder) -> Path:
         """Write the terms for fed island run, and return their file."""
@@ -95,10 +111,12 @@ class Gate:
         write_json(path := folder.path / "policy-in-force.json", rules)
         return path
 
-    def table(self, keys: Mapping[str, Sequence[str]], **terms: bool) -> list[Disclosure]:
-        """Return the gate's table for the metrics in `keys`, by content. `terms` replace those of the consent."""
-        reply = self.ask(keys=keys, policy={**self.rules, "consent": {**self.rules["consent"], **terms}})
-        return [Disclosure(**row) for row in reply["contents"]]
+    @cached_property
+    def tables(self) -> Tables:
+        keys = {"training_metrics": ["loss"], "metrics": self.metrics}
+        hiding = {**self.rules, "consent": {**self.rules["consent"], "hides_labels": True}}
+        replies = self.ask_all({}, {"keys": keys}, {"keys": keys, "policy": hiding})
+        return Tables(*([Disclosure(**row) for row in reply["contents"]] for reply in replies))
 
     @cached_property
     def contents(self) -> dict[str, Disclosure]:
@@ -106,7 +124,7 @@ class Gate:
         spec = self.settings.spec
         foreign = set() if spec.is_custom else RECIPE_CONTENTS - set(spec.contents)
         foreign |= set() if spec.is_custom or spec.descriptor.generates_text else {"answer_scores"}
-        return {one.name: one for one in self.table({}) if one.is_sent and one.name not in foreign}
+        return {one.name: one for one in self.tables.general if one.is_sent and one.name not in foreign}
 
     @property
     def shared(self) -> list[str]:
@@ -128,6 +146,15 @@ class Gate:
         return True, needs_masks and not self.settings.adjust
 
     @property
+    def expects_secure_aggregation(self) -> bool:
+        """Return whether the workload or the site's terms ask for it. Any session may do so too."""
+        return (
+            self.settings.promises_secure_aggregation
+            or "secure_aggregation" in self.rules.get("require", ())
+            or any(one.action == "mask" for one in self.contents.values())
+        )
+
+    @property
     def needs_epsilon(self) -> bool:
         """Return whether record-level noise would replace a safeguard, for which the site must approve an epsilon."""
         return self.settings.masks or policy.demands_noise(self.rules)
@@ -139,6 +166,20 @@ class Gate:
         is_approved = "record_epsilon" in self.rules or not self.needs_epsilon
         is_able = spec.leaves_privacy_to_sessions and not self.settings.validate_only
         return spec.privacy_unit if is_able and is_approved else None
+
+    def as_agreed(self) -> Settings:
+        """Return the settings with a consent to all that this proposal lets out."""
+        settings = self.settings
+        # A policy that is relaxed later must not add to what a site shares by default.
+        is_default = settings.share is not None and not settings.chose_share
+        return replace(
+            settings,
+            share=tuple(self.shared) if is_default else settings.share,
+            agreed=tuple(self.contents),
+            agreed_limits=policy.limits_of(self.rules),
+            budget=replace(settings.budget, agreed_epsilon=policy.replacing_epsilon(settings, self.rules)),
+            pending_changes=(),
+        )
 
     def release(self, figures: Mapping[str, Any], folder: Folder | None) -> dict[str, Any]:
         """Return the figures that may leave. With a folder, they are about to be sent and get a line in its journal."""
@@ -172,6 +213,8 @@ class Gate:
             terms["epsilon_left"] = self.rules["record_epsilon"]
         if units.unit_word(self.settings) == "conversation":
             terms["conversations"] = True
+        if self.settings.split_changed_at:
+            terms["split_changed_at"] = self.settings.split_changed_at
         return terms
 
     def send_summary(self, coordinator: Coordinator, folder: Folder, evaluations_used: int) -> None:
@@ -208,11 +251,3 @@ def not_agreed(settings: Settings) -> list[str]:
     if policy.exceeds_approval(settings, proposal.rules):
         relaxed.append(f"updates with a record-level epsilon of {proposal.rules['record_epsilon']:g}")
     return [one.label for one in proposal.contents.values() if one.name not in settings.agreed] + relaxed
-
-
-def as_agreed(settings: Settings) -> Settings:
-    """Return the settings with a consent to all that a consent screen lists now."""
-    proposal = Gate(settings, is_proposal=True)
-    limits = policy.limits_of(proposal.rules)
-    budget = replace(settings.budget, agreed_epsilon=policy.replacing_epsilon(settings, proposal.rules))
-    return replace(settings, agreed=tuple(proposal.contents), agreed_limits=limits, budget=budget, pending_changes=())

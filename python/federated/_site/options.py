@@ -8,8 +8,10 @@ from typing import Any
 
 from .._data.sheet import MAP
 from .._data.tenants import PLACEHOLDER
+from .._text import shell_words
 from ..errors import FederatedError
 from .budget import accounts
+from .consent import policy
 from .consent.fields import is_about_field
 from .dataset import is_query
 from .gate import Gate
@@ -83,10 +85,14 @@ def check_conversations(settings: Settings, options: Mapping[str, Any]) -> None:
         shown = "--redact-pattern" if name == "--mask-pattern" else name
         if not settings.spec.descriptor.generates_text:
             raise FederatedError(f'{shown} needs the recipe "chat", but the recipe is "{settings.spec.recipe}"')
-        if name != "--system" and not (settings.redacts if name == "--redact-tuning" else settings.masks):
+        is_protected = settings.redacts if name == "--redact-tuning" else settings.masks
+        if name != "--system" and not is_protected and not settings.redacts_by_default:
             raise FederatedError(f"{shown} needs redaction: add --redact yes")
     if options.get("--system") and (task := settings.spec.declaration) and task.system:
-        raise FederatedError("--system cannot be used, because the workload declares its own system message")
+        raise FederatedError(
+            "--system cannot be used, because the workload declares its own system message. Its owner can remove that"
+            f" with {shell_words('fed', 'workload', 'set', settings.workload, '--option', 'system=')}"
+        )
     if options.get("--redact") is False and settings.redacts:
         raise FederatedError(
             "--redact no cannot be used, because the workload requires redaction. Use --keep for exceptions"
@@ -108,12 +114,11 @@ def check_sharing(settings: Settings, options: Mapping[str, Any]) -> None:
 
 
 def with_default_share(settings: Settings) -> Settings:
-    """Propose to share all that the site's other terms allow, unless it has chosen."""
+    """Propose to share everything, unless the site has chosen. Its consent keeps what its other terms allow."""
     if settings.share is not None or settings.has_record_privacy:
         return settings
-    gate = Gate(replace(settings, share=SHARES), is_proposal=True)
-    needs_masks = "secure_aggregation" in gate.rules.get("require", ())
-    return replace(settings, share=tuple(word for word in gate.shared if word != "site-results" or not needs_masks))
+    needs_masks = "secure_aggregation" in policy.in_force(settings).get("require", ())
+    return replace(settings, share=tuple(word for word in SHARES if word != "site-results" or not needs_masks))
 
 
 def check_tenancy(settings: Settings, tenancy: Tenancy, saved_column: str) -> None:

@@ -13,15 +13,17 @@ from .._client.display import basis_words, lost, metric_words
 from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
-from . import guesses, keys, lifecycle, memorised, new_rows, runner
+from . import guesses, keys, leaving, lifecycle, memorised, new_rows, runner
 from .budget import accounts, describe, readiness, repair
 from .consent import fields, gaps, guarantees, wording
 from .consent.changes import workload_change
+from .gate import Gate
 from .members import Member
 from .model.compare import Comparison, pending_comparisons
 from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
 from .model.install import installed
 from .model.report import own_evaluation
+from .settings import SECURE_AGGREGATION
 from .site import Site
 from .status import State
 from .tenants import report as tenant_report
@@ -94,7 +96,7 @@ class SiteReport:
         yield f'{name} has left "{self.site.settings.workload}". To rejoin, run fed join --resume {name}.'
         if self.status.leave_pending and not self.may_notify:
             yield self.alert(f"The coordinator has not been notified yet. Run fed leave {self.site.full_name}.")
-        elif problem := lifecycle.finish_leaving(self.site):
+        elif problem := leaving.finish_leaving(self.site):
             yield self.alert(f"The coordinator has not been notified yet: {problem}.")
 
     def participation(self) -> Iterator[str]:
@@ -126,6 +128,8 @@ class SiteReport:
                 yield self.alert(f'The workload "{site.settings.workload}" no longer exists on the coordinator.')
                 return
             yield from self.key_status(coordinator, workload)
+            if any(row.get("dp_mode") == "record" for row in sessions):
+                yield from describe.abstention(site)
             self.compare_model(coordinator, workload, change, continues)
 
     def session_privacy(
@@ -216,20 +220,22 @@ class SiteReport:
         """Say whether the site is ready for secure aggregation, once it has peers."""
         site = self.site
         try:
+            # A session that alone uses it names fed keys in its reason for leaving the site out.
+            is_expected = Gate(site.settings).expects_secure_aggregation
             enrolled, own = set(keys.enrolled_keys(site, coordinator, workload)), site.members.public_keys()
             missing = len(keys.unverified(site, enrolled))
         except (FederatedError, OSError, ValueError):
             # The Island has not accepted the workload yet. Other lines report other causes.
             return
         declines = "It declines sessions with secure aggregation, because"
-        if own and not enrolled:
+        if is_expected and own and not enrolled:
             yield self.alert(f"{declines} the coordinator does not have its key: {keys.missing_key_advice(site)}.")
-        elif missing:
+        elif is_expected and missing:
             count = f"{missing} of the {len(enrolled - own)} other sites' keys {'is' if missing == 1 else 'are'}"
             line = f"{declines} {count} not verified. Run fed keys {site.name}."
-            # A consortium that never uses secure aggregation need not verify keys.
-            yield self.alert(line) if "secure-aggregation" in site.settings.bounds.require else line
-        elif enrolled - own:
+            # A site that does not require secure aggregation can still train without verified keys.
+            yield self.alert(line) if SECURE_AGGREGATION in site.settings.bounds.require else line
+        elif enrolled - own and not missing:
             yield "It is ready for secure aggregation: the keys of all other sites are verified."
 
     def model_lines(self) -> Iterator[str]:
@@ -261,7 +267,7 @@ class SiteReport:
         yield from repair.stale_ledger(site)
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
         if site.status.state is not State.LEFT:
-            yield from (*describe.abstention(site), *readiness.warnings(site, readiness.last_found(site)))
+            yield from readiness.warnings(site, readiness.last_found(site))
         yield from self.budget_lines()
         if isinstance(members, Tenants):
             yield from tenant_report.overview(site, tenant_report.facts_of(members))

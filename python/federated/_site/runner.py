@@ -30,6 +30,7 @@ from .budget import accounts, describe, repair
 from .consent.changes import workload_change
 from .data import MissingFile, SiteData, is_private
 from .deadline import deadline_warning
+from .doubts import with_remedy
 from .gate import GateRefusal
 from .model.follow import Follower
 from .model.install import remove_leftovers
@@ -116,6 +117,9 @@ def noting_failure(site: Site) -> Iterator[None]:
     """Leave an error for fed status, because nobody watches a service's output."""
     try:
         yield
+    except Closed:
+        # fed status derives this state from the settings.
+        raise
     except Exception as error:
         with contextlib.suppress(OSError):
             if site.status.state is not State.NEEDS_CONSENT and not site.folder.is_running():
@@ -307,8 +311,7 @@ class CheckedTasks(Conversation):
             self.update_status(state=State.NEEDS_CONSENT, reason=change, outdated=change, workload_changed=True)
             raise NeedsConsent(site, change)
         if site.settings.workload_id is None:
-            site.settings = replace(site.settings, workload_id=workload["id"])
-            site.save()
+            site.save(replace(site.settings, workload_id=workload["id"]))
         return workload
 
     def report(self, coordinator: Coordinator) -> None:
@@ -387,7 +390,7 @@ class CheckedTasks(Conversation):
             self.data.record(in_session)
             self.data.journal(session_id, self.data.members.values() if session_id else ())
         except (FederatedError, OSError) as error:
-            cause = one_line(str(error))
+            cause = one_line(with_remedy(error, self.site.name))
             self.update_status(
                 state=State.JOINED, problem=f"tasks are declined: {cause}", file_missing=isinstance(error, MissingFile)
             )

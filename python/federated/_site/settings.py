@@ -17,6 +17,7 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 from .._comparison.protection import Protection
 from .._data.schema import parsed_schema
+from .._data.sheet import GROUP, NO_GROUP
 from .._results.unmerged import can_stay_unmerged
 from .._training import TrainingSpec
 from ..errors import FederatedError
@@ -26,8 +27,8 @@ from .migrate import FORMAT, migrate_folders, migrated
 
 # The values of --share.
 SHARES = ("counts", "validation", "site-results", "cohort")
-# A value of --require.
-RECORD_NOISE = "record-noise"
+# Values of --require.
+RECORD_NOISE, SECURE_AGGREGATION = "record-noise", "secure-aggregation"
 OBSOLETE_SPLIT = (
     "its conversations were split by a rule that no longer exists, so this site is closed: to go on, ask the creator"
     " for an invitation to a new workload that has another name and starts from the original base model"
@@ -134,7 +135,7 @@ class Settings(Baseline):
     adjust: bool | None = option("--adjust")
     # How a message log was read at the last consent, so that no later row regroups the others. None before a consent.
     layout: Mapping[str, str] | None = None
-    # None if the site has not chosen. The workload can turn redaction or masking on too.
+    # None until the site has chosen, or has started with the default. The workload can require redaction too.
     redact: bool | None = option("--redact")
     # Whether each consent so far has included redaction.
     always_redacted: bool = True
@@ -199,6 +200,16 @@ class Settings(Baseline):
         return self.has_record_privacy or self.requires_record_noise
 
     @property
+    def promises_secure_aggregation(self) -> bool:
+        return bool(self.training.get("config", {}).get("secure_aggregation"))
+
+    @property
+    def group_column(self) -> str | None:
+        """The column by which the site has chosen to split its rows."""
+        column = self.answers.get(GROUP, NO_GROUP)
+        return None if column == NO_GROUP else column
+
+    @property
     def reads_conversations(self) -> bool:
         """Return whether the recipe is chat, or a subclass that reads as it does. Only their reader makes decisions."""
         return self.spec.descriptor.generates_text or bool(self.decisions)
@@ -206,6 +217,16 @@ class Settings(Baseline):
     @property
     def redacts(self) -> bool:
         return self.spec.descriptor.generates_text and bool(self.redact or self.spec.options.get("redact"))
+
+    @property
+    def is_redaction_undecided(self) -> bool:
+        """Return whether neither the site nor its workload has chosen how to treat identifiers and rare phrases."""
+        return self.spec.descriptor.generates_text and self.redact is None and self.mask is None and not self.masks
+
+    @property
+    def redacts_by_default(self) -> bool:
+        """Return whether the site has to settle redaction before it starts, since nothing else protects its text."""
+        return self.is_redaction_undecided and not self.is_always_noisy and not self.validate_only
 
     @property
     def protection(self) -> Protection:

@@ -25,7 +25,7 @@ from .tenants.members import Tenants
 
 
 class Site:
-    """A site. Replacing its `settings` changes nothing on disk until `save()` is called."""
+    """A site. One that is made with other `settings` changes nothing on disk until `save()` is called."""
 
     def __init__(self, folder: Folder, settings: Settings | None = None) -> None:
         if settings is None and not folder.settings.exists():
@@ -63,7 +63,10 @@ class Site:
     def update_status(self, **changes: Any) -> None:
         update_status(self.folder, **changes)
 
-    def save(self) -> None:
+    def save(self, settings: Settings | None = None) -> None:
+        """Write the settings, or new ones. Those apply to this process even if they cannot be written."""
+        if settings is not None:
+            self.settings = settings
         # A migration in another process must not put back the settings that it has read.
         with locked(self.folder.path.parent):
             write_settings(self.folder.settings, self.settings)

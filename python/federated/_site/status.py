@@ -65,6 +65,8 @@ class Status:
     # Why the last reading gave a member no examples, or else their number.
     skipped: str | None = None
     examples: int | None = None
+    # The member is skipped until the owner has corrected its rows or answered a doubt about them.
+    in_doubt: bool | None = None
     # The warnings of the last reading of conversations.
     warnings: Sequence[str] | None = None
     # None unless the site has opted into record-level privacy.
@@ -87,6 +89,8 @@ def update_status(folder: Folder, **changes: Any) -> None:
         changes.setdefault("reason", None)
     if "reason" in changes:
         changes.setdefault("workload_changed", None)
+    if "skipped" in changes:
+        changes.setdefault("in_doubt", None)
     if "problem" in changes:
         changes.setdefault("file_missing", None)
     status = replace(read_status(folder), **changes)

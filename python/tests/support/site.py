@@ -182,12 +182,12 @@ class Consortium:
     def __init__(self, owner, stack):
         self.owner, self.stack, self.workload, self.processes = owner, stack, owner.name, []
         self.admin = owner.admin
-        self.program = NO_MODEL + FED
+        self.program, self.options = NO_MODEL + FED, ["--yes", "--compare=no", "--redact=no"]
 
     def join(self, name, *options, max_islands=None, **policy):
         code = create_invitation(self.admin._way, self.admin._workload(self.workload), name, None, max_islands)["code"]
         (file := self.owner.folder / f"{name}.json").write_text(json.dumps(policy))
-        arguments = ("join", self.owner.api.url, self.owner.file, "--yes", "--compare=no", "--policy", file, *options)
+        arguments = ("join", self.owner.api.url, self.owner.file, *self.options, "--policy", file, *options)
         self.launch(name, *arguments, typed=code)
         return name
 

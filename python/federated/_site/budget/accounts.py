@@ -121,7 +121,6 @@ def store_approval(site: Site) -> None:
     if epsilon:
         say(f"{site.name} takes part in sessions with dp_mode record, up to epsilon {epsilon:g}.")
         say(*wording.warnings(settings, epsilon, policy.demands_noise(rules)))
-    site.settings = replace(settings, budget=replace(settings.budget, agreed_epsilon=epsilon))
     # An Island can restart on a full disk.
     with contextlib.suppress(OSError):
-        site.save()
+        site.save(replace(settings, budget=replace(settings.budget, agreed_epsilon=epsilon)))

@@ -105,11 +105,12 @@ def effects_on_peers(site: Site) -> list[str]:
     return effects
 
 
-def save_and_tell(site: Site) -> None:
-    """Save a site's cap, and name the other Islands for which that changes it."""
+def save_and_tell(site: Site) -> Settings:
+    """Save a site's cap as `save_limit()` does, and name the other Islands for which that changes it."""
     effects = effects_on_peers(site)
-    site.settings = save_limit(site.settings)
+    settings = save_limit(site.settings)
     say(*(f"This also changes {effect}." for effect in effects))
+    return settings
 
 
 def save_limit(settings: Settings) -> Settings:

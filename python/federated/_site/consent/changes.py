@@ -118,7 +118,6 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
     """Describe what the site would newly send. Sending less needs no consent."""
     shared = () if saved.has_record_privacy else saved.share or ()
     added = [what for what in now.share or () if what not in shared and not now.has_record_privacy]
-    added += ["validation"] * (now.validate_only and now.share is None)
     added += ["weight updates"] * (saved.validate_only and not now.validate_only)
     has_lower_bound = now.min_class_rows < saved.min_class_rows or now.min_rows_per_term < saved.min_rows_per_term
     added += ["sums over fewer rows"] * has_lower_bound

@@ -53,15 +53,13 @@ def refusal(settings: Settings, path: str, answer: str) -> str | None:
         return f'needs a field that the schema proposes with "x-personal": false; it proposes {proposed}'
     if answer not in ("yes", "no", ""):
         return f'must be yes or no, but is "{answer}"'
-    if answer != "no" or settings.can_free_fields:
+    if answer != "no" or settings.can_free_fields or settings.redacts_by_default:
         return None
     if settings.is_always_noisy:
         return "has no effect with record-level privacy, where only the noise protects rare values"
     if settings.validate_only:
         return "has no effect with --validate-only, which trains nothing"
-    if not settings.redacts:
-        return "needs redaction, without which rare values are learned anyway: add --redact yes"
-    return "needs redaction by field: first agree to that with --accept-changes alone"
+    return "needs redaction, without which rare values are learned anyway: add --redact yes"
 
 
 def unanswered(settings: Settings) -> list[str]:

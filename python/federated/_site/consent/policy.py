@@ -12,10 +12,10 @@ from ... import _program
 from ..._text import one_line
 from ..._training import TrainingSpec
 from ...errors import FederatedError
-from ..settings import RECORD_NOISE, Settings
+from ..settings import RECORD_NOISE, SECURE_AGGREGATION, Settings
 
 # Values of fed join --require, with the entry of the policy's "require" that each stands for.
-PROTECTIONS = {"noise": "differential_privacy", "secure-aggregation": "secure_aggregation"}
+PROTECTIONS = {"noise": "differential_privacy", SECURE_AGGREGATION: "secure_aggregation"}
 # The default limit on local epochs is twice the workload's own setting, and at least this.
 MIN_EPOCH_LIMIT = 5
 # The values of the rules that say how openly a content may be sent, the strictest first.

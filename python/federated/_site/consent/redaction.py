@@ -1,9 +1,8 @@
-"""Asks a site whether to redact its rows, and states what the model would then not learn."""
+"""States what redaction would keep a model from learning of a site's rows."""
 
 from __future__ import annotations
 
 from ..data import SiteData
-from ..settings import Settings
 
 RISK = "A model can recite names and other details from your data at other sites."
 WITH_NOISE = (
@@ -11,26 +10,45 @@ WITH_NOISE = (
 )
 
 
-def is_undecided(settings: Settings) -> bool:
-    """Return whether neither the site nor its workload has chosen."""
-    has_chosen = settings.mask is not None or settings.redact is not None or settings.masks
-    return settings.spec.descriptor.generates_text and not has_chosen
+def learned_share(data: SiteData) -> float | None:
+    """Return the share of all members' answer tokens that redaction would leave, or None if it works by field."""
+    # This imports PyTorch.
+    from ...recipes.chat.redaction.trial import learned_share_of_text
+
+    learned = total = 0.0
+    for member in data.members.values():
+        if (share := learned_share_of_text(member.recipe, member.reading.sheet)) is not None:
+            tokens = sum(map(member.recipe.example_weight, member.reading.examples.trained))
+            learned, total = learned + share * tokens, total + tokens
+    return learned / total if total else None
+
+
+def loss_text(data: SiteData, learned: float) -> str:
+    scope = " over all tenants" if data.site.settings.tenants else ""
+    return f"would leave out or replace {1 - learned:.0%} of your answers' tokens{scope}"
 
 
 def question(data: SiteData) -> list[str]:
     """Return the paragraphs that end in the question. It recommends redaction unless that would lose much."""
-    # These import PyTorch.
     from ...recipes.chat.redaction import cost
-    from ...recipes.chat.redaction.trial import learned_share_of_text
 
-    settings, largest = data.site.settings, data.largest
+    settings = data.site.settings
     if settings.is_always_noisy:
         return [f"{WITH_NOISE} Redact your rows (recommended)?"]
-    learned = None if settings.validate_only else learned_share_of_text(largest.recipe, largest.reading.sheet)
+    learned = None if settings.validate_only else learned_share(data)
     if learned is None:
         return [f"{RISK} Redact them (recommended)?"]
-    loss = f"{RISK} Redaction lowers that risk. It would leave out or replace {1 - learned:.0%} of your answers' tokens"
-    loss += " at your largest tenant, and usually more at smaller ones." if settings.tenants else "."
+    loss = f"{RISK} Redaction lowers that risk. It {loss_text(data, learned)}."
     if not cost.is_costly(learned):
         return [f"{loss} Redact your rows (recommended)?"]
     return [loss, *(f"  {line}" for line in cost.CHOICES), "Redact your rows?"]
+
+
+def refusal(data: SiteData) -> str | None:
+    """Say why redaction must not be chosen on the owner's behalf, or return None if it is the safe answer."""
+    from ...recipes.chat.redaction import cost
+
+    learned = learned_share(data)
+    if learned is None or not cost.is_costly(learned):
+        return None
+    return f"redaction {loss_text(data, learned)}. {cost.WITH_REDACTION} {cost.WITHOUT_REDACTION}"

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
+import math
 import os
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
@@ -14,7 +15,6 @@ from typing import TYPE_CHECKING, Any
 from ..._bases import files
 from ..._bases.contents import weights_of
 from ..._bases.loading import stored_weights
-from ..._comparison.training import MAX_TUNING_ROUNDS
 from ..._data.conversations.units import NO_UNIT_NOTE
 from ..._data.sheet import WARNING
 from ..._terminal import terminal_size
@@ -25,9 +25,9 @@ from ..budget import accounts, describe, readiness, repair
 from ..data import SiteData
 from ..dataset import ALL_COLUMNS_USED, Reading, account, startup_of
 from ..gate import Gate
-from ..members import Member
+from ..joining.proposal import Proposal
 from ..settings import Settings
-from . import fields, gaps, policy, public, wording
+from . import fields, gaps, local_training, policy, public, wording
 from .forms import closing, detail, full_form, screen_line, short_form, sorted_lines, summary, terminal_form
 from .sent import Sent
 from .units import unit_word
@@ -36,15 +36,15 @@ if TYPE_CHECKING:
     from ...recipes import Recipe
     from .dry_run import DryRun
 
-USUAL_ROUNDS = 10
-LONG_COMPARISON_SECONDS = 3600
+# The dry run names the tensors of an update only if a reader can take them in.
+MAX_LISTED_TENSORS = 10
 # A checkpoint has the weights and two moments, and exists twice while it is replaced. A task and tuning add the rest.
 WORKING_COPIES = 12
 # test_audience.py compares this sentence with the privileges of the coordinator's roles.
 AUDIENCE = (
     "Viewers and auditors can see what you report and when,\n"
-    "other sites can get the model, and the administrators, the workload's owner and anyone who may start a session"
-    " can do both."
+    "other sites can get the model, and the administrators, the workload's owner and the creators whom the owner"
+    " allows can do both."
 )
 
 
@@ -63,57 +63,43 @@ def offer(invitation: Mapping[str, Any]) -> str:
     )
 
 
-def show(
-    data: SiteData,
-    is_dry_run: bool,
-    only: Member | None = None,
-    skips_long_comparison: bool = False,
-    confirm_values: Callable[[], bool] = lambda: True,
-) -> float:
-    """Print the consent screen of the site or of one member, and return the seconds that a round takes.
+def show(proposal: Proposal) -> None:
+    """Print the consent screen of the site or of one tenant.
 
     It has what an owner must know in order to decide, including every warning. A dry run adds methods and advice.
-    With `skips_long_comparison`, a comparison that could take over an hour is turned off in the unsaved settings.
-    A terminal shows the data first, and the terms only if `confirm_values` then returns true.
     """
-    settings, recipe, reading = data.site.settings, data.recipe, data.largest.reading
-    # One member's consent does not change the site's.
-    gate = Gate(settings, is_proposal=only is None)
+    data, gate, settings = proposal.data, proposal.gate, proposal.site.settings
     file, *about_file = training_data(data, gate)
-    header, tenants = ([], []) if only else (list(data.screen_header()), list(data.screen_footer()))
-    if is_dry_run:
-        say(*header, file)
-    found = data.dry_run()
-    data.startup_seconds = found.first_seconds
-    if skips_long_comparison and is_long_comparison(found.seconds):
-        data.site.settings = replace(data.site.settings, compare=False)
-    sent = Sent(data, found, gate)
+    header, tenants = ([], []) if proposal.tenant else (list(data.screen_header()), list(data.screen_footer()))
+    sent = Sent(data, proposal.trial, gate)
     overview = [*sent.overview(), *sent.label_counts(), *audience(sent)]
-    sections = {"Your data:": about_file, **terms(data, found, sent, only)}
-    if is_dry_run:
-        say(*overview, *full_form({"Tenants:": tenants, **sections}), *public.listing(settings))
-        shapes = (f"{name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items())
-        say("", "Tensors:", *indented(shapes), *recipe.preview(reading.examples, data.site.host_id))
-        say("", *scope(settings))
+    sections = {"Your data:": about_file, **terms(proposal, sent)}
+    if proposal.request.is_dry_run:
+        say(*header, file, *overview, *full_form({"Tenants:": tenants, **sections}), *public.listing(settings))
+        say("", "Tensors:", *indented(tensor_lines(proposal.trial)))
+        say(*data.recipe.preview(data.largest.reading.examples, data.site.host_id), "", *scope(settings))
     else:
         lines = [*overview, *header, *tenants, file, *chain(*sections.values()), *scope(settings)]
         choice = " To send less, pass --share with a list, or none." if gate.shared else ""
-        show_short(lines, f"To read the full terms, add --dry-run.{choice}", confirm_values)
-    return found.seconds
+        show_short(lines, f"To read the full terms, add --dry-run.{choice}")
 
 
-def show_short(lines: list[str], hint: str, confirm_values: Callable[[], bool]) -> None:
+def show_short(lines: list[str], hint: str) -> None:
     if not (size := terminal_size(sys.stdout)):
         return say(*short_form([*lines, hint]))
     _, notes, _ = sorted_lines(lines)
-    say("", *notes)
-    if confirm_values():
-        say(*terminal_form([*lines, summary(hint)], size))
+    return say("", *notes, *terminal_form([*lines, summary(hint)], size))
 
 
-def terms(data: SiteData, found: DryRun, sent: Sent, only: Member | None) -> dict[str, list[str]]:
+def tensor_lines(trial: DryRun) -> list[str]:
+    if len(trial.tensors) > MAX_LISTED_TENSORS:
+        return [f"{len(trial.tensors):,} tensors with {sum(map(math.prod, trial.tensors.values())):,} values in all"]
+    return [f"{name}  {' x '.join(map(str, shape))}" for name, shape in trial.tensors.items()]
+
+
+def terms(proposal: Proposal, sent: Sent) -> dict[str, list[str]]:
     """Return the lines that follow the description of the data, by their heading in a dry run."""
-    settings, recipe, reading = data.site.settings, data.recipe, data.largest.reading
+    settings, recipe, reading = proposal.site.settings, proposal.data.recipe, proposal.data.largest.reading
     return {
         "Public examples:": list(public.describe(settings, recipe, reading.examples)),
         "What the things that you send can reveal:": [
@@ -122,8 +108,8 @@ def terms(data: SiteData, found: DryRun, sent: Sent, only: Member | None) -> dic
             *(exposure(settings, sent.gate.rules) if sent.has("weights") else ()),
         ],
         "You also agree to each of these. To choose, pass --share with a list, or none:": list(sent.shares()),
-        "Protections, and whether this machine guarantees them:": list(protections(data, sent, only)),
-        "On this machine:": list(local_work(data, found)),
+        "Protections, and whether this machine guarantees them:": list(protections(proposal, sent)),
+        "On this machine:": list(local_work(settings, recipe, proposal.trial)),
     }
 
 
@@ -188,8 +174,9 @@ def example(recipe: Recipe, reading: Reading) -> Iterator[str]:
     yield from lines if recipe._spec.descriptor.generates_text else map(detail, lines)
 
 
-def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str]:
-    site, recipe, reading = data.site, data.recipe, data.largest.reading
+def protections(proposal: Proposal, sent: Sent) -> Iterator[str]:
+    site, data, only = proposal.site, proposal.data, proposal.tenant
+    recipe, reading = data.recipe, data.largest.reading
     # Each member has a budget of its own, so the screen shows the one that has the least left.
     by_dataset = {one.member.dataset: one.member for one in data.members.values()}
     member = only or by_dataset.get(accounts.most_spent(by_dataset) or "") if recipe.privacy else None
@@ -200,9 +187,7 @@ def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str
     if recipe.privacy or in_sessions:
         yield from wording.exceptions(wording.exceptions_of(site.settings))
     yield from guarantees(recipe, sent)
-    protects_rows = in_sessions is not None and in_sessions["unit"] == "row"
-    yield from (*gaps.repeated_people(recipe, reading, protects_rows), *gaps.voided_guarantees(site, reading))
-    yield from (*repair.stale_ledger(site), *gaps.shared_budget(site))
+    yield from (*gaps.voided_guarantees(site, reading), *repair.stale_ledger(site), *gaps.shared_budget(site))
     if path := site.settings.policy:
         yield f"Your policy in {path} applies: {json.dumps(policy.read(path), ensure_ascii=False)}"
 
@@ -215,66 +200,21 @@ def round_cost(found: DryRun) -> str:
     return line
 
 
-def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
-    settings = data.site.settings
+def local_work(settings: Settings, recipe: Recipe, found: DryRun) -> Iterator[str]:
     if settings.spec.base:
-        yield base_line(settings.spec.base, data.recipe.folder)
+        yield base_line(settings.spec.base, recipe.folder)
     if not settings.validate_only:
         yield summary(round_cost(found))
         yield from found.notes
     if settings.spec.base:
-        yield disk_line(settings, data.recipe.folder, found.size)
-    yield from local_training(replace(settings, summary={"seconds_a_round": round(found.seconds)}))
+        yield disk_line(settings, recipe.folder, found.size)
+    yield from local_training.describe(replace(settings, summary={"seconds_a_round": round(found.seconds)}))
     if settings.redacts and not settings.redact_tuning:
         yield f"{WARNING}your tuned model learns rare phrases, so it can recite one customer's details to another."
     elif settings.redacts and settings.use == "tuned":
         yield detail(
             "Tuning skips rare phrases too, because the model answers other customers (--redact-tuning no opts out)."
         )
-
-
-def local_rounds(tuning: int, session_rounds: int) -> int:
-    """Count the rounds of tuning, of the twin that chooses their number, and of the three models that train alone."""
-    return tuning + min(tuning + 1, MAX_TUNING_ROUNDS) + 3 * (session_rounds + tuning) * (session_rounds > 0)
-
-
-def is_long_comparison(round_seconds: float) -> bool:
-    return round(round_seconds) * local_rounds(MAX_TUNING_ROUNDS, USUAL_ROUNDS) > LONG_COMPARISON_SECONDS
-
-
-def extra_time(settings: Settings, rounds: int) -> str:
-    """Describe the time of local training as a range, because tuning goes on for as long as it helps."""
-    fewest, most = (local_rounds(tuning, rounds if settings.compare else 0) for tuning in (1, MAX_TUNING_ROUNDS))
-    if (seconds := settings.summary.get("seconds_a_round")) is None:
-        return f"as long as {fewest} to {most} rounds"
-    shortest, longest = (duration(count * max(1, seconds)) for count in (fewest, most))
-    return shortest if shortest == longest else f"{shortest} to {longest.removeprefix('about ')}"
-
-
-def local_training(settings: Settings) -> Iterator[str]:
-    """Describe the training that the site does for itself between sessions."""
-    time_needed = f"{extra_time(settings, USUAL_ROUNDS)} after a session of {USUAL_ROUNDS} rounds"
-    if settings.compare:
-        yield summary(
-            "To show whether joining helps, this machine also trains a model on your data alone and tunes each new"
-            f" version. This takes {time_needed}. The results are not sent. To turn this off, pass --compare no.",
-            f"Comparing with training alone takes {time_needed} (--compare no skips it).",
-        )
-    elif settings.use == "tuned":
-        yield summary(f"This machine tunes each new version on your data. This takes {time_needed}.")
-    can_compare = not (settings.compare or settings.validate_only or settings.spec.is_custom)
-    if can_compare and is_long_comparison(settings.summary.get("seconds_a_round", 0)):
-        yield (
-            "The comparison with training alone is off. It would take"
-            f" {extra_time(replace(settings, compare=True), USUAL_ROUNDS)} after a session of {USUAL_ROUNDS} rounds."
-            " To turn it on, pass --compare yes."
-        )
-    if settings.use == "tuned":
-        how = "fed ask --tenant ID uses that tenant's" if settings.tenants else "After tuning, you use the"
-        yield f"{how} tuned model. It has no privacy guarantee and is never sent."
-        yield detail("If tuning raises the loss on the held-out examples, the joint model stays in use.")
-    elif settings.compare:
-        yield detail("You will use the joint model. To switch to the model tuned on your data, pass --use tuned.")
 
 
 def indented(texts: Iterable[str]) -> Iterator[str]:
@@ -330,13 +270,15 @@ def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
 
 
 def guarantees(recipe: Recipe, sent: Sent) -> Iterator[str]:
-    """Describe the protections that fed enforces on this machine, and how to get those that it does not."""
+    """Describe the protections that fed enforces on this machine. Only the full terms name those that it does not."""
     rules = sent.gate.rules
     if not sent.has("weights"):
         yield summary("Training: none. This machine declines every round that trains.")
-        masks = "secure_aggregation" in rules.get("require", ()) or not sent.has("site_results")
-        yield summary(f"Secure aggregation: {'yes' if masks else 'not guaranteed; each session decides'}.")
-        yield summary("Noise: no. Your figures are exact.")
+        if "secure_aggregation" in rules.get("require", ()) or not sent.has("site_results"):
+            yield summary("Secure aggregation: yes.")
+        else:
+            yield detail("Secure aggregation: not guaranteed; each session decides.")
+        yield detail("Noise: no. Your figures are exact.")
         return
     if recipe.privacy:
         yield summary("Noise: yes. This machine adds the noise and declines any round that would exceed your budget.")
@@ -348,17 +290,17 @@ def guarantees(recipe: Recipe, sent: Sent) -> Iterator[str]:
     if "secure_aggregation" in rules.get("require", ()):
         yield summary("Secure aggregation: yes. It hides your update, but does not protect the model.")
     else:
-        yield summary(
+        yield detail(
             "Secure aggregation: not guaranteed; each session decides (--require secure-aggregation enforces it)."
         )
-    if not sent.has_tenants:
+    if sent.gate.expects_secure_aggregation and not sent.has_tenants:
         yield detail("You decline sessions with secure aggregation until you verify the sites' keys with fed keys.")
     if sent.gate.settings.requires_record_noise:
         yield summary(
             "Noise: yes. This machine adds record-level noise, and declines all other sessions and exact evaluations."
         )
     elif not recipe.privacy:
-        yield summary(f"Noise: {noise_guarantee(rules)}.")
+        yield noise_guarantee(rules)
         if sent.gate.dp_sgd_unit and "record_epsilon" in rules:
             yield "Sessions without record-level noise are outside your epsilon (--require record-noise declines them)."
 
@@ -373,8 +315,8 @@ def noise_guarantee(rules: Mapping[str, Any]) -> str:
         )
         if key in rules
     ]
-    if not amounts and not {"differential_privacy", "local_differential_privacy"} & set(required):
-        return "not guaranteed; each session decides (--require noise enforces it)"
+    if not policy.demands_noise(rules):
+        return detail("Noise: not guaranteed; each session decides (--require noise enforces it).")
     amount = " and ".join(amounts) or "no minimum (min_noise_multiplier in --policy sets one)"
     # Secure aggregation allows only the noise that the Islands add together.
     is_checked = "differential_privacy" in required or "min_noise_multiplier" in rules
@@ -384,4 +326,4 @@ def noise_guarantee(rules: Mapping[str, Any]) -> str:
         if is_added_here
         else "A session may leave it to the coordinator, which you must trust"
     )
-    return f"yes, for your site as a whole, with {amount}. {adder}"
+    return summary(f"Noise: yes, for your site as a whole, with {amount}. {adder}.")

@@ -36,6 +36,7 @@ TERMS = {
     **dict.fromkeys(("share", "sum_slots", "validate_only", "pairs"), "your terms (such as --share)"),
     "evaluations_left": "how many evaluations are left",
     "epsilon_left": "your limit on epsilon, as the most that is left",
+    "split_changed_at": "when your split changed",
     "conversations": "whether epsilon protects your conversations or only rows",
 }
 
@@ -61,10 +62,10 @@ def tensor_contents(recipe: Recipe) -> set[str]:
     return {name for one in known if one.trainer.partition(":")[2] in ancestors for name in one.contents}
 
 
-def details(data: SiteData, found: DryRun, rules: Mapping[str, Any]) -> dict[str, str | bool]:
+def details(data: SiteData, found: DryRun, gate: Gate) -> dict[str, str | bool]:
     """Return the amount of each content at this site, or else whether the site has it. It has all that are not here."""
-    settings, recipe, examples = data.site.settings, data.recipe, data.largest.reading.examples
-    summary, total = data.summary(found.seconds), len(examples) + len(examples.held_out)
+    settings, recipe, examples = gate.settings, data.recipe, data.largest.reading.examples
+    summary, total = settings.summary, len(examples) + len(examples.held_out)
     uses_all = settings.validate_only or not examples.held_out
     evaluated = f"all {total:,}" if uses_all else f"{len(examples.held_out):,} held out"
     held, is_noisy = tensor_contents(recipe), settings.is_always_noisy
@@ -72,7 +73,7 @@ def details(data: SiteData, found: DryRun, rules: Mapping[str, Any]) -> dict[str
         **{name: name in held for name in RECIPE_CONTENTS},
         **dict.fromkeys(("noisy_accuracy", "noisy_evaluated"), bool(is_noisy and recipe.class_names)),
         **dict.fromkeys(("tenant_count", "pseudonyms"), settings.tenants is not None),
-        "weights": update_size(found, rules) + ", trained with noise" * is_noisy,
+        "weights": update_size(found, gate.rules) + ", trained with noise" * is_noisy,
         "samples": f"{total if settings.validate_only else len(examples):,}",
         "steps": "fixed" if is_noisy else not isinstance(recipe, ExactFit),
         "settings": any("lora_" in name for name in found.tensors),
@@ -95,23 +96,22 @@ class Sent:
     """Describes the contents that a site has, and which of them its terms let out."""
 
     def __init__(self, data: SiteData, found: DryRun, gate: Gate) -> None:
-        self.gate, self.details = gate, details(data, found, gate.rules)
+        self.gate, self.details = gate, details(data, found, gate)
         self.evaluates_all_rows = not data.largest.reading.examples.held_out
         self.has_tenants = gate.settings.tenants is not None
-        keys = {"training_metrics": ["loss"], "metrics": metric_names(found)}
-        table = [one for one in gate.table(keys) if self.details.get(one.name, True)]
+        table = [one for one in gate.tables.specific if self.details.get(one.name, True)]
         self.sums = "The counts are by outcome and predicted risk; the sums are of targets and errors"
         if has_only_loss_sums(gate.settings):
             self.sums = "The sums are of held-out losses and relative lengths, with paired sums of changes in loss"
             table = [replace(one, note=LOSS_SUMS_NOTE) if one.name == "counts" else one for one in table]
-        elif offers_pairs(replace(gate.settings, summary=data.summary(found.seconds))):
+        elif offers_pairs(gate.settings):
             self.sums += ", with paired sums of changes in loss"
             table = [replace(one, note=f"{one.note} {PAIRS_NOTE}") if one.name == "counts" else one for one in table]
         self.contents = [one for one in table if one.is_sent]
         self.withheld = [one for one in table if not one.is_sent]
         # A content reveals label counts if the safeguard that hides them would remove all or part of it.
         has_exact_labels = self.details["labels"] and not gate.settings.is_always_noisy
-        harmless = gate.table(keys, hides_labels=True) if has_exact_labels else table
+        harmless = gate.tables.hiding_labels if has_exact_labels else table
         self.revealing = [one for one in self.contents if one not in harmless]
 
     def has(self, *names: str) -> bool:

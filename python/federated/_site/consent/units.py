@@ -10,6 +10,7 @@ from typing import Any
 
 from ..._data.conversations.units import UNIT, stored_unit
 from ..._notes import NoteCode, has_code
+from ..dataset import Reading
 from ..journal import Journal
 from ..settings import Baseline, Settings
 
@@ -37,6 +38,13 @@ def promises_conversations(task: Mapping[str, str]) -> bool:
 def is_about_unit(warning: str) -> bool:
     """Return whether a reader's warning concerns only the sessions with record-level privacy."""
     return has_code(warning, NoteCode.PRIVACY_UNIT)
+
+
+def offered_key(settings: Settings, reading: Reading) -> str | None:
+    """Return the key of the conversations that a site could protect instead of single rows."""
+    if settings.spec.is_custom or unit_word(settings) != "row":
+        return None
+    return reading.examples.sources.offered_key or None
 
 
 def with_unit(settings: Settings, key: str) -> Settings:

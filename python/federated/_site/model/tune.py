@@ -41,7 +41,7 @@ from ...errors import FederatedError
 from ...recipes.context import rebind
 from ...recipes.examples import fold_of
 from ..consent.changes import definition
-from ..consent.screen import USUAL_ROUNDS, extra_time
+from ..consent.local_training import USUAL_ROUNDS, extra_time
 from ..data import MemberData
 from ..folder import write_json
 from ..memorised import KNOWN, SHARED, add_strings

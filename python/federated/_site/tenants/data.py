@@ -14,7 +14,7 @@ from ..._connections.coordinator import Coordinator
 from ..._data import Question, Sheet
 from ..._data.conversations.decisions import completed, decisions_in, without_decisions
 from ..._data.conversations.units import UNIT
-from ..._data.sheet import plain_name
+from ..._data.sheet import Doubt, plain_name
 from ..._data.tenant_ids import true_id
 from ..._data.tenants import Source
 from ..._island import worker as workers
@@ -29,6 +29,7 @@ from ..budget import accounts, ledger
 from ..consent.changes import usable
 from ..context import layout_of
 from ..data import MemberData, SiteData
+from ..doubts import InDoubt, refuse_doubtful, with_remedy
 from ..members import Member
 from ..settings import Baseline
 from ..site import Site
@@ -91,18 +92,24 @@ class TenantData(SiteData):
             keeps_space=settings.spec.declaration is not None,
         )
 
+    @property
+    def doubts(self) -> list[Doubt]:
+        """The doubts that keep some tenants out come first. One answer holds for all tenants."""
+        blocking = [doubt for error in self.errors.values() if isinstance(error, InDoubt) for doubt in error.doubts]
+        return blocking + super().doubts
+
     def load(self, file: Path, in_session: bool) -> None:
         self.load_tenants(self.tenants.has_opted_out, in_session)
         if self.members and self.site.settings.layout is None and without_decisions(self.largest.reading.sheet.layout):
             # A small tenant has too few rows to show the layout, so all are read like the largest one.
-            self.store_layout()
+            self.adopt(self.with_layout(self.site.settings))
             self.sources.clear()
             self.load_tenants(self.tenants.has_opted_out)
         if self.members:
             return
         # A question is probably about all tenants.
         for error in self.errors.values():
-            if isinstance(error, Question):
+            if isinstance(error, Question | InDoubt):
                 raise error
         for tenant, error in self.errors.items():
             example = f'tenant "{true_id(tenant)}": {error}'
@@ -148,6 +155,7 @@ class TenantData(SiteData):
             # With empty caches, the examples and updates do not depend on rows that have since been deleted.
             recipe = self.recipe_for(member)
             reading = dataset.Reading(Path(self.site.settings.file), sheet, dataset.examples_of(recipe, sheet), digest)
+            refuse_doubtful(recipe, reading, self.has_epsilon)
         self.sources[member.host_id] = source
         baseline = member.baseline or self.baseline_of(reading)
         return MemberData(replace(member, baseline=baseline, sha256=digest), recipe, reading)
@@ -253,8 +261,9 @@ class TenantData(SiteData):
         """Record the tenants that were skipped, and those that have been deleted."""
         for tenant, error in self.errors.items():
             (tenants.forget_data if isinstance(error, NoRows) else tenants.save)(member := tenants.get(tenant))
-            skipped = one_line(str(error) or type(error).__name__)[:1000]
-            update_status(member.folder, state=State.JOINED, skipped=skipped, examples=None)
+            skipped = one_line(with_remedy(error, self.site.name) or type(error).__name__)[:1000]
+            in_doubt = isinstance(error, InDoubt) or None
+            update_status(member.folder, state=State.JOINED, skipped=skipped, in_doubt=in_doubt, examples=None)
         found = set(self.found)
         for member in (one for one in tenants.known() if one.tenant not in found):
             if read_status(member.folder).state is not State.LEFT and not tenants.has_opted_out(str(member.tenant)):

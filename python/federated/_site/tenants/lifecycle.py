@@ -10,8 +10,10 @@ from ..._text import one_line, say
 from ...errors import FederatedError
 from .. import lifecycle, runner
 from ..budget import ledger
-from ..consent import screen
 from ..consent.changes import source_changes
+from ..joining.negotiation import ask_consent
+from ..joining.proposal import Proposal
+from ..joining.request import Request
 from ..members import Member
 from ..model.install import remove_leftovers
 from ..site import Site
@@ -116,7 +118,7 @@ def load_tenant(data: TenantData, given: str) -> None:
         raise FederatedError(one_line(f'tenant "{true_id(tenant)}" cannot take part: {problem}'))
 
 
-def take_back(site: Site, given: str, request: lifecycle.Request) -> None:
+def take_back(site: Site, given: str, request: Request) -> None:
     """Show the consent screen for one tenant. The running site takes it in at its next reading."""
     (tenants,) = groups_among([site.members], "--tenant")
     if site.settings.closed_reason:
@@ -128,8 +130,7 @@ def take_back(site: Site, given: str, request: lifecycle.Request) -> None:
     for change in source_changes(site.settings, site.settings):
         raise FederatedError(f"{change}; use the same PG* variables as the site")
     load_tenant(data := TenantData(site), given)
-    screen.show(data, request.dry_run, data.largest.member)
-    if not lifecycle.confirm(request):
+    if not ask_consent(Proposal(request, site.settings, site.settings, data, data.largest.member)):
         return say(lifecycle.NOT_CHANGED)
     members = [one.member for one in data.members.values()]
     with tenants.locked():

@@ -35,6 +35,8 @@ def state_of(site: Site, tenants: Tenants, member: Member) -> tuple[str, str | N
         return "deleted" if status.state is State.LEFT else "left", None
     if status.state is State.NEEDS_CONSENT:
         return "needs consent", f"{status.reason}. Review it with fed join --resume {site.name} --tenant ID"
+    if status.in_doubt:
+        return "in doubt", status.skipped
     return "skipped" if status.skipped else "failed" if status.problem else TAKES_PART, status.skipped or status.problem
 
 
@@ -72,7 +74,7 @@ def alerts(site: Site) -> Iterator[str]:
     """Yield a line for each state of tenants that lasts until somebody acts."""
     if isinstance(tenants := site.members, Tenants):
         states = Counter(state_of(site, tenants, member)[0] for member in tenants.known())
-        for state in sorted(states.keys() & {"needs consent", "failed"}):
+        for state in sorted(states.keys() & {"needs consent", "in doubt", "failed"}):
             yield f'Tenants in the state "{state}": {states[state]:,}. For the reasons, run fed status {site.name}.'
         if count := len(new_row_alerts(site)):
             yield f"Tenants whose new rows lose data: {count:,}. For the reasons, run fed status {site.name}."
@@ -111,8 +113,11 @@ def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 
 def table(facts: Sequence[Mapping[str, Any]]) -> Table:
-    columns: tuple[str, ...] = ("tenant", "host_id", "state", "examples", "updates", "credits", "model", "workload")
-    columns = columns if len({one["workload"] for one in facts}) > 1 else columns[:-1]
+    columns = ["tenant", "host_id", "state", "examples", "updates", "credits", "model", "workload"]
+    if not any(one["credits"] for one in facts):
+        columns.remove("credits")
+    if len({one["workload"] for one in facts}) < 2:
+        columns.remove("workload")
     return Table({key: "" if one[key] is None else one_line(str(one[key])) for key in columns} for one in facts)
 
 
@@ -122,7 +127,8 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     yield f'Tenant "{facts["tenant"]}" is the Island {member.host_id}. State: {facts["state"]}{reason}.'
     if not tenants.has_seen(str(member.tenant)):
         return
-    names = [name for name in ("examples", "updates", "credits") if facts[name] is not None]
+    names = [name for name in ("examples", "updates") if facts[name] is not None]
+    names += ["credits"] if facts["credits"] else []
     yield " ".join(
         [*(f"{name.capitalize()}: {facts[name]:,}." for name in names), f"Its journal is {facts['journal']}."]
     )

@@ -42,5 +42,5 @@ def terms(tenants: Tenants) -> Iterator[str]:
     if context:
         yield f"    Each tenant's query runs with {' and '.join(context)}."
     yield "    This process sees all tenants' rows and updates, also with secure aggregation."
-    if settings.spec.descriptor.generates_text and not settings.has_record_privacy:
-        yield "Warning: without noise, the shared model can recite one tenant's text to another."
+    if settings.spec.descriptor.generates_text and not settings.redacts and not settings.is_always_noisy:
+        yield "Warning: without redaction or noise, the shared model can recite one tenant's text to another."

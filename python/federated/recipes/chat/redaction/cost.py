@@ -6,9 +6,13 @@ from __future__ import annotations
 # begin much earlier, because the share includes names and order numbers, which a model learns to copy all the same.
 MAX_LOST_SHARE = 1 / 3
 
+WITH_REDACTION = (
+    "With redaction, the model learns mostly stock phrases, and its answers can become vague or repetitive."
+)
+WITHOUT_REDACTION = "Without it, anyone who gets the model may be able to extract names and other details from it."
 CHOICES = (
-    "With redaction, the model learns mostly stock phrases, and its answers can become vague or repetitive.",
-    "Without it, anyone who gets the model may be able to extract names and other details from it.",
+    WITH_REDACTION,
+    WITHOUT_REDACTION,
     "The alternative is differential privacy, which adds noise instead of leaving out phrases. It needs a workload"
     " that was created with --epsilon and --public-examples.",
 )

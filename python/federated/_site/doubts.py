@@ -1,0 +1,44 @@
+"""Keeps a site from using rows about which a doubt has to be settled first."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from .._data.sheet import Doubt, Question
+from .._text import one_line
+from ..errors import FederatedError
+from .consent import gaps
+from .dataset import Reading
+
+if TYPE_CHECKING:
+    from ..recipes import Recipe
+
+
+class InDoubt(FederatedError):
+    """Reports doubts for which the reader had no safe way to go on. The message names the options that settle them."""
+
+    def __init__(self, doubts: Sequence[Doubt]) -> None:
+        super().__init__(" Also, ".join(one_line(doubt.problem) for doubt in doubts))
+        self.doubts = doubts
+
+
+def refuse_doubtful(recipe: Recipe, reading: Reading, has_epsilon: bool) -> None:
+    """Add the doubt about persons to the sheet's own, and raise those that need an answer in the site's terms."""
+    sheet = reading.sheet
+    if about_persons := gaps.person_doubt(recipe, sheet, reading.examples, has_epsilon):
+        sheet.doubts.append(about_persons)
+    if blocking := [doubt for doubt in sheet.doubts if doubt.stops or doubt.safe_answer is not None]:
+        raise InDoubt(blocking)
+
+
+def with_remedy(error: Exception, name: str) -> str:
+    """Return the message of a failed reading, with the command that lets a site that has joined answer it."""
+    resume = f"fed join --resume {name}"
+    if isinstance(error, Question):
+        return f"{error}, using {resume} --answer"
+    if not isinstance(error, InDoubt):
+        return str(error)
+    if any(doubt.stops for doubt in error.doubts):
+        return f"{error} Correct the data, or give that option to {resume}"
+    return f"{error} To agree to the new split, run {resume} --accept-changes"
