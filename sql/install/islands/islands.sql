@@ -116,6 +116,7 @@ BEGIN
 		SELECT * INTO me FROM federated.islands i WHERE i.id = me.id;
 	END IF;
 	IF me.id IS NULL THEN
+		PERFORM federated.refuse_replaced_login();
 		-- Who was one before, and finds a list that is still to be restored, asks again after such a code.
 		RAISE EXCEPTION USING
 			ERRCODE = CASE WHEN federated.restoring() OR NOT (SELECT q.is_called FROM federated.islands_id_seq q)
