@@ -216,7 +216,9 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	PERFORM federated.check_first_round(session);
-	rounds := greatest(1, federated.private_rounds(session.config, participants, session.total_rounds));
+	rounds := greatest(1, CASE WHEN session.config ? 'continues'
+							   THEN federated.affordable_rounds(session, session.total_rounds)
+							   ELSE federated.private_rounds(session.config, participants, session.total_rounds) END);
 	RETURN (SELECT to_jsonb(p) || jsonb_build_object('rounds', rounds)
 			FROM @extschema@.federated_plan_privacy(given, participants::integer, rounds, (
 				SELECT v.parameters FROM federated.model_versions v WHERE v.id = session.base_version_id)) p);
@@ -268,6 +270,7 @@ BEGIN
 	planned := federated.planned_session(workload, total_rounds, config);
 	notices := ARRAY(SELECT federated.start_notices(planned) UNION ALL SELECT federated.config_notices(planned)
 					 UNION ALL SELECT federated.retraining_notices(planned)
+					 UNION ALL SELECT federated.noise_mode_notice(planned)
 					 UNION ALL SELECT n FROM federated.drowning_notice(planned) n WHERE n IS NOT NULL);
 
 	ready := federated.ready_islands(planned);
@@ -283,7 +286,7 @@ BEGIN
 					   WHERE reason IS NOT NULL),
 		'credits', federated.planned_credits(planned, participants), 'settings_note', federated.settings_note(planned),
 		'expected_duration', federated.expected_duration(planned), 'refusal', federated.start_refusal(planned),
-		'privacy', federated.planned_epsilon(planned, federated.before_planning(config, workload, total_rounds),
+		'privacy', federated.planned_epsilon(planned, federated.before_planning(planned.given, workload, total_rounds),
 											 participants));
 END
 $$;
