@@ -4,10 +4,10 @@ import json
 from dataclasses import dataclass, replace
 from itertools import product
 
-from sites import settings_with
+from sites import as_agreed, settings_with
 
 from federated import _program
-from federated._site.gate import Gate, as_agreed
+from federated._site.gate import Gate
 from federated._site.options import apply_options, with_default_share
 from federated._site.settings import Bounds, Tenancy, read_settings, write_settings
 

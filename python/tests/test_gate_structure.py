@@ -112,7 +112,7 @@ def test_enrollment_gets_its_summaries_from_the_gate():
     assert last_arguments == [
         ("connection.py", "capabilities"),
         ("enrollment.py", "{'data': summaries}"),
-        ("lifecycle.py", "ca"),
+        ("lifecycle.py", "request.ca"),
     ]
     (line,) = re.findall(r"^ +summaries\b.*", (SITE / "enrollment.py").read_text(), re.MULTILINE)
     assert ": Gate(one.settings).summary(one.folder) for " in line
