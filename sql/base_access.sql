@@ -52,6 +52,7 @@ SELECT federated_commit_base(:main) ->> 'status' AS status;
 
 -- Roles. Another creator and Island a have trained only the other workload
 SELECT test.wake('abcd'), test.accept(:spare, 'a');
+SELECT count(federated_share_workload(w, 'regress_other')) FROM unnest(ARRAY[:main, :spare]) w;
 CREATE PROCEDURE test.train(workload bigint) LANGUAGE plpgsql AS $$
 DECLARE
 	session CONSTANT uuid := test.run_as('regress_other', format('SELECT federated_start_session(''s'', %s, 1, %L)',

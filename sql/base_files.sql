@@ -118,6 +118,7 @@ SELECT test.shown(federated_base('theirs')) AS abandoned, * FROM test.stored;
 
 -- Readers: Island a takes part, and b has only accepted the workload
 SELECT test.wake('ab'), federated_import_model(:first, test.model(0)), test.accept(:first, 'a');
+SELECT federated_share_workload(:first, 'regress_other') IS NOT NULL AS shared;
 SELECT test.run_as('regress_other', format(
 	'SELECT federated_start_session(''s'', %s, 1, ''{"min_participants": 1, "heartbeat_timeout": 86400}'')', :first)) AS sid \gset
 SELECT format('SELECT federated_base_slice(%s, 2)', test.id('first')) AS download \gset

@@ -96,6 +96,15 @@ INSERT INTO test.rules (entries, for_group, for_member, probe) VALUES
 	SELECT federated_revoke_invitation(federated_find_workload('recipe'), $who);
 	SELECT format('%s invited, %s', (SELECT count(*) FROM federated.invited_sites(federated_find_workload('recipe'))), reason)
 	FROM (SELECT coalesce(reason, 'eligible') AS reason FROM federated_eligible_islands(federated_find_workload('w')) WHERE host_id = $it) e $$),
+('{invitation_notice}', 'says what a new code would do to the whole group', 'returns no notice, because a member cannot be invited', $$
+	SELECT federated_invitation_notice(federated_find_workload('w'), $who) ->> 'notice' $$),
+('{remove_site}', 'removes all members', 'refused: remove the group', $$
+	SELECT federated_remove_site(federated_find_workload('w'), $who);
+	SELECT test.call($it, 'accept_workload(federated_find_workload(''w''))') $$),
+('{readmit_site}', 'readmits all members, but not to the sessions that they have left', 'refused: readmit the group', $$
+	SELECT federated_remove_site(w, $who), federated_readmit_site(w, $who) FROM federated_find_workload('w') w;
+	SELECT test.call($it, 'accept_workload(federated_find_workload(''w''))');
+	SELECT p.reason FROM federated_api.participants p WHERE p.session_id = test.sid('open') AND p.host_id = $it $$),
 ('{config islands}', 'invites all members, including later ones', NULL, $$ SELECT test.recruits(jsonb_build_object('islands', ARRAY[$who])) $$),
 ('{config trusted_island}', 'refused: it does not train', NULL, $$
 	SELECT strpos(test.recruits(jsonb_build_object('aggregation', 'fltrust', 'min_participants', 2, 'trusted_island', $who, 'islands', '{acme,island-a}'::text[])), $who) > 0 $$),

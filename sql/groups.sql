@@ -101,6 +101,8 @@ SELECT test.request('federated_invited', NULL, 'SELECT federated.enroll(NULL) ->
 SELECT test.request('federated_island', name, :whoami) FROM unnest('{NULL,acme.3,rival.1}'::text[]) name;
 SELECT test.request('federated_island', 'acme.3', format('SELECT ''accepted'' FROM federated_accept_workload(%s)', id)) FROM unnest(ARRAY[:w, :other]) id;
 
+-- The token has replaced the group's login, which the other tests need
+UPDATE federated.islands SET role_name = 'regress_c' WHERE host_id = 'acme';
 -- Suspending a member stops that one, and suspending the group stops all
 SELECT test.outcome('regress_admin', 'SELECT federated_suspend_island(''acme.1'', ''spam'')');
 SELECT test.as_member('regress_c', name, :whoami) FROM unnest('{acme.1,acme.2}'::text[]) name;

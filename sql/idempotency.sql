@@ -125,6 +125,7 @@ CREATE FUNCTION test.start_once(who text, name text, key text) RETURNS text LANG
 	SELECT test.run_as($1, format('SELECT federated_start_session(%L, %s, 1, ''{}'', request_key => %L)', $2,
 								  (SELECT w.id FROM federated.workloads w WHERE w.name = 'three slices'), $3))
 $$;
+SELECT federated_share_workload('three slices', 'regress_other') IS NOT NULL AS shared;
 SELECT test.start_once('regress_creator', 'once', 'k1') AS once \gset
 SELECT test.start_once('regress_creator', 'once', 'k1') = :'once' AS same, test.start_once('regress_creator', 'once', 'k2') = :'once' AS other_key,
 	   test.start_once('regress_creator', 'once', NULL) = :'once' AS without, test.start_once('regress_other', 'once', 'k1') = :'once' AS other_caller;

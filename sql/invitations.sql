@@ -32,9 +32,10 @@ SELECT count(federated_invite_site(:first, 'island-a'));
 CALL test.redeem('island-a');
 SELECT test.enroll_key('regress_a', 'island-a', 'a2') AS same, test.enroll_key('regress_a', 'island-a', 'a3') AS different;
 
--- An invitation for "fed island enroll" only replaces a token
+-- An invitation for "fed island enroll" replaces the credentials, but not the key
 SELECT count(federated_invite_island('island-a'));
 CALL test.redeem('island-a');
+UPDATE federated.islands SET role_name = 'regress_a' WHERE host_id = 'island-a' AND role_name IS NULL RETURNING host_id;
 SELECT test.enroll_key('regress_a', 'island-a', 'a3') AS different;
 
 -- A code that could not be used is refused

@@ -69,6 +69,7 @@ SELECT v.id AS hidden FROM federated.model_versions v WHERE v.workload_id = :wor
 SELECT test.refusal('regress_other', format('SELECT federated_model_card(%s)', :hidden)), test.outcome('regress_creator', format('SELECT federated_model_card(%s)', :hidden));
 
 -- Nor can it have their weights, by a round that changes next to nothing
+SELECT federated_share_workload(:workload, 'regress_other') IS NOT NULL AS shared;
 CREATE FUNCTION test.begin_from(role text, workload bigint, version text, config jsonb DEFAULT '{}') RETURNS text LANGUAGE sql AS $$
 	SELECT test.refusal(role, format('SELECT federated_start_session(''copy'', %s, 1, %L)', workload,
 		'{"min_participants": 2, "max_participants": 2, "heartbeat_timeout": 86400, "seed": 1}'::jsonb || jsonb_build_object('base_version', version) || config))
@@ -113,8 +114,9 @@ CREATE FUNCTION test.mentions(role name, session uuid, result bigint) RETURNS te
 	WHERE test.try(role, format('SELECT bool_or(strpos(t::text, %L) > 0) FROM %s t', session, source)) = 'true'
 $$;
 SELECT role, replace(test.mentions(role, :'sid', :result), :result::text, '') FROM unnest('{regress_other,regress_creator,regress_a}'::text[]) role;
--- Nor does the workload's owner, who also sees the versions between the rounds of another creator's session
+-- The workload's owner finds it, also in the versions between the rounds of another creator's session
 SELECT test.workload('shared', 0) AS shared \gset
+SELECT federated_share_workload(:shared, 'regress_other') IS NOT NULL AS shared;
 SELECT test.accept(:shared, 'abc');
 SELECT test.run_as('regress_other', format('SELECT federated_start_session(''private'', %s, 3, %L)', :shared,
 	'{"min_participants": 3, "heartbeat_timeout": 86400, "dp_sigma": 10, "dp_clip_norm": 5, "dp_delta": 1e-5, "keep_versions": "last"}')) AS sid \gset
@@ -129,14 +131,6 @@ SELECT current_version_id AS unpublished FROM federated.sessions WHERE id = :'si
 SELECT role, replace(test.mentions(role, :'sid', :unpublished), :unpublished::text, '') FROM unnest('{regress_creator,regress_viewer}'::text[]) role;
 SELECT test.run_as('regress_other', format('SELECT string_agg(status, '', '' ORDER BY version) FROM federated.versions WHERE session_id = %L', :'sid')) AS own;
 SELECT test.run_as('regress_other', format('SELECT federated_cancel_session(%L)', :'sid'));
-
--- The owner of a workload does not learn how others call their sessions of it
-SELECT test.workload('lent', 0) AS lent \gset
-SELECT test.run_as('regress_other', format('SELECT federated_start_session(''a new idea'', %s, 1)', :lent)) AS borrowed \gset
-SELECT test.refusal(role, format('SELECT federated_delete_workload(%s, true)', :lent)) FROM unnest('{regress_creator,regress_admin}'::text[]) role;
-SELECT test.run_as('regress_creator', format('SELECT federated_import_model(%s, test.model(1))', :lent)) IS NOT NULL AS newer;
-SELECT test.refusal(role, format('SELECT federated_delete_version(%s, 1)', :lent)) FROM unnest('{regress_creator,regress_admin}'::text[]) role;
-SELECT test.run_as('regress_other', format('SELECT federated_cancel_session(%L)', :'borrowed'));
 
 -- Who has left for good keeps the models that were there, and gets none that came later
 SELECT test.start('left', :workload, 2, '{"min_participants": 3, "max_participants": 3, "min_updates": 2}') AS sid \gset

@@ -204,7 +204,7 @@ FROM federated_api.versions v JOIN federated_api.sessions s ON s.id = v.session_
 WHERE v.version_id = :v;
 SELECT r AS role, test.run_as('regress_' || r, format('SELECT federated.read_judgement(%s) ->> ''evidence''', :v)) AS evidence
 FROM unnest('{admin,creator,other,viewer,auditor,a}'::text[]) r;
--- Another creator's evidence counts only for those who may see it
+-- Another creator's evidence also counts for the workload's owner
 BEGIN;
 SELECT test.run(0, '{}', NULL, NULL, :'a');
 UPDATE federated.sessions SET owner_role = 'regress_other' WHERE kind = 'evaluation';

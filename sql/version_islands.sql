@@ -49,6 +49,7 @@ SELECT test.notices(:'second');
 SELECT count(*) FROM test.notices(:'second', 'regress_a');
 
 -- A start names an unfinished session. Of another user's, only the workload's owner learns
+SELECT federated_share_workload(:w, 'regress_other') IS NOT NULL AS shared;
 SELECT test.run_as('regress_other', format('SELECT federated_start_session(''foreign'', %s, 1)', :w)) AS foreign \gset
 SELECT test.start('third', :w, 1) AS third \gset
 SELECT test.notices(:'third');

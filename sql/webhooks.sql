@@ -69,8 +69,8 @@ CALL test.drive(:'sid');
 SELECT test.queued(:'sid');
 SELECT count(*) AS events_of_nobody FROM federated.webhook_deliveries d WHERE NOT EXISTS (SELECT FROM federated.events e WHERE e.id = d.event_id);
 
--- A session of somebody else: the workload's owner is told no more than the
--- owner may read, the administrator is told; so is what is in no session
+-- The workload's owner is told of another creator's session. Only the administrator is told of events outside sessions
+SELECT federated_share_workload(:workload, 'regress_other') IS NOT NULL AS shared;
 SELECT test.run_as('regress_other', format('SELECT federated_start_session(''of another'', %s, 1)', :workload)) AS other_sid \gset
 SELECT test.run_as('regress_b', format('SELECT federated_refuse_workload(%s)', :workload));
 SELECT test.queued(:'other_sid');

@@ -128,8 +128,7 @@ remove_site(FedTransport *t, int64_t id, const char *workload, const char *islan
 static bool
 readmit_site(FedTransport *t, int64_t id, const char *workload, const char *island, FedError *err)
 {
-	const FedNamedCall call = {"readmit_site", 2, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island)},
-	.once = true};
+	const FedNamedCall call = {"readmit_site", 2, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island)}};
 	char	   *document = NULL;
 
 	if (!fed_named_call(t, &call, &document, err))

@@ -12,7 +12,7 @@ setup
 			CREATE ROLE regress_iso_creator LOGIN IN ROLE federated_creator;
 		END IF;
 		SET LOCAL client_min_messages = error;
-		PERFORM federated_create_workload('two_starts');
+		PERFORM federated_share_workload(federated_create_workload('two_starts'), 'regress_iso_creator');
 		PERFORM federated_import_model(max(id), '\x40000000000000007b2277223a207b226474797065223a2022463332222c20227368617065223a205b315d2c2022646174615f6f666673657473223a205b302c20345d7d7d20202000000000') FROM federated.workloads;
 	END
 	$$;

@@ -44,7 +44,7 @@ sub workload
 {
 	my ($owner, $name) = @_;
 	my $id = $owner->sql("SELECT federated_create_workload('$name')");
-	$owner->sql(expand("SELECT federated_import_model($id, :model)"));
+	$owner->sql(expand("SELECT federated_import_model($id, :model), federated_share_workload($id, all_creators => true)"));
 	$island->sql("SELECT federated_accept_workload($id)");
 	return $id;
 }
@@ -139,6 +139,8 @@ my @calls = (
 	q{federated_set_options(:pretrained, '{"max_length": 64}')},
 	q{federated_pause_session(:session), federated_cancel_session(:session)},
 	q{federated_invite_site(:workload, 'north'), federated_create_invitation(:workload, 'south'), federated_revoke_invitation(:workload, 'north')},
+	q{federated_share_workload(:workload, 'bob'), federated_unshare_workload(:workload, all_creators => true),
+		federated_remove_site(:workload, 'island-1'), federated_readmit_site(:workload, 'island-1')},
 	q{federated_subscribe('https://127.0.0.1/', '{*}', :session), federated_rotate_webhook_secret(:webhook),
 		federated_replay_webhook(:delivery), federated_replay_dead_webhooks(:webhook), federated_unsubscribe(:webhook)},
 	q{federated_plan_validation(federated_find_version(federated_find_workload('of bob')), 'evaluation', config => :at),
@@ -151,7 +153,7 @@ my @calls = (
 		federated_model_card(:version), federated_statement(:version), federated_lineage(:version), federated_diff(:version, :base),
 		federated_validation(:version), federated_report(:version), federated_validations(:workload),
 		federated_island_readiness(:workload), federated_find_session((:session)::text),
-		federated_model_from_array('{1}'),
+		federated_model_from_array('{1}'), federated_workload(:workload), federated_invitation_notice(:workload, 'north'),
 		federated_version_pages(:version), federated_epsilon(1, 1, 1, 1e-5), federated_noise_multiplier(1, 1, 1, 1e-5),
 		federated_plan_privacy(10, 10, 1), federated_norm(:vector), federated_dot(:vector, :vector), federated_cosine(:vector, :vector),
 		(SELECT federated_mean(v) || federated_sum(v, 1) FROM (VALUES (:vector)) one (v))});

@@ -28,6 +28,7 @@ my %client = (
 	invited => $http->bearer($fed->sql("SELECT federated_invite_island('island-3')"))
 );
 my $alice = $client{creator};
+$client{admin}->post('share_workload', { workload_id => $workload, creator => 'alice' });
 
 sub is_error
 {
@@ -104,6 +105,9 @@ my %function = (
 	set_dp_mode => [ 404, { workload_id => 0, dp_mode => 'record' }, qw(admin creator) ],
 	set_options => [ 404, { workload_id => 0, options => {} }, qw(admin creator) ],
 	set_training => [ 404, { workload_id => 0, training => { recipe => 'chat' } }, qw(admin creator) ],
+	workload => [ 404, { workload_id => 0 }, qw(admin creator viewer) ],
+	share_workload => [ 404, { workload_id => 0 }, qw(admin creator) ],
+	unshare_workload => [ 404, { workload_id => 0 }, qw(admin creator) ],
 	delete_workload => [ 404, { workload_id => 0 }, qw(admin creator) ],
 	find_version => [ 404, { workload_id => 0 }, qw(admin creator viewer island) ],
 	model => [ 404, { version_id => 0 }, qw(admin creator island) ],
@@ -195,6 +199,9 @@ my %function = (
 	invite_site => [ 404, { workload_id => 0, host_id => 'x' }, 'admin', 'creator' ],
 	create_invitation => [ 404, { workload_id => 0, host_id => 'x' }, qw(admin creator) ],
 	revoke_invitation => [ 404, { workload_id => 0, host_id => 'x' }, qw(admin creator) ],
+	invitation_notice => [ 200, { host_id => 'x' }, qw(admin creator) ],
+	remove_site => [ 404, { workload_id => 0, host_id => 'x' }, qw(admin creator) ],
+	readmit_site => [ 404, { workload_id => 0, host_id => 'x' }, qw(admin creator) ],
 	invitation => [ 404, { code => 'x' }, 'nobody' ],
 	invitation_authority => [ 200, { place => $digest }, 'nobody' ],
 	coordinator_proof => [ 200, { jti => $unknown, nonce => $digest }, 'nobody' ],
@@ -271,6 +278,9 @@ for my $name (@in_get)
 	is($nobody->get($name, %$arguments)->{status}, 401, "$name: but not without a token");
 }
 
+# The enrollment above has replaced the login of this Island, which plays on below.
+$fed->sql(q{UPDATE federated.islands SET role_name = 'island_3' WHERE host_id = 'island-3'});
+
 # Views ----------------------------------------------------------------------------------------
 
 my %view = (
@@ -314,6 +324,9 @@ is_deeply([ split /\n/, $fed->sql(q{SELECT relname FROM pg_class WHERE relnamesp
 # Two sessions of different owners: bob's has only the first two Islands.
 my $bob = $http->client('bob', 'creator');
 my $other_workload = $fed->new_workload($fed->island(1), $fed->island(2));
+is_error($bob->post('create_session', { name => 'other', base_workload_id => $other_workload }),
+	403, qr/permission denied to run sessions/, 'a creator cannot train a workload that is not shared');
+$client{admin}->post('share_workload', { workload_id => $other_workload, all_creators => JSON::PP::true });
 my $other = $bob->post('create_session',
 	{ name => 'other', base_workload_id => $other_workload, total_rounds => 1, config => { min_participants => 2 } })->{json}{id};
 $fed->play($other);

@@ -25,7 +25,7 @@ is_deeply(functions_raising('WARNING'), ['warn'], 'only federated.warn() raises 
 is_deeply(
 	functions_raising('NOTICE'),
 	[   qw(announce_excluded_devices announce_idle_keys announce_missing_islands announce_privacy announce_session
-		  federated_invite_site say_progress warn) ],
+		  federated_invite_site invite_island say_progress warn) ],
 	'a notice reports progress, or repeats a part of the response');
 
 # Only a JSON object has room for warnings. Add an endpoint to this list after checking that it returns one.
@@ -45,8 +45,8 @@ SQL
 is_deeply(
 	\@can_warn,
 	[   qw(add_member approve_samples create_invitation create_session device_token invite_island invite_site
-		  plan_session plan_validation register_group register_island reinstate_island rollback set_island_account
-		  start_validation) ],
+		  plan_session plan_validation register_group register_island reinstate_island remove_site rollback
+		  set_island_account start_validation unshare_workload) ],
 	'each endpoint that can warn returns an object');
 
 # Responses

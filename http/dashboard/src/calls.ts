@@ -319,9 +319,13 @@ export async function listHealth(signal: AbortSignal): Promise<Check[]> {
   return checks;
 }
 
+// Says what an invitation would do to an Island that is in use. A null workload stands for inviteIsland().
+export const getInvitationNotice = (workloadId: number | null, hostId: string): Promise<{ notice: string | null }> =>
+  post('/rpc/invitation_notice', JSON.stringify({ workload_id: workloadId, host_id: hostId }));
+
 export const inviteIsland = (hostId: string): Promise<{ invite: string }> => post('/rpc/invite_island', JSON.stringify({ host_id: hostId }));
 
-export const inviteSite = (workloadId: number, hostId: string): Promise<{ code: string; notice?: string }> =>
+export const inviteSite = (workloadId: number, hostId: string): Promise<{ code: string }> =>
   post('/rpc/invite_site', JSON.stringify({ workload_id: workloadId, host_id: hostId }));
 
 export type IslandAction = 'suspend' | 'reinstate' | 'remove';

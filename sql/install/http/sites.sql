@@ -138,22 +138,19 @@ COMMENT ON FUNCTION @extschema@.federated_remove_site(bigint, text, text) IS
 	' accept the workload nor download its models. The site is told the reason. For the owner and administrators';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_remove_site(bigint, text, text) TO federated_creator;
 
-CREATE OR REPLACE FUNCTION federated.readmit(site federated.islands, workload_id bigint) RETURNS boolean
+CREATE OR REPLACE FUNCTION federated.readmit(site federated.islands, workload_id bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	DELETE FROM federated.removed_sites r WHERE r.island_id = site.id AND r.workload_id = readmit.workload_id;
-	IF NOT FOUND THEN
-		RETURN false;
+	IF FOUND THEN
+		PERFORM federated.log_event(NULL, 'site_readmitted',
+									jsonb_build_object('workload_id', workload_id, 'host_id', site.host_id));
 	END IF;
-	PERFORM federated.log_event(NULL, 'site_readmitted',
-								jsonb_build_object('workload_id', workload_id, 'host_id', site.host_id));
-	RETURN true;
 END
 $$;
-COMMENT ON FUNCTION federated.readmit(federated.islands, bigint) IS
-	'Lift the removal of a site from a workload; false if it was not removed';
+COMMENT ON FUNCTION federated.readmit(federated.islands, bigint) IS 'Lift the removal of a site from a workload, if any';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_readmit_site(workload_id bigint, host_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -162,11 +159,7 @@ AS $$
 DECLARE
 	workload CONSTANT federated.workloads := federated.get_workload(workload_id);
 BEGIN
-	IF NOT federated.readmit(federated.lock_site(workload, host_id, 'readmit'), workload.id) THEN
-		RAISE EXCEPTION USING
-			ERRCODE = 'no_data_found',
-			MESSAGE = format('Island "%s" was not removed from workload "%s"', host_id, workload.name);
-	END IF;
+	PERFORM federated.readmit(federated.lock_site(workload, host_id, 'readmit'), workload.id);
 	PERFORM federated.make_durable();
 END
 $$;

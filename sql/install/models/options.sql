@@ -130,9 +130,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('workload "%s" has a session that has not ended', workload.name),
-			HINT = CASE WHEN federated.sees_session(active.id)
-				THEN format('Wait for it to end, or cancel it: fed session cancel %s', left(active.id::text, 8))
-				ELSE 'The session belongs to another user. Wait for it to end.' END;
+			HINT = format('Wait for it to end, or cancel it: fed session cancel %s', left(active.id::text, 8));
 	END IF;
 END
 $$;

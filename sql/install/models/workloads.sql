@@ -312,8 +312,7 @@ BEGIN
 	ORDER BY k.reason COLLATE "C" LIMIT 1;
 	IF reason IS NULL THEN
 		SELECT format('It has %s%s.', CASE count(*) WHEN 1 THEN 'a session' ELSE count(*) || ' sessions' END,
-					  '; the latest is "' || (array_agg(s.name ORDER BY s.created_at DESC, s.id)
-											  FILTER (WHERE federated.sees_session(s.id)))[1] || '"'),
+					  '; the latest is "' || (array_agg(s.name ORDER BY s.created_at DESC, s.id))[1] || '"'),
 			   federated.by_interface('Delete its sessions first, with federated_delete_session().',
 									  fed => 'Delete its sessions first, with "fed session delete".')
 		INTO reason, advice FROM federated.sessions s WHERE s.workload_id = workload.id HAVING count(*) > 0;

@@ -2,17 +2,6 @@
 --
 -- These functions are for documents. Views join the tables of details, whose policies make the same decisions.
 
-CREATE OR REPLACE FUNCTION federated.sees_reports(owner_role text) RETURNS boolean
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN federated.caller_island() IS NULL
-		AND (owner_role = federated.caller_name() OR federated.caller_is('federated_viewer') OR federated.caller_is('federated_auditor'));
-END
-$$;
-COMMENT ON FUNCTION federated.sees_reports(text) IS 'Whether the caller may know what single Islands have reported for a version of this owner';
-
 CREATE OR REPLACE FUNCTION federated.sees_reports(owner_role text, workload_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

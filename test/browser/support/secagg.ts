@@ -27,6 +27,7 @@ export function smallModel(): string {
 export function addUnattended(): void {
   if (sql(`SELECT count(*) FROM federated.workloads WHERE name = '${UNATTENDED}'`) === '0') {
     sql(`SELECT federated_import_model(federated_create_workload('${UNATTENDED}'), '\\x${smallModel()}')`);
+    sql(`SELECT federated_share_workload('${UNATTENDED}', all_creators => true)`);
     for (const n of [1, 2, 3]) sql(`CREATE ROLE unattended_${n} IN ROLE federated_island; SELECT federated_register_island('unattended-${n}', role_name => 'unattended_${n}')`);
   }
   for (const n of [1, 2, 3]) {

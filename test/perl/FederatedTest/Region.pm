@@ -32,6 +32,15 @@ sub new
 	return $self;
 }
 
+sub new_workload
+{
+	my ($self, @islands) = @_;
+	my $id = $self->SUPER::new_workload(@islands);
+
+	$self->sql("SELECT federated_share_workload($id, 'region')");
+	return $id;
+}
+
 # Its "fed", with the options that a test may have put into "options"; the config is that of the region's sessions.
 sub run
 {

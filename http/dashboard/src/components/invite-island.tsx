@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { mayAdminister, type Account } from '../account';
 import { describe } from '../api';
-import { getAddress, getWorkload, hasInstaller, inviteIsland, inviteSite, listWorkloads } from '../calls';
+import { getAddress, getInvitationNotice, getWorkload, hasInstaller, inviteIsland, inviteSite, listWorkloads } from '../calls';
 import { serverUrl } from '../commands';
 import { invitationText } from '../invitation';
 import { SELDOM, usePoll } from '../poll';
@@ -14,17 +14,21 @@ import { Field } from './field';
 interface Invitation {
   hostId: string;
   message: string;
-  notice: string | undefined;
+}
+
+// A new workload gets its recipe after its weights, so the page's copy may lack it.
+async function reload(shown: Workload | undefined): Promise<Workload | undefined> {
+  const workload = shown && (await getWorkload(shown.id, new AbortController().signal));
+  if (shown && !workload) throw new Error(`Workload “${shown.name}” no longer exists`);
+  return workload;
 }
 
 // The address is the public one, because this page may have been opened under another name.
-async function invite(hostId: string, shown: Workload | undefined): Promise<Invitation> {
-  // A new workload gets its recipe after its weights, so the page's copy may lack it.
-  const workload = shown && (await getWorkload(shown.id, new AbortController().signal));
-  if (shown && !workload) throw new Error(`Workload “${shown.name}” no longer exists`);
+async function invite(hostId: string, workload: Workload | undefined): Promise<Invitation> {
   const [{ url, ca }, installer] = await Promise.all([getAddress(), hasInstaller()]);
-  const { code, notice } = workload?.training ? await inviteSite(workload.id, hostId) : { code: (await inviteIsland(hostId)).invite, notice: undefined };
-  return { hostId, notice, message: invitationText({ url: url ?? serverUrl(), ca, hasInstaller: installer }, hostId, workload, code) };
+  const code = workload?.training ? (await inviteSite(workload.id, hostId)).code : (await inviteIsland(hostId)).invite;
+  const coordinator = { url: url ?? serverUrl(), ca, hasInstaller: installer };
+  return { hostId, message: invitationText(coordinator, hostId, workload, code) };
 }
 
 interface FormProps {
@@ -38,15 +42,25 @@ function InvitationForm({ workload, onInvited, children }: FormProps) {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<string>();
   const [invited, setInvited] = useState<Invitation>();
+  const [warning, setWarning] = useState<string>();
   const submit = async (event: Event) => {
     event.preventDefault();
     if (busy) return;
     setBusy(true);
     setError(undefined);
     try {
-      setInvited(await invite(hostId.trim(), workload));
-      setHostId('');
-      onInvited();
+      const current = await reload(workload);
+      const { notice } = await getInvitationNotice(current?.training ? current.id : null, hostId.trim());
+      // The code can shut out a site's machine, so it is only created once its notice has been shown.
+      if (notice && notice !== warning) {
+        setWarning(notice);
+        setInvited(undefined);
+      } else {
+        setInvited(await invite(hostId.trim(), current));
+        setWarning(undefined);
+        setHostId('');
+        onInvited();
+      }
     } catch (problem) {
       setError(describe(problem).replace('Argument "host_id"', 'This name'));
     }
@@ -59,14 +73,15 @@ function InvitationForm({ workload, onInvited, children }: FormProps) {
           {(control) => <input {...control} type="text" required autocomplete="off" autocapitalize="off" placeholder="clinic-north" value={hostId} onInput={(event) => setHostId(event.currentTarget.value)} />}
         </Field>
         {children}
+        {warning && <p role="alert">{warning}.</p>}
         <button type="submit" class="button" aria-disabled={busy}>
-          {busy ? 'Please wait …' : 'Create an invitation'}
+          {busy ? 'Please wait …' : `Create an invitation${warning ? ' anyway' : ''}`}
         </button>
       </form>
       {invited && (
         <div class="prose">
           <p role="status">
-            Send this to <strong>{invited.hostId}</strong> in an encrypted message. It will not be shown again.{invited.notice && ` ${invited.notice}.`}
+            Send this to <strong>{invited.hostId}</strong> in an encrypted message. It will not be shown again.
           </p>
           <Command label={`Invitation for ${invited.hostId}`} isPrimary>
             {invited.message}

@@ -1,6 +1,6 @@
 // One session, live.
 import { useEffect, useRef } from 'preact/hooks';
-import { mayCreate, maySteer, type Account } from '../account';
+import { mayCreate, type Account } from '../account';
 import { announce } from '../announce';
 import { ApiError } from '../api';
 import { followSession } from '../calls';
@@ -50,7 +50,8 @@ export function SessionPage({ id, who }: { id: string; who: Account }) {
           {session && <Status status={session.status} />}
         </div>
         <div class="buttons">
-          {session && maySteer(who, session) && <Controls session={session} onChange={put} />}
+          {/* Creators see only their own sessions and those of their workloads, and may steer both. */}
+          {session && mayCreate(who) && <Controls session={session} onChange={put} />}
           {session && mayCreate(who) && !validated && <StartAgain session={session} />}
         </div>
       </div>
