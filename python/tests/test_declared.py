@@ -155,7 +155,8 @@ def test_a_draft_fits_nearly_all_rows(base, tmp_path, long_rows, size, max_lengt
     answers = ["z" * size] * long_rows + ["ja"] * (100 - long_rows)
     rows = [{"doc_id": n, "src": "web", "translation": {"en": "yes", "de": one}} for n, one in enumerate(answers)]
     found = draft(write(tmp_path / "rows.jsonl", rows), {"target": "translation.DE"}, ["src"], {"name": str(base)}, {})
-    assert found.options == {"inputs": ["translation.en"], "target": "translation.de", "max_length": max_length}
+    task = {"inputs": ["translation.en"], "target": "translation.de", "system": "Complete the task."}
+    assert found.options == {**task, "max_length": max_length}
     assert "⟦ja<|end|>⟧" in found.example and "of memory" in found.costs[0]
 
 

@@ -14,7 +14,7 @@ from federated import FederatedError
 from federated import _commands as commands
 from federated._base_transfer import upload
 from federated._commands import drafting
-from federated.recipes.drafts import Sample
+from federated.recipes.drafts import DraftSample
 from federated.recipes.inference import infer_recipe
 
 GRANITE = "ibm-granite/granite-4.0-350m"
@@ -60,15 +60,15 @@ def sample(folder, *names, rows=40):
 )
 def test_the_recipe_follows_from_the_columns(tmp_path, columns, recipe):
     file = sample(tmp_path, *columns.split())
-    assert infer_recipe(Sample(file), {"target": columns.split()[-1]}, None, None).recipe == recipe
+    assert infer_recipe(DraftSample(file), {"target": columns.split()[-1]}, None, None).recipe == recipe
 
 
 def test_the_recipe_follows_from_a_folder_an_option_or_the_base(tmp_path):
     for name, recipe in {"a/1.txt": "text", "a/1.jpg": "image", "a/IM0001": "image"}.items():
         (file := tmp_path / name.replace("/", "") / name).parent.mkdir(parents=True)
         file.touch()
-        assert infer_recipe(Sample(file.parent.parent), {}, None, None).recipe == recipe
-    table = Sample(sample(tmp_path, "age", "request", "label"))
+        assert infer_recipe(DraftSample(file.parent.parent), {}, None, None).recipe == recipe
+    table = DraftSample(sample(tmp_path, "age", "request", "label"))
     assert infer_recipe(table, {"target": "label", "time": "age"}, None, None).recipe == "regression"
     for architecture, recipe in {"LlamaForCausalLM": "chat", "BertModel": "text"}.items():
         (tmp_path / "config.json").write_text(json.dumps({"architectures": [architecture]}))

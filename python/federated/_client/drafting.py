@@ -26,12 +26,12 @@ def drafted_workload(
     options: Mapping[str, Any],
 ) -> tuple[str, Drafted]:
     """Return the recipe and its options, and print what was inferred."""
-    from ..recipes.drafts import Drafted, Drafter, Sample
+    from ..recipes.drafts import Drafted, Drafter, DraftSample
     from ..recipes.inference import infer_recipe
 
     options, answers = plain(options), dict(answers or {})
     ignored = [ignore] if isinstance(ignore, str) else list(ignore or ())
-    sample = None if like is None else Sample(Path(like), answers, ignored)
+    sample = None if like is None else DraftSample(Path(like), answers, ignored)
     if recipe is None:
         choice = infer_recipe(sample, options, base, revision)
         say(one_line(choice.note))

@@ -30,7 +30,7 @@ from .public_examples import privacy_advice
 
 if TYPE_CHECKING:
     from ..recipes.chat.draft import SchemaOffer
-    from ..recipes.drafts import Drafted, Drafter, Sample
+    from ..recipes.drafts import Drafted, Drafter, DraftSample
     from ..recipes.table.draft import Draft
 
 T = TypeVar("T")
@@ -109,8 +109,8 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
     return None
 
 
-def sample_of(args: argparse.Namespace) -> Sample:
-    from ..recipes.drafts import Sample
+def sample_of(args: argparse.Namespace) -> DraftSample:
+    from ..recipes.drafts import DraftSample
 
     names = [name.strip() for name in args.columns.split(",")] if args.columns else []
     missing: dict[str, list[str]] = {}
@@ -119,7 +119,7 @@ def sample_of(args: argparse.Namespace) -> Sample:
         if not column or not codes:
             raise FederatedError(f'--missing is "{argument}", but must be COLUMN=CODES, such as chol=0 or age=-1,999')
         missing.setdefault(column, []).extend(code.strip() for code in codes.split(","))
-    return Sample(args.like, file_answers(args, args.like), args.ignore, names, parse_maps(args.map), missing)
+    return DraftSample(args.like, file_answers(args, args.like), args.ignore, names, parse_maps(args.map), missing)
 
 
 def file_answers(args: argparse.Namespace, path: Path) -> dict[str, str]:
@@ -127,7 +127,7 @@ def file_answers(args: argparse.Namespace, path: Path) -> dict[str, str]:
     return {**dict(answer.partition("=")[::2] for answer in args.answer), **args.asked.get(path, {})}
 
 
-def on_sample(args: argparse.Namespace, read: Callable[[Sample], T]) -> T:
+def on_sample(args: argparse.Namespace, read: Callable[[DraftSample], T]) -> T:
     """Read the sample, and ask about each ambiguity. `args.asked` keeps the answers, so that none is asked twice."""
     while True:
         try:

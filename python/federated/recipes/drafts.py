@@ -23,7 +23,7 @@ MIN_PRIVATE_LABEL_COUNT = 10
 
 
 @dataclass(frozen=True)
-class Sample:
+class DraftSample:
     """Holds a sample's path, and what its owner has said about it."""
 
     path: Path
@@ -42,7 +42,7 @@ class Drafter:
     """Drafts a workload from a sample. Each method raises Question if the sample needs another answer."""
 
     recipe: str
-    sample: Sample
+    sample: DraftSample
     base: str | None = None
     revision: str | None = None
     has_epsilon: bool = False

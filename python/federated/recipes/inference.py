@@ -18,7 +18,7 @@ from .._data.numbers import is_number
 from .._data.sheet import FILE_ANSWERS
 from .._data.values import Pairs, cell_text, decoded
 from ..errors import FederatedError
-from .drafts import Sample
+from .drafts import DraftSample
 from .table.draft import Wishes, column_of, draft, read_sample
 
 # The first rows show what a column holds.
@@ -42,7 +42,7 @@ class RecipeChoice:
 
 
 def infer_recipe(
-    sample: Sample | None, options: Mapping[str, Any], base: str | None, revision: str | None
+    sample: DraftSample | None, options: Mapping[str, Any], base: str | None, revision: str | None
 ) -> RecipeChoice:
     """Choose a built-in recipe. Raises Question if the sample cannot be read without an answer."""
     if given := [name for name in REGRESSION_OPTIONS if name in options]:
@@ -86,7 +86,7 @@ def folder_recipe(folder: Path) -> RecipeChoice:
 class SampleColumns:
     """Sorts a sample's columns by what they hold."""
 
-    def __init__(self, sample: Sample, wishes: Wishes) -> None:
+    def __init__(self, sample: DraftSample, wishes: Wishes) -> None:
         self.sample = sample
         # The other answers belong to a recipe, and would be refused here.
         self.answers = {key: text for key, text in sample.answers.items() if key in FILE_ANSWERS}
