@@ -394,7 +394,7 @@ def test_conventions_of_connecting(
         assert done.code == code if code else done.code in (0, 1), (extra, done)
     unverified = fed(*words, "--dsn", f"host=0.0.0.0 port={closed_port}")
     assert "sslmode=verify-full" in unverified.err
-    assert unverified.code == (3 if mode.command in ("trace", "workload invite") else 4)
+    assert unverified.code == 4
 
     assert fed("login", tls.url, "--ca-file", "ca.pem", stdin="from.the.login\n").code == 0
     monkeypatch.delenv("PGHOST")

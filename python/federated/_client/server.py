@@ -7,6 +7,7 @@ import json
 import re
 import tempfile
 import unicodedata
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -19,7 +20,7 @@ from .._base_transfer.upload import NO_BASE, Upload, upload_by_default
 from .._bases.contents import weights_of
 from .._bases.memory import free_memory
 from .._bases.vocabulary import require_tokenizer
-from .._connections.coordinator import Coordinator, Database
+from .._connections.coordinator import Coordinator, Database, check_tls
 from .._connections.web import Web, token_of
 from .._models import Model, adapt
 from .._results.origins import origin_of
@@ -30,7 +31,7 @@ from .._values import plain, whole
 from ..errors import FederatedError
 from .display import Judgement
 from .drafting import drafted_workload
-from .invitations import create_invitation
+from .invitations import create_invitation, invitation_notice
 from .judge import Judge
 from .option_change import CHANGEABLE_OPTIONS, OptionChange, why_fixed
 from .run import Run
@@ -50,10 +51,12 @@ def connect(
     token: str | None = None,
     token_file: str | Path | None = None,
     ca_file: str | Path | None = None,
+    insecure: bool = False,
 ) -> Server:
     """Connect to a coordinator as a creator, to manage workloads and sessions.
 
-    Without arguments it connects as psql does, with PGHOST, PGSERVICE, PGPASSFILE and so on.
+    Without arguments it connects as psql does, with PGHOST, PGSERVICE, PGPASSFILE and so on. As in every command
+    of `fed`, a database on another machine needs `sslmode=verify-full`.
 
     Args:
         dsn: A PostgreSQL connection string.
@@ -62,10 +65,15 @@ def connect(
         token: The access token for `url`.
         token_file: A file that contains the token. Defaults to the environment variable FED_TOKEN_FILE.
         ca_file: A CA bundle, for a private CA or a proxy that intercepts TLS.
+        insecure: Do not verify the identity of a remote coordinator.
     """
-    if url is None:
+    if url is not None:
+        return Server(way=Web(url, token_of(token, token_file), None if insecure else ca_file, env, insecure=insecure))
+    if not insecure:
         return Server(dsn, env=env)
-    return Server(way=Web(url, token_of(token, token_file), ca_file, env))
+    database = Database(dsn, env)
+    database.options.append("--insecure")
+    return Server(dsn, way=database)
 
 
 class Server:
@@ -85,6 +93,8 @@ class Server:
     def __init__(
         self, dsn: str = "", *, env: Mapping[str, object] | None = None, way: Coordinator | None = None
     ) -> None:
+        if way is None:
+            check_tls(dsn)
         self._way = way or Database(dsn, env)
         self.dsn = dsn
         self._env = self._way.env
@@ -383,7 +393,11 @@ class Server:
             island: The name that the site's Island will have.
             ca: The certificate of the coordinator's CA in PEM format, if that is a private CA.
         """
-        invitation = create_invitation(self._way, self._workload(workload), island, ca)
+        number = self._workload(workload)
+        # A program that turns warnings into errors gets this one while no code exists.
+        if notice := invitation_notice(self._way, number, island):
+            warnings.warn(notice, stacklevel=2)
+        invitation = create_invitation(self._way, number, island, ca)
         invitation.pop("max_islands", None)
         return invitation
 
@@ -395,6 +409,58 @@ class Server:
             island: The name of the Island that was invited.
         """
         self._way.call("revoke_invitation", workload_id=self._workload(workload), host_id=island)
+
+    def remove_site(self, workload: str, island: str, *, reason: str | None = None) -> list[str]:
+        """Remove a site from a workload, and return the running sessions that it has left.
+
+        It can take part again after a new invitation, or after `readmit_site()`.
+
+        Args:
+            workload: The name of the workload.
+            island: The name of the site's Island.
+            reason: Why the site is removed.
+        """
+        removal = self._way.call("remove_site", workload_id=self._workload(workload), host_id=island, reason=reason)
+        return list(removal["left_sessions"] or ())
+
+    def readmit_site(self, workload: str, island: str) -> None:
+        """Let a removed site take part again with the credential that it has.
+
+        Args:
+            workload: The name of the workload.
+            island: The name of the site's Island.
+        """
+        self._way.call("readmit_site", workload_id=self._workload(workload), host_id=island)
+
+    def share(self, workload: str, creator: str | None = None, *, all_creators: bool = False) -> None:
+        """Allow another creator to start sessions and validations on your workload, and so to see the sites' results.
+
+        Args:
+            workload: The name of the workload.
+            creator: The name of the creator.
+            all_creators: Allow all creators, instead of one.
+        """
+        arguments = {"creator": creator, "all_creators": all_creators}
+        self._way.call("share_workload", workload_id=self._workload(workload), **arguments)
+
+    def unshare(self, workload: str, creator: str | None = None, *, all_creators: bool = False) -> None:
+        """Undo `share()`, and pause the sessions of the creators who lose the right.
+
+        Args:
+            workload: The name of the workload.
+            creator: The name of the creator.
+            all_creators: Undo `share(all_creators=True)`.
+        """
+        arguments = {"creator": creator, "all_creators": all_creators}
+        self._way.call("unshare_workload", workload_id=self._workload(workload), **arguments)
+
+    def show(self, workload: str) -> dict[str, Any]:
+        """Return the facts that `fed workload show` prints: the recipe, protections, sites and who may train.
+
+        Args:
+            workload: The name of the workload.
+        """
+        return dict(self._way.ask("workload", workload_id=self._workload(workload)))
 
     def version(self, workload: str, number: SupportsIndex | None = None) -> Version:
         """Return a model version of a workload.

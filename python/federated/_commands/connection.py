@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import _program
 from .._connections.web import Web, token_of
-from .._text import one_line, print_wrapped, prompt, short_list, warn
+from .._text import one_line, print_wrapped, prompt, short_list
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 from .options import Parser, given_options
 
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from .._data import Question
 
 CONNECTION = ("--dsn", "--url", "--token-file", "--ca-file", "--insecure")
-REFUSED = 4
 
 
 def parser(name: str, purpose: str, *forms: str) -> Parser:
@@ -68,24 +67,17 @@ def settings_of(options: list[str]) -> dict[str, Any]:
     return dict(json.loads(process.stdout))
 
 
-def server_of(args: argparse.Namespace, verified: bool = True) -> Server:
-    """Return the coordinator's client. If not `verified`, only warn about an unverified database."""
+def server_of(args: argparse.Namespace) -> Server:
+    """Return the client of the coordinator that the connection options select."""
     from .._client.server import Server
+    from .._connections.coordinator import Database
 
-    try:
-        settings = settings_of(connection_options(args))
-    except FederatedError as error:
-        if verified or error.exit_code != REFUSED or args.url is not None:
-            raise
-        settings = settings_of([*connection_options(args), "--insecure"])
-        warn(
-            "the database server's identity is not verified; use sslmode=verify-full, or --insecure to accept the risk"
-        )
+    settings = settings_of(connection_options(args))
     if settings["url"] is not None:
         token, insecure = token_of(None, settings["token_file"]), settings["insecure"]
         return Server(way=Web(settings["url"], token, None if insecure else settings["ca_file"], insecure=insecure))
     try:
-        server = Server(settings["dsn"] or "")
+        server = Server(dsn := settings["dsn"] or "", way=Database(dsn))
     except FederatedError as error:
         if settings["source"] != "fed serve" or error.exit_code != NO_CONNECTION:
             raise

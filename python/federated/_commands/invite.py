@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import re
 import sys
-import warnings
+from contextlib import redirect_stdout
 from dataclasses import dataclass
 from http.client import HTTPException
 from urllib.error import HTTPError
 
-from .._client.invitations import create_invitation
+from .._client.invitations import create_invitation, invitation_notice
 from .._connections.trial import is_trial
 from .._connections.web import Web
 from .._text import print_wrapped
 from .._training import Input, descriptor_named
+from ..errors import FederatedError
 from .connection import parser, print_json, server_of, text_of
+from .options import ask_yes_or_no
 
 CA_FILE = "federated-ca.pem"
 PROBE_SECONDS = 3
@@ -40,16 +42,19 @@ def command(arguments: list[str]) -> int:
         metavar="N",
         help="invite a group of up to N Islands, such as one per tenant (administrators only)",
     )
+    cli.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     args = cli.parse_args(arguments)
     ca = None if args.authority is None else text_of("--authority", args.authority)
-    server = server_of(args, verified=False)
+    server = server_of(args)
     workload_id = server._workload(args.workload)
     training = server._way.rows("workloads", id=workload_id)[0]["training"]
-    with warnings.catch_warnings(record=True) as notices:
-        warnings.simplefilter("always", UserWarning)
-        invitation = create_invitation(server._way, workload_id, args.island, ca, args.max_islands)
-    for notice in notices:
-        print_wrapped(f"NOTICE:  {notice.message}", file=sys.stderr)
+    if notice := invitation_notice(server._way, workload_id, args.island):
+        # The code can shut out a machine, so the inviter learns that before the code exists.
+        with redirect_stdout(sys.stderr):
+            print_wrapped(f"NOTICE:  {notice}")
+            if sys.stdin.isatty() and not args.yes and not ask_yes_or_no("Create the code?"):
+                raise FederatedError("no code was created")
+    invitation = create_invitation(server._way, workload_id, args.island, ca, args.max_islands)
     if args.json:
         print_json(host_id=args.island, code=invitation["code"], url=invitation["url"] or None)
         return 0

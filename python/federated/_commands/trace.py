@@ -11,7 +11,7 @@ def command(arguments: list[str]) -> int:
     cli = parser("trace", "Shows which model version a file or folder was exported from.")
     cli.add_argument("path", metavar="PATH", help="a safetensors file, or a folder from fed model export --as")
     args = cli.parse_args(arguments)
-    version = server_of(args, verified=False).version_of(args.path)
+    version = server_of(args).version_of(args.path)
     if args.json:
         print_json(**{key: version.facts[key] for key in ("workload", "version", "current", "digest")})
         return 0

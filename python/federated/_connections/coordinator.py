@@ -196,6 +196,23 @@ class Database(Coordinator):
         return _program.run(*arguments, "--dsn", dsn, *self.options, env={**self.env, **secret}, on_line=on_line)
 
 
+def check_tls(dsn: str) -> None:
+    """Refuse a remote server whose identity would not be verified. fed has the one rule for that."""
+    try:
+        parts = conninfo_to_dict(dsn)
+    except psycopg.Error:
+        # libpq cannot connect with this string either, and Database reports why.
+        return
+    # Other users can read a command line. The password of a client's key has no bearing on the rule.
+    parts.pop("sslpassword", None)
+    public, secret = _program.without_password(make_conninfo("", **parts))
+    try:
+        # psycopg reads the variables of this process, whatever others fed gets later.
+        _program.run("connection", "--dsn", public, env={**os.environ, **secret})
+    except FederatedError as error:
+        raise with_exit_code(str(error).replace("--insecure", "insecure=True"), error.exit_code) from None
+
+
 def major_and_minor(version: str) -> list[int]:
     return [int(part) for part in version.split(".")[:2]]
 
