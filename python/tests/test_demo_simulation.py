@@ -34,7 +34,7 @@ def test_a_table_with_noise_and_secure_aggregation(patients):  # noqa: F811
 
 def test_a_language_model(rows):  # noqa: F811
     rows.to_csv("requests.csv", index=False)
-    said = demo(LANGUAGE, "--base=base", "--rounds=1", "--config=local_steps=2", "--option=max_length=48")
+    said = demo(LANGUAGE, "--base=base", "--rounds=1", "--config=local_steps=2", "--option=max_length=96")
     assert said.index("This should take") < said.index("Training together") and "auto_settings chose" in said
     scored = [name for name, model in check_result().items() if "scores" in model]
     assert scored == ["north alone", "south alone", "federated", "all data pooled"]

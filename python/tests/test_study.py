@@ -1,5 +1,6 @@
 """Tests fed simulate: how it divides rows, its figures, a small run of each recipe, and what it leaves behind."""
 
+import errno
 import json
 import os
 import re
@@ -10,6 +11,7 @@ import sys
 import tempfile
 from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 from xml.etree import ElementTree
 
 import numpy as np
@@ -21,8 +23,9 @@ from sklearn.metrics import log_loss, roc_auc_score
 from support.coordinator import TREE
 from support.waiting import until
 
+from federated._client.versions import Version
 from federated._commands import run, simulate
-from federated._study import figures, partition, verdict
+from federated._study import figures, partition, saving, verdict
 from federated._study.consortium import Consortium
 from federated._study.forks import Fork
 
@@ -242,7 +245,7 @@ def test_texts_without_a_comparison_train_on_all_rows(capsys):
     from test_text import notes
 
     pd.DataFrame(notes(0, 80), columns=["text", "label"]).drop_duplicates()[:60].to_csv("notes.csv", index=False)
-    assert fed("simulate notes.csv --sites 2 --recipe text --rounds 1 --compare no") == 0
+    assert fed("simulate notes.csv --sites 2 --target label --rounds 1 --compare no") == 0
     said = capsys.readouterr().out
     assert check_result() == {} and said.count(": 30 examples") == 2
     assert "too few rows for a verdict" in said and re.search(r"AUC is \S+ .* on \d held-out rows", said)
@@ -278,7 +281,7 @@ def test_folders_of_images():
     write_base(Path("base"), "dinov2")
     for seed, name in enumerate(("north", "south")):
         write_images(Path(name), 10, seed)
-    assert fed("simulate north south --recipe image --base base --rounds 1") == 0
+    assert fed("simulate north south --base base --rounds 1") == 0
     assert check_result()["federated"]["rows"] == 2 * len([*Path("north").glob("*/*")]) * 4 // 5
     assert fed("ask simulation/ north") == 0
 
@@ -293,7 +296,7 @@ def test_chat_in_two_layouts(capsys):
     Path("y.jsonl").write_text(
         "".join(f'{{"prompt": "Hello {n}", "completion": "Hello {n}"}}\n' for n in range(1, 50, 2))
     )
-    assert fed("simulate x.csv y.jsonl --recipe chat --base base --rounds 1") == 0
+    assert fed("simulate x.csv y.jsonl --base base --rounds 1 --redact no") == 0
     models = check_result()
     assert [model["rows"] for model in models.values()] == [0, 20, 20, 40, 40]
     assert models["base model"]["loss_above_federated"]["low"] > 0
@@ -314,7 +317,7 @@ def test_chat_in_two_layouts(capsys):
     [
         "--recipe regression --group id --target y --time days --like s.csv --columns id,y,days --map y:2=1",
         "--recipe regression --target y --exposure years --like s.csv --missing x=0 --ignore z --answer header=yes",
-        "--recipe chat --base some/model --revision v1 --option mask=true",
+        "--recipe chat --base some/model --revision v1 --option rank=4",
     ],
 )
 def test_the_commands_for_real_sites_repeat_the_options(options):
@@ -322,18 +325,16 @@ def test_the_commands_for_real_sites_repeat_the_options(options):
     assert f"  fed workload create study {options}" in simulate.next_steps(args, {}, Path("out"), ["a", "b"])
 
 
-@pytest.mark.parametrize(
-    "task", ["--target note --option mask=true", "--answer prompt=visit --answer completion=note --compare no"]
-)
+@pytest.mark.parametrize("task", ["--target note", "--answer prompt=visit --answer completion=note --compare no"])
 def test_a_chat_model_remembers_its_columns(task, capsys):
     from chat_bases import TEMPLATES, write_base
 
     write_base(Path("base"), TEMPLATES["turns"][0])
     rows = (f"{n},ward{n % 2},  Write to a{n}@example.org soon,What brings you here {n // 4}?\n" for n in range(60))
     Path("x.csv").write_text("ID,ward,note,visit\n" + "".join(rows))
-    assert fed(f"simulate x.csv --by ward --recipe chat --base base --rounds 1 {task}") == 0
+    assert fed(f"simulate x.csv --by ward --recipe chat --base base --rounds 1 --redact yes {task}") == 0
     said = capsys.readouterr().out
-    assert "note, visit. Not used: ID." in said and "Masked before training (e-mail addresses: " in said
+    assert "note, visit. Not used: ID." in said and "Redacted before training (e-mail addresses: " in said
     assert ("⟦  Write to" if "--target" in task else "⟦Write to") in said
     assert fed("ask simulation/ --file x.csv --max-new-tokens 1") == 0
     assert "0 of 60 answers match exactly" in capsys.readouterr().out
@@ -360,6 +361,31 @@ def test_a_signal_leaves_nothing_behind(patients, number):
         until(lambda: not leftovers(), log=leftovers)
     else:
         assert process.returncode == 130 and leftovers() == [] and not Path("simulation").exists()
+
+
+def test_a_failure_after_training_keeps_and_names_the_weights(patients, monkeypatch, capsys):
+    def fail(*_, **__):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(Version, "_save_folder", fail)
+    assert fed(f"simulate {HOSPITALS} --rounds 1 --compare no") == 1 and leftovers() == []
+    assert "weights are kept in simulation/model.safetensors" in capsys.readouterr().out
+    assert fed("ask simulation/model.safetensors --file patients.csv") == 0
+
+
+def test_what_would_fail_later_stops_before_training(patients, monkeypatch, capsys):
+    monkeypatch.setattr(simulate, "start_sites", lambda *_: sys.exit(0))
+    patients["weight"] = np.random.default_rng(0).normal(75, 8, len(patients)).round(1)
+    patients.to_csv("sample.csv", index=False)
+    patients.loc[patients.hospital == "north", "weight"] *= 2.2
+    patients.to_csv("patients.csv", index=False)
+    command = f"simulate {HOSPITALS} --like sample.csv --ignore hospital"
+    assert fed(command) == 1
+    assert re.search(r'"north".*--answer\s+values:weight=right', capsys.readouterr().err, re.DOTALL)
+    with pytest.raises(SystemExit, match="0"):
+        fed(f"{command} --answer values:weight=right")
+    monkeypatch.setattr(saving.shutil, "disk_usage", lambda _: SimpleNamespace(free=1000))
+    assert fed(command) == 1 and "choose another disk" in capsys.readouterr().err
 
 
 def test_an_earlier_result_is_not_overwritten(patients, capsys):

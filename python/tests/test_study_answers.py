@@ -21,7 +21,8 @@ from federated._study.task_verdict import AnswerKey, overall_verdict, site_verdi
 from federated.recipes import Examples, loop
 
 STATES = {"north": ["left", "today"], "south": ["left", "No"]}
-COMMAND = "simulate rows.csv --by site --target answer --recipe chat --base base"
+# The tiny base has a token for each letter, so a system message would double the length of an example.
+COMMAND = "simulate rows.csv --by site --target answer --base base --option system="
 
 
 @pytest.fixture
@@ -60,7 +61,10 @@ def test_the_command_makes_the_case(rows, monkeypatch, capsys):
 
     calls = record_calls(monkeypatch, loop, "steps", describe)
     settings = "--config local_steps=25 --config learning_rate=0.01 --rounds 4"
-    assert fed(f"{COMMAND} {settings} --config seed=1 --option max_length=48 --out result") == 0 and leftovers() == []
+    assert (
+        fed(f"{COMMAND} {settings} --redact no --config seed=1 --option max_length=48 --out result") == 0
+        and leftovers() == []
+    )
     said, found = capsys.readouterr().out, json.loads(Path("result/comparison.json").read_text())
     order = ["This should take", "16 answers from each of 4 models", "memory: ", "--compare no would shorten it most"]
     order += ["round 1 of 4", "federated: exact match", "north alone: exact match", "all data pooled: exact match"]
@@ -112,7 +116,7 @@ def test_sites_take_turns_and_an_interruption_keeps_the_results(rows, monkeypatc
     monkeypatch.setattr(capacity, "available_memory", lambda: 1000)
     record_calls(monkeypatch, SiteData, "load_net", lambda _: "holds")
     calls = record_calls(monkeypatch, SiteData, "release", lambda *_: "released")
-    assert fed(f"{COMMAND} --rounds 2 --option redact=true --option max_length=48") == 130 and leftovers() == []
+    assert fed(f"{COMMAND} --rounds 2 --option max_length=48") == 130 and leftovers() == []
     said, found = capsys.readouterr().out, json.loads(Path("simulation/comparison.json").read_text())
     assert said.index("take turns") < said.index("This should take")
     holders, loads = set(), 0
@@ -155,6 +159,13 @@ def test_warnings_name_the_lines_of_the_users_file(rows, without_training, capsy
     named = {int(line) for lines in re.findall(r"a list in lines? ([\d, ]*\d)", said) for line in lines.split(",")}
     # The header and the line break come before these rows.
     assert named == {row + 3 for row in broken} and "nor a list" in said.partition("set aside for the test")[2]
+
+
+def test_redaction_that_would_ruin_free_text_needs_an_answer(rows, without_training, capsys):
+    words = np.random.default_rng(0).choice(list("abcdefghij"), (len(rows), 6, 5))
+    rows.assign(answer=[" ".join(map("".join, answer)) for answer in words]).to_csv("rows.csv", index=False)
+    assert fed(f"{COMMAND} --compare no") == 1 and "--redact yes or --redact no" in capsys.readouterr().err
+    assert fed(f"{COMMAND} --compare no --redact no") == 130 and "The sites redact" not in capsys.readouterr().out
 
 
 def test_labels_with_noise(rows):

@@ -9,7 +9,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -23,7 +23,7 @@ from .._data.conversations.misreading import lost_indentation
 from .._data.copies import restrict_copy
 from .._data.mapping import as_answers, parse_maps
 from .._data.schema.stored import indented, stored_text
-from .._data.sheet import WARNING, Sheet, plain_name
+from .._data.sheet import GROUP, NO_GROUP, PERCENT, VALUES, WARNING, Question, Sheet, plain_name
 from .._data.summary import by_cause
 from .._declaration import ADVICE, JSON, LABEL, TEXT, Declaration, input_names
 from .._notes import NoteCode, coded
@@ -33,6 +33,7 @@ from .._study import checks, identifiers, notation, partition, reading
 from .._study.consortium import Consortium, say_round
 from .._study.forks import can_fork
 from .._study.notes import Notes
+from .._study.saving import ResultFolder
 from .._study.timeline import SAVING, SESSION, Timeline
 from .._text import first_sentence, say, shell_words
 from .._training import Input, descriptor_named
@@ -54,6 +55,8 @@ if TYPE_CHECKING:
 DRAFT = "columns.json"
 # A regression stops by itself when it has converged.
 REGRESSION_ROUNDS = 25
+# Either key of a config turns noise on, and names a share of the privacy budget.
+NOISE_KEYS = {"epsilon_budget", "dp_sigma"}
 NO_TARGET = "name the column to predict with --target COLUMN, or choose --recipe text, image or chat"
 # From this share of the rows on, copies get a warning beside the verdict.
 MANY_COPIES = 0.02
@@ -73,18 +76,19 @@ def parser() -> Parser:
     add_config(cli, "session config")
     for name in CELL_BOUNDS:
         add(name, metavar="N", type=join.row_count, help="regression: the sites' bound, as for fed join (default: 3)")
+    add("--redact", choices=("yes", "no"), metavar="yes|no", help="chat: whether the sites redact (default: yes)")
     join.add_mask_lists(add)
     workload.add_recipe_options(cli)
     drafting.add_options(cli)
     cli.set_defaults(name=WORKLOAD, draft=None, yes=False, notes=Notes(), public=None, drafted_answer=None)
-    cli.set_defaults(field_answers={}, drafted_schema=None)
+    cli.set_defaults(field_answers={}, site_answers={}, drafted_schema=None)
     return cli
 
 
 def command(arguments: list[str]) -> int:
     args = parse(parser(), arguments)
     config = read_config(args.config)
-    if args.epsilon and not config.keys() & {"epsilon_budget", "dp_sigma"}:
+    if args.epsilon and not config.keys() & NOISE_KEYS:
         # The simulated workload has no other session.
         config["epsilon_budget"] = args.epsilon
     say(*args.choices)
@@ -96,13 +100,14 @@ def command(arguments: list[str]) -> int:
                 stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
         out = claim_folder(args.out, [*args.data, *filter(None, [args.like])], stack)
         sites = read_sites(args)
-        is_compared = simulate(args, sites, config, out, Consortium(stack, WORKLOAD))
-    if args.descriptor.is_exact:
-        say("")
-        ask.command([str(out.absolute()), "--coefficients"])
-        say("", *no_verdict_lines(args))
+        with out.named_on_failure():
+            is_compared = simulate(args, sites, config, out, Consortium(stack, WORKLOAD))
+            if args.descriptor.is_exact:
+                say("")
+                ask.command([str(out.path.absolute()), "--coefficients"])
+                say("", *no_verdict_lines(args))
     say(*([] if is_compared else map(first_sentence, args.notes.warnings)))
-    say(*next_steps(args, config, out, list(sites)))
+    say(*next_steps(args, config, out.path, list(sites)))
     return 0
 
 
@@ -131,18 +136,9 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         cli.error(f"{bounds[0]} needs --recipe regression")
     if args.compare == "yes" and recipe.is_exact:
         cli.error("--compare yes does not apply to a regression, whose result equals that of the pooled data")
-    # A declared task is learned exactly, as at a real site.
     args.declares = recipe.generates_text and "target" in workload.recipe_options(args)
-    if (
-        recipe.generates_text
-        and not args.declares
-        and not any(option.startswith(("mask=", "redact=")) for option in args.option)
-    ):
-        args.option.append("mask=true")
     args.options = workload.checked_options(cli, args)
-    masks = recipe.generates_text and (args.options.get("mask") or args.options.get("redact"))
-    if given_options(args, *MASK_LISTS) and not masks:
-        cli.error("--redact-pattern and --keep need --recipe chat, with --option redact=true")
+    check_redaction(cli, args)
     if recipe.is_tabular and "target" not in args.options:
         cli.error(NO_TARGET)
     if recipe.generates_text and not args.declares:
@@ -151,6 +147,7 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
     if args.declares:
         set_aside_field_answers(args)
     args.drafts = args.declares or (recipe.has_predictor and not args.options.keys() & {"columns", "labels"})
+    set_aside_site_answers(args)
     if recipe.is_tabular and not recipe.is_exact and args.drafts and args.base:
         cli.error('--base cannot be used with the recipe "table", which has no base model')
     # Here --answer and --columns describe the data, with or without a draft.
@@ -160,6 +157,14 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         cli.error(problem)
     args.rounds = args.rounds or (REGRESSION_ROUNDS if recipe.is_exact else ROUNDS)
     return args
+
+
+def check_redaction(cli: Parser, args: argparse.Namespace) -> None:
+    if (given := given_options(args, "--redact", *MASK_LISTS)) and not args.descriptor.generates_text:
+        name = given[0].replace("--mask-", "--redact-")
+        cli.error(f'{name} needs the recipe "chat", but the recipe is "{args.recipe}"')
+    if args.redact == "no" and args.options.get("redact"):
+        cli.error("--redact no cannot be used with --option redact=true, which requires redaction")
 
 
 def choose_recipe(cli: Parser, args: argparse.Namespace) -> None:
@@ -173,6 +178,19 @@ def choose_recipe(cli: Parser, args: argparse.Namespace) -> None:
     args.ignore = ignored if args.ignore else []
 
 
+def set_aside_site_answers(args: argparse.Namespace) -> None:
+    """Keep the answers that only a site's recipe understands from the readers and the draft."""
+    own = [answer for answer in args.answer if answer.startswith((VALUES, PERCENT))]
+    args.site_answers = dict(answer.partition("=")[::2] for answer in own)
+    args.answer = [answer for answer in args.answer if answer not in own]
+    if args.descriptor.trainer and args.options.get("group") == "":
+        args.site_answers[GROUP] = NO_GROUP
+    # A table's draft stores the replacements itself, and labels that are drafted from the sites' rows need none.
+    if args.descriptor.has_predictor and (not args.drafts or (args.like and args.descriptor.is_classifier)):
+        args.site_answers |= as_answers(parse_maps(args.map))
+        args.map = []
+
+
 def set_aside_field_answers(args: argparse.Namespace) -> None:
     """Keep the answers about fields from the readers, and from the commands for real sites, which answer themselves."""
     inputs = input_names(args.options["inputs"]) if "inputs" in args.options else ()
@@ -182,7 +200,7 @@ def set_aside_field_answers(args: argparse.Namespace) -> None:
     args.answer = [answer for answer in args.answer if answer not in own]
 
 
-def claim_folder(given: Path | None, sources: list[Path], stack: ExitStack) -> Path:
+def claim_folder(given: Path | None, sources: list[Path], stack: ExitStack) -> ResultFolder:
     """Create the folder before any work is done. It is removed again if it stays empty."""
 
     def remove_if_empty() -> None:
@@ -191,19 +209,16 @@ def claim_folder(given: Path | None, sources: list[Path], stack: ExitStack) -> P
 
     numbered = (Path(f"simulation-{number}" if number > 1 else "simulation") for number in itertools.count(1))
     out = given or next(path for path in numbered if not os.path.lexists(path))
+    folder = ResultFolder(out)
     if out.exists():
-        refuse_used(out)
+        folder.refuse_used()
     else:
         stack.callback(remove_if_empty)
     # The report, the draft and the model all have values from the rows.
     restrict_copy(out, sources, is_folder=True)
     out.mkdir(parents=True, exist_ok=True)
-    return out
-
-
-def refuse_used(out: Path) -> None:
-    if not out.is_dir() or any(out.iterdir()):
-        raise FederatedError(f'--out "{out}" already exists and is not an empty folder; choose a new one')
+    folder.check_writable()
+    return folder
 
 
 def read_sites(args: argparse.Namespace) -> partition.Sites:
@@ -357,11 +372,34 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
     return workload.create_version(consortium.server, args, options, {})
 
 
-def freed_fields(args: argparse.Namespace, sites: partition.Sites, training: dict[str, Any]) -> list[str]:
+def redacts(args: argparse.Namespace, config: dict[str, Any]) -> bool:
+    """Return whether the sites begin with redaction. As at a real site, noise for each record replaces it."""
+    if args.redact or args.options.get("redact"):
+        return args.redact != "no"
+    has_record_noise = args.epsilon or (config.get("dp_mode") == "record" and config.keys() & NOISE_KEYS)
+    return args.descriptor.generates_text and not has_record_noise
+
+
+def confirm_redaction(args: argparse.Namespace, study: Study) -> None:
+    """Let the user decide if redaction would ruin a site's free text. One answer applies to all sites."""
+    from ..recipes.chat.redaction.cost import CHOICES
+
+    if args.redact or args.options.get("redact") or not (loss := study.costly_redaction()):
+        return
+    if not sys.stdin.isatty():
+        raise FederatedError(f"{loss}. {' '.join(CHOICES)} Choose with --redact yes or --redact no")
+    say(f"{WARNING}{loss}.", *(f"  {line}" for line in CHOICES))
+    answers: dict[str, str] = {}
+    settle(Question("redact", "Redact the sites' rows?", ["yes", "no"]), answers)
+    args.redact = answers["redact"]
+    if args.redact == "no":
+        study.stop_redacting()
+
+
+def freed_fields(args: argparse.Namespace, sites: partition.Sites, settings: Settings) -> list[str]:
     """Settle the proposed fields once, because one user has the rows of all sites."""
-    settings = Settings(url="", workload=WORKLOAD, training=training)
     if args.field_answers and not settings.redacts:
-        raise FederatedError(f'--answer "{min(args.field_answers)}" needs redaction: add --option redact=true')
+        raise FederatedError(f'--answer "{min(args.field_answers)}" needs redaction: add --redact yes')
     settings = fields.with_answers(settings, args.field_answers)
     if sys.stdin.isatty():
         settings = fields.ask_owner(settings, sites.values(), settle)
@@ -372,9 +410,11 @@ def freed_fields(args: argparse.Namespace, sites: partition.Sites, training: dic
     return settings.freed_fields
 
 
-def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Consortium) -> Study:
+def prepare_study(
+    args: argparse.Namespace, sites: partition.Sites, config: dict[str, Any], out: ResultFolder, consortium: Consortium
+) -> Study:
+    """Create the workload, and read the rows of the sites and of the test as the sites will."""
     # PyTorch takes seconds to load, and --help does without it.
-    from .._study.capacity import fit_together
     from .._study.study import Study
     from ..recipes import Recipe
 
@@ -383,20 +423,13 @@ def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Co
     whole = sites
     sites, tests = partition.set_aside(whole, args.options.get("group")) if compares else (whole, {})
     first = create_workload(args, sites, consortium)
+    out.check_room(first)
     if args.declares:
         draft_schema(args, whole, consortium.folder)
-    training = first.training
-    per_class, per_term = (3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term))
-    freed = freed_fields(args, sites, training)
-    context = SiteContext(
-        freed_fields=frozenset(freed),
-        small_cells=(per_class, per_term),
-        mask_patterns=args.mask_pattern or (),
-        keep=args.keep or (),
-        public_answers=args.public.public_answers if args.public else (),
-    )
-    recipe = recipe_in(context, {key: value for key, value in training.items() if key != "privacy"})
+    context = site_context(args, sites, first.training, redacts(args, config))
+    recipe = recipe_in(context, {key: value for key, value in first.training.items() if key != "privacy"})
     study = Study(WORKLOAD, recipe, consortium.folder, partial(settle, confirms=True), args.notes)
+    study.answers, study.has_epsilon = args.site_answers, args.epsilon is not None
     if args.public:
         # A classifier has other layers without noise, and its start is quick to compute again.
         study.load_start = args.public.train if args.descriptor.is_classifier else first.load
@@ -404,30 +437,58 @@ def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Co
     for name, sheet in sites.items():
         study.add_site(name, sheet)
     if args.descriptor.generates_text:
+        confirm_redaction(args, study)
         say(*study.first_example())
     if tests:
         study.add_tests(tests)
+    return study
+
+
+def site_context(
+    args: argparse.Namespace, sites: partition.Sites, training: dict[str, Any], is_redacted: bool
+) -> SiteContext:
+    settings = Settings(url="", workload=WORKLOAD, training=training, redact=is_redacted)
+    if given_options(args, *MASK_LISTS) and not settings.masks:
+        raise FederatedError("--redact-pattern and --keep need redaction: add --redact yes")
+    per_class, per_term = (3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term))
+    return SiteContext(
+        masks=settings.masks,
+        redacts=settings.redacts,
+        freed_fields=frozenset(freed_fields(args, sites, settings)),
+        small_cells=(per_class, per_term),
+        mask_patterns=args.mask_pattern or (),
+        keep=args.keep or (),
+        public_answers=args.public.public_answers if args.public else (),
+    )
+
+
+def start_sites(args: argparse.Namespace, study: Study, consortium: Consortium) -> None:
+    from .._study.capacity import fit_together
+
+    recipe, context = study.recipe, study.recipe._site_context
     if args.epsilon or not args.descriptor.is_tabular:
         # Otherwise each site's first optimizer would import it.
         importlib.import_module("torch._dynamo")
     if not fit_together(recipe, [one.examples for one in study.sites.values()], study.shares_base):
         say("The sites take turns, because their models do not fit in the memory together.")
         consortium.takes_turns = True
-    if "base" in training:
+    if "base" in recipe.training:
         # Creating the workload has left a model on the device.
         free_memory()
-    freeing = [f"--answer={fields.PREFIX}{path}=no" for path in freed]
-    consortium.join(study.join_arguments([*site_options(args), *freeing]), run)
-    return study
+    options = [*site_options(args), *(f"--answer={fields.PREFIX}{path}=no" for path in sorted(context.freed_fields))]
+    if args.descriptor.generates_text:
+        options.append(f"--redact={'yes' if context.redacts else 'no'}")
+    consortium.join(study.join_arguments(options), run)
 
 
 def simulate(
-    args: argparse.Namespace, sites: partition.Sites, config: dict[str, Any], out: Path, consortium: Consortium
+    args: argparse.Namespace, sites: partition.Sites, config: dict[str, Any], out: ResultFolder, consortium: Consortium
 ) -> bool:
     """Train, save the model and evaluate it. Return whether it was compared with baselines."""
     # A custom recipe may train the base itself.
     with sharing_bases() if args.descriptor.trainer and can_fork() else nullcontext():
-        study = start_sites(args, sites, consortium)
+        study = prepare_study(args, sites, config, out, consortium)
+        start_sites(args, study, consortium)
         if args.descriptor.generates_text:
             from .._study.language import LanguageStudy
 
@@ -435,12 +496,12 @@ def simulate(
             timeline = language.state_cost()
     say("Training together:")
     if args.descriptor.generates_text:
-        with timeline.shown(), naming_results(out):
+        with timeline.shown():
             simulate_language(args, language, timeline, config, out, consortium)
     else:
         consortium.follow(session := consortium.start(args.rounds, config))
         save_result(args, study, session, out)
-        compare_losses(args, study, session, config, out, consortium.settings_note)
+        compare_losses(args, study, session, config, out.path, consortium.settings_note)
     return bool(study.tests)
 
 
@@ -449,7 +510,7 @@ def simulate_language(
     language: LanguageStudy,
     timeline: Timeline,
     config: dict[str, Any],
-    out: Path,
+    out: ResultFolder,
     consortium: Consortium,
 ) -> None:
     def on_round(number: int, rounds: int) -> None:
@@ -461,35 +522,26 @@ def simulate_language(
     timeline.begin(SAVING)
     save_result(args, language.study, session, out)
     if language.questions:
-        language.compare_answers(session, session.best(), timeline, out)
+        language.compare_answers(session, session.best(), timeline, out.path)
     else:
-        compare_losses(args, language.study, session, config, out, consortium.settings_note, timeline.begin)
+        compare_losses(args, language.study, session, config, out.path, consortium.settings_note, timeline.begin)
 
 
-@contextmanager
-def naming_results(out: Path) -> Iterator[None]:
-    """Tell the user what an interrupted or failed run has kept."""
-    try:
-        yield
-    except (KeyboardInterrupt, Exception):
-        if (out / "comparison.json").exists():
-            say(f"The model and the finished results are kept in {out}: see report.html.")
-        raise
+def save_result(args: argparse.Namespace, study: Study, session: Run, out: ResultFolder) -> None:
+    from .._study.study import save_companions
 
-
-def save_result(args: argparse.Namespace, study: Study, session: Run, out: Path) -> None:
-    from .._study.study import save_model
-
-    refuse_used(out)
-    save_model(version := session.best(), out, with_report=not study.tests)
+    out.keep_weights(version := session.best())
+    version.save(out.path, format="merged" if "base" in version.training else None)
+    out.kept = out.path
+    save_companions(version, out.path, with_report=not study.tests)
     if args.drafts and args.descriptor.is_tabular:
-        (out / DRAFT).write_text(drafting.as_json(version.training["options"]["columns"]), "utf-8")
+        (out.path / DRAFT).write_text(drafting.as_json(version.training["options"]["columns"]), "utf-8")
     if args.drafted_schema:
-        (out / SCHEMA).write_text(indented(stored_text(args.drafted_schema)), "utf-8")
+        (out.path / SCHEMA).write_text(indented(stored_text(args.drafted_schema)), "utf-8")
     if args.descriptor.generates_text and not args.declares:
-        study.save_columns(out)
+        study.save_columns(out.path)
     if study.tests:
-        say(f"The federated model is ready in {out}:")
+        say(f"The federated model is ready in {out.path}:")
 
 
 def compare_losses(

@@ -20,6 +20,7 @@ from .._data.white_space import as_written, trimmed
 from .._declaration import Declaration
 from .._text import say
 from .._training import Input
+from .doubts import raise_open_doubt
 
 # A row has under this key what it must stay together with if it has no person: its text, its pixels, or the
 # row that it is a copy of.
@@ -111,9 +112,11 @@ def with_whole_conversations(sheet: Sheet, group: str | None) -> Sheet:
     if isinstance(sheet, FileSheet):
         return sheet
     person = group_column(sheet, group)
-    view = replace(sheet, found={}, notes=[], layout={}, refusals={})
+    view = replace(sheet, found={}, notes=[], layout={}, refusals={}, doubts=[])
     found, left_out = conversations(view, person)
     if "role" in view.layout:
+        # The sites get whole conversations, and so cannot doubt how these were put together.
+        raise_open_doubt(view.doubts, sheet.answers)
         say(*view.notes)
         answers = {key: text for key, text in sheet.answers.items() if key == "strip"}
         kept = [person] if person else []

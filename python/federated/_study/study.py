@@ -19,11 +19,12 @@ from .._data import Question, Row, Sheet
 from .._data.dates import first_part
 from .._data.numbers import decimal_sign
 from .._data.sheet import GROUP, WARNING
+from .._declaration import JSON, LABEL
 from .._notes import NoteCode, has_code, split_notes
 from .._results.forms import BASE_FILE
 from .._results.training_file import COLUMNS
 from .._site import dataset
-from .._site.consent.gaps import repeated_people
+from .._site.consent.gaps import person_doubt
 from .._text import first_sentence, say, short_list
 from .._training import descriptor_of
 from ..errors import FederatedError
@@ -33,6 +34,7 @@ from ..recipes.examples import all_held_out, reading_test_set
 from ..recipes.loop import EXACT_MEAN
 from .baselines import Baselines
 from .comparing import ModelComparison
+from .doubts import raise_open_doubt
 from .figures import FEDERATED
 from .forks import can_fork
 from .notes import Notes
@@ -61,6 +63,9 @@ class Study:
     test_lines: dict[str, list[int]] = field(default_factory=dict)
     # Gives a model what it learns from the public examples, which would help a site alone too.
     load_start: Callable[[Any], object] | None = None
+    # The user's answers that every site gets.
+    answers: Mapping[str, str] = field(default_factory=dict)
+    has_epsilon: bool = False
 
     @property
     def shares_base(self) -> bool:
@@ -70,10 +75,12 @@ class Study:
     def read(self, sheet: Sheet, name: str, site: Sheet | None = None) -> dataset.Reading:
         """Read rows as a site would. A few test rows may leave open what the other rows of their `site` show."""
         file, known = write_part(sheet, self.folder, name)
-        answers = {**(site.answers if site else {}), **known}
+        answers = {**self.answers, **(site.answers if site else {}), **known}
         while True:
             try:
-                return dataset.Reading(file, *dataset.load(self.recipe, file, answers))
+                reading = dataset.Reading(file, *dataset.load(self.recipe, file, answers))
+                if site or not self.apply_doubts(reading, answers):
+                    return reading
             except Question as question:
                 if site and question.key == "date-order":
                     answers[question.key] = first_part(site, site.found.values())
@@ -84,15 +91,54 @@ class Study:
                 else:
                     self.settle(question, answers)
 
+    def apply_doubts(self, reading: dataset.Reading, answers: dict[str, str]) -> bool:
+        """Raise a doubt that needs the user, or add the safe answer to one. Return whether to read again."""
+        raise_open_doubt(reading.sheet.doubts, answers)
+        # The test rows are set aside by now, so a column of persons is not asked for: only --group moves them too.
+        person = person_doubt(self.recipe, reading.sheet, reading.examples, self.has_epsilon)
+        if person and person.stops:
+            raise FederatedError(person.problem)
+        if person and person.safe_answer and person.key not in answers:
+            answers[person.key] = person.safe_answer
+            return True
+        return False
+
+    def costly_redaction(self) -> str | None:
+        """Describe the largest loss to redaction, if it is one that a real site would have to agree to."""
+        from ..recipes.chat.redaction.cost import is_costly
+        from ..recipes.chat.redaction.trial import learned_share_of_text
+
+        task = self.recipe._spec.declaration
+        if not self.recipe._site_context.redacts or (task and task.kind in (JSON, LABEL)):
+            return None
+        shares = {}
+        for name, reading in self.sites.items():
+            self.recipe.split_salt = self.salt_of(name)
+            if (share := learned_share_of_text(self.recipe, reading.sheet)) is not None and is_costly(share):
+                shares[name] = share
+        if not shares:
+            return None
+        name = min(shares, key=shares.__getitem__)
+        return f'redaction would leave out or replace {1 - shares[name]:.0%} of the answers\' tokens at "{name}"'
+
+    def stop_redacting(self) -> None:
+        rebind(self.recipe, masks=False, redacts=False)
+        for name, old in self.sites.items():
+            self.recipe.split_salt = self.salt_of(name)
+            self.sites[name] = dataset.Reading(old.file, *dataset.load(self.recipe, old.file, old.sheet.answers))
+
+    def salt_of(self, site: str) -> str:
+        """Return the salt of fed join, with which the baselines hold out the same rows as the site."""
+        return f"{self.workload}/{site}"
+
     def add_site(self, name: str, sheet: Sheet) -> None:
         """Read a site's rows before its process does, so that questions and errors reach the user."""
-        # With the salt of fed join, the baselines hold out the same rows as the site.
-        self.recipe.split_salt = f"{self.workload}/{name}"
+        self.recipe.split_salt = self.salt_of(name)
         try:
             self.sites[name] = reading = self.read(sheet, f"site {name}")
         except FederatedError as error:
             raise FederatedError(*with_source_lines([f'at the site "{name}": {error}'], sheet)) from None
-        notes = [*reading.sheet.notes, *split_notes(reading.examples.note), *repeated_people(self.recipe, reading)]
+        notes = [*reading.sheet.notes, *split_notes(reading.examples.note)]
         say(f"  {name}: {counts_text(reading.examples)}")
         self.notes.say(with_source_lines((note for note in notes if note.startswith(WARNING)), sheet), site=name)
         for note in notes:
@@ -105,8 +151,8 @@ class Study:
         unused = [column for column in reading.sheet.columns if column not in reading.columns]
         yield f"  Columns used at {name}: {', '.join(reading.columns)}. Not used: {short_list(unused) or 'none'}."
         yield from (f"  {note}" for note in reading.sheet.notes if has_code(note, NoteCode.MESSAGES_STRIPPED))
-        if self.recipe._site_context.masks and not self.recipe._site_context.redacts:
-            yield "  To learn identifiers and long numbers as they are, add --option mask=false."
+        if self.recipe._site_context.redacts:
+            yield "  The sites redact their rows, as real ones do. To learn them as they are, add --redact no."
         yield "  The model will see:"
         yield from (f"    {line}" for line in self.recipe.show(reading.examples.trained[0]).split("\n"))
 
@@ -239,8 +285,7 @@ def held_out_metrics(run: Run, version: Version) -> Iterator[str]:
             yield f"  {name}: {metric_words(metrics, is_noisy=has_noisy_metrics(document))}{basis_words(metrics)}"
 
 
-def save_model(version: Version, out: Path, with_report: bool) -> None:
-    version.save(out, format="merged" if "base" in version.training else None)
+def save_companions(version: Version, out: Path, with_report: bool) -> None:
     if with_report:
         (out / "report.html").write_text(version._way.ask("report", version_id=version.facts["version_id"]), "utf-8")
     if descriptor_of(version.training).generates_text:
