@@ -117,15 +117,16 @@ def main() -> None:
     rows = [{"site": site, **row} for site, own in sites.items() for row in own]
     write_rows(folder / "dialogues.csv", rows)
     base = given.base or (tiny_base(folder / "base", rows) if given.quick else GRANITE)
-    options = ["--by", "site", "--target", "slots", "--group", "dialogue_id", "--recipe", "chat", "--base", base]
-    options += ["--config", "auto_settings=true", "--rounds", "2" if given.quick else "10"]
-    fed(folder, "plain", "simulate", "dialogues.csv", *options, "--out", "plain")
+    options = ["--by", "site", "--target", "slots", "--group", "dialogue_id", "--base", base]
+    # The published figures were measured with the base's own system message.
+    options += ["--option", "system=", *(["--rounds", "2"] if given.quick else [])]
+    fed(folder, "plain", "simulate", "dialogues.csv", *options, "--redact", "no", "--out", "plain")
     comparison = json.loads((folder / "plain/comparison.json").read_text())
     # The header is line 1, and no cell has a line break.
     tested = {line - 2 for lines in comparison["test_lines"].values() for line in lines}
     write_rows(folder / "test.csv", [row for at, row in enumerate(rows) if at in tested])
     write_rows(folder / "train.csv", [row for at, row in enumerate(rows) if at not in tested])
-    options += ["--option", "redact=true", "--compare", "no"]
+    options += ["--redact", "yes", "--compare", "no"]
     fed(folder, "redacted", "simulate", "train.csv", *options, "--out", "redacted")
     scores = score_rows(comparison, asked(folder, "plain"), asked(folder, "redacted"))
     print(record(given.results, name, ["%", *SCORES.values()], scores), end="\n\n")

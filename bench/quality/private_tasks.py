@@ -90,9 +90,9 @@ def write_rows(file: Path, task: Task, rows: list[Row]) -> str:
 def create(consortium: Consortium, task: Task, public: list[Row], privacy: Mapping[str, Any] | None) -> None:
     """Create the workload with the guide's command. It is drafted from the public examples, even without epsilon."""
     file = write_rows(consortium.folder / "public.csv", task, public)
-    command = ["workload", "create", WORKLOAD, "--recipe", "chat", "--base", SMALL, "--like", file, "--yes"]
+    command = ["workload", "create", WORKLOAD, "--base", SMALL, "--no-upload-base", "--like", file, "--yes"]
     command += ["--target", task.declaration.target, "--option", f"max_length={task.declaration.max_length}"]
-    command += ["--option", f"system={task.declaration.system}"] if task.declaration.system else []
+    command += ["--option", f"system={task.declaration.system}"]
     command += ["--public-examples", file, "--epsilon", "8"] if privacy is not None else []
     command += ["--option", f"privacy={json.dumps(privacy)}"] if privacy else []
     if fed([*command, "--dsn", consortium.coordinator.user_dsn()]):
@@ -108,7 +108,7 @@ def run_session(arm: Arm, task: Task, public: list[Row], folder: Path) -> dict[s
         planted, files = planted_rows(task) if arm.has_secrets else [], {}
         for site, rows in task.sites.items():
             secrets = [one.row(task) for one in planted if one.site == site]
-            files[site] = [write_rows(consortium.folder / f"{site}.csv", task, rows + secrets)]
+            files[site] = [write_rows(consortium.folder / f"{site}.csv", task, rows + secrets), "--redact=no"]
         consortium.join(files, fed)
 
     if arm.name == "alone":

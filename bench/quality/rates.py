@@ -26,8 +26,8 @@ def measure(base: str, data: Path, steps: int, rate: float | None) -> list[objec
     examples = Examples([messages_of(turns) for own in sites.values() for turns in own], [], {})
     with ExitStack() as stack:
         consortium = Consortium(stack, "rates")
-        training = consortium.server.create("rates", "chat", base=base).training
-        config = consortium.server.start("rates", ROUNDS, auto_settings=True, local_steps=steps).document["config"]
+        training = consortium.server.create("rates", "chat", base=base, upload_base=False).training
+        config = consortium.server.start("rates", ROUNDS, local_steps=steps).document["config"]
         config["learning_rate"] = rate or config["learning_rate"]
         torch.manual_seed(plan.SEED)
         examiner, row = Examiner(training), [Path(base).name, config["learning_rate"]]

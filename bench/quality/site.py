@@ -74,7 +74,7 @@ class Consortium:
         self.stack, self.folder, self.trial = stack, folder, TrialCoordinator(folder / "trial", "127.0.0.1", port, "127.0.0.1")
         stack.callback(self.trial.close)
         self.creator: Any = federated.connect(self.trial.user_dsn())
-        self.creator.create("bench", training["recipe"], **training["options"])
+        self.creator.create("bench", training["recipe"], upload_base=False, **training["options"])
         # The benchmark's own limit on threads is not a site's.
         self.environment = {name: value for name, value in os.environ.items() if name != "OMP_NUM_THREADS"} | {"XDG_DATA_HOME": str(folder)}
 
@@ -93,7 +93,7 @@ class Consortium:
         for site in sites:
             self.stack.callback(site.wait)
             self.stack.callback(site.terminate)
-        run = self.creator.start("bench", rounds, min_participants=len(sites), seed=0)
+        run = self.creator.start("bench", rounds, min_participants=len(sites), seed=0, auto_settings=False)
         while run.status != "completed":
             if run.status in ("failed", "cancelled") or any(site.poll() is not None for site in sites):
                 raise RuntimeError(f"the session is {run.status}:\n{(self.folder / 'log').read_text()}")

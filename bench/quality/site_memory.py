@@ -58,11 +58,11 @@ def measure(stack: contextlib.ExitStack, folder: Path, file: Path) -> dict[str, 
     stack.callback(lambda: print((folder / "log").read_text(), file=sys.stderr))
     consortium = Consortium(stack, folder, {"recipe": "chat", "options": {"base": BASE, "load_in_4bit": True}})
     processes: list[psutil.Popen] = []
-    start(consortium.join_command("north", file, "--yes", "--use", "tuned", "--device", "cpu"))
+    start(consortium.join_command("north", file, "--yes", "--redact", "no", "--use", "tuned", "--device", "cpu"))
     stack.callback(processes[0].wait)
     stack.callback(processes[0].terminate)
     peaks = {"joining": peak_until(lambda: "is ready" in (folder / "log").read_text(), processes, imports)}
-    site, run = open_site("north"), consortium.creator.start("bench", 1, min_participants=1, seed=0)
+    site, run = open_site("north"), consortium.creator.start("bench", 1, min_participants=1, seed=0, auto_settings=False)
     peaks["training"] = peak_until(lambda: check(run.status == "completed"), processes, imports)
     peaks["installing"] = peak_until(lambda: check(installed(site.folder.models)), processes, imports)
     peaks["tuning and comparing"] = peak_until(lambda: check(not pending_comparisons(site)), processes, imports)

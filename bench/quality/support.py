@@ -97,10 +97,12 @@ class Trial(Examiner):
         self, stack: ExitStack, data: Mapping[str, list[list[str]]], way: str, base: str = BASE, **options: Any
     ) -> None:
         self.consortium, self.way, self.data = Consortium(stack, "support"), way, data
-        self.initial = self.consortium.server.create("support", "chat", base=base, **OPTIONS.get(way, {}), **options)
+        options = {"upload_base": False, **OPTIONS.get(way, {}), **options}
+        self.initial = self.consortium.server.create("support", "chat", base=base, **options)
         super().__init__(self.initial.training)
-        kept = [f"--keep={tickets.HOTLINE}"] if way in OPTIONS else []
-        self.consortium.join({site: [str(self.write(site, talks)), *kept] for site, talks in data.items()}, fed)
+        joining = [f"--keep={tickets.HOTLINE}"] if way in OPTIONS else []
+        joining.append("--redact=yes" if way == "redacted" else "--redact=no")
+        self.consortium.join({site: [str(self.write(site, talks)), *joining] for site, talks in data.items()}, fed)
         self.folders = {site: Folder(self.consortium.home(site) / "federated" / site) for site in data}
 
     def write(self, site: str, dialogues: Sequence[Sequence[str]]) -> Path:
@@ -139,7 +141,8 @@ class Trial(Examiner):
 
     def train(self, rounds: int, seed: int, stops_sites: bool = True, **config: Any) -> Figures:
         before, shown, sent_before = self.cpu_seconds(), 0, self.updates_sent()
-        self.run = self.consortium.start(rounds, {"seed": seed, "secure_aggregation": self.way == "secure", **config})
+        pinned = {"seed": seed, "secure_aggregation": self.way == "secure", "auto_settings": False}
+        self.run = self.consortium.start(rounds, {**pinned, **config})
 
         def has_ended() -> bool:
             nonlocal shown

@@ -93,7 +93,8 @@ class Provider:
         self.postmaster = psutil.Process(psutil.Process(self.admin.info.backend_pid).ppid())
         self.load(rows)
         self.creator: Any = federated.connect(self.trial.user_dsn())
-        self.creator.create("bench", training["recipe"], base=training.get("base", {}).get("name"), **training["options"])
+        base, config = training.get("base", {}).get("name"), {"auto_settings": False}
+        self.creator.create("bench", training["recipe"], base=base, config=config, upload_base=False, **training["options"])
         self.tenants, self.peaks = rows["tenant_id"].nunique(), {"memory": 0, "connections": 0}
         self.creator._way.call("register_group", host_id="saas", max_islands=self.tenants)
         (self.folder / "code").write_text(self.creator.invite("bench", "saas"))

@@ -59,7 +59,7 @@ chat_join() {
 	mkdir "$work/$1"
 	(umask 077 && chat_fed workload invite support "$1" >"$work/$1/code" 2>"$work/$1/log") || die "$(<"$work/$1/log")"
 	XDG_DATA_HOME=$work/$1 OMP_NUM_THREADS=$((($(nproc) + 2) / 3)) \
-		chat_start "$1" join "$chat_address" "$work/data/$1.csv" --yes --compare no --code-file "$work/$1/code"
+		chat_start "$1" join "$chat_address" "$work/data/$1.csv" --yes --redact yes --compare no --code-file "$work/$1/code"
 }
 
 chat_wait_for_sites() {
@@ -126,7 +126,7 @@ run_chat() {
 	chat_install
 	"$serve"
 	"$chat_python" -B "$top/examples/chat/data.py" "$work/data"
-	chat_fed workload create support --recipe chat --base "$chat_base" --option redact=true
+	chat_fed workload create support --base "$chat_base"
 	say "Answers before training:"
 	chat_ask
 	say "Three shops join, each with different made-up tickets. Four of north's have $chat_planted. North sees:"

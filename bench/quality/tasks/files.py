@@ -74,8 +74,8 @@ def write_sources(stack: ExitStack, task: Task, folder: Path) -> dict[str, Sourc
 
 def create_workload(consortium: Consortium, task: Task, base: str, screen: Path) -> None:
     frame_of(task, task.pooled[::5]).to_csv(sample := consortium.folder / "sample.csv")
-    command = ["workload", "create", WORKLOAD, "--recipe", "chat", "--base", base, "--like", str(sample)]
-    command += ["--target", task.declaration.target, "--ignore", task.person, "--config", "auto_settings=true"]
+    command = ["workload", "create", WORKLOAD, "--base", base, "--no-upload-base", "--like", str(sample)]
+    command += ["--target", task.declaration.target, "--ignore", task.person]
     command += ["--option", f"system={task.declaration.system}", "--yes", "--dsn", consortium.coordinator.user_dsn()]
     if task.declaration.schema:
         (schema := screen.with_name("schema.json")).write_text(task.declaration.schema)

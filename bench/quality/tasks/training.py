@@ -82,9 +82,9 @@ def has_passed(run: Run, number: int) -> bool:
 
 def join_unattended(stack: ExitStack, consortium: Consortium, task: Task, base: str) -> None:
     options = {name: getattr(task.declaration, name) for name in (*OPTIONS, "max_length") if name != "schema"}
-    consortium.server.create(WORKLOAD, "chat", base=base, group=task.group, **options)
+    consortium.server.create(WORKLOAD, "chat", base=base, group=task.group, upload_base=False, **options)
     files = {site: [write_site(consortium.folder / f"{site}.csv", task, rows)] for site, rows in task.sites.items()}
-    consortium.join(files, fed)
+    consortium.join({site: [*file, "--redact=no"] for site, file in files.items()}, fed)
 
 
 def train(
@@ -103,7 +103,7 @@ def train(
         if config is None:
             run = post_readme_request(stack, consortium)
         else:
-            settings = {"auto_settings": True, "seed": SEED, **config}
+            settings = {"seed": SEED, **config}
             run = consortium.start(settings.pop("rounds"), settings)
         for number in range(1, run.document["total_rounds"] + 1):
             consortium.wait_until(partial(has_passed, run, number))
