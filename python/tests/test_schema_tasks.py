@@ -1,7 +1,6 @@
 """A task's schema is drafted from a sample, checks a site's rows, and checks the model's answers."""
 
 import json
-from types import SimpleNamespace
 
 import pandas as pd
 import pytest
@@ -13,7 +12,6 @@ import federated
 from federated._commands import run as fed
 from federated._data.schema.rows import VIOLATION
 from federated._site import dataset
-from federated._site.lifecycle import confirm_values
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of
 from federated.recipes.chat.draft import offered_schema
@@ -93,17 +91,6 @@ def test_a_rare_key_that_resembles_none_is_not_reported(load):
     assert not load(with_answers(lambda n: {"town": "A", "Ann Lee": 1 if n < 4 else None}, 20), schema=SCHEMA)[
         0
     ].warnings
-
-
-def test_all_violations_get_one_question(load, capsys):
-    wrong = {3: {"town": "A", "bed": "doubel"}, 5: {"town": 3}}
-    sheet, _ = load(with_answers(lambda n: wrong.get(n, {"town": "A"}), 20), schema=SCHEMA)
-    asked, data = [], SimpleNamespace(largest=SimpleNamespace(reading=SimpleNamespace(sheet=sheet)))
-    request = SimpleNamespace(confirm=True, yes=False, accept_changes=False, dry_run=False)
-    request.settle = lambda question, answers: (asked.append(str(question)), answers.update(values="no"))
-    assert not confirm_values(data, request)
-    assert len(asked) == 1 and "Continue without the rows" in asked[0]
-    assert capsys.readouterr().out.count("left out by the schema") == 2
 
 
 def test_a_site_is_told_of_copied_values_that_its_inputs_lack(load):

@@ -174,7 +174,7 @@ def test_only_recipes_and_descriptors_compare_names_and_revisions() -> None:
         "_commands.invite: ':' in self.recipe",
         "_site.consent.policy: ':' in recipe",
         "_site.consent.policy: named != recipe",
-        "_site.lifecycle: site.settings.spec.recipe != saved_recipe",
+        "_site.joining.negotiation: stored.spec.recipe != site.settings.spec.recipe",
     }
     assert found - allowed == set(), "ask the recipe's descriptor instead"
 
