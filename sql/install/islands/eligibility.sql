@@ -1,7 +1,8 @@
 -- Islands: which workloads they accept, and whether they meet what these ask for.
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_accept_workload(workload_id bigint, num_samples bigint DEFAULT NULL,
-																 privacy_unit text DEFAULT NULL)
+																 privacy_unit text DEFAULT NULL,
+																 conditions jsonb DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -11,7 +12,8 @@ DECLARE
 	workload federated.workloads := federated.get_workload(workload_id);
 	is_repeated CONSTANT boolean := federated.consenting_islands(workload.id, ARRAY[me.id]) <> '{}';
 	detail CONSTANT jsonb := jsonb_build_object('host_id', me.host_id, 'workload', workload.name,
-												'num_samples', num_samples);
+												'num_samples', num_samples)
+		|| jsonb_strip_nulls(jsonb_build_object('conditions', conditions));
 BEGIN
 	IF me.max_islands IS NOT NULL THEN
 		RAISE EXCEPTION USING
@@ -21,6 +23,7 @@ BEGIN
 	END IF;
 	PERFORM federated.require_invited(me, workload);
 	PERFORM federated.require_record_unit(workload, privacy_unit);
+	PERFORM federated.require_conditions(conditions);
 	IF num_samples <= 0 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
@@ -32,14 +35,20 @@ BEGIN
 		OR EXISTS (SELECT FROM federated.tracked_processes(workload.id) p WHERE p.island_id = me.id) THEN
 		PERFORM federated.note_process(me, workload.name, NULL);
 	END IF;
-	INSERT INTO federated.consents AS c (island_id, workload_id, num_samples, privacy_unit)
-	VALUES (me.id, workload.id, num_samples, CASE WHEN privacy_unit IN ('row', 'person') THEN privacy_unit END)
-	ON CONFLICT ON CONSTRAINT consents_pkey
-		DO UPDATE SET num_samples = excluded.num_samples, privacy_unit = excluded.privacy_unit
-		WHERE (c.num_samples, c.privacy_unit) IS DISTINCT FROM (excluded.num_samples, excluded.privacy_unit);
+	-- One device answers for its whole group in accepted_islands(), so it must not have conditions of its own.
+	IF conditions = '{}' OR conditions IS NOT NULL AND federated.is_device(me.id) THEN
+		conditions := NULL;
+	END IF;
+	INSERT INTO federated.consents AS c (island_id, workload_id, num_samples, privacy_unit, conditions)
+	VALUES (me.id, workload.id, num_samples, CASE WHEN privacy_unit IN ('row', 'person') THEN privacy_unit END,
+			conditions)
+	ON CONFLICT ON CONSTRAINT consents_pkey DO UPDATE
+		SET num_samples = excluded.num_samples, privacy_unit = excluded.privacy_unit, conditions = excluded.conditions
+		WHERE (c.num_samples, c.privacy_unit, c.conditions)
+			IS DISTINCT FROM (excluded.num_samples, excluded.privacy_unit, excluded.conditions);
 	IF FOUND AND is_repeated THEN
 		PERFORM federated.log_change(me, NULL, 'workload_accepted', detail);
-		PERFORM federated.wake_worker() WHERE privacy_unit IS NOT NULL;
+		PERFORM federated.wake_worker();
 	ELSIF FOUND THEN
 		PERFORM federated.log_event(NULL, 'workload_accepted', detail);
 		PERFORM federated.wake_worker();
@@ -50,9 +59,11 @@ BEGIN
 	WHERE is_repeated AND c.island_id = me.id AND c.workload_id = workload.id;
 END
 $$;
-COMMENT ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text) IS
-	'Agree to train a workload, and declare the number of samples for it. privacy_unit: row or person, if the trainer implements record-level differential privacy. Each call replaces both values';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text) TO federated_island;
+COMMENT ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text, jsonb) IS
+	'Agree to train a workload, and declare the number of samples for it. privacy_unit: row or person, if the trainer'
+	' implements record-level differential privacy. conditions: the rules of its policy, by which only sessions that meet'
+	' them invite it. Each call replaces all three values';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text, jsonb) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.withdraw_consent(island federated.islands, workload_id bigint) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -96,6 +107,8 @@ BEGIN
 		LOOP
 			IF federated.withdraw_consent(island, named.id) THEN
 				PERFORM federated.log_event(NULL, 'workload_refused', jsonb_build_object('host_id', island.host_id, 'workload', named.name));
+				-- A session may be waiting for this Island.
+				PERFORM federated.wake_worker() WHERE island.group_name IS NULL;
 			END IF;
 		END LOOP;
 	END LOOP;

@@ -92,6 +92,7 @@ CREATE TABLE federated.consents (
 	privacy_unit text,
 	renewed_at	timestamptz,
 	outdated_digest bytea,
+	conditions	jsonb,
 	PRIMARY KEY (island_id, workload_id)
 );
 CREATE INDEX ON federated.consents (workload_id);
@@ -103,6 +104,8 @@ COMMENT ON COLUMN federated.consents.privacy_unit IS
 COMMENT ON COLUMN federated.consents.renewed_at IS 'When the Island last accepted it again, as fed does at each start';
 COMMENT ON COLUMN federated.consents.outdated_digest IS
 	'Digest of the definition that the Island accepted, if the workload has changed since; otherwise NULL';
+COMMENT ON COLUMN federated.consents.conditions IS
+	'Rules of its policy that a session must meet, as it has stated them; NULL if it has stated none';
 COMMENT ON COLUMN federated.consents.judged IS 'Revision of the Island''s capabilities that were last compared with the workload''s requirements';
 COMMENT ON COLUMN federated.consents.unmet IS 'The requirement that they did not meet; NULL if all were met';
 

@@ -123,10 +123,28 @@ RETURN coalesce((config -> 'local_steps')::numeric,
 				(config -> 'local_epochs')::numeric * ceil(site_rows / (config -> 'batch_size')::numeric));
 COMMENT ON FUNCTION federated.round_steps(jsonb, numeric) IS 'Return the steps of a round at a site with so many rows';
 
+CREATE OR REPLACE FUNCTION federated.site_limits(session federated.sessions, OUT max_epochs numeric,
+												 OUT needs_constant_rate boolean)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+BEGIN
+	SELECT greatest(1, floor(coalesce(min((c.conditions -> 'max_local_epochs')::numeric), 10000))),
+		   bool_or(c.conditions @> '{"constant_rate": true}') IS TRUE
+	INTO max_epochs, needs_constant_rate
+	FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
+	WHERE c.workload_id = session.workload_id AND c.conditions IS NOT NULL
+	  AND federated.is_wanted(session.config, i.host_id);
+END
+$$;
+COMMENT ON FUNCTION federated.site_limits(federated.sessions) IS
+	'Return the strictest conditions that the sites of a session have stated on the settings that are chosen here';
+
 -- A site's default policy allows twice the workload's epochs, and at least five. The steps are fewer than an epoch of
 -- the typical site, which has at most three times the rows of the smallest.
 CREATE OR REPLACE FUNCTION federated.auto_length(session federated.sessions, workload federated.workloads,
-												 typical_rows numeric, needs_epochs text,
+												 typical_rows numeric, needs_epochs text, epoch_limit numeric,
 												 OUT chosen jsonb, OUT reason text)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -137,6 +155,9 @@ DECLARE
 	max_epochs CONSTANT numeric := greatest(5, 2 * (workload.training #> '{config,local_epochs}')::numeric);
 	steps numeric;
 BEGIN
+	IF epoch_limit < 5 AND workload.training ->> 'recipe' = 'chat' THEN
+		needs_epochs := coalesce(needs_epochs, 'a site limits its epochs');
+	END IF;
 	reason := coalesce('a typical site has about ' || ceil(typical_rows) || ' rows', needs_epochs);
 	IF workload.training ->> 'recipe' = 'table' THEN
 		steps := min_steps / session.total_rounds;
@@ -153,9 +174,13 @@ BEGIN
 			reason := coalesce(needs_epochs, reason);
 		END IF;
 	END IF;
+	IF (chosen -> 'local_epochs')::numeric > epoch_limit THEN
+		chosen := jsonb_build_object('local_epochs', epoch_limit);
+		reason := 'a site limits its epochs';
+	END IF;
 END
 $$;
-COMMENT ON FUNCTION federated.auto_length(federated.sessions, federated.workloads, numeric, text) IS
+COMMENT ON FUNCTION federated.auto_length(federated.sessions, federated.workloads, numeric, text, numeric) IS
 	'Choose local_steps or local_epochs for a recipe that has a profile';
 
 CREATE OR REPLACE FUNCTION federated.amplifies_updates(config jsonb) RETURNS boolean
@@ -234,22 +259,26 @@ DECLARE
 	is_chat CONSTANT boolean := workload.training ->> 'recipe' = 'chat';
 	config jsonb := session.config;
 	sizes record;
+	limits record;
 	length record;
 BEGIN
 	IF federated.protects_records(config) OR NOT EXISTS (SELECT FROM federated.recipe_profile(workload)) THEN
 		RETURN;
 	END IF;
 	sizes := federated.site_sizes(session, workload);
+	limits := federated.site_limits(session);
 	IF NOT given && '{local_epochs,local_steps}' THEN
-		length := federated.auto_length(session, workload, sizes.typical_rows, sizes.needs_epochs);
+		length := federated.auto_length(session, workload, sizes.typical_rows, sizes.needs_epochs, limits.max_epochs);
 		config := config || length.chosen;
 		RETURN QUERY SELECT c.key, c.value, length.reason FROM jsonb_each(length.chosen) c;
 	END IF;
 	IF NOT given && '{learning_rate}' THEN
 		RETURN QUERY SELECT 'learning_rate', to_jsonb(r.rate), r.reason
-					 FROM federated.auto_rate(config, workload, sizes.typical_rows) r;
+					 FROM federated.auto_rate(
+						CASE WHEN limits.needs_constant_rate THEN '{"learning_rate_schedule": "constant"}' || config
+							 ELSE config END, workload, sizes.typical_rows) r;
 	END IF;
-	IF federated.wants_schedule(config, given) THEN
+	IF federated.wants_schedule(config, given) AND NOT limits.needs_constant_rate THEN
 		config := config || '{"learning_rate_schedule": "linear"}';
 		RETURN QUERY VALUES ('learning_rate_schedule', '"linear"'::jsonb, 'lets the last rounds converge');
 	END IF;

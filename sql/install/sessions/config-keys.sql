@@ -64,7 +64,7 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
  ' If not set: both'),
 ('contribution', 'boolean', NULL, false, NULL, NULL, 'true', 'Measure each update''s contribution to the result'),
 ('min_participants', 'integer', 1, false, 100000, NULL, '2', 'Minimum number of Islands needed to start training. Raised'
- ' to min_updates if that is higher'),
+ ' to min_updates if that is higher. If not set, training also waits up to five minutes for sites that are offline'),
 ('max_participants', 'integer', 1, false, 100000, NULL, '100000', 'Maximum number of Islands to invite'),
 ('islands', 'array', NULL, false, NULL, NULL, NULL, 'Islands to invite, as a list of host_id values. A group stands for all of its'
  ' members. If not set: every eligible Island'),

@@ -50,11 +50,13 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	wanted CONSTANT integer := (session.config -> 'min_participants')::integer;
-	ready CONSTANT integer := cardinality(federated.ready_participants(session));
+	cohort CONSTANT bigint[] := federated.ready_participants(session);
+	ready CONSTANT integer := cardinality(federated.willing_islands(session, cohort));
 BEGIN
 	IF ready >= wanted AND federated.trusted_is_ready(session) THEN
 		step := 'start_training';
-		due_at := statement_timestamp();
+		due_at := CASE WHEN federated.awaited_sites(session, cohort) = '{}' THEN statement_timestamp()
+					   ELSE federated.awaits_sites_until(session) END;
 	ELSE
 		step := 'fail_recruiting';
 		due_at := session.recruit_deadline;

@@ -98,11 +98,13 @@ BEGIN
 	END IF;
 	earlier := federated.continued_session(planned);
 	planned := federated.with_auto_settings(planned, workload, earlier);
-	planned.rules := federated.decision_rules(planned, workload);
+	planned.rules := federated.decision_rules(planned, workload)
+		|| jsonb_build_object('awaits_sites', federated.awaits_sites(planned, workload));
 	planned.config := federated.with_goals(planned.config);
 	planned.base_version_id := federated.base_of(workload, config, planned.config);
 	planned := federated.with_earlier_parts(planned, earlier);
 	PERFORM federated.check_validation(planned);
+	PERFORM federated.require_record_sites(planned, workload) WHERE federated.chooses_record_privacy(planned.config);
 	RETURN planned;
 END
 $$;
@@ -127,12 +129,33 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
-	ready CONSTANT bigint[] := federated.eligible_for(session);
+	ready CONSTANT bigint[] := federated.willing_islands(session, federated.eligible_for(session));
 BEGIN
 	RETURN ARRAY(SELECT i.host_id FROM federated.islands i WHERE i.id = ANY (ready) ORDER BY i.host_id COLLATE "C");
 END
 $$;
-COMMENT ON FUNCTION federated.ready_islands(federated.sessions) IS 'The Islands that a new session could invite now';
+COMMENT ON FUNCTION federated.ready_islands(federated.sessions) IS
+	'List the Islands that would train if a new session started now';
+
+CREATE OR REPLACE FUNCTION federated.planned_refusals(session federated.sessions) RETURNS json
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET jit = off
+AS $$
+DECLARE
+	unready CONSTANT bigint[] := federated.consenting_islands(session.workload_id, federated.unready_islands(session));
+BEGIN
+	RETURN (SELECT json_object_agg(r.name, r.reason ORDER BY r.name COLLATE "C")
+			FROM (SELECT DISTINCT ON (a.name) a.name, a.reason
+				  FROM (SELECT i.host_id, federated.missing_consent(session, i.id), 1
+						FROM unnest(unready) u (id) JOIN federated.islands i ON i.id = u.id
+						UNION ALL
+						SELECT s.site, s.reason, 2 FROM federated.refusing_sites(session) s) a (name, reason, place)
+				  WHERE a.reason IS NOT NULL ORDER BY a.name, a.place, a.reason) r);
+END
+$$;
+COMMENT ON FUNCTION federated.planned_refusals(federated.sessions) IS
+	'Return the reason of each site that would refuse a new session, by its name, or NULL if none would';
 
 -- The Python package recognizes this notice by its SQLSTATE.
 CREATE OR REPLACE FUNCTION federated.announce_missing_islands(session federated.sessions) RETURNS void
@@ -141,8 +164,12 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	needed CONSTANT bigint := session.config -> 'min_participants';
-	ready CONSTANT integer := cardinality(federated.eligible_for(session));
+	ready CONSTANT integer := cardinality(federated.willing_islands(session, federated.eligible_for(session)));
+	refusal jsonb;
 BEGIN
+	FOR refusal IN SELECT federated.refusal_notices(session) LOOP
+		RAISE NOTICE USING MESSAGE = refusal ->> 'text';
+	END LOOP;
 	IF ready < needed THEN
 		RAISE NOTICE USING
 			ERRCODE = 'object_not_in_prerequisite_state',
@@ -154,7 +181,8 @@ BEGIN
 	END IF;
 END
 $$;
-COMMENT ON FUNCTION federated.announce_missing_islands(federated.sessions) IS 'Raise a notice if a new session cannot start training yet';
+COMMENT ON FUNCTION federated.announce_missing_islands(federated.sessions) IS
+	'Raise notices about the sites that refuse a new session, and if it cannot start training yet';
 
 -- By halving: more rounds never spend less.
 CREATE OR REPLACE FUNCTION federated.private_rounds(config jsonb, participants bigint, wanted integer) RETURNS integer
@@ -280,10 +308,7 @@ BEGIN
 		'config', planned.config, 'given_keys', federated.given_settings(planned, workload),
 		'notices', federated.notice_texts(notices), 'notice_details', notices,
 		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
-		'not_agreed', (SELECT json_object_agg(i.host_id, reason ORDER BY i.host_id COLLATE "C")
-					   FROM unnest(federated.consenting_islands(workload.id, federated.unready_islands(planned))) u (id)
-					   JOIN federated.islands i ON i.id = u.id, federated.missing_consent(planned, i.id) reason
-					   WHERE reason IS NOT NULL),
+		'not_agreed', federated.planned_refusals(planned),
 		'credits', federated.planned_credits(planned, participants), 'settings_note', federated.settings_note(planned),
 		'expected_duration', federated.expected_duration(planned), 'refusal', federated.start_refusal(planned),
 		'privacy', federated.planned_epsilon(planned, federated.before_planning(planned.given, workload, total_rounds),

@@ -182,13 +182,20 @@ COMMENT ON FUNCTION federated.consenting_islands(bigint, bigint[]) IS
 CREATE OR REPLACE FUNCTION federated.ready_participants(session federated.sessions) RETURNS bigint[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
+DECLARE
+	present CONSTANT bigint[] := federated.present_islands(session);
 BEGIN
-	RETURN federated.consenting_islands(session.workload_id, federated.present_islands(session));
+	-- An Island may have changed its conditions since it was invited.
+	RETURN ARRAY(SELECT c.island_id FROM (SELECT a.island_id, a.workload_id, a.conditions, a AS consent
+										  FROM federated.consents a WHERE a.island_id = ANY (present) OFFSET 0) c
+				 WHERE CASE WHEN c.workload_id <> session.workload_id THEN false WHEN c.conditions IS NULL THEN true
+							ELSE federated.unmet_stated_condition(session, c.consent) IS NULL END);
 END
 $$;
 COMMENT ON FUNCTION federated.ready_participants(federated.sessions) IS
-	'List the invited Islands that are online and still accept the workload';
+	'List the invited Islands that are online, and still accept the workload and the session';
 
 CREATE OR REPLACE FUNCTION federated.newcomers(session federated.sessions) RETURNS bigint[]
 LANGUAGE plpgsql STABLE

@@ -49,7 +49,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN federated.is_wanted(session.config, (SELECT i.host_id FROM federated.islands i WHERE i.id = accepts_island.island_id))
-		AND federated.outdated_fed(session, island_id) IS NULL AND federated.missing_consent(session, island_id) IS NULL
+		AND federated.outdated_fed(session, island_id) IS NULL AND federated.unmet_condition(session, island_id) IS NULL
 		AND federated.unfit_device(session, island_id) IS NULL
 		AND federated.outdated_consent(session.workload_id, island_id) IS NULL
 		AND (session.config ->> 'secagg_mode' IS DISTINCT FROM 'active'
@@ -57,7 +57,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.accepts_island(federated.sessions, bigint) IS
-	'Whether a session takes an eligible Island: only those that its config lists and whose fed is new enough, and in mode active of secure aggregation only one with an identity';
+	'Whether a session takes an eligible Island: only one that its config lists, whose fed is new enough and whose'
+	' conditions it meets, and in mode active of secure aggregation only one with an identity';
 
 CREATE OR REPLACE FUNCTION federated.accepted_islands(session federated.sessions, among bigint[]) RETURNS bigint[]
 LANGUAGE plpgsql STABLE
@@ -172,7 +173,10 @@ BEGIN
 	END LOOP;
 	PERFORM federated.log_events(session.id, 'participant_uninvited', ARRAY(
 		SELECT jsonb_build_object('host_id', i.host_id, 'reason', CASE WHEN federated.is_alive(session, i.id)
-			THEN 'no longer accepts the workload' ELSE federated.absence_reason(session, i.id) END)
+			THEN coalesce(federated.unmet_stated_condition(session, (
+				SELECT c FROM federated.consents c WHERE c.island_id = i.id AND c.workload_id = session.workload_id)),
+				'no longer accepts the workload')
+			ELSE federated.absence_reason(session, i.id) END)
 		FROM federated.islands i WHERE i.id = ANY (absent)));
 END
 $$;
@@ -230,7 +234,7 @@ BEGIN
 		END IF;
 	END IF;
 	next := federated.end_of_recruiting(session);
-	IF next.step = 'start_training' THEN
+	IF next.step = 'start_training' AND next.due_at <= statement_timestamp() THEN
 		RETURN federated.start_training(session);
 	ELSIF next.due_at <= statement_timestamp() THEN
 		RETURN federated.fail_session(session, federated.message('recruit_timeout', next.reason));
