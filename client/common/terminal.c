@@ -9,7 +9,6 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
@@ -310,15 +309,4 @@ fed_print_help(FILE *stream, const char *text)
 	join_descriptions(copy);
 	put_lines(stream, copy, help_indent);
 	free(copy);
-}
-
-bool
-fed_read_yes(void)
-{
-	char		answer[16] = "";
-
-	if (fgets(answer, sizeof(answer), stdin) == NULL)
-		fputc('\n', stderr);
-	fed_text_trim(answer);
-	return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
 }

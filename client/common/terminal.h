@@ -5,7 +5,6 @@
 #ifndef FED_COMMON_TERMINAL_H
 #define FED_COMMON_TERMINAL_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 /* Returns the number of columns of a terminal, or 0 if the stream is a pipe or a file. */
@@ -32,8 +31,5 @@ extern void fed_print_message(FILE *stream, const char *format,...) __attribute_
 
 /* Prints a help text. On a terminal it refills the paragraphs and the descriptions of the options. */
 extern void fed_print_help(FILE *stream, const char *text);
-
-/* Reads the answer to a question from standard input. Anything but y or yes means no, and so does Ctrl-C. */
-extern bool fed_read_yes(void);
 
 #endif							/* FED_COMMON_TERMINAL_H */

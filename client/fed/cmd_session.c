@@ -19,6 +19,7 @@
 #include "common/terminal.h"
 #include "common/text.h"
 #include "config.h"
+#include "confirm.h"
 #include "login.h"
 #include "options.h"
 #include "outcome.h"
@@ -92,9 +93,7 @@ static const char delete_usage[] =
 "usage: fed session delete SESSION [--yes]\n"
 "  Deletes a session that has ended, with its rounds and events. Its versions are kept.\n"
 "  On a terminal it asks first.\n"
-SESSION_USAGE
-"  --yes                 do not ask for confirmation\n"
-FED_COMMON_USAGE;
+SESSION_USAGE FED_YES_USAGE FED_COMMON_USAGE;
 
 /* The notices that were printed when the session started, as far as they fit. */
 static char start_notices[8192];
@@ -559,14 +558,13 @@ confirm_deletion(Target *target)
 		? fed_session_parse(document, &target->err) : NULL;
 	bool		ok = session != NULL;
 
-	/* The coordinator refuses to delete an active session, and says what to do instead. */
+	/* The coordinator refuses to delete an active session, so there is nothing to ask. */
 	if (ok && fed_session_is_over(session))
 	{
 		fed_print_message(stderr, "The session's versions are kept, but they can no longer be cross-validated, and"
-						  " its sites can no longer download them. This cannot be undone.\n"
-						  "Delete session \"%s\" (%.8s) with its rounds and events? [y/N] ",
-						  session->name, session->id);
-		ok = fed_read_yes() || fed_error_set(&target->err, FED_ERR_LOCAL, "it was not confirmed");
+						  " its sites can no longer download them. This cannot be undone.\n");
+		ok = fed_confirm(&target->err, "Delete session \"%s\" (%.8s) with its rounds and events?", session->name,
+						 session->id);
 	}
 	fed_session_free(session);
 	free(document);
