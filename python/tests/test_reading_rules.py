@@ -172,7 +172,7 @@ def test_a_subclass_reads_as_the_recipe_does(chat, tmp_path, monkeypatch):
         site = invited_site("", {"host_id": "north", "workload": "help", "training": training}, "")
         site.settings = replace(site.settings, file=str(file))
         (data := data_of(site)).read()
-        data.store_layout()
+        data.adopt(data.with_layout(data.site.settings))
         examples = data.largest.reading.examples
         assert "e-mail addresses: 1" in examples.note
         found.append((examples.trained, examples.held_out))

@@ -241,7 +241,11 @@ def test_a_tenant_whose_rows_overlap_declines_only_a_promise(chat, tmp_path, mon
     site = saved_site("north", training=chat.training, file=str(write_units(tmp_path / "a.jsonl", [rows])), **values)
     (data := data_of(site)).read()
     settled, unsettled = data.members.values()
-    assert [unit_word(site.settings, one.member.baseline) for one in (settled, unsettled)] == ["conversation", "row"]
+    units = [unit_word(data.site.settings, one.member.baseline) for one in (settled, unsettled)]
+    assert units == [
+        "conversation",
+        "row",
+    ]
     (task := tmp_path / "task").write_text(json.dumps({"record_privacy": {"unit": "conversation"}}))
     promise = {"charge": "on request", "FED_TASK": str(task)}
     assert settled.for_task(promise).recipe.privacy and unsettled.for_task({"charge": "on request"}).recipe.privacy
@@ -265,7 +269,7 @@ def test_a_site_whose_file_gains_ids_accepts_conversations_and_keeps_its_split(s
         return data.largest
 
     shop.file = write_tickets(shop.folder, "question,answer|Q§,Yes|Q§,No|R§,Yes", 60)
-    shop.fed("join", *shop.invitation(), "--yes")
+    shop.fed("join", *shop.invitation(), "--yes", "--redact=no")
     write_tickets(shop.folder, TWO_ANSWERS, 60)
     resume = ("join", "--resume", shop.name)
     assert "now allow protecting" in " ".join(shop.fed(*resume, "--yes", "--compare=no").split())
