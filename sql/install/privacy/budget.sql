@@ -65,8 +65,9 @@ DECLARE
 	needed CONSTANT float8 := (federated.spent_with_next(session,
 		federated.drawn_rate(session.config, (session.config -> 'max_participants')::bigint))).epsilon;
 BEGIN
-	IF (session.config -> 'epsilon_budget')::float8 < needed THEN
-		PERFORM federated.refuse_spent_parts(session.config ->> 'continues') WHERE session.config ? 'continues';
+	IF (session.config -> 'epsilon_budget')::float8 < needed AND session.config ? 'continues' THEN
+		PERFORM federated.refuse_spent_parts(session.config ->> 'continues');
+	ELSIF (session.config -> 'epsilon_budget')::float8 < needed THEN
 		PERFORM federated.refuse_private('epsilon_budget', session.config -> 'epsilon_budget',
 			format('the first round alone spends %s at delta %s', round(needed::numeric, 4), federated.session_delta(session)));
 	END IF;

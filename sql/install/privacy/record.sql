@@ -284,7 +284,8 @@ BEGIN
 	ELSIF NOT given ?| '{epsilon_budget,dp_sigma}' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = format('a session of workload "%s" must name its share of the privacy budget', workload.name),
+			MESSAGE = format('config key "epsilon_budget" is missing: a session of workload "%s" must name its share of'
+							 ' the privacy budget', workload.name),
 			DETAIL = format('The budget is epsilon %s, of which %s is left. It never renews.',
 							federated.short_number((terms -> 'epsilon')::float8), remaining),
 			HINT = format(federated.by_interface(
