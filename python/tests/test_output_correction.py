@@ -31,6 +31,7 @@ from federated._training import CORRECTION
 from federated.recipes import Examples, describe, new_training, privacy, recipe_of, with_privacy
 from federated.recipes.chat import corrected, states
 from federated.recipes.chat.correction import LOGIT_SCALE, correction_of
+from federated.recipes.chat.noise_rate import sgd_for_noise
 from federated.recipes.loop import mean_loss
 from federated.recipes.public import PublicExamples
 
@@ -165,6 +166,14 @@ def test_the_rate_leaves_the_stated_noise_in_the_logits(start, monkeypatch, nois
     descend(recipe, net, [], task_with(rounds, islands, is_masked), noise_multiplier=noise)
     after_session = LOGIT_SCALE * float(correction_of(net).weight.std()) * math.sqrt(rounds / islands)
     assert after_session == pytest.approx(recipe.privacy["learning_rate"], rel=0.15)
+
+
+def test_a_continuation_keeps_the_rate_of_an_undisturbed_session():
+    mechanism = {"noise_multiplier": 1, "clip_norm": 1, "steps": 10}
+    whole, continued = task_with(rounds=6), task_with(rounds=2)
+    whole.round, continued.config["dp_record"] = 5, {"continued": {"paid_rounds": 4}}
+    rates = [sgd_for_noise([torch.zeros(1)], task, mechanism, 1, 1, decay=0.5).rate for task in (whole, continued)]
+    assert rates[0] == rates[1]
 
 
 @pytest.mark.parametrize(("copies", "noise"), [(60, 1.5), (600, 0.01)])

@@ -51,9 +51,11 @@ def sgd_for_noise(
     deviation = mechanism["noise_multiplier"] * mechanism["clip_norm"] / DIVISOR
     # A task under secure aggregation has only a lower bound on the Islands of its round.
     islands = getattr(task, "document", {}).get("participants") or task.config.get("min_updates", 1)
-    rounds = max(1, task.total_rounds)
+    # A continuation goes on with the schedule of its earlier parts, whose noise is already in the weights.
+    earlier = task.config.get("dp_record", {}).get("continued", {}).get("paid_rounds", 0)
+    rounds = earlier + max(1, task.total_rounds)
     factors = [1 - decay * number / rounds for number in range(rounds)]
     # The noise adds up over the steps, and averages out over the Islands.
     variance = deviation**2 * mechanism["steps"] * sum(factor**2 for factor in factors) / min(islands, MAX_ISLANDS)
-    factor = factors[min(max(task.round, 1), rounds) - 1]
+    factor = factors[min(earlier + max(task.round, 1), rounds) - 1]
     return BoundedSgd(weights, factor * noise / math.sqrt(variance), deviation, factor * max_step)
