@@ -151,7 +151,9 @@ class Benchmark:
         trial = self.join(stack, arm, sites)
         rounds, config = plan.schedule(arm, self.sizes, dict(trial.data))
         is_main = arm.way == "federated" and arm.task != "small"
-        if arm.way != "private":
+        if arm.way == "private":
+            config |= {"epsilon_budget": plan.EPSILON}
+        else:
             # No arm chooses a round, so only the session that the dashboard will show needs a curve.
             config |= {"publish": "last", "evaluate_every": 5 if is_main else rounds}
         config |= {"name": arm.task, "keep_versions": "last"}

@@ -60,9 +60,11 @@ def train_privately(
         data = {name: examples_of(recipe.training, rows, name, not recipe.privacy) for name, rows in sites.items()}
         islands = [start_island(federation, name, recipe.training, own, known) for name, own in data.items()]
         config: dict[str, Any] = {**PROMISED, "min_participants": len(sites), "min_updates": len(sites), "recruit_timeout": 600}
+        if recipe.privacy:
+            config["epsilon_budget"] = recipe.privacy["epsilon"]
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
-            run = server.start("quality", rounds, **config, **(session or {})).wait(show=False)
+            run = server.start("quality", rounds, **config | dict(session or {})).wait(show=False)
         if run.status != "completed" or run.document["current_round"] != rounds:
             raise RuntimeError(f"the session is {run.status}: {run.document['reason']}")
         for island in islands:

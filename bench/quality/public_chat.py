@@ -165,7 +165,7 @@ class PublicStart:
         version = server.create("noise", "chat", base=self.start.base, epsilon=plan.EPSILON, privacy=ADAPTER_PRIVACY)
         examiner = Examiner(version.training)
         examiner.model.load({name: one for name, one in load_file(self.file("safetensors")).items() if "lora" in name})
-        mechanism = server.start("noise", ADAPTER_ROUNDS).document["config"]["dp_record"]
+        mechanism = server.start("noise", ADAPTER_ROUNDS, epsilon_budget=plan.EPSILON).document["config"]["dp_record"]
         mechanism["noise_multiplier"] *= ADAPTER_SHARE
         share = ADAPTER_SHARE * plan.TRAINED_SHARE
         sites = {site: Random(SEED).sample(own, round(share * len(own))) for site, own in self.start.sites.items()}

@@ -131,7 +131,7 @@ def test_a_site_that_hides_its_size_is_warned_of_a_short_deadline(sites):
     names = sites.join("shows-size"), sites.join("hides-size", secagg_weights="hidden"), sites.join("third-site")
     for name in names:
         sites.owner.fed("keys", name, "--words", sites.owner.fed("keys", name).splitlines()[1])
-    sites.start(3, secure_aggregation=True, secagg_weights="hidden")
+    sites.start(3, secure_aggregation=True, secagg_weights="hidden", secagg_sample_cap=1000)
     sites.until(lambda: all(re.search("working|: declined", sites.log(name).read_text()) for name in names))
     shown, hidden, _ = (" ".join(sites.log(name).read_text().split()) for name in names)
     assert "startup_seconds" in sites.summary(names[0]) and "startup_seconds" not in sites.summary(names[1])

@@ -151,7 +151,7 @@ def test_secure_aggregation_says_what_it_cuts() -> None:
     def leap(weights: Weights, task: Task) -> None:
         weights["slope"] = weights["slope"] + 5
 
-    config: dict[str, Any] = {"secure_aggregation": True, "secagg_sample_cap": 3}
+    config: dict[str, Any] = {"secure_aggregation": True, "secagg_sample_cap": 3, "secagg_range": 1}
     run = federated.simulate("line", start(), leap, sites=SITES, rounds=1, show=False, **config)
     cut, capped = run.document["notices"]
     assert "3 update values exceeded secagg_range and were clamped to ±1;" in cut

@@ -62,6 +62,7 @@ class Machine:
         self.processes[name].wait()
 
     def session(self, workload, islands_needed=1, **config):
+        config = {"epsilon_budget": TERMS["epsilon"], **config}
         return self.server.start(workload, 4, min_participants=islands_needed, heartbeat_timeout=600, **config)
 
 
@@ -90,7 +91,7 @@ def assert_free(run):
 
 
 @pytest.mark.parametrize(("count", "config"), [(1, {}), (3, {"secure_aggregation": True})])
-def test_the_same_start_gives_a_model_after_a_cancel_in_round_1(machine, count, config):
+def test_the_rest_of_the_budget_gives_a_model_after_a_cancel_in_round_1(machine, count, config):
     workload = machine.workload()
     names = [machine.island(workload, is_held=True, dataset=str(number)) for number in range(count)]
     first = machine.session(workload, count, **config)
@@ -98,11 +99,27 @@ def test_the_same_start_gives_a_model_after_a_cancel_in_round_1(machine, count, 
     first.cancel()
     left = first.document["privacy"]["workload_epsilon_left"]
     assert left == pytest.approx(3 - charges()[0]["workload_spent"], abs=1e-5)
-    second = machine.session(workload, count, **config)
+    second = machine.session(workload, count, epsilon_budget=left, **config)
     for name in names:
         Path(f"{name}.held").unlink()
     assert ended(second)["status"] == "completed"
     assert [len(charges(name)) for name in names] == [5] * count and charges()[-1]["workload_spent"] <= 3
+
+
+def test_a_continuation_fits_the_ledger_at_the_noise_of_its_first_part(machine):
+    workload = machine.workload()
+    name = machine.island(workload, is_held=True)
+    first = machine.session(workload)
+    until(Path(f"{name}.training").exists)
+    first.cancel()
+    second = machine.session(workload, continues=first.id, base_version="1")
+    Path(f"{name}.held").unlink()
+    assert ended(second)["status"] == "completed" and second.document["privacy"]["workload_epsilon_left"] < 0.01
+    assert [charge["session_id"] for charge in charges()] == [first.id] + [second.id] * 3
+    assert (
+        len({charge["noise_multiplier"] for charge in charges()}) == 1
+    assert 2.99 < charges()[-1]["workload_spent"] <= 3
+    )
 
 
 @pytest.mark.parametrize(("count", "terms"), [(2, {"site_epsilon": 50}), (3, {}), (3, {"workload": ""})])

@@ -68,7 +68,8 @@ def test_the_coordinator_announces_exactly_the_sessions_that_do_not_calibrate(re
     server.create("ranking", "table", columns=COLUMNS, target="ill", epsilon=3, calibrate=False)
 
     def plan(workload, rounds, config):
-        planned = server._call("federated_plan_session", server._workload(workload), rounds, json.dumps(config))
+        given = json.dumps({"epsilon_budget": 3, **config})
+        planned = server._call("federated_plan_session", server._workload(workload), rounds, given)
         return planned["config"], any("not calibrated" in notice for notice in planned["notices"])
 
     keeps = [{}, {"algorithm": "fed_prox"}, {"secure_aggregation": True, "min_participants": 3}]

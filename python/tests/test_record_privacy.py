@@ -267,9 +267,9 @@ class Study:
         self.terms = {**self.recipe.privacy, "ledger": str(self.ledger), **terms}
         self.island._options["journal"] = self.journal = folder / f"{name}.journal"
 
-    def run(self, train=None, **config):
+    def run(self, train=None, epsilon_budget=3, **config):
         """A session of two rounds. Returns the reason why the Island was dropped from it, if it was."""
-        self.last = self.server.start(self.name, 2, min_participants=1, **config)
+        self.last = self.server.start(self.name, 2, min_participants=1, epsilon_budget=epsilon_budget, **config)
         return self.take_part(train)
 
     def take_part(self, train=None):
@@ -385,7 +385,7 @@ def test_secure_aggregation_sums_the_histogram_and_a_failed_key_agreement_is_fre
         terms = json.dumps({**recipe.privacy, "ledger": str(tmp_path / f"{host_id}.ledger")})
         island._options.update(identity=tmp_path / host_id, trust=trust, record_privacy=terms)
         islands.append(island)
-    run = server.start(name, 3, min_participants=3, secure_aggregation=True, secagg_max_attempts=1)
+    run = server.start(name, 3, min_participants=3, secure_aggregation=True, secagg_max_attempts=1, epsilon_budget=3)
 
     def take_part(island):
         trainer, data = PrivateTrainer(recipe), independent(rows(1000), rows(10))
@@ -438,7 +438,9 @@ def test_a_coordinator_cannot_turn_it_off(cluster, server, tmp_path):
     study = Study(cluster, server, tmp_path, "record-off")
     with cluster.connect() as admin:
         admin.execute("UPDATE federated.workloads SET training = training - 'privacy' WHERE name = 'record-off'")
-    assert "record-level privacy, but the session does not use it" in study.run() and not study.journal.read_text()
+    study.last = server.start(study.name, 2, min_participants=1)
+    assert "record-level privacy, but the session does not use it" in study.take_part()
+    assert not study.journal.read_text()
 
 
 def test_a_trainer_without_it_is_not_eligible(cluster, server):

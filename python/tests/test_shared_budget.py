@@ -321,7 +321,7 @@ def test_two_islands_of_one_workload_are_told_that_they_share_the_cap():
     assert not list(gaps.shared_budget(east))
 
 
-def test_all_epsilon_is_spent_only_after_the_notices_and_never_by_the_weekly_job(server, cluster):
+def test_neither_the_weekly_job_nor_a_start_without_a_share_spends_all_epsilon(server, cluster):
     columns = [{"name": "age", "range": [0, 100]}, {"name": "ill", "values": ["no", "yes"]}]
     server.create("deliberate", "table", columns=columns, target="ill", epsilon=8)
     job = (TREE / "docs/sessions.md").read_text().split("$$")[1].replace("mortality", "deliberate")
@@ -330,5 +330,6 @@ def test_all_epsilon_is_spent_only_after_the_notices_and_never_by_the_weekly_job
         (document,) = owner.execute("SELECT federated_session(%s)", [session]).fetchone()
     assert document["privacy"]["workload_epsilon_left"] == 7
     start = [_program.path(), "session", "start", "--workload=deliberate", "--rounds=3", "--dsn", cluster.dsn("alice")]
-    before, after = subprocess.run(start, check=True, capture_output=True, text=True).stderr.split("will spend all")
-    assert "each site has about" in before and "each site has about" not in after
+    refused = subprocess.run(start, capture_output=True, text=True)
+    said = " ".join(refused.stderr.split())
+    assert refused.returncode and "of which 7 is left" in said and "--config epsilon_budget=7" in said

@@ -49,7 +49,7 @@ my $above_processes = FederatedTest::Processes->new($upper);
 $below_processes->run($_, '--train', "$^X $trainer 0.$_ ${_}00", '--accept', "$name:${_}00") for 1 .. 3;
 $above_processes->run($_, '--train', "$^X $trainer 0.0 300", '--accept', "$name:300") for 2, 3;
 my %masked = (secure_aggregation => \1, secagg_mode => 'semi_honest');
-$region->run(%masked, secagg_weights => 'hidden');
+$region->run(%masked, secagg_weights => 'hidden', secagg_sample_cap => 500);
 $session = $upper->start_session($workload, 2, %masked);
 ok($upper->wait_for_status($session, 'completed'), 'a region that sees no single update is one of which no single update is seen');
 ok($region->wait_for_status($region->session_for($session), 'completed'), 'its own session ends as well');
