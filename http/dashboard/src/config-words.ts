@@ -47,10 +47,11 @@ export function configWords(key: string, value: unknown): string {
 export function applicableConfig(config: Config, recipe?: string): Config {
   const isIdle = (key: string, value: unknown): boolean =>
     value === null ||
+    key === 'secagg_derived' ||
     (isObject(value) && Object.keys(value).length === 0) ||
     (key === 'proximal_mu' && value === 0) ||
     unmetDependency(key, (other) => String(config[other] ?? '')) !== null ||
     (recipe === 'regression' && isFixedKey(key)) ||
-    (config.dp_mode === 'record' && isUnavailableKey(key) && !/^(dp_mode|dp_record|make_current)$/.test(key));
+    (config.dp_mode === 'record' && isUnavailableKey(key) && !/^(dp_mode|dp_record)$/.test(key));
   return Object.fromEntries(Object.entries(config).filter(([key, value]) => !isIdle(key, value)));
 }

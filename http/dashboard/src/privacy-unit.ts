@@ -5,10 +5,16 @@ import type { SessionPlan, Workload } from './types';
 
 export type Unit = 'row' | 'island';
 
+// With these recipes the coordinator chooses the mode itself, and prefers rows.
+const hasOpenMode = (workload: Workload | undefined): boolean =>
+  !workload?.dp_mode && !workload?.training?.privacy && ['table', 'text', 'image'].includes(workload?.training?.recipe ?? '');
+
+const prefersRows = (workload: Workload | undefined): boolean => workload?.dp_mode === 'record' || hasOpenMode(workload);
+
 // The form's text "unit" is no config key. It remembers the choice of Islands, whose mode depends on other settings.
 export function unitOf({ dp_mode, unit }: Texts, workload: Workload | undefined): Unit {
-  const mode = dp_mode || (unit === 'island' ? null : workload?.dp_mode);
-  return mode === 'record' ? 'row' : 'island';
+  if (dp_mode) return dp_mode === 'record' ? 'row' : 'island';
+  return unit !== 'island' && prefersRows(workload) ? 'row' : 'island';
 }
 
 export function withUnit(texts: Texts, unit: Unit): Texts {
@@ -16,10 +22,11 @@ export function withUnit(texts: Texts, unit: Unit): Texts {
   return { ...texts, unit, dp_mode: unit === 'row' ? 'record' : islandMode };
 }
 
-// A request that names no mode would get the workload's default.
+// A request that names no mode could get another unit than the form shows.
 export function withMode(texts: Texts, workload: Workload | undefined, isMasked: boolean): Texts {
-  if (texts.dp_mode || texts.unit !== 'island' || workload?.dp_mode !== 'record') return texts;
-  return { ...texts, dp_mode: isMasked ? 'distributed' : 'central' };
+  if (texts.dp_mode || !prefersRows(workload)) return texts;
+  if (texts.unit === 'island') return { ...texts, dp_mode: isMasked ? 'distributed' : 'central' };
+  return hasOpenMode(workload) ? { ...texts, dp_mode: 'record' } : texts;
 }
 
 // For rows, a budget alone chooses the noise, and the unit's buttons set the mode.
@@ -37,6 +44,6 @@ export function proposedUnit(plans: Record<Unit, SessionPlan | null>, workload: 
   const { row, island } = plans;
   const rowsWork = row !== null && row.ready.length >= Number(row.config.min_participants);
   const islandsWork = island !== null && !hasNotice(island, 'noise_drowns_updates');
-  if (rowsWork && (!islandsWork || workload?.dp_mode === 'record')) return 'row';
+  if (rowsWork && (!islandsWork || prefersRows(workload))) return 'row';
   return islandsWork ? 'island' : null;
 }

@@ -34,7 +34,7 @@ const UNAVAILABLE_KEYS = new RegExp(
     'local_epochs|local_steps|batch_size|learning_rate|learning_rate_schedule|min_learning_rate|warmup_rounds',
     'weighting|sample_cap|secagg_sample_cap|secagg_metric_bounds',
     'dp_(?!sigma$).*',
-    'patience|target|best_metric|best_goal|publish|make_current|evaluate_every',
+    'patience|target|best_metric|best_goal|publish|evaluate_every',
     'buffer_size|max_staleness',
   ].join('|')})$`,
 );
@@ -59,7 +59,7 @@ export function schemaFor(schema: Schema, source: 'workload' | 'session' | null)
     const isOther = (key: string, value: string) => key !== 'dp_mode' || value !== 'record';
     return { ...schema, rules: schema.rules.map((rule) => withChoices(rule, (value) => isOther(rule.key, value))) };
   }
-  const kept = source === 'session' ? ['dp_mode', 'make_current'] : [];
+  const kept = source === 'session' ? ['dp_mode'] : [];
   return {
     ...schema,
     rules: schema.rules.filter(({ key }) => kept.includes(key) || !isUnavailableKey(key)).map(narrowed),
@@ -70,8 +70,8 @@ export function schemaFor(schema: Schema, source: 'workload' | 'session' | null)
 // Replaces the group for participant-level privacy, whose two remaining keys mean something else here.
 export const budgetChoice = (noise: Choice, { unit }: RecordTerms): Choice => ({
   ...noise,
-  title: 'Use only part of the privacy budget',
-  text: `By default, the session spends all of the epsilon per ${unit} that the workload has left. Set a lower budget, or more noise, to keep some for later sessions.`,
+  title: 'Share of the privacy budget',
+  text: `Set the epsilon per ${unit} that this session may spend, or its noise. The workload’s budget never renews.`,
   starts: {},
   works: { epsilon_budget: [], dp_sigma: [] },
 });

@@ -31,9 +31,3 @@ export function useSessionPlan(texts: Texts, rules: ConfigKey[]): Planned {
   const plan = useKept(data, typed.base_workload_id) ?? undefined;
   return { plan, error, problems };
 }
-
-// The plan on screen lags behind the typing, so a decision needs a new one.
-export async function currentPlan(texts: Texts, rules: ConfigKey[]): Promise<SessionPlan | null> {
-  const question = questionOf(texts, configOf(texts, rules).config);
-  return question === null ? null : planSession(question, new AbortController().signal);
-}

@@ -49,6 +49,14 @@ test('the request names the mode wherever the workload’s default would change 
   assert.equal(withMode(withUnit({ dp_mode: 'local' }, 'island'), ROWS_BY_DEFAULT, false).dp_mode, 'local');
 });
 
+test('a table protects rows by default, and the request names whichever unit the form shows', () => {
+  const table = { training: { recipe: 'table' } } as Workload;
+  assert.equal(unitOf({}, table), 'row');
+  assert.equal(withMode({}, table, false).dp_mode, 'record');
+  assert.equal(withMode(withUnit({}, 'island'), table, false).dp_mode, 'central');
+  assert.equal(withMode({}, { training: { recipe: 'chat' } } as Workload, false).dp_mode, undefined);
+});
+
 test('the form proposes a unit that can work, and of two the workload’s or else the stronger one', () => {
   const plan = (ready: string[], ...codes: string[]) =>
     ({ ready, config: { min_participants: 2 }, notice_details: codes.map((code) => ({ code })) }) as unknown as SessionPlan;

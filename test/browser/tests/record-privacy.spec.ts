@@ -52,39 +52,17 @@ test('the start form offers nothing that the coordinator refuses or overrides', 
   expect(refused.split('\n').map((line) => JSON.parse(line) as unknown)).toEqual(controls);
 });
 
-test('a start that would take the whole budget asks first, and offers a share', async ({ page }) => {
-  const shares = () => sql(`SELECT config #>> '{dp_record,epsilon_budget}' FROM federated.sessions WHERE workload_id = ${workload} AND finished_at IS NULL`);
-  const start = page.getByRole('button', { name: 'Start the session' });
-  const question = page.getByRole('dialog', { name: 'Spend all of the privacy budget that is left?' });
-  for (const share of ['1', '3']) {
-    await page.getByLabel('Name').fill(`Share of ${share}`);
-    await start.click();
-    await expect(question).toBeInViewport();
-    expect(shares()).toBe('');
-    if (share === '1') {
-      await expectGoodLooks(page, 'budget-question');
-      await page.getByRole('button', { name: 'Use only epsilon 1' }).click();
-      await expect(question).toBeHidden();
-      await expect(page.getByLabel('Epsilon budget')).toHaveValue('1');
-      await start.click();
-    } else {
-      await question.getByRole('button', { name: 'Go back' }).click();
-      await start.click();
-      await page.getByRole('button', { name: 'Spend all and start' }).click();
-    }
-    await expect(page.getByRole('heading', { level: 1 })).toContainText(`Share of ${share}`);
-    expect(shares()).toBe(share);
-    // No update was sent, so the whole budget is available again.
-    sql(`SELECT federated_cancel_session('${openedSession(page)}')`);
-    await page.getByRole('link', { name: 'patients', exact: true }).first().click();
-    await page.getByRole('button', { name: 'Start a session' }).first().click();
-  }
+test('a start without a share is refused at its field, which says how much is left', async ({ page }) => {
+  await page.getByLabel('Name').fill('No share');
+  await page.getByRole('button', { name: 'Start the session' }).click();
+  await expect(page.getByLabel('Epsilon budget')).toBeFocused();
+  await expect(page.getByText(/of which 3 is left/)).toBeVisible();
+  expect(sql(`SELECT count(*) FROM federated.sessions WHERE workload_id = ${workload}`)).toBe('0');
 });
 
 test('a session takes a share of the budget, shows its epsilon per person, and gives a noisy accuracy no interval', async ({ page }) => {
   await page.getByLabel('Name').fill('Per person');
   await page.getByLabel('Rounds', { exact: true }).fill('1');
-  await want(page, 'Use only part of the privacy budget').check();
   await page.getByLabel('Epsilon budget').fill('1');
   await page.getByLabel('Minimum number of Islands').fill('3');
   await expect(page.getByText(/record-level epsilon 1 per person/)).toBeVisible();

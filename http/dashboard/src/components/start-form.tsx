@@ -1,5 +1,5 @@
 // The form that starts a session. It fits one screen; everything else is in "All settings".
-import { useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { account, maySteer } from '../account';
 import { announce } from '../announce';
 import { Unreachable } from '../api';
@@ -10,18 +10,17 @@ import { forgetDraft, requestKey } from '../draft';
 import { fieldError, type FieldError } from '../field-errors';
 import { usePoll } from '../poll';
 import { navigate, sessionPath } from '../route';
-import { numberIn, writeNumber } from '../read-number';
+import { numberIn } from '../read-number';
 import { termsWords } from '../record-privacy';
 import { messageWords } from '../result';
-import { currentPlan, useSessionPlan } from '../session-plan';
+import { useSessionPlan } from '../session-plan';
 import { loadSites } from '../sites';
 import { isEffective, type Schema } from '../start-config';
 import { ARGUMENTS, requestBody } from '../start-request';
 import { useStartForm, type StartState } from '../start-state';
 import { useStore } from '../store';
-import type { EligibleIsland, SessionPlan, Workload } from '../types';
+import type { EligibleIsland, Workload } from '../types';
 import { showWarnings } from '../warnings';
-import { ActionDialog } from './action-dialog';
 import { AllSettings, KeyFields, type Parts } from './all-settings';
 import { Cost } from './costs';
 import { Eligible } from './eligible';
@@ -54,10 +53,7 @@ function useSubmit(schema: Schema, form: StartState) {
   const { counting, idle, show } = form;
   const [problem, setProblem] = useState<string>();
   const [busy, setBusy] = useState(false);
-  const [unconfirmed, setUnconfirmed] = useState<SessionPlan>();
-  // After a lost response the session may hold the budget already, so a retry is not planned again.
-  const lastSent = useRef('');
-  const submit = async (isConfirmed: boolean) => {
+  const submit = async () => {
     if (busy) return;
     setProblem(undefined);
     const request = requestBody(counting.texts, schema.rules);
@@ -65,12 +61,6 @@ function useSubmit(schema: Schema, form: StartState) {
     if (request.body === undefined || Object.keys(problems).length > 0) return show(problems);
     setBusy(true);
     try {
-      const plan = form.terms && !isConfirmed && lastSent.current !== request.body ? await currentPlan(counting.texts, schema.rules) : null;
-      if (plan?.spends_all) {
-        setBusy(false);
-        return setUnconfirmed(plan);
-      }
-      lastSent.current = request.body;
       const session = await createSession(request.body, requestKey(request.body));
       forgetDraft();
       announce(['Session started.']);
@@ -83,7 +73,7 @@ function useSubmit(schema: Schema, form: StartState) {
       show(found.field === null ? {} : { [found.field]: found.text });
     }
   };
-  return { submit, busy, problem, unconfirmed, dismiss: () => setUnconfirmed(undefined) };
+  return { submit, busy, problem };
 }
 
 // What the coordinator would say at the start. Costs are here while their groups are out of sight.
@@ -105,27 +95,6 @@ function Warnings({ form, planned: { plan }, refused }: Parts & { refused: Field
   );
 }
 
-// Spent privacy never comes back, so a start that takes all of it has to be confirmed.
-function BudgetQuestion({ form, plan, start, close }: { form: StartState; plan: SessionPlan; start: () => Promise<void>; close: () => void }) {
-  const all = (plan.config.dp_record as { epsilon_budget: number }).epsilon_budget;
-  const share = Number((all / 3).toPrecision(2));
-  const takeShare = () => {
-    close();
-    form.set('epsilon_budget', writeNumber(share));
-  };
-  // The form shows any error, so the dialog closes first.
-  const run = () => {
-    close();
-    return start();
-  };
-  const offer = share >= 0.05 && <button type="button" class="button" onClick={takeShare}>Use only epsilon {share}</button>;
-  return (
-    <ActionDialog title="Spend all of the privacy budget that is left?" confirm="Spend all and start" dismiss="Go back" danger fields={offer} run={run} onClose={close}>
-      The workload can then never be trained again. A smaller share keeps the rest for later sessions, but adds more noise.
-    </ActionDialog>
-  );
-}
-
 export function StartForm({ schema: complete }: { schema: Schema }) {
   const typed = useStartForm(complete);
   const { schema, terms } = typed;
@@ -133,39 +102,36 @@ export function StartForm({ schema: complete }: { schema: Schema }) {
   const refused = planned.error ? placeError(planned.error, schema, typed) : null;
   const live = { ...planned.problems, ...(refused?.field ? { [refused.field]: refused.text } : {}) };
   const form = { ...typed, problems: { ...live, ...typed.problems } };
-  const { submit, busy, problem, unconfirmed, dismiss } = useSubmit(schema, form);
+  const { submit, busy, problem } = useSubmit(schema, form);
   const islands = useEligible(form.workload);
   const ready = (islands ?? []).filter((island) => island.eligible).map((island) => island.host_id);
   const parts = { form, planned, ready };
   const onSubmit = (event: Event) => {
     event.preventDefault();
-    void submit(false);
+    void submit();
   };
   return (
-    <>
-      <form class="panel start" onSubmit={onSubmit} noValidate aria-labelledby="page-title">
-        <SessionFields form={form} />
-        <fieldset class="choices">
-          <legend>Purpose</legend>
-          <PurposeChoice recipe={form.workload?.training?.recipe} chosen={form.purpose} choose={form.choosePurpose} />
-          <KeyFields rules={form.featured} isBrief {...parts} />
-          {terms && <p class="cost">This workload has record-level differential privacy: {termsWords(terms)}. It sets the local training parameters, and no session can turn it off.</p>}
-        </fieldset>
-        <AllSettings {...parts} />
-        <div class={`launch${form.isOpen ? ' stays' : ''}`}>
-          <div class="launch-notes">
-            <div id="form-problem" tabIndex={-1} role="alert" class={problem ? 'alert' : ''}>
-              {problem}
-            </div>
-            {islands && <Eligible islands={islands} plan={planned.plan} />}
-            <Warnings refused={refused} {...parts} />
+    <form class="panel start" onSubmit={onSubmit} noValidate aria-labelledby="page-title">
+      <SessionFields form={form} />
+      <fieldset class="choices">
+        <legend>Purpose</legend>
+        <PurposeChoice recipe={form.workload?.training?.recipe} chosen={form.purpose} choose={form.choosePurpose} />
+        <KeyFields rules={form.featured} isBrief {...parts} />
+        {terms && <p class="cost">This workload has record-level differential privacy: {termsWords(terms)}. It sets the local training parameters, and no session can turn it off.</p>}
+      </fieldset>
+      <AllSettings {...parts} />
+      <div class={`launch${form.isOpen ? ' stays' : ''}`}>
+        <div class="launch-notes">
+          <div id="form-problem" tabIndex={-1} role="alert" class={problem ? 'alert' : ''}>
+            {problem}
           </div>
-          <button type="submit" class="button primary large" aria-disabled={busy}>
-            {busy ? 'Starting …' : 'Start the session'}
-          </button>
+          {islands && <Eligible islands={islands} plan={planned.plan} />}
+          <Warnings refused={refused} {...parts} />
         </div>
-      </form>
-      {unconfirmed && <BudgetQuestion form={form} plan={unconfirmed} start={() => submit(true)} close={dismiss} />}
-    </>
+        <button type="submit" class="button primary large" aria-disabled={busy}>
+          {busy ? 'Starting …' : 'Start the session'}
+        </button>
+      </div>
+    </form>
   );
 }
