@@ -82,8 +82,7 @@ def test_a_unit_keeps_a_cap_of_its_own():
 def restart(site, epsilon, is_deliberate=False):
     site.settings = apply_options(site.settings, {"--max-epsilon": epsilon}, {})
     site.settings = caps.with_lowered_cap(site, epsilon, is_deliberate)
-    caps.save_and_tell(site)
-    site.save()
+    site.save(caps.save_and_tell(site))
     return caps.limit(site.settings)
 
 
