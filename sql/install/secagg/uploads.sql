@@ -97,6 +97,9 @@ BEGIN
 	ELSIF config ->> 'secagg_weights' = 'declared' AND coalesce(num_samples, 0) NOT BETWEEN 1 AND 1000000000000 THEN
 		reason := 'bad_num_samples';
 		detail := format('num_samples must be between 1 and 1000000000000, but is %s', coalesce(num_samples::text, 'null'));
+	ELSIF federated.excess_samples(own, num_samples) IS NOT NULL THEN
+		reason := 'bad_num_samples';
+		detail := federated.excess_samples(own, num_samples);
 	ELSIF config ->> 'secagg_metrics' <> 'visible' AND metrics IS DISTINCT FROM '{}' THEN
 		reason := 'bad_metrics';
 		detail := format('with secagg_metrics "%s", unmasked metrics must be {}', config ->> 'secagg_metrics');
