@@ -44,7 +44,7 @@ def test_terms_hold_with_and_without_secure_aggregation(sites):
 
     for name in (control, unshared, masked, hidden):
         sites.owner.fed("keys", name, "--words", sites.owner.fed("keys", name).splitlines()[1])
-    run = sites.train(4, secure_aggregation=True, secagg_weights="hidden")
+    run = sites.train(4, secure_aggregation=True, secagg_weights="hidden", secagg_sample_cap=1000)
     assert not sites.received(run)
     for name in (masked, hidden):
         contents = journalled(name, run)
@@ -128,7 +128,7 @@ def test_a_site_with_epsilon_sends_only_noisy_figures(sites):
     sites.workload = "gate-epsilon"
     sites.owner.creator.create(sites.workload, "table", columns=COLUMNS, target="ill", epsilon=3)
     name = sites.join("gate-private")
-    run = sites.train(1)
+    run = sites.train(1, epsilon_budget=3)
     assert journalled(name, run).keys() - {"steps"} == {"weights", "noisy_accuracy", "noisy_evaluated"}
     assert {update["samples"] for update in sites.owner.sql(UPDATES, run.id, name)} == {1}
     assert not sites.received(run) & {"loss", "sums"}

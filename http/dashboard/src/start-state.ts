@@ -84,7 +84,9 @@ export function useStartForm(complete: Schema) {
     settingsFor: (unit: Unit) => settingsOf(withUnit(shown, unit), on, complete, workload),
   };
 
-  const featured = PURPOSES.find(({ id }) => id === purpose)!.fields.flatMap((key) => rules.filter((rule) => rule.key === key));
+  // A session of a workload with an epsilon must name its share.
+  const featuredKeys = [...PURPOSES.find(({ id }) => id === purpose)!.fields, ...(terms ? ['epsilon_budget'] : [])];
+  const featured = featuredKeys.flatMap((key) => rules.filter((rule) => rule.key === key));
   const isOutside = (name: string) => ARGUMENTS.includes(name) || featured.some(({ key }) => key === name);
   const boxes = groups.choices.map(boxOf);
 

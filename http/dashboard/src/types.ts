@@ -288,7 +288,6 @@ export interface SessionPlan {
   ready: string[]; // Islands
   unverified?: string[]; // Islands that would decline secure aggregation, because they have not verified the others' keys
   participants: number; // that are counted with: those, but as many as are needed
-  spends_all?: boolean | null; // of the record-level budget that is left
   credits: PlannedCredits | null; // null where it costs nothing
   privacy: PlannedPrivacy | null;
 }
