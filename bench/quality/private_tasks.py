@@ -38,7 +38,7 @@ TASKS: dict[str, Callable[[Path], tuple[Task, list[Row]]]] = {
     "replies": replies,
     "extraction": large_extraction,
 }
-PRIVATE = {"rounds": 10, "auto_settings": False}
+PRIVATE = {"rounds": 10, "auto_settings": False, "epsilon_budget": 8}
 ADAPTER = {"trains": "adapter"}
 # This makes one epoch instead of four, which would take two CPU hours.
 SHORT_ADAPTER = {**ADAPTER, "steps": 1, "sampling_rate": 0.1}
