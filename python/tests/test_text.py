@@ -301,10 +301,33 @@ def test_the_dry_run_says_what_the_first_round_reveals(bert, tmp_path):
     recipe = recipe_on(bert)
     data = recipe.examples(read(tmp_path / "notes.csv", recipe.columns))
     assert data.left_out == {43: "no text"}
-    assert "1 of your labels has fewer than 5" in "".join(recipe._disclosures(data))
+    assert "fewer than 5 persons: skin." in "".join(recipe._disclosures(data))
     first, *others = recipe.notes_on_statistics(data)
     assert "mean embedding" in first and others == list(recipe._disclosures(data))
     assert {"accuracy", "auc", "recall", "precision"} <= set(dry_run(recipe, data).metrics)
+
+
+@pytest.mark.parametrize("multi_label", [False, True])
+def test_the_first_round_reveals_nothing_of_a_label_of_few_persons(bert, multi_label):
+    recipe = recipe_on(bert, multi_label=multi_label)
+
+    def statistics(rare_text, persons):
+        rows = [*notes(0, 40, LABELS[:2]), *[(f"{rare_text} {'a ' * n}", "skin") for n in range(8)]]
+        labels = [tuple(int(name == one) for one in LABELS) if multi_label else LABELS.index(name) for _, name in rows]
+        groups = [*range(100, 140), *(n % persons for n in range(8))]
+        data = Examples([(text, label) for (text, _), label in zip(rows, labels, strict=True)], [], {}, groups=groups)
+        recipe.train(net := recipe.build(), DryRunTask(data, {**recipe.config, "seed": 1}))
+        return net.head.statistics
+
+    few, enough = statistics("rash", 4), statistics("rash", 5)
+    if multi_label:
+        assert not few.label_sums[:, 2].any() and few.label_sums[:, :2].all() and enough.label_sums[:, 2].all()
+        return
+    assert not few.sums[2].any() and enough.sums[2].any()
+    for name, value in statistics("mole itch", 4).named_buffers():
+        torch.testing.assert_close(value, getattr(few, name), atol=0.01, rtol=1e-4)
+    # The coordinator weights the site by all its examples.
+    torch.testing.assert_close(few.shares[:2], enough.shares[:2])
 
 
 def test_revision_1_draws_a_missing_pooler_the_same_way_each_time(tmp_path):

@@ -15,22 +15,24 @@ from ..._bases.loading import from_files
 from ..._models.task import Task, declare_content
 from ..._progress import tracked
 from ..loop import is_exact_mean, micro_batches, round_seed, within_memory
-from ..persons import cell_sizes, person_numbers
+from ..persons import person_numbers
 from ..recipe import Examples, Recipe, Statistic
 from ..targets import label_losses
 from .base import BaseClassifier, Example
 from .calibration import CountedStatistics, LabelSetStatistics
 from .centring import RADII, Centre, CentredHead, SessionCentre
 from .head import LOGIT_SCALE, Head, Statistics
+from .labels import listed
 from .network import Network
 from .public_head import SCALE_RATE
+from .rare_labels import SharedLabels, shared_labels
 
 # So large that the noise of a later differentially private session leaves the statistics intact, yet within float16.
 STATISTICS_FACTOR = 2**15
 # Of the head's learning rate. Whitening amplifies each change of the encoder.
 ADAPTER_RATE = 0.1
-# A label with fewer persons at a site is pointed out there.
-FEW = 5
+# The mean embedding of fewer persons would reveal much of their texts or images.
+MIN_PERSONS = 5
 STATISTICS_NOTE = (
     "The first round sends the proportion and mean embedding of each label, and the embeddings' covariance."
 )
@@ -168,22 +170,24 @@ class Classifier(BaseClassifier):
         if not (net.head.is_untrained and can_sum(task)):
             return super().train(net, task)
         examples = task.data.trained
+        shared = self._shared_labels(task.data, 1 if self._site_context.is_tuning else MIN_PERSONS)
+        if not len(shared.rows):
+            return super().train(net, task)
         self.prepare(net, examples)
         with torch.no_grad():
-            embeddings, truth = self.embed(net, examples), self.truth(examples)
-            loss = label_losses(net.head(embeddings), truth).mean()
-            net.head.statistics.measure(embeddings, truth, statistics_factor(task), round_seed(task))
-        declare_content(task, "class_means", min(self._label_sizes(task.data), default=None))
+            embeddings = self.embed(net, examples)
+            loss = label_losses(net.head(embeddings), self.truth(examples)).mean()
+            # The coordinator weights this site by all its examples, so each measured one must count as one of those.
+            factor = statistics_factor(task) * len(shared.rows) / len(examples)
+            net.head.statistics.measure(embeddings[shared.rows], shared.labels, factor, round_seed(task))
+        declare_content(task, "class_means", shared.fewest_persons)
         # This round takes no step, so there is nothing to add the term to.
         task.proximal(net)
         task.log(loss=float(loss))
 
-    def _label_sizes(self, data: Examples) -> list[int]:
-        """Return the number of persons with each label that occurs in the training set."""
-        persons, codes = person_numbers(data.groups, len(data)), {name: n for n, name in enumerate(self.class_names)}
-        pairs = [(codes[name], row) for row, example in enumerate(data.trained) for name in self.label_names(example)]
-        labels, rows = np.array(pairs, int).reshape(-1, 2).T
-        return list(cell_sizes(labels, persons[rows]).values())
+    def _shared_labels(self, data: Examples, min_persons: int) -> SharedLabels:
+        labels = np.array([label for _, label in data.trained], int)
+        return shared_labels(labels, person_numbers(data.groups, len(data)), min_persons)
 
     def _disclosures(self, examples: Examples) -> Iterator[str]:
         # The screen already lists the statistics among the things that are sent.
@@ -194,11 +198,10 @@ class Classifier(BaseClassifier):
         if self.privacy:
             return
         yield STATISTICS_NOTE
-        if few := sum(size < FEW for size in self._label_sizes(examples)):
-            unit = "persons or distinct examples" if len(set(examples.groups)) < len(examples.groups) else "examples"
+        if rare := self._shared_labels(examples, MIN_PERSONS).rare_labels:
             yield (
-                f"Warning: {few:,} of your labels {'has' if few == 1 else 'have'} fewer than {FEW} {unit}. Without"
-                " secure aggregation, the coordinator can infer much of the content of these examples."
+                f"Labels that are left out of these statistics, because a mean would describe fewer than {MIN_PERSONS}"
+                f" persons: {listed([self.class_names[index] for index in rare], 10)}. Later rounds train on them."
             )
 
 
