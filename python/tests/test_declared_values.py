@@ -223,9 +223,18 @@ def test_a_dataframe_gives_the_texts_of_its_parquet_file(tmp_path):
 
     assert texts_in(read_declared(file, task.columns, {})) == texts
     assert texts_in(sheet_of_records(records_of(pd.read_parquet(file, dtype_backend="pyarrow")), {})) == texts
-    with pytest.warns(UserWarning, match='"tags" has lists of tuples'):
-        found = texts_in(sheet_of_records(records_of(pd.read_parquet(file), task.json_inputs), {}))
-    assert [one[:2] for one in found] == [one[:2] for one in texts]
+    assert texts_in(sheet_of_records(records_of(pd.read_parquet(file)), {})) == texts
+
+
+def test_a_dataframe_has_the_nested_maps_of_its_parquet_file(tmp_path):
+    maps = pa.map_(pa.string(), pa.list_(pa.string()))
+    kind = pa.struct([("tags", pa.list_(maps)), ("pairs", pa.list_(pa.list_(pa.string())))])
+    cells = [{"tags": [[("b", ["x"]), ("a", [])], []], "pairs": [["k", "v"]]}, {"tags": [], "pairs": []}]
+    parquet.write_table(pa.table({"in": pa.array(cells, kind), "out": ["x", "y"]}), file := tmp_path / "rows.parquet")
+    task = Declaration(("in",), "out", kind=TEXT, json_inputs=("in",))
+    sheets = read_declared(file, task.columns, {}), sheet_of_records(records_of(pd.read_parquet(file)), {})
+    trained, asked = ([one.messages for one in prompts_in(sheet, task)] for sheet in sheets)
+    assert asked == trained and '[{"a": [], "b": ["x"]}, {}]' in trained[0][0]["content"]
 
 
 @pytest.mark.parametrize("answers", [{}, {"group": "text"}])

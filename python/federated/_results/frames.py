@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-import warnings
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from typing import Any
 
 import numpy as np
 
-from .._data.values import UuidBytes
+from .._data.values import Pairs, UuidBytes
+
+# The keys that lead to a value within a cell. None stands for any item of a list or a map.
+Place = tuple[Any, ...]
 
 
 def with_short_floats(frame: Any) -> Any:
@@ -21,8 +23,8 @@ def with_short_floats(frame: Any) -> Any:
     return frame
 
 
-def records_of(frame: Any, json_inputs: Collection[str] = ()) -> list[dict[Any, Any]]:
-    """Return the rows as dicts, with None for a missing value. Warn if one of the inputs may have been a map."""
+def records_of(frame: Any) -> list[dict[Any, Any]]:
+    """Return the rows as dicts, with None for a missing value."""
     frame = with_short_floats(frame)
     records: list[dict[Any, Any]] = frame.astype(object).where(frame.notna(), None).to_dict("records")
     for name, column in frame.items():
@@ -33,12 +35,9 @@ def records_of(frame: Any, json_inputs: Collection[str] = ()) -> list[dict[Any, 
         elif getattr(kind, "extension_name", None) == "arrow.uuid":
             for record in records:
                 record[name] = UuidBytes(record[name]) if isinstance(record[name], bytes) else record[name]
-        elif name in json_inputs and any(map(has_pairs, column)):
-            warnings.warn(
-                f'the column "{name}" has lists of tuples, which the model gets as lists. If they are Parquet maps,'
-                ' pass the path of the file, or read it with dtype_backend="pyarrow"',
-                stacklevel=3,
-            )
+        elif places := {place for cell in column for place in places_of_maps(cell)}:
+            for record in records:
+                record[name] = with_pairs(record[name], places)
     return records
 
 
@@ -50,10 +49,36 @@ def cells_with_maps(column: Any, kind: Any) -> list[Any]:
     return [with_maps(cell, kind) for cell in pyarrow.array(column).to_pylist()]
 
 
-def has_pairs(value: Any) -> bool:
-    """Return whether a cell has a list of pairs. Without its Arrow type, a map cannot be told from one."""
+def is_map(value: Any) -> bool:
+    """Return whether a value is a map as pandas reads it from Parquet. A real list would be an array."""
+    return isinstance(value, list) and all(isinstance(item, tuple) and len(item) == 2 for item in value)
+
+
+def places_of_maps(value: Any, place: Place = ()) -> Iterator[Place]:
+    """Yield the places of a cell's maps that have entries. Only these show that an empty list there is a map too."""
     if isinstance(value, dict):
-        return any(map(has_pairs, value.values()))
-    if isinstance(value, list) and value and all(isinstance(item, tuple) and len(item) == 2 for item in value):
-        return True
-    return isinstance(value, (list, np.ndarray)) and np.iterable(value) and any(map(has_pairs, value))
+        for key, item in value.items():
+            yield from places_of_maps(item, (*place, key))
+    elif is_map(value) and value:
+        yield place
+        for _, item in value:
+            yield from places_of_maps(item, (*place, None))
+    elif is_list(value):
+        for item in value:
+            yield from places_of_maps(item, (*place, None))
+
+
+def with_pairs(value: Any, places: Collection[Place], place: Place = ()) -> Any:
+    """Mark the maps at these places of a cell, as the reader of Parquet files does."""
+    if isinstance(value, dict):
+        return {key: with_pairs(item, places, (*place, key)) for key, item in value.items()}
+    if place in places and is_map(value):
+        return Pairs((key, with_pairs(item, places, (*place, None))) for key, item in value)
+    if is_list(value):
+        return [with_pairs(item, places, (*place, None)) for item in value]
+    return value
+
+
+def is_list(value: Any) -> bool:
+    """Return whether a value is a list or an array that can hold maps."""
+    return isinstance(value, list) or (isinstance(value, np.ndarray) and value.ndim == 1 and value.dtype == object)
