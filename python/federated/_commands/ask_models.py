@@ -19,7 +19,7 @@ from .._results.predictor import classifier_of
 from .._results.scoring.scorecard import BASE
 from .._results.training_file import training_of
 from .._site.model.install import installed
-from .._site.model.loading import load_folder, local_model, name_clash, prompt_reader, saved_model
+from .._site.model.loading import is_weights_file, load_folder, local_model, name_clash, prompt_reader, saved_model
 from .._site.model.lookup import models_to_compare, site_of
 from .._site.site import all_sites, readable_sites
 from .._text import one_line, print_wrapped, warn
@@ -114,8 +114,9 @@ def find_models(args: argparse.Namespace) -> Iterator[Models]:
 @contextmanager
 def model_folder(args: argparse.Namespace) -> Iterator[Path | None]:
     """Provide the model on this machine, or None if the coordinator's is meant."""
-    folder = saved_model(Path(args.workload)) if args.record else None
-    if folder and origin_of(folder).get("workload") != args.workload:
+    path = Path(args.workload)
+    is_saved = args.record and (is_weights_file(path) or saved_model(path))
+    if is_saved and origin_of(saved_model(path) or path).get("workload") != args.workload:
         raise FederatedError(f'--record needs the name of a workload, but "{args.workload}" is a saved model')
     if args.dsn or args.url or args.record:
         yield None

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from safetensors import safe_open
+from safetensors import SafetensorError, safe_open
 
 from ..._bases.contents import json_object
 from ..._results import predictor
@@ -77,7 +77,7 @@ def local_model(name: str, tenant: str | None = None, fallback: bool = False) ->
     if tenant is not None:
         with tenant_model(name, tenant, fallback) as folder:
             yield folder
-    elif path.is_file() and path.suffix == ".safetensors":
+    elif is_weights_file(path):
         with tempfile.TemporaryDirectory() as temporary:
             write_model(path, folder := Path(temporary, path.stem), None, training_in(path))
             yield folder
@@ -85,9 +85,24 @@ def local_model(name: str, tenant: str | None = None, fallback: bool = False) ->
         yield saved_model(path) or model_in_use(name)
 
 
+def is_weights_file(path: Path) -> bool:
+    """Recognize an export by its content, because it can have any name. Another file may be named after a workload."""
+    if not path.is_file():
+        return False
+    if path.suffix == ".safetensors":
+        return True
+    try:
+        with safe_open(path, "np"):
+            return True
+    except (OSError, SafetensorError):
+        return False
+
+
 def name_clash(name: str) -> str | None:
-    """Return the problem if a folder hides the workload of the same name, and may have another model."""
-    if "/" in name or not (folder := saved_model(Path(name))) or site_of(folder):
+    """Return the problem if a folder or file hides the workload of the same name, and may have another model."""
+    path = Path(name)
+    folder, kind = (path, "file") if is_weights_file(path) else (saved_model(path), "folder")
+    if "/" in name or folder is None or site_of(folder):
         return None
     origin, sites = origin_of(folder), all_sites(name)
     in_use = [installed(site.folder.models) or {} for site in sites]
@@ -97,8 +112,8 @@ def name_clash(name: str) -> str | None:
         return None
     content = f"version {origin['version']}" if origin else "a saved model"
     return (
-        f'"{name}" is a workload, but also a folder with {content}, which {"is not" if sites else "may not be"} the'
-        f' model in use. Write "./{name}" for the folder, or rename the folder to get the workload\'s model'
+        f'"{name}" is a workload, but also a {kind} with {content}, which {"is not" if sites else "may not be"} the'
+        f' model in use. Write "./{name}" for the {kind}, or rename the {kind} to get the workload\'s model'
     )
 
 
