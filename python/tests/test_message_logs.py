@@ -178,14 +178,19 @@ def test_clear_notes_are_left_out_at_every_site(column, options):
 )
 def test_doubtful_notes_are_asked_about_and_settled_either_way(column):
     rows = marked(*column)
-    learned, sheet = read(rows)
+    unanswered, sheet = read(rows)
     (question,), (warning,) = sheet.doubts, sheet.warnings
     assert "Suspected fraud in 0" in question.text and "Parcel 0 has left" in question.text and "fraud" not in warning
     assert "Suspected fraud in 0" in str(sheet.notes) and "Parcel 0 has left" in str(sheet.notes)
     # Both sides are offered unless the replies have the customers' value.
     is_sided = column[1] == column[2] != ""
     assert len(question.choices) == (2 if is_sided else 3)
-    assert all(f"{question.key}={choice}" in warning for choice in question.choices) and "fraud" in str(learned)
+    assert all(f"{question.key}={choice}" in warning for choice in question.choices)
+    # Nothing shows which side has the notes if an empty cell accompanies the replies.
+    assert question.stops == (column[0] == "public")
+    assert question.stops or (unanswered == EXPECTED and "Until you answer" in warning)
+    learned = read(rows, {question.key: "none"})[0]
+    assert "fraud" in str(learned)
     named = [{"internal": column[0]}] if column[0] not in ("Entry", "team") else []
     for answers in ({question.key: question.choices[0]}, *named, {question.key: "none"}):
         found, sheet = read(rows, answers)
@@ -223,10 +228,30 @@ def test_a_partial_answer_leaves_a_doubt_about_the_other_values():
     partly, sheet = read(rows, {"internal:To": kinds[0]})
     sheet.refuse_unused_answers()
     (question,) = sheet.doubts
-    assert "fraud in 0" not in str(partly) and "fraud in 3" in str(partly)
-    for choice, expected in zip(question.choices, (EXPECTED, partly), strict=True):
+    assert partly == EXPECTED
+    for choice, learns_others in zip(question.choices, (False, True), strict=True):
         found, sheet = read(rows, {question.key: choice})
-        assert found == expected and not sheet.warnings and not sheet.refusals
+        assert "fraud in 0" not in str(found) and ("fraud in 3" in str(found)) == learns_others
+        assert not sheet.warnings and not sheet.refusals
+
+
+@pytest.mark.parametrize("is_private", [False, True])
+def test_suspected_notes_stay_out_although_later_rows_no_longer_show_them(is_private):
+    rows = marked("Art", "Mail", "Mail", "Vermerk")
+    stored = read(rows, is_private=is_private)[1].layout
+    # In these rows alone, nothing speaks against the value.
+    later = [{**row, "Art": "Vermerk"} if row["role"] == "agent" else row for row in rows if row["ticket_id"] % 3]
+    later += [row for row in rows if row["ticket_id"] == 0]
+    assert not read(later)[1].doubts
+    found, sheet = read(later, stored=stored, is_private=is_private)
+    assert "fraud" not in str(found) and [doubt.stops for doubt in sheet.doubts] == [False]
+    assert "fraud" in str(read(later, {"internal:Art": "none"}, stored=stored, is_private=is_private)[0])
+
+
+def test_a_new_suspicion_stops_a_site_with_epsilon_because_no_row_may_change_the_others():
+    rows = marked("Art", "Mail", "Mail", "Vermerk")
+    assert [doubt.stops for doubt in read(rows, stored={}, is_private=True)[1].doubts] == [True]
+    assert read(rows, stored={})[0] == EXPECTED
 
 
 @pytest.mark.parametrize("answers", [{"internal": "public"}, {"internal:public": "false"}, {"internal:type": "none"}])

@@ -98,15 +98,17 @@ def test_events_disturb_neither_grouping_nor_order(chat, tmp_path, layout):
 @pytest.mark.parametrize("customer", ["customer", "Contact"])
 @pytest.mark.parametrize("bot", ["", "|T§,bot,false,Hello."])
 @pytest.mark.parametrize("stored", [None, {}])
-def test_two_words_for_the_customer_raise_a_question_that_stops_no_site(chat, tmp_path, customer, bot, stored):
+def test_two_words_for_the_customer_raise_a_question(chat, tmp_path, customer, bot, stored):
     rebind(chat, layout=stored)
     rows = f"T§,{customer},false,Q§?{bot}|T§,user,true,Fraud §.|T§,user,false,Yes §."
     reading = read(chat, file := write_tickets(tmp_path, f"ticket_id,author_type,private,text|{rows}"))
-    (question,) = reading.sheet.doubts
+    *others, question = reading.sheet.doubts
+    # Without any agent, the customers' messages would be learned as documents.
+    assert [(one.key, one.stops) for one in others] == ([] if bot else [("role", True)]) and not question.stops
     assert question.key == "map:author_type:user" and "Fraud" not in str(texts(reading))
     reading = read(chat, file, {question.key: "assistant"})
     assert sum("Yes" in answer for _, answer in texts(reading)) == 12 and not reading.sheet.warnings
-    assert not read(chat, file, {question.key: "user"}).sheet.doubts
+    assert len(read(chat, file, {question.key: "user"}).sheet.doubts) == len(others)
 
 
 @pytest.mark.parametrize("day", ["21/03/2026", "03/21/2026"])

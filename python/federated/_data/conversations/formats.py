@@ -199,8 +199,10 @@ def main_reader(sheet: Sheet) -> Reader:
     if not is_pair and (text := sheet.find("text")):
         if not answered and (speakers := speaker_columns(sheet)):
             role, document = (shell_words("--answer", one) for one in (f"role={speakers[0]}", f"text={text}"))
-            problem = "each row is learned as a document, but may be a message of a conversation."
-            sheet.warn(f'{problem} If "{speakers[0]}" says who wrote it, add {role}. If not, add {document}.')
+            problem = "each row would be learned as a document, but may be a message of a conversation."
+            remedies = f'If "{speakers[0]}" says who wrote it, add {role}. If not, add {document}.'
+            asked = f"Each row seems to be one message. (If it is a document, add {document}.) Who wrote it?"
+            sheet.doubt(Question("role", asked, speakers), f"{problem} {remedies}", stops=True)
         return lambda row: spoken(row.get(text), "text")
     try:
         return pair_reader(sheet)
@@ -402,7 +404,12 @@ def speakers_and_texts(sheet: Sheet, layout: Layout) -> tuple[str, str]:
         raise sheet.which_column("text", "the messages")
     if prose and text not in prose:
         option = shell_words("--answer", f"text={prose[0]}")
-        sheet.warn(f'"{text}" is learned, but "{prose[0]}" seems to have the messages. To use it, add {option}.')
+        problem = f'"{text}" is learned, but "{prose[0]}" seems to have the messages. To use it, add {option}.'
+        if "text" in sheet.answers:
+            sheet.warn(problem)
+        else:
+            question = Question("text", "Which column has the messages?", [*prose, text])
+            sheet.doubt(question, f"{problem} If not, add {shell_words('--answer', f'text={text}')}.", stops=True)
     sheet.found["text"] = text
     sheet.layout.update(role=role, text=text)
     ask_for_roles(sheet, role)
@@ -452,14 +459,14 @@ def decided_date_order(sheet: Sheet, position: str | None) -> str:
 
 
 def date_order(sheet: Sheet, position: str | None) -> str:
-    """Return whether dates begin with the day or the month. Only a column with the name of a time stops a site."""
+    """Return whether dates begin with the day or the month. In a column of another name, reading can go on."""
     try:
         return first_part(sheet, [position]) if position else "day"
     except Question as question:
         if plain_name(str(position)) in (*POSITIONS, *TIMES):
             raise
-        problem = f'the dates in "{position}" are read with the day first.'
-        sheet.doubt(question, f"{problem} Add --answer date-order=day or date-order=month.")
+        problem = f'the dates in "{position}" order the messages, but may begin with the day or the month.'
+        sheet.doubt(question, f"{problem} Add --answer date-order=day or date-order=month.", stops=True)
         return "day"
 
 

@@ -213,11 +213,12 @@ def scale_of(sheet: Sheet, column: str, is_vague: bool) -> set[str] | None:
     if (good := good_ratings(values, is_vague)) is None and is_vague and plain_name(column) != "score":
         if values == {"0", "1"}:
             question = Question("label", f'Does 0 in the column "{column}" mark a bad answer?', [column, "none"])
-            # For a message log this is only a doubt, so an unattended site goes on with a warning.
             if "role" not in sheet.found:
                 raise question
+            # A joined log's stored scale can still settle this, so reading goes on.
             option = shell_words("--answer", f"label={column}")
-            sheet.doubt(question, f'if 0 in "{column}" marks a bad answer, add {option}.')
+            problem = f'if 0 in "{column}" marks a bad answer, add {option}. If not, add --answer label=none.'
+            sheet.doubt(question, problem, stops=True)
         return None
     if given and (values & (own := set(map(rating_of, given.split(",")))) or good is None):
         good = own
@@ -229,6 +230,6 @@ def scale_of(sheet: Sheet, column: str, is_vague: bool) -> set[str] | None:
     elif len(values) <= MAX_SCALE or "label" in sheet.answers:
         ends = [part for size in range(1, min(5, len(listed))) for part in (listed[-size:], listed[:size])]
         question = Question("good", f'Which values of "{column}" mark good answers?', [*map(",".join, ends), "all"])
-        problem = f'"{column}" may rate the answers ({", ".join(listed):.80}), but all of them are learned.'
-        sheet.doubt(question, f"{problem} Name the good values with --answer good=VALUES, or good=all.")
+        problem = f'"{column}" may rate the answers ({", ".join(listed):.80}), but its scale is unknown.'
+        sheet.doubt(question, f"{problem} Name the good values with --answer good=VALUES, or good=all.", stops=True)
     return good

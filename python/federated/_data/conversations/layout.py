@@ -26,7 +26,7 @@ PROSE = re.compile(r"[.?!](\s|<|$)|[\u3002\uff1f\uff01\u061f]|(\s+\S+){3}")
 @dataclass(frozen=True)
 class Layout:
     stored: Mapping[str, str]
-    # False once a site has joined. The values of later rows then cause warnings, but never stop it or regroup its rows.
+    # False once a site has joined. The values of later rows can then raise doubts, but never regroup its rows.
     is_open: bool
     is_private: bool
     decisions: Mapping[str, str] = field(default_factory=dict)
@@ -50,9 +50,9 @@ def with_layout(sheet: Sheet, stored: Mapping[str, str] | None, is_private: bool
 
 
 def doubt(sheet: Sheet, question: Question, problem: str) -> None:
-    """Ask a user who is present, and otherwise warn with the options for the question's first and last choice."""
+    """Record a doubt that has no safe answer, with the options for the question's first and last choice."""
     yes, no = (shell_words("--answer", f"{question.key}={question.choices[end]}") for end in (0, -1))
-    sheet.doubt(question, f"{problem} If so, add {yes}. If not, add {no}.")
+    sheet.doubt(question, f"{problem} If so, add {yes}. If not, add {no}.", stops=True)
 
 
 def helpdesk_role_column(sheet: Sheet) -> str | None:

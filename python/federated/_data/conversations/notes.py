@@ -14,6 +14,9 @@ from .layout import NONE, Layout
 from .messages import text_of
 from .sides import EMPTY, Sides, Thread, public_values, value_of
 
+# A layout stores the values that may mark notes under this prefix, so that they stay left out until there is an answer.
+SUSPECTED = "suspected:"
+
 # The values that mark a note, by column.
 Marks = dict[str, set[str]]
 # The columns that mark each message of a conversation as a note.
@@ -76,10 +79,12 @@ class NoteFinder:
         if layout.is_open or not layout.is_private:
             for column, values in self.clear_marks([without(*pair) for pair in asked]).items():
                 self.marks[column] = self.marks.get(column, set()) | values
+        self.suspected: Marks = {}
         unsettled = [name for name in unused if self.given.get(name, "").rpartition(",")[2] != NONE]
         if unsettled and not is_off:
             self.raise_doubts(unsettled, [(thread, self.markers(thread, own)) for thread, own in asked])
         sheet.layout.update({key_of(name): ",".join(sorted(own)) for name, own in self.marks.items() if own})
+        sheet.layout.update({SUSPECTED + name: ",".join(sorted(own)) for name, own in self.suspected.items()})
 
     def column_of(self, name: str) -> str | None:
         similar = (field for field in self.fields if field_name(field) == field_name(name))
@@ -143,8 +148,27 @@ class NoteFinder:
             disputed = [part for part in own if (flags := self.public_flags(part)) and not self.answered & flags]
             if disputed and column not in self.answered:
                 self.ask_about_dispute(column, found, disputed)
-            elif values := (sides := Sides(column, rest)).doubtful_values():
-                self.ask_about_values(sides, found, values)
+                continue
+            sides, stored = Sides(column, rest), self.stored_suspects(column)
+            if stored:
+                self.suspected[column] = stored
+            if doubtful := sides.doubtful_values() | (stored & sides.agents.keys()):
+                self.suspect(sides, doubtful)
+                self.ask_about_values(sides, found, doubtful)
+
+    def stored_suspects(self, column: str) -> set[str]:
+        """Return the values that the site was told would be left out, unless it has answered since."""
+        text = None if column in self.answered else self.layout.stored.get(SUSPECTED + column)
+        return set(text.split(",")) if text else set()
+
+    def suspect(self, sides: Sides, doubtful: set[str]) -> None:
+        """Leave out the agents' messages with these values, if the others are known to be replies."""
+        # Under record-level privacy, the rows of a site that has joined must not change how the others are read.
+        may_change = self.layout.is_open or not self.layout.is_private
+        others = sides.agents.keys() - doubtful
+        are_replies = (sides.shows_public_side() and doubtful <= sides.hidden) or all(map(sides.is_reply, others))
+        if may_change and others and are_replies:
+            self.suspected[sides.column] = self.suspected.get(sides.column, set()) | doubtful
 
     def ask_about_values(self, sides: Sides, found: set[str], doubtful: set[str]) -> None:
         """Offer each side that may be the notes. An answer replaces the column's marks, so it repeats those `found`."""
@@ -163,8 +187,13 @@ class NoteFinder:
             f"If the notes have {' or '.join(map(quoted, group))}, add {option(column, choice)}."
             for group, choice in zip(groups, choices, strict=True)
         )
-        problem = f'the column "{column}" may mark internal notes, which would be learned as answers.'
-        self.doubt(question, f"{problem} {remedies} Otherwise add {option(column, only(found))}.", shown)
+        is_left_out = doubtful <= self.suspected.get(column, set())
+        problem = f'the column "{column}" may mark internal notes.'
+        if is_left_out:
+            values = " or ".join(map(quoted, sorted(doubtful)))
+            problem += f" Until you answer, the agents' messages with {values} are left out."
+        remedies += f" Otherwise add {option(column, only(found))}."
+        self.doubt(question, f"{problem} {remedies}", shown, stops=not is_left_out)
 
     def ask_about_dispute(self, column: str, found: set[str], disputed: Thread) -> None:
         flag = min(self.public_flags(disputed[0]))
@@ -175,9 +204,9 @@ class NoteFinder:
         remedies = f"If they are notes, add {option(column, notes)}. If not, add {option(column, replies)}."
         self.doubt(question, f"{fact} They are left out. {remedies}", shown)
 
-    def doubt(self, question: Question, problem: str, shown: str) -> None:
+    def doubt(self, question: Question, problem: str, shown: str, stops: bool = False) -> None:
         """Keep the quoted messages out of the warning, which is logged. The consent screen shows them as a note."""
-        self.sheet.doubt(question, problem)
+        self.sheet.doubt(question, problem, stops)
         self.sheet.notes.append(shown)
 
     def clear_marks(self, threads: Sequence[Thread]) -> Marks:
@@ -206,8 +235,10 @@ class NoteFinder:
             if columns and part["role"] == "assistant" and self.answered & self.public_flags(part):
                 # The flag that the user has named overrules the columns that the user has not.
                 columns = [name for name in columns if name in self.answered]
-            are_notes.append(bool(columns))
-            if own and not columns and not self.public_flags(part):
+            suspects = [name for name, values in self.suspected.items() if is_suspect(part, name, values)]
+            self.sheet.found.update({f"{FILTER}{name}": name for name in suspects})
+            are_notes.append(bool(columns or suspects))
+            if own and not are_notes[-1] and not self.public_flags(part):
                 # The answer may be older than these rows.
                 self.sheet.warn(f'messages that "{own[0]}" marks as internal are learned, because of an --answer.')
             if columns and not own:
@@ -225,6 +256,10 @@ class NoteFinder:
 def has_mark(part: Mapping[str, Any], column: str, values: set[str]) -> bool:
     value = value_of(part.get(column))
     return value in values and (value != EMPTY or part["role"] == "assistant")
+
+
+def is_suspect(part: Mapping[str, Any], column: str, values: set[str]) -> bool:
+    return part["role"] in ("assistant", "text") and value_of(part.get(column)) in values
 
 
 def without(thread: Thread, markers: Markers) -> Thread:

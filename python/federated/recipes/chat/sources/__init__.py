@@ -29,7 +29,7 @@ def find_sources(recipe: Recipe, sheet: Sheet, talks: Mapping[int, Talk]) -> Row
     else:
         # A person includes their conversations, so nobody needs to settle those.
         view = replace(sheet, notes=[], doubts=[]) if recipe._spec.privacy_unit == "person" else sheet
-        sources = ConversationFinder(view, talks, columns, unused, context).sources()
+        sources = ConversationFinder(view, talks, columns, unused, context, bool(recipe._spec.privacy)).sources()
     return with_customers(sources, recipe, sheet, talks, columns, unused)
 
 

@@ -60,8 +60,9 @@ class ConversationFinder:
         columns: Mapping[str, IdColumn],
         unused: Sequence[IdColumn],
         context: SiteContext,
+        has_epsilon: bool = False,
     ) -> None:
-        self.sheet, self.talks, self.columns = sheet, talks, columns
+        self.sheet, self.talks, self.columns, self.has_epsilon = sheet, talks, columns, has_epsilon
         self.stored, self.answer = context.layout or {}, sheet.answers.get("conversation")
         # A site that replaces its message log by such a file has to consent again.
         self.is_open = context.layout is None or "role" in self.stored
@@ -195,7 +196,7 @@ class ConversationFinder:
             opening = f", or {OPENING} for the first question and answer" if OPENING in choices else ""
             text = f"{evidence}. Which column identifies a conversation? Choose {NONE} if each row is one{opening}."
             warning = coded(NoteCode.PRIVACY_UNIT, f"{problem} {EACH_ROW}")
-            self.sheet.doubt(Question("conversation", text, [*choices, NONE]), warning)
+            self.sheet.doubt(Question("conversation", text, [*choices, NONE]), warning, stops=self.has_epsilon)
 
     def record(self, unit: str, is_settled: bool) -> None:
         sheet = self.sheet

@@ -15,6 +15,7 @@ from ...._data.conversations.units import COUNTED, PERSON, PERSON_SPLIT, persons
 from ...._data.sheet import FILTER, GROUP
 from ...._text import shell_words, short_list
 from ...examples import RowSources
+from ...person_columns import names_persons
 from ...persons import person_key
 
 
@@ -108,4 +109,6 @@ def report(sheet: Sheet, counted: Sequence[IdColumn], unused: Sequence[IdColumn]
     question = Question(PERSON, "Which column identifies a customer?", dict.fromkeys([*names, *problems, NONE]))
     for name, problem in problems.items():
         yes, no = (shell_words("--answer", f"{PERSON}={one}") for one in (name, NONE))
-        sheet.doubt(question, f'"{name}" may identify customers. {problem} Add {yes}, another column, or {no}.')
+        # With so few customers, counting them would hide nearly every answer, and not counting them would leak.
+        stops = name not in names and names_persons(name)
+        sheet.doubt(question, f'"{name}" may identify customers. {problem} Add {yes}, another column, or {no}.', stops)
