@@ -249,6 +249,7 @@ fixed_reason(const char *name)
 		{"own_check", "the update did not pass the site's own check; try a lower learning rate or fewer epochs"},
 		{"no_units", "the site cannot divide its data into the units of record-level privacy; its log says why"},
 		{"already_evaluated", "the site has already evaluated this version on another part of the same data"},
+		{"old_split", "the version was trained on rows that the site's new split holds out; train from version 1"},
 	};
 
 	for (size_t i = 0; name != NULL && i < sizeof(reasons) / sizeof(*reasons); i++)

@@ -252,6 +252,13 @@ def test_the_site_itself_withholds_counts_and_training_rows(ask):
     assert ask({"total_rounds": 2, "external": True})[1]["1"] < ask({"external": True}, "second")[1]["1"] == 60
 
 
+def test_the_site_evaluates_no_version_that_has_seen_its_new_held_out_rows(ask):
+    metrics, sums = ask({"total_rounds": 2, "old_split": True}, split_changed_at=1.0)
+    assert not metrics and "1" not in sums
+    with pytest.raises(Declined, match="old_split"):
+        ask({"old_split": True}, split_changed_at=1.0)
+
+
 def test_the_site_answers_once_and_its_limit_lasts_a_year(ask, tmp_path):
     assert ask({}) == ask({}, loss=2.0, max_evaluations=1)
     with pytest.raises(Declined, match="already_evaluated"):

@@ -26,6 +26,7 @@ from .dataset import Reading, file_digest
 from .folder import Folder, read_json, write_file
 from .gate import offers_pairs
 from .model.folds import keep_fold
+from .model.splits import note_session
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -54,6 +55,8 @@ class Turn:
         self.fold = (int(part["fold"]), int(part["parts"])) if "fold" in part else None
         self.validates = self.fold is not None or (self.document.get("total_rounds") == 0 and not self.trains)
         self.is_external = self.validates and not self.fold and self.document.get("external") is True
+        # The model has seen rows that the site's new split holds out. An exact fit begins afresh, and holds out none.
+        self.has_old_split = self.document.get("old_split") is True and not isinstance(recipe, ExactFit)
         # fed writes a masked round's task itself, from the text that it enforces. Any other task has a round_id.
         self.is_masked = "round_id" not in self.document and config.get("secagg_metrics") == "masked"
 
@@ -64,7 +67,11 @@ class Turn:
         if self.trains and "local_steps" in self.document["config"]:
             self.check_steps(self.document["config"])
         if not self.validates:
+            if not self.has_old_split and "session_id" in self.document:
+                note_session(self.folder, self.document["session_id"], self.settings)
             return
+        if self.has_old_split:
+            raise Declined("old_split")
         if (
             self.fold
             and isinstance(self.recipe, ExactFit)
@@ -110,7 +117,7 @@ class Turn:
 
         def evaluate_with_sums(net: Any, task: Task) -> Any:
             wants_sums = self.document.get("sum_slots")
-            if not self.validates and not wants_sums:
+            if not self.validates and not wants_sums and not self.has_old_split:
                 return evaluate(net, task)
             answer = (self.answer_once if self.validates else self.answer)(evaluate, net, task)
             task._sums = answer.get("sums" if self.is_masked else "merged_sums") if wants_sums else None
@@ -122,12 +129,14 @@ class Turn:
         from ..recipes.sums import header, sums_of
 
         recipe, data = self.recipe, task.data
-        answer: dict[str, Any] = {"metrics": numbers(evaluate(net, task), evaluate) if len(data.held_out) else {}}
+        # A site that must not evaluate answers like one without held-out rows, so it does not count as a drop-out.
+        evaluates = len(data.held_out) > 0 and not self.has_old_split
+        answer: dict[str, Any] = {"metrics": numbers(evaluate(net, task), evaluate) if evaluates else {}}
         if not recipe._has_sums and not self.wants_pairs:
             return answer
-        found = recipe._predictions(net, data.held_out) if recipe._has_sums and len(data.held_out) else None
+        found = recipe._predictions(net, data.held_out) if recipe._has_sums and evaluates else None
         empty = header(len(recipe.class_names), getattr(recipe, "positive", None), recipe._is_multi_label)
-        pairs = self.pairs(data, found) if self.wants_pairs and len(data.held_out) else {}
+        pairs = self.pairs(data, found) if self.wants_pairs and evaluates else {}
         # A stored answer may be asked for again, with or without secure aggregation.
         for merges in (True, False) if self.validates else (not self.is_masked,):
             sums = sums_of(found, data.held_out_groups, merges) if found else empty
