@@ -313,8 +313,9 @@ def test_the_draft(tmp_path):
     assert moments == {"age": (50, 10), "chol": (240, 40), "dose": (0.5, 0.2), "oxygen": (89, 7)}
     assert result.options == {
         "target": "num",
+        "group": "PatientID",
         "columns": [
-            {"name": "PatientID", "ignore": "identifier"},
+            {"name": "PatientID", "ignore": "group"},
             {"name": "record", "ignore": "identifier"},
             {"name": "age", "range": [20, 85], "missing": [0]},
             {"name": "chol", "range": [120, 360], "missing": [0]},
@@ -329,7 +330,7 @@ def test_the_draft(tmp_path):
         ],
     }
     assert '"remark" is left out: free text or identifier.' in result.notes
-    assert "--map num:0=no --map num:1,2=yes" in result.notes[-2] and "add --group PatientID" in result.notes[-1]
+    assert "--map num:0=no --map num:1,2=yes" in result.notes[-1] and "add --group none" in result.notes[0]
     recipe = table(**result.options)
     data = recipe.examples(read(tmp_path / "sample.csv", recipe.columns))
     assert data.left_out == {62: "num is missing"} and "Clamped" not in data.note

@@ -23,6 +23,8 @@ class LabelDraft:
     is_multi_label: bool
     notes: list[str] = field(default_factory=list)
     ranges: dict[str, list[float]] = field(default_factory=dict)
+    # The column that identifies persons, if the creator has not chosen one.
+    group: str | None = None
 
 
 def draft_labels(sheet: Sheet, options: Mapping[str, Any]) -> LabelDraft:

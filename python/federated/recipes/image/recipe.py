@@ -150,10 +150,8 @@ class ImageClassifier(Classifier):
         yield "Images, file names and metadata are not sent. With --dry-run, a contact sheet shows what the model sees."
 
     def group_column(self, sheet: Sheet) -> str | None:
-        if sheet.answers.get(GROUP) == "none" and not self.protects_persons:
-            sheet.found[GROUP] = ""
-            return None
-        return super().group_column(sheet) or sheet.find(GROUP, *PATIENT_COLUMNS)
+        column = super().group_column(sheet)
+        return column if column or GROUP in sheet.answers else sheet.find(GROUP, *PATIENT_COLUMNS)
 
     @cached_property
     def encoder_digest(self) -> str:

@@ -21,6 +21,7 @@ from ...errors import FederatedError
 from ..classifier.base import BaseClassifier, Example
 from ..classifier.sample import LabelDraft, draft_labels
 from ..loop import batches
+from ..person_columns import drafted_group_note, person_column
 from ..recipe import Examples
 
 COLUMNS = (*TEXT_COLUMNS, *LABEL_COLUMNS)
@@ -126,6 +127,10 @@ def read_sample(path: Path, options: Mapping[str, Any], answers: Mapping[str, st
     if not sample.is_multi_label:
         labels = {line: class_name(row.get(sheet.found["label"])) for line, row in sheet.rows}
         sheet.warn(conflict_warning({line: (text, labels[line]) for line, text in texts.items() if labels[line]}))
+    if "group" not in options:
+        sample.group = person_column(sheet, [name for name in sheet.columns if name not in sheet.found.values()])
+    if sample.group:
+        sample.notes.append(drafted_group_note(sample.group))
     causes = by_cause([*empty.items(), *((row.line, why) for row, why in sheet.rejected)])
     sample.notes += [*sheet.notes, *(f"Left out: {cause}" for cause in causes)]
     return sample, list(texts.values())
