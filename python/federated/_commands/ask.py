@@ -20,7 +20,7 @@ from .._data import Question, Sheet
 from .._data.copies import restrict_copy
 from .._data.file_sheet import FileSheet
 from .._data.lists import label_list
-from .._data.sheet import WARNING
+from .._data.sheet import WARNING, Doubt
 from .._results.answered_file import AnsweredFile, answer_file, scorecard_for
 from .._results.chat_predictor import ChatPredictor
 from .._results.forms import MEMORY_ADVICE
@@ -180,6 +180,10 @@ def answer_after_checks(
         try:
             scorecard = scorecard_for(models.spec, models.site_answers)
             return answer_file(file, models.predictors(), options, scorecard, check, show_interim)
+        except Doubt as doubt:
+            if doubt.key in options.answers or not sys.stdin.isatty():
+                raise FederatedError(doubt.problem.rstrip(".")) from None
+            settle(doubt, options.answers)
         except Question as question:
             settle(question, options.answers)
 

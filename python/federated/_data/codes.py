@@ -11,6 +11,8 @@ from .._text import shell_words
 from .classes import plain_class
 
 INTEGER = re.compile(r"-?\d{1,9}")
+# Fewer values beyond the workload's codes may be a rare class that its sample lacked.
+MIN_SHIFTED = 5
 
 # Matches the start of a value label that stands for no answer.
 NON_ANSWER = re.compile(
@@ -39,9 +41,16 @@ def code_shift(counts: Mapping[int, int], codes: Collection[int]) -> int:
         return 0
     for shift, absent, beyond in ((1, min(codes), max(codes) + 1), (-1, max(codes), min(codes) - 1)):
         shifted = sum(count for value, count in counts.items() if value - shift in codes)
-        if absent not in counts and beyond in counts and shifted > matching:
+        if absent not in counts and beyond in counts and shifted > max(matching, sum(counts.values()) / 2):
             return shift
     return 0
+
+
+def is_stray_code(counts: Mapping[str, int], names: Iterable[Any]) -> bool:
+    """Return whether a shift rests on so few unknown codes that chance explains it, as in a small site's file."""
+    found, codes = integer_counts(counts), integer_counts(Counter(map(plain_class, names)))
+    # Of two codes, the only one that occurs would be misread in every row, however rare the other class is.
+    return len(codes) > 2 and sum(count for value, count in found.items() if value not in codes) < MIN_SHIFTED
 
 
 def shift_warning(column: str, counts: Mapping[str, int], names: Iterable[Any]) -> str | None:

@@ -41,6 +41,8 @@ MAP, PERCENT, INTERNAL, VALUES = PREFIXES = "map:", "percent:", "internal:", "va
 GROUP, NO_GROUP = "group-column", "none"
 # With fewer values, a column can look wrong by chance, so it gets only a warning.
 MIN_DOUBTED_VALUES = 30
+# The answers to a doubt about a column's values. Only the first one settles it.
+RIGHT, WRONG = "right", "wrong"
 # In `found`, this prefix marks a column that only keeps rows out of the training, for one of these reasons.
 FILTER = "filter:"
 BAD_ANSWER = "all of its answers are excluded from training (weight 0, label false or a bad rating)"
@@ -108,6 +110,15 @@ def yes_or_no(answers: Mapping[str, str], key: str) -> bool | None:
     if answer not in (None, "yes", "no"):
         raise FederatedError(f'the answer to {key} must be yes or no, but got "{answer}"')
     return None if answer is None else answer == "yes"
+
+
+def values_key(name: str) -> str:
+    return VALUES + name.replace("=", " ")
+
+
+def confirming_option(name: str) -> str:
+    """Return the option which says that the values of a column are right as they are."""
+    return shell_words("--answer", f"{values_key(name)}={RIGHT}")
 
 
 @dataclass
@@ -192,7 +203,7 @@ class Sheet:
 
     @property
     def warnings(self) -> list[str]:
-        """The notes on values that may mean something else here than in the workload."""
+        """The notes that are warnings, including those of the doubts."""
         return [note for note in self.notes if note.startswith(WARNING)]
 
     def warn(self, problem: str | None) -> None:
@@ -209,25 +220,25 @@ class Sheet:
 
     def are_values_confirmed(self, name: str) -> bool:
         """Return whether the user has answered that the values of this column of the workload are right."""
-        key = VALUES + name.replace("=", " ")
+        key = values_key(name)
         if (answer := self.answers.get(key)) is None:
             return False
-        if answer not in ("right", "wrong"):
-            raise FederatedError(f'the answer to {key} must be right or wrong, but is "{answer}"')
+        if answer not in (RIGHT, WRONG):
+            raise FederatedError(f'the answer to {key} must be {RIGHT} or {WRONG}, but is "{answer}"')
         self.found[key] = ""
-        return answer == "right"
+        return answer == RIGHT
 
-    def doubt_values(self, name: str, problem: str | None, count: int) -> None:
-        """Record a sign that the `count` values of a column mean something else here than in the workload."""
-        if self.are_values_confirmed(name) or not problem:
+    def doubt_values(self, name: str, signs: Sequence[str], count: int, only_warns: bool = False) -> None:
+        """Record the signs, if any, that the `count` values of a column mean something else than in the workload."""
+        if self.are_values_confirmed(name) or not signs:
             return
-        if count < MIN_DOUBTED_VALUES:
-            self.warn(problem)
+        if count < MIN_DOUBTED_VALUES or only_warns:
+            for sign in signs:
+                self.warn(sign)
             return
-        key = VALUES + name.replace("=", " ")
-        question = Question(key, f"{problem} Are the values of {name} right as they are?", ["right", "wrong"])
-        option = shell_words("--answer", f"{key}=right")
-        self.doubt(question, f"{problem} If the values are right, add {option}.", stops=True)
+        problem = " Also, ".join(signs)
+        question = Question(values_key(name), f"Check {name}: {problem} Are its values right?", [RIGHT, WRONG])
+        self.doubt(question, f"{problem} If the values are right, add {confirming_option(name)}.", stops=True)
 
     def find(self, key: str, *names: str) -> str | None:
         """Return the column for `key`: the one that its answer names, or else one named `key` or one of `names`."""

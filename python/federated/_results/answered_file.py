@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from .._data import Sheet
-from .._data.sheet import GROUP, NO_GROUP
+from .._data.sheet import GROUP, NO_GROUP, VALUES
 from .._data.summary import by_cause
 from .._training import TrainingSpec
 from .chat_predictor import ChatPredictor
@@ -67,15 +67,25 @@ def answer_file(
             finished = list(file.predictions)[-1]
             show_interim(scorecard.interim_notes(file.sheet, finished, file.predictions[finished]))
         file.predictions[name] = predictor._predict_file(file.sheet, options, name)
+        raise_value_doubt(file.sheet)
     assert file, "at least one model is asked"
     file.sheet.notes += failure_notes(file.predictions.values())
     if isinstance(file.predictor, Predictor):
         file.sheet.notes += caveat_notes(file.predictor, file.first)
     scorecard.score(file.sheet, file.predictions)
+    # Scoring has read the target's column.
+    raise_value_doubt(file.sheet)
     # Only now has a classifier's file used the answers about its target. A chat model has checked them already.
     if isinstance(file.predictor, BasePredictor):
         replace(file.sheet, answers=options.answers).refuse_unused_answers()
     return file
+
+
+def raise_value_doubt(sheet: Sheet) -> None:
+    """Raise the first doubt about a column's values, because it would make every answer or score wrong."""
+    for doubt in sheet.doubts:
+        if doubt.key.startswith(VALUES):
+            raise doubt
 
 
 def failure_notes(models: Iterable[Mapping[int, Prediction]]) -> list[str]:
@@ -86,5 +96,5 @@ def failure_notes(models: Iterable[Mapping[int, Prediction]]) -> list[str]:
 def caveat_notes(predictor: Predictor, predictions: Mapping[int, Prediction]) -> list[str]:
     if not (count := sum(one.value is not None and bool(one.note) for one in predictions.values())):
         return []
-    cells = "missing or clamped cells" if predictor._schema.clamps else "cells outside their range"
+    cells = "missing, clamped or unusual cells" if predictor._schema.clamps else "unusual cells"
     return [f'{count:,} of {len(predictions):,} rows have {cells}; see the column "note".']

@@ -14,13 +14,13 @@ from safetensors import SafetensorError
 
 from .._data import Question, Sheet
 from .._data.cells import Array
-from .._data.sheet import MAP, PERCENT
+from .._data.sheet import MAP, PERCENT, VALUES
 from .._models.arrays import array_of
 from .._models.files import load_arrays
 from .._tables import Table
 from ..errors import FederatedError, ModelError
 from ..recipes import schema_of
-from ..recipes.table.cells import ABSENT
+from ..recipes.table.cells import ABSENT, remark_on, usual_range
 from ..recipes.table.encoded import Cell
 from ..recipes.table.formula import Formula
 from ..recipes.table.schema import Schema
@@ -41,6 +41,12 @@ STRAY_RATIO = 5
 
 def count_refusals(predictions: Mapping[int, Prediction]) -> int:
     return sum(one.value is None for one in predictions.values())
+
+
+def with_site_answers(sheet: Sheet, site_answers: Mapping[str, str]) -> dict[str, str]:
+    """Return a sheet's answers, with those of the model's site that apply to any file or name one of its columns."""
+    own = {key: text for key, text in site_answers.items() if key.startswith((MAP, VALUES)) or text in sheet.columns}
+    return {**own, **sheet.answers}
 
 
 class Predictor(BasePredictor):
@@ -94,8 +100,7 @@ class Predictor(BasePredictor):
 
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
         self._check_threshold(threshold, f"{self.target} has {self._schema.target_column.allowed}")
-        own = {key: value for key, value in self._site_answers.items() if key.startswith(MAP) or value in sheet.columns}
-        sheet.answers = {**own, **sheet.answers}
+        sheet.answers = with_site_answers(sheet, self._site_answers)
         try:
             return self._predict_rows(sheet, threshold)
         except Question as question:
@@ -142,13 +147,15 @@ class Predictor(BasePredictor):
         cells, formula = self._schema.read(sheet, with_target=False), self._formula
         outputs = formula(np.stack([column.numbers() for column in cells.by_column.values()], 1)).tolist()
         result = {row.line: Prediction(None, reason, note=reason) for row, reason in sheet.rejected}
+        columns = self._schema.input_columns
+        ranges = [usual_range(sheet, column) for column in columns]
         for line, output, *inputs in zip(sheet.lines.tolist(), outputs, *cells.by_column.values(), strict=True):
             if problem := self._schema.prediction_problem(inputs):
                 result[line] = Prediction(None, problem, note=problem)
             else:
                 result[line] = self._decide(output, threshold, cells.decimal)
                 caveats = [text for text, column, value in formula.caveats if value in (None, inputs[column].number)]
-                result[line].note = "; ".join([*(cell.remark for cell in inputs if cell.remark), *caveats])
+                result[line].note = "; ".join([*filter(None, map(remark_on, inputs, columns, ranges)), *caveats])
         return dict(sorted(result.items()))
 
     def _decide(self, output: Any, threshold: float | None, decimal: str) -> Prediction:

@@ -19,7 +19,7 @@ import numpy as np
 
 from .._data.cells import Array
 from .._data.losses import Kind, Loss
-from .._data.sheet import ALSO_TRAINED, BAD_ANSWER, ONLY_NOTES
+from .._data.sheet import ALSO_TRAINED, BAD_ANSWER, MIN_DOUBTED_VALUES, ONLY_NOTES, values_key
 from .._data.summary import by_cause
 from .._text import one_line
 from .dataset import Reading
@@ -28,6 +28,8 @@ from .folder import Folder, read_json, write_json
 # A loss is clearly larger than at consent if it passes all three. The G statistic is that of a one-sided p of 0.0001,
 # because every column is tested at every reading.
 MIN_ROWS, MIN_RISE, MIN_G = 3, 0.05, 13.8
+# If a loss rises by more than this share of the new rows, the column may have changed its unit or its codes.
+DOUBTFUL_RISE = 0.2
 # Fewer rows stay new even if they pass, so that a fault shows in a file that grows slowly.
 ENOUGH_TO_PASS = 200
 MAX_LOSSES, MAX_CAUSES = 10, 3
@@ -191,6 +193,26 @@ def judge(folder: Folder, reading: Reading) -> tuple[Findings, KnownRows]:
     if is_new.sum() >= ENOUGH_TO_PASS and not findings.alerts:
         known = replace(known, fingerprints=packed, notes=findings.notes)
     return findings, known
+
+
+def doubt_values(folder: Folder, reading: Reading) -> None:
+    """Add a doubt for each column of which many new values do not fit, although the old ones hide that in the whole."""
+    sheet = reading.sheet
+    if not sheet.losses or not (stored := load(folder, "known")):
+        return
+    rows, known = CheckedRows(reading), KnownRows(**stored)
+    is_new = find_new(rows.fingerprints, unpacked(known.fingerprints))
+    total, doubted = int(is_new.sum()), {doubt.key for doubt in sheet.doubts}
+    for loss in sheet.losses.losses:
+        if loss.kind is Kind.MISSING or total < MIN_DOUBTED_VALUES or values_key(loss.column) in doubted:
+            continue
+        # A value far outside its range leaves its row out, so this counts the unused rows too.
+        affected = np.flatnonzero(np.isin(loss.codes, list(loss.reasons)) & is_new[: len(loss.codes)])
+        lost, before = len(affected), known.lost.get(loss.key, 0)
+        rise = lost / total - before / max(1, known.rows)
+        if rise > DOUBTFUL_RISE and g_statistic(lost, total, before, known.rows) >= MIN_G:
+            sign = f"{lost:,} of {total:,} new values of {loss.column} do not fit ({rows.causes(loss, affected)[0]})."
+            sheet.doubt_values(loss.column, [one_line(f"{sign} {REMEDIES[loss.kind]}")], total)
 
 
 def record(folder: Folder, reading: Reading) -> Findings:

@@ -85,9 +85,11 @@ def from_columns(sheet: Sheet, names: Sequence[str], columns: Mapping[str, str])
         elif line not in left_out:
             found[line] = tuple(marks.values())
     for name, column in columns.items():
+        signs = []
         if {mark_of(mappings[name](row.get(column))) for _, row in sheet.rows} == {YES, UNKNOWN}:
             option = shell_words("--map", f"{column}:=no")
-            sheet.warn(f'{column} is never "no", and an empty cell is unknown. If it means no, add {option}.')
+            signs.append(f'{column} is never "no", and an empty cell is unknown. If it means no, add {option}.')
+        sheet.doubt_values(name, signs, len(sheet.rows))
     return found, left_out
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from ..._data import Sheet
 from ..._data.classes import LABEL_COLUMNS, Lookup, classes
-from ..._data.codes import shift_warning
+from ..._data.codes import is_stray_code, shift_warning
 from ..._data.mapping import site_mapping
 from ..._data.sheet import text_of_cell
 from ...errors import FederatedError
@@ -44,9 +44,9 @@ def row_labels(sheet: Sheet, labels: Lookup, names: Sequence[Any]) -> tuple[dict
         else:
             given = text_of_cell(row.get(column)).strip()
             left_out[line] = f'label is "{given}", but the labels are {known}' if given else "no label"
-    if left_out:
-        cells = Counter(text_of_cell(mapping(row.get(column))) for _, row in sheet.rows)
-        sheet.warn(shift_warning("label", cells, names))
+    cells = Counter(text_of_cell(mapping(row.get(column))) for _, row in sheet.rows if left_out)
+    shift = shift_warning("label", cells, names)
+    sheet.doubt_values("label", [shift] if shift else [], cells.total() - cells[""], is_stray_code(cells, names))
     return found, left_out
 
 

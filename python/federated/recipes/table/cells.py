@@ -7,19 +7,19 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from ..._data import Question, Sheet
 from ..._data.cells import Array, Cells, Factors
 from ..._data.classes import Lookup
-from ..._data.codes import NON_ANSWER, shift_warning
+from ..._data.codes import NON_ANSWER, is_stray_code, shift_warning
 from ..._data.dates import chosen_epoch, day_number, first_part
 from ..._data.durations import are_durations, in_unit, unit_of
 from ..._data.mapping import site_mapping
 from ..._data.numbers import CURRENCY, currency_of, decimal_sign, is_missing, is_number, limit_of, number
-from ..._data.sheet import PERCENT, Percent, text_of_cell, yes_or_no
+from ..._data.sheet import PERCENT, Percent, confirming_option, text_of_cell, yes_or_no
 from ..._data.units import known_unit, unit_in_name
 from ..._progress import tracked
 from ..._text import one_line, shell_words
@@ -33,10 +33,16 @@ ENOUGH_VALUES = 5
 INSPECTED_ROWS = 10_000
 # Sites differ, but hardly by so many standard deviations and by such a factor at once. Most units differ by more.
 UNIT_DISTANCE, UNIT_FACTOR = 2, 1.5
+# If a few huge values make a column's mean, all values of a sound site can lie several times below it.
+HEAVY_TAIL_FACTOR = 10
+# A single value is unusual at this many standard deviations, but only if one is less than this share of the mean.
+SINGLE_DISTANCE, NARROW_SPREAD = 3, 0.5
 # A column of codes may well have more rare values than common ones, which alone are classes.
 NEARLY_ALL = 0.9
 # The answer of a site that does not record a column at all.
 ABSENT = "none"
+# With this allowance, a prediction reads each row of a column whose unit is in doubt.
+WRONG_UNITS = "wrong-units"
 
 
 @dataclass
@@ -121,6 +127,8 @@ class ColumnReader:
         self.whole = 1 if column.high < 2 and "%" not in column.unit else 100
         self.factor = 1
         self.epoch = chosen_epoch(sheet.answers)
+        # The signs that the values mean something else here than in the workload.
+        self.signs: list[str] = []
 
     def read(self, raw: Cells) -> EncodedColumn:
         column = self.column
@@ -135,13 +143,16 @@ class ColumnReader:
         encoded = EncodedColumn(numbers, cells, others.codes)
         if column.classes:
             self.check_codes(others, cells)
-            return encoded
-        self.check_stated_unit()
-        formats = raw.formats()
-        readable = np.unique(formats.codes[encoded.where(lambda cell: bool(cell.values))])
-        self.check_currency(str(formats.values[index]) for index in readable)
-        if self.clamps or column.is_unbounded:
-            self.check_unit(encoded)
+        else:
+            self.check_stated_unit()
+            formats = raw.formats()
+            readable = np.unique(formats.codes[encoded.where(lambda cell: bool(cell.values))])
+            self.check_currency(str(formats.values[index]) for index in readable)
+            if self.clamps or column.is_unbounded:
+                self.check_unit(encoded)
+        count = int(encoded.where(lambda cell: cell.is_outside or not cell.is_missing).sum())
+        is_allowed = WRONG_UNITS in self.sheet.allowed and not column.classes
+        self.sheet.doubt_values(column.name, self.signs, count, is_allowed)
         return encoded
 
     def without_durations(self, raw: Cells) -> Cells:
@@ -175,7 +186,7 @@ class ColumnReader:
             if sum(own is not None for own, _ in meanings) > matches(codes.values()):
                 return {}
             if matches(codes) < matches(codes.values()) and any(own not in (None, other) for own, other in meanings):
-                self.sheet.warn(f"the labels of {column.name} contradict its codes. Translate the labels with --map.")
+                self.signs.append(f"the labels of {column.name} contradict its codes. Translate the labels with --map.")
         # Stata's command `encode` turns numbers that were read as text into labels.
         if matches(codes) >= matches(codes.values()) if column.classes else all(map(is_number, codes)):
             return {}
@@ -275,55 +286,61 @@ class ColumnReader:
         raise Question(key, text, ["yes", "no"])
 
     def check_codes(self, raw: Factors, cells: Sequence[Cell]) -> None:
-        """Warn of shifted codes and of other spellings. Both include a value that is no class of the workload."""
+        """Look for shifted codes and other spellings. Both include a value that is no class of the workload."""
         if any(cell.is_outside for cell in cells):
             counts: Counter[str] = Counter()
             for cell, count in raw.counted():
                 if not is_missing(self.column.mapping(value := self.mapping(text_of_cell(cell)))):
                     counts[text_of_cell(value)] += count
-            self.sheet.warn(shift_warning(self.column.name, counts, self.column.accepted_names))
+            shift = shift_warning(self.column.name, counts, self.column.accepted_names)
+            if shift and not is_stray_code(counts, self.column.accepted_names):
+                self.signs.append(shift)
+            elif not self.sheet.are_values_confirmed(self.column.name):
+                self.sheet.warn(shift)
             unknown = sum(count for cell, (_, count) in zip(cells, raw.counted(), strict=True) if cell.is_outside)
             self.check_truth_values(counts, unknown)
             if unknown >= max(ENOUGH_VALUES, NEARLY_ALL * counts.total()):
                 name = self.column.name
-                self.sheet.warn(
+                self.signs.append(
                     f"{unknown:,} of {counts.total():,} values of {name} are not among its classes"
                     f" ({self.column.allowed}), so they count as missing."
                     f" Translate them with --map {shell_words(f'{name}:OLD=NEW')}."
                 )
 
     def check_truth_values(self, counts: Counter[str], unknown: int) -> None:
-        """Warn if a value is taken for yes or no although the others, such as 2 beside 1, suggest another coding."""
+        """Look for a value that passes for yes or no although the others, such as 2 beside 1, suggest other codes."""
         column, spelled = self.column, Lookup(self.column.accepted_names)
         for text in counts if 20 * unknown > counts.total() else ():
             if column.classes and spelled.index(text) is None and (index := column.classes.index(text)) is not None:
-                self.sheet.warn(
+                self.signs.append(
                     f'"{text}" in {column.name} is read as {column.values[index]}, but other values are unknown.'
                     f" Translate all of them with --map {shell_words(f'{column.name}:OLD=NEW')}."
                 )
 
     def check_stated_unit(self) -> None:
-        """Warn if the name of the file's column states another unit than the workload."""
+        """Check whether the name of the file's column states another unit than the workload."""
         column, title = self.column, self.sheet.found[self.column.name]
         stated, wanted = unit_in_name(title), known_unit(column.unit) or unit_in_name(column.name)
         if stated and wanted and stated != wanted and title != column.name:
-            self.sheet.warn(f'the unit of {column.name} is {wanted}, but your column is "{title}". Convert its values.')
+            self.signs.append(
+                f'the unit of {column.name} is {wanted}, but your column is "{title}". Convert its values.'
+            )
 
     def check_currency(self, texts: Iterable[str]) -> None:
-        """Warn of amounts in several currencies, or in another one than the workload's."""
+        """Look for amounts in several currencies, or in another one than the workload's."""
         name, unit = self.column.name, self.column.unit
         found = {known_unit(currency) or currency: currency for currency in map(currency_of, texts) if currency}
         if len(found) > 1:
-            self.sheet.warn(
+            self.signs.append(
                 f"{name} has amounts in {' and '.join(sorted(found.values()))}. Convert them to one currency."
             )
         elif found and CURRENCY.fullmatch(unit) and (known_unit(unit) or unit) not in found:
-            self.sheet.warn(
+            self.signs.append(
                 f"the unit of {name} is {unit}, but your amounts are in {min(found.values())}. Convert them."
             )
 
     def check_unit(self, cells: EncodedColumn) -> None:
-        """Refuses a column that is mostly outside its range, and warns of weaker signs of a wrong unit."""
+        """Refuse a column that is mostly outside its range, and look for weaker signs of a wrong unit."""
         column = self.column
         outside = np.flatnonzero(cells.where(lambda cell: cell.is_outside and not cell.is_limit))
         inside = cells.numbers()[cells.where(lambda cell: not cell.remark)]
@@ -332,23 +349,25 @@ class ColumnReader:
                 f"{len(outside):,} of {len(outside) + len(inside):,} values of {column.name} are out of range, for"
                 f" example in line {self.sheet.lines[outside[0]]}: {cells[outside[0]].remark}. Is the unit wrong?"
             )
-            if len(outside) > len(inside) and "wrong-units" not in self.sheet.allowed:
+            is_accepted = WRONG_UNITS in self.sheet.allowed or self.sheet.are_values_confirmed(column.name)
+            if len(outside) > len(inside) and not is_accepted:
                 option = shell_words("--map", f"{column.name}:CODE=?")
                 raise FederatedError(
                     f"{problem}{' Most rows would be clamped or left out.' * self.clamps}"
                     f' If a special value means "not measured", add {option}. If the values are'
-                    " right, the workload needs a wider range"
+                    " right, the workload needs a wider range."
+                    f" To go on without one, add {confirming_option(column.name)}"
                 )
-            self.sheet.warn(problem)
+            self.signs.append(problem)
         elif len(inside) and not column.is_date and is_crowded(inside, column):
             least, most = (column.shown(column.unscaled(value)) for value in (inside.min(), inside.max()))
-            self.sheet.warn(
+            self.signs.append(
                 f"all values of {column.name} are between {least} and {most}, but its range is"
                 f" {column.allowed}. Is the unit wrong?"
             )
         elif column.has_moments and len(inside) >= 2 * ENOUGH_VALUES and is_rescaled(inside, column):
             median, mean = (column.shown(column.unscaled(value)) for value in (np.median(inside), column.mean))
-            self.sheet.warn(
+            self.signs.append(
                 f"the median of {column.name} is {median}, but the workload expects about"
                 f" {f'{mean} {column.unit}'.rstrip()}. Is the unit wrong?"
             )
@@ -357,12 +376,52 @@ class ColumnReader:
 def is_rescaled(scaled: Array, column: Column) -> bool:
     """Return whether the values look like a multiple of the expected ones, as pounds do for kilograms."""
     median = np.median(scaled)
-    smaller, larger = sorted(abs(column.unscaled(value)) for value in (median, column.mean))
-    return bool(abs(median - column.mean) > UNIT_DISTANCE * column.sd and larger > UNIT_FACTOR * smaller)
+    return bool(abs(median - column.mean) > UNIT_DISTANCE * column.sd and differs_by_factor(median, column))
+
+
+def differs_by_factor(scaled: float, column: Column, factor: float = UNIT_FACTOR) -> bool:
+    """Return whether a unit could explain a value's distance from the mean. None explains a year or a latitude."""
+    smaller, larger = sorted(abs(column.unscaled(value)) for value in (scaled, column.mean))
+    return bool(larger > factor * smaller)
+
+
+class UsualRange(NamedTuple):
+    """Holds the bounds beyond which a single value looks like a multiple of the expected ones."""
+
+    low: float
+    high: float
+    complaint: str
+
+
+def usual_range(sheet: Sheet, column: Column) -> UsualRange | None:
+    """Return the range by which a prediction judges each row alone, or None if one value says nothing of its unit."""
+    if sheet.are_values_confirmed(column.name) or not column.has_moments or column.is_logarithmic:
+        return None
+    mean, sd = column.unscaled(column.mean), column.deviation
+    if sd >= NARROW_SPREAD * mean:
+        return None
+    low, high = (
+        min(mean - SINGLE_DISTANCE * sd, mean / UNIT_FACTOR),
+        max(mean + SINGLE_DISTANCE * sd, mean * UNIT_FACTOR),
+    )
+    # The margin keeps rounding errors from deciding about a value on a bound.
+    margin = 1e-6 * sd
+    complaint = f"but the workload expects about {column.shown(mean)} {column.unit}".rstrip()
+    return UsualRange(low - margin, high + margin, complaint)
+
+
+def remark_on(cell: Cell, column: Column, usual: UsualRange | None) -> str:
+    """Return a prediction's note on one cell, which is empty for an ordinary one."""
+    if cell.remark or usual is None or usual.low <= column.unscaled(cell.number) <= usual.high:
+        return cell.remark
+    return f"{column.name} is {column.shown(column.rounded(cell.number))}, {usual.complaint}"
 
 
 def is_crowded(scaled: Array, column: Column) -> bool:
     """Whether all values lie in a small part of the range, and far from the column's mean."""
     least, most = scaled.min(), scaled.max()
     is_narrow = most - least < 0.1 and len(np.unique(scaled)) >= ENOUGH_VALUES
-    return bool(is_narrow and not least - column.sd / 4 <= column.mean <= most + column.sd / 4)
+    is_apart = not least - column.sd / 4 <= column.mean <= most + column.sd / 4
+    has_heavy_tail = column.has_moments and column.deviation > abs(column.unscaled(column.mean))
+    factor = HEAVY_TAIL_FACTOR if has_heavy_tail else UNIT_FACTOR
+    return bool(is_narrow and is_apart and differs_by_factor((least + most) / 2, column, factor))

@@ -85,6 +85,11 @@ class Column:
         return ValueMap({**replacements, **dict.fromkeys(map(text_of_cell, missing))})
 
     @property
+    def deviation(self) -> float:
+        """The standard deviation in the column's own unit."""
+        return self.sd * (self.high - self.low) / 2
+
+    @property
     def allowed(self) -> str:
         """The range or the classes, for a message."""
         if not self.classes:
