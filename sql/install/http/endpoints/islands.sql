@@ -13,9 +13,11 @@ SELECT federated.define_endpoint('away', 'seconds integer DEFAULT NULL, workload
 	PERFORM @extschema@.federated_away(seconds, workload);
 	RETURN json_build_object('status', 'away');$$);
 
-SELECT federated.define_endpoint('accept_workload', 'workload_id bigint, num_samples bigint DEFAULT NULL, privacy_unit text DEFAULT NULL', 'json', 'VOLATILE', '{island}',
-	'Agree to train a workload, and declare the number of samples for it', $$
-	PERFORM @extschema@.federated_accept_workload(workload_id, num_samples, privacy_unit);
+SELECT federated.define_endpoint('accept_workload',
+	'workload_id bigint, num_samples bigint DEFAULT NULL, privacy_unit text DEFAULT NULL, conditions jsonb DEFAULT NULL',
+	'json', 'VOLATILE', '{island}',
+	'Agree to train a workload, and declare the number of samples and the conditions for it', $$
+	PERFORM @extschema@.federated_accept_workload(workload_id, num_samples, privacy_unit, conditions);
 	RETURN json_build_object('status', 'accepted');$$);
 
 SELECT federated.define_endpoint('refuse_workload', 'workload_id bigint, workload text DEFAULT NULL', 'json', 'VOLATILE', '{island}',
