@@ -21,11 +21,12 @@ from .._tables import Table
 from .._training import TrainingSpec
 from ..errors import FederatedError
 from ..recipes import recipe_of
+from ..recipes.table.cells import WRONG_UNITS
 from .frames import with_short_floats
 from .predict_options import PredictOptions
 
 # The faults of a whole table that a caller can allow.
-ALLOWANCES = ("absent-columns", "wrong-units")
+ALLOWANCES = ("absent-columns", WRONG_UNITS)
 
 
 @dataclass
@@ -117,7 +118,7 @@ class BasePredictor(ABC):
                 multi-label model predicts a list of all labels that reach it, by default those above 0.5.
             answers: Answers to questions about the file's format, as for `fed ask --answer`.
             allow: Faults of a table that give a warning instead of an error. With "absent-columns", such a column
-                counts as missing. With "wrong-units", a column that is mostly out of range is read row by row.
+                counts as missing. "wrong-units" has no effect here, because each row's values are judged alone.
 
         Returns:
             A row for each input row, with the prediction, the probability `p(CLASS)` of each class and a `note`. For
@@ -131,7 +132,8 @@ class BasePredictor(ABC):
             sheet = self._read(Path(rows), answers or {})
         else:
             sheet = sheet_of_records(self._records(rows, answers or {}), answers or {})
-        sheet.allowed = allow
+        # An application batches its rows as it likes, so the values of one row must not fail the others.
+        sheet.allowed = [*allow, WRONG_UNITS]
         predictions = self._predictions(sheet, threshold) if sheet.rows else {}
         columns: dict[str, list[Any]] = {}
         if (paths := self._paths(sheet)) is not None:

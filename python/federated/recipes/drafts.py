@@ -113,7 +113,8 @@ class Drafter:
                 " To keep them, use --option labels instead of --like."
             )
         multi_label = {"multi_label": True} if labels.is_multi_label else {}
-        return {**labels.ranges, **options, **multi_label, "labels": names}, notes
+        group = {"group": labels.group} if labels.group else {}
+        return {**labels.ranges, **group, **options, **multi_label, "labels": names}, notes
 
     def complete(self, options: Mapping[str, Any]) -> Drafted:
         """Draft whatever the recipe needs, for a caller that shows no screen for review."""
