@@ -45,6 +45,10 @@ def test_both_know_all_commands(programs: Path) -> None:
         "cancel-upload",
         "invite",
         "revoke",
+        "remove",
+        "share",
+        "unshare",
+        "show",
         "list",
         "delete",
     ]

@@ -161,6 +161,24 @@ def test_a_replaced_login_loses_its_connections(trial, is_old_client):
         lost.open()
 
 
+@pytest.mark.filterwarnings("ignore:Island .mixed. has already joined")
+def test_a_password_and_a_token_replace_each_other(trial):
+    if not http.find("nginx"):
+        pytest.skip("there is no nginx")
+    by_password = enroll(trial, invite(trial, "mixed")).connection.open()
+    by_password.query("SELECT federated_accept_workload('risk')")
+    code, ca = invite(trial, "mixed"), trial.tls / "ca.pem"
+    invited = Web(trial.url, fetch_invitation(trial.url, code, ca.read_text())["invite"], ca)
+    by_token = Web(trial.url, invited.request("rpc/enroll", {})["token"], ca)
+    by_token.request("rpc/heartbeat", {})
+    with pytest.raises(FederatedError, match="Another machine has redeemed"):
+        by_password.query("SELECT federated_next_task()")
+
+    enroll(trial, invite(trial, "mixed")).connection.open().query("SELECT federated_next_task()")
+    with pytest.raises(FederatedError, match="Another machine has redeemed"):
+        by_token.request("rpc/heartbeat", {})
+
+
 def test_replaced_and_revoked_codes(trial: TrialCoordinator) -> None:
     replaced, url = invite(trial, "astray"), url_of(trial)
     early = connect_as_invited(url, replaced)

@@ -26,11 +26,12 @@ def fed(cluster):
 @contextmanager
 def running_island(cluster, workload, name, folder, *connection):
     """Provide a process that has accepted the workload and polls for its tasks."""
-    command = ["island", "run", "--accept", f"{workload}:40", "--train", "true", "--state-dir", folder]
-    with subprocess.Popen([_program.path(), *command, "--heartbeat", "1", *connection], stderr=subprocess.PIPE) as fed:
+    command = [_program.path(), "island", "run", "--host-id", name, "--accept", f"{workload}:40", "--train", "true"]
+    command += ["--state-dir", folder, "--heartbeat", "1", *connection]
+    with subprocess.Popen(command, stderr=subprocess.PIPE) as fed:
         try:
             query = "SELECT count(*) FROM federated_eligible_islands(%s::text) WHERE host_id = %s AND eligible"
-            until(lambda: sql(cluster, query, workload, name), lambda: fed.poll() is None)
+            until(lambda: sql(cluster, query, workload, name), lambda: fed.poll() is None, fed.communicate)
             yield fed
         finally:
             fed.kill()
