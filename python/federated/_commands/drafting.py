@@ -29,7 +29,7 @@ from .options import given_options
 from .public_examples import privacy_advice
 
 if TYPE_CHECKING:
-    from ..recipes.chat.draft import SchemaOffer
+    from ..recipes.chat.schema_draft import SchemaOffer
     from ..recipes.drafts import Drafted, Drafter, DraftSample
     from ..recipes.table.draft import Draft
 
@@ -257,9 +257,9 @@ def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str,
 def with_reviewed_schema(
     args: argparse.Namespace, options: Mapping[str, Any], offer: SchemaOffer
 ) -> dict[str, Any] | None:
-    """Let the user accept, edit or drop the drafted schema. One that rejects rows of its sample is not proposed."""
+    """Let the user accept, edit or drop the drafted schema. "Yes" takes it only if it fits its sample."""
     text = compact_schema(offer.schema)
-    completed = drafted_task(args, options if offer.violations else {**options, "schema": offer.schema})
+    completed = drafted_task(args, {**options, "schema": offer.schema} if offer.fits_sample else options)
     print_wrapped(f"Schema, drafted from {args.like}:")
     print(text, end="")
     say(*(one_line(f"  {note}") for note in offer.notes))
@@ -270,11 +270,12 @@ def with_reviewed_schema(
             try:
                 if answer == "e":
                     edit(path)
+                if answer in ("e", "u"):
                     completed = drafted_task(args, {**options, "schema": edited_json(path, "schema is")})
                 elif answer == "w":
                     completed = drafted_task(args, options)
             except FederatedError as error:
-                print_wrapped(f"fed: {error}", "The edit was not applied.", file=sys.stderr)
+                print_wrapped(f"fed: {error}", "Nothing has changed.", file=sys.stderr)
     return completed if answer == "y" else None
 
 
@@ -282,7 +283,7 @@ def ask_about_schema(is_used: bool) -> str:
     if is_used:
         question = "Create the workload? [y]es, [e]dit the schema, [w]ithout the schema, [n]o: "
     else:
-        question = "Create the workload? [y]es, without a schema; [e]dit the schema; [n]o: "
+        question = "Create the workload? [y]es, without the schema; [u]se the schema; [e]dit it; [n]o: "
     return prompt(question).strip().lower()[:1]
 
 

@@ -347,7 +347,7 @@ def draft_schema(args: argparse.Namespace, sites: partition.Sites, folder: Path)
         return
     sample = with_sample(args, sites, folder)
     offer = drafting.with_drafter(sample, lambda drafter: drafter.schema(args.options, [JSON, LABEL]))
-    args.drafted_schema = offer.schema if offer and not offer.violations else None
+    args.drafted_schema = offer.schema if offer and offer.fits_sample else None
 
 
 def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium: Consortium) -> Version:

@@ -81,8 +81,8 @@ def announce(validation: Validation) -> tuple[int, float]:
     """Print and return the sessions and credits that are needed."""
     (sessions, credits), number = validation.needs(), validation.version.number
     needed = f"{sessions} {'more ' * (sessions < len(validation.steps))}session{'s' * (sessions != 1)}"
-    cost = f"up to {credits:,.12g} credits" if credits else "no credits"
-    status = f"needs {needed} and {cost}" if sessions else "is already under way"
+    cost = f" and up to {credits:,.12g} credits" if credits else ""
+    status = f"needs {needed}{cost}" if sessions else "is already under way"
     progress(f"Validating version {number} {status}. The current version does not change.")
     if changed := validation.remark("changed"):
         progress(f"The report will not quote this run, because the version's training differs in: {changed}.")

@@ -14,7 +14,8 @@ from ..errors import FederatedError
 from . import describe, new_training, recipe_class, recipe_of
 
 if TYPE_CHECKING:
-    from .chat.draft import SchemaOffer, TaskDraft
+    from .chat.draft import TaskDraft
+    from .chat.schema_draft import SchemaOffer
     from .classifier.sample import LabelDraft
     from .table.draft import Draft
 
@@ -75,7 +76,10 @@ class Drafter:
         from .chat.draft import offered_schema
 
         sample = self.sample
-        return offered_schema(sample.path, options, sample.ignored, self.described_base(), sample.answers, kinds)
+        offer = offered_schema(sample.path, options, sample.ignored, self.described_base(), sample.answers, kinds)
+        if offer and self.has_epsilon:
+            offer.notes.append("Epsilon does not protect the keys and values that a schema lists.")
+        return offer
 
     def described_base(self) -> dict[str, Any]:
         assert self.base is not None, "only a recipe that has a base asks for it"

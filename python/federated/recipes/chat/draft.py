@@ -32,7 +32,7 @@ from .declared import declared_talks, print_violations
 from .loops import drafted_loops
 from .mask import Unlearnable
 from .redaction.trial import draft_notes
-from .schema_draft import drafted_schema, null_notes
+from .schema_draft import SchemaOffer, drafted_schema, null_notes
 
 # The drafted max_length is the smallest power of two that fits this share of the sample.
 COVERAGE = 0.99
@@ -59,16 +59,6 @@ class TaskDraft:
     costs: list[str]
     # The part "answer" of the workload's `training`.
     answer: dict[str, Any]
-
-
-@dataclass
-class SchemaOffer:
-    """Holds a schema that was drafted from a sample, and what the creator must know about it."""
-
-    schema: dict[str, Any]
-    notes: list[str]
-    # The number of the sample's rows that violate it.
-    violations: int
 
 
 @dataclass
@@ -170,12 +160,13 @@ def offered_schema(
     read = read_task(sample, options, ignored, base, answers)
     if read.task.kind not in kinds:
         return None
-    schema, notes = drafted_schema(read.recipe, read.sheet, read.task, sorted(read.lengths))
-    notes += [*read.left_out_notes, *read.sheet.warnings]
-    _, left_out = declared_talks(read.sheet, replace(read.task, schema=stored_text(schema)))
-    if violations := sum(reason == VIOLATION for reason in left_out.values()):
-        notes.append(f"{WARNING}this schema would leave out {violations:,} of the sample's {len(read.talks):,} rows.")
-    return SchemaOffer(schema, notes, violations)
+    offer = drafted_schema(read.recipe, read.sheet, read.task, sorted(read.lengths))
+    offer.notes += [*read.left_out_notes, *read.sheet.warnings]
+    _, left_out = declared_talks(read.sheet, replace(read.task, schema=stored_text(offer.schema)))
+    if count := sum(reason == VIOLATION for reason in left_out.values()):
+        offer.notes.append(f"{WARNING}the schema would leave out {count:,} of the sample's {len(read.talks):,} rows.")
+        offer.fits_sample = False
+    return offer
 
 
 def default_system(recipe: Any) -> dict[str, str]:

@@ -15,6 +15,7 @@ from ..._data.answer_kinds import merged_order
 from ..._data.classes import plain_class
 from ..._data.declared import columns_found, input_texts, written
 from ..._data.field_paths import Steps, is_frequent_key, path_of, walk
+from ..._data.sheet import WARNING
 from ..._data.values import Pairs, decoded, normalised
 from ..._data.verbatim import COPIED_SHARE, SearchedText, is_copied
 from ..._declaration import JSON, Declaration
@@ -34,12 +35,21 @@ class Sampled(NamedTuple):
     inputs: Mapping[str, str]
 
 
-def drafted_schema(
-    recipe: Any, sheet: Sheet, task: Declaration, lines: Sequence[int]
-) -> tuple[dict[str, Any], list[str]]:
-    """Return a schema that the answers in these lines follow, and the notes on it."""
+@dataclass
+class SchemaOffer:
+    """Holds a schema that was drafted from a sample, and what the creator must know about it."""
+
+    schema: dict[str, Any]
+    notes: list[str]
+    # False if it rejects rows of its own sample, or lacks keys that many of them have. It then needs editing.
+    fits_sample: bool
+
+
+def drafted_schema(recipe: Any, sheet: Sheet, task: Declaration, lines: Sequence[int]) -> SchemaOffer:
+    """Return a schema that the answers in these lines follow."""
     draft = SchemaDraft(task, shareable_values(recipe, sheet))
-    return draft.schema(sampled_answers(sheet, task, lines, recipe.given["group"])), list(draft.notes())
+    schema = draft.schema(sampled_answers(sheet, task, lines, recipe.given["group"]))
+    return SchemaOffer(schema, list(draft.notes()), fits_sample=not draft.incomplete)
 
 
 def null_notes(sheet: Sheet, task: Declaration, lines: Sequence[int]) -> Iterator[str]:
@@ -96,6 +106,8 @@ class SchemaDraft:
     unlisted: list[str] = field(default_factory=list)
     copied: list[str] = field(default_factory=list)
     with_rare_keys: list[str] = field(default_factory=list)
+    # For each object whose rare keys are frequent when taken together, how often it has one.
+    incomplete: list[str] = field(default_factory=list)
 
     def schema(self, values: Sequence[Sampled], steps: Steps = ()) -> dict[str, Any]:
         present = [one for one in values if one.value is not None]
@@ -124,6 +136,8 @@ class SchemaDraft:
         frequent = {key for key in fields if is_frequent_key(len(fields[key]), len(objects), persons[key])}
         if len(frequent) < len(fields):
             self.with_rare_keys.append(path_of(steps) or "the answer")
+        if is_frequent_key(count := sum(not frequent.issuperset(one.value) for one in objects), len(objects)):
+            self.incomplete.append(f"{path_of(steps) or 'the answer'} ({count:,} of {len(objects):,} times)")
         keys = merged_order(Counter(tuple(one.value) for one in objects), frequent)
         required = [key for key in keys if len(fields[key]) == len(objects)]
         return {"properties": {key: self.schema(fields[key], (*steps, key)) for key in keys}, "required": required}
@@ -144,8 +158,8 @@ class SchemaDraft:
     def notes(self) -> Iterator[str]:
         if self.enums:
             yield (
-                f"The schema lists the sample's values of {short_list(self.enums)}. Every site will see these values,"
-                " and no epsilon protects them. Add any that the sample lacks, or rows that have one are left out."
+                f"The schema lists the sample's values of {short_list(self.enums)}. Every site will see these values."
+                " Add any that the sample lacks, or rows that have one are left out."
             )
         if self.unlisted:
             yield (
@@ -159,6 +173,8 @@ class SchemaDraft:
                 f"The sample has rare keys in {short_list(self.with_rare_keys)}. The schema omits them, because they"
                 " may be personal or misspelt. Add any that belongs to the task."
             )
+        if self.incomplete:
+            yield f"{WARNING}the schema often lacks a key of {short_list(self.incomplete)}."
 
 
 def are_verbatim(strings: Sequence[Sampled]) -> bool:
