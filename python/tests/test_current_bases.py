@@ -81,7 +81,7 @@ def test_the_memory_estimate_counts_float32_on_a_cpu(tmp_path):
     smollm = transformers.LlamaConfig(vocab_size=49152, num_hidden_layers=30, tie_word_embeddings=True, **shape)
     smollm.save_pretrained(tmp_path)
     (note,) = size_notes(skeleton(transformers.AutoModelForCausalLM, tmp_path), 2_442_240, 512, in_4bit=False)
-    least, _, most = map(float, re.findall(r"([\d.]+) GB", note))
+    least, most = map(float, re.findall(r"([\d.]+) GB", note))
     # Sites of SmolLM2-135M have used 1.5 GB on short examples, and 2.2 GB on long ones.
     assert 1.5 <= least < 2.2 <= most <= 2.5
 

@@ -59,7 +59,10 @@ def size_notes(net: Any, trained: int, tokens: int, in_4bit: bool) -> Iterator[s
     total, kept = sum(tensor.numel() for tensor in net.parameters()), unquantized_weights(net)
     linear, working = total - kept.total(), working_bytes(net, trained, tokens, has_checkpointing=True)
     full, quantized = (size_text(least_bytes(working, total, count)) for count in (0, linear))
-    least = f"{quantized} of memory" if in_4bit else f"{full} of memory ({quantized} with load_in_4bit)"
+    least = f"{quantized if in_4bit else full} of memory"
+    # Quantization saves little on a smaller base.
+    if total >= LARGE_BASE and not in_4bit:
+        least += f" ({quantized} with load_in_4bit)"
     width = 2 if total >= LARGE_BASE and "16" in str(net.config.dtype) else 4
     weights = width * kept.total() + round(BYTES_IN_4_BITS * linear) if in_4bit else width * total
     most = size_text(working_bytes(net, trained, max(tokens, CPU_BATCH_TOKENS), has_checkpointing=False) + weights)
