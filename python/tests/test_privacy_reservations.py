@@ -116,10 +116,8 @@ def test_a_continuation_fits_the_ledger_at_the_noise_of_its_first_part(machine):
     Path(f"{name}.held").unlink()
     assert ended(second)["status"] == "completed" and second.document["privacy"]["workload_epsilon_left"] < 0.01
     assert [charge["session_id"] for charge in charges()] == [first.id] + [second.id] * 3
-    assert (
-        len({charge["noise_multiplier"] for charge in charges()}) == 1
+    assert len({charge["noise_multiplier"] for charge in charges()}) == 1
     assert 2.99 < charges()[-1]["workload_spent"] <= 3
-    )
 
 
 @pytest.mark.parametrize(("count", "terms"), [(2, {"site_epsilon": 50}), (3, {}), (3, {"workload": ""})])
