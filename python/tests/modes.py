@@ -12,6 +12,7 @@ IGNORED = "warning: OPTION has no effect"
 REFUSED = r"exit [12]\n(?s:.*)^fed: .*OPTION"
 JSON = r"exit \d\n[\[{]"
 BASES = "python/tests/test_base_transfer.py"
+OWNER = "python/tests/test_workload_owner.py"
 PUBLIC = "python/tests/test_public_examples.py"
 STUDY = "python/tests/test_study.py"
 TENANTS = "python/tests/test_tenants.py"
@@ -388,6 +389,16 @@ MODES = [
     Mode("base upload", "chat base", {"--json": JSON}),
     Mode("base download", "topic copy", {"--version 0": REFUSED, "--json": JSON}, exit_code=1),
     Mode("workload revoke", "risk site", {"--json": JSON}, prepare=INVITE),
+    Mode("workload show", "toy", {"--json": JSON}),
+    Mode("workload share", "toy alice", {"--all-creators": REFUSED, "--json": JSON}),
+    Mode("workload unshare", "toy --all-creators", {"--json": JSON}),
+    Mode(
+        "workload remove",
+        "fresh north",
+        {"--reason unpaid": "unpaid", "--undo": "may take part", "--yes": OWNER, "--json": JSON},
+        "SELECT reason FROM federated.removed_sites WHERE workload_id = federated_find_workload('fresh')",
+        NEW_WORKLOAD,
+    ),
     Mode("workload list", "", {"--json": JSON}),
     Mode("workload delete", "fresh", {"--yes": "exit 0", "--yes --json": JSON}, WORKLOAD, NEW_WORKLOAD, exit_code=2),
     Mode("island list", "", {"--workload toy": "^north\t(yes|no)\t", "--json": JSON}),
