@@ -10,11 +10,11 @@ import numpy as np
 
 from ..._comparison.scores import Array
 from ..._data import Sheet
-from ..._data.sheet import MAP
 from ...errors import FederatedError
 from ...recipes.metrics import UNKNOWN
 from ..predict_options import PredictOptions
 from ..predictions import BasePredictor, ClassifierPredictor
+from ..table_predictor import with_site_answers
 from .measures import Measure
 from .scorecard import COUNTED, MISSING, ByModel, Scorecard, majority_notes
 from .targets import prediction_measures, read_targets, right_labels, unreadable_lines, with_unknown
@@ -64,8 +64,7 @@ class PredictionScorecard(Scorecard):
     def targets_of(self, sheet: Sheet, predictor: BasePredictor) -> Mapping[int, Any]:
         """Read the targets. An unreadable one must not stop the predictions, because they do not depend on it."""
         view = copy(sheet)
-        own = {key: value for key, value in self.site_answers.items() if key.startswith(MAP) or value in sheet.columns}
-        view.answers = {**own, **sheet.answers}
+        view.answers = with_site_answers(sheet, self.site_answers)
         try:
             targets, reasons = read_targets(predictor, view)
         except FederatedError as error:
