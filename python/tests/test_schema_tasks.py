@@ -133,7 +133,7 @@ def test_a_drafted_schema_fits_its_sample(drafted_schema, load):
         ("late", {"type": "boolean"}),
     ]
     assert schema["required"] == ["guest", "bed", "day", "items"] and "rare keys in the answer" in notes
-    assert "Every site will see these values, and no epsilon protects them. Add any that the sample lacks" in notes
+    assert "Every site will see these values. Add any that the sample lacks" in notes
     assert not load(rows, schema=schema)[1].left_out
 
 
