@@ -81,6 +81,7 @@ SELECT * FROM test.audit;
 SELECT test.run_as('regress_admin', $$SELECT federated_approve_samples('island-b', 3000)$$), test.run_as('regress_admin', format($$SELECT federated_approve_samples('island-c', 1, %s)$$, :workload)),
 	   test.run_as('regress_admin', $$SELECT federated_approve_samples('island-c', 5)$$);
 SELECT test.try('regress_admin', $$SELECT federated_approve_samples('island-b', 0)$$), test.try('regress_admin', $$SELECT federated_approve_samples('nobody', 1)$$), test.outcome('regress_b', $$SELECT federated_approve_samples('island-b', 9)$$);
+UPDATE federated.consents SET num_samples = 100000 WHERE workload_id = :workload;
 SELECT test.start('samples', :workload, 1, '{"max_participants": 3, "min_participants": 3, "price": {"per_thousand_samples": 0.1, "max_samples": 5000}}') AS sid \gset
 CALL test.drive(:'sid');
 SELECT test.balance(:'sid') AS escrow;
@@ -96,6 +97,7 @@ SELECT p ->> 'host_id' AS host_id, p ->> 'total_samples' AS total_samples, p ->>
 FROM json_array_elements(federated_session(:'sid') -> 'participants') p;
 SELECT role, test.run_as(role, format('SELECT string_agg(host_id || '' '' || coalesce(approved_samples::text, ''any''), '', '' ORDER BY host_id) FROM federated_api.participants WHERE session_id = %L', :'sid'))
 FROM unnest('{regress_creator,regress_viewer,regress_c}'::text[]) role;
+UPDATE federated.consents SET num_samples = 100 WHERE workload_id = :workload;
 SELECT test.evaluate('a', :'sid', 1), test.evaluate('b', :'sid', 1), test.evaluate('c', :'sid', 1);
 CALL test.drive(:'sid');
 SELECT * FROM test.entries(:'sid');

@@ -179,6 +179,18 @@ connect_region(const Given *given, const FedCommon *common, Made *made, FedError
 	return code;
 }
 
+/* A masked session has one task definition for all rounds, so its rate cannot follow that of the parent's tasks. */
+static bool
+needs_constant_rate(const char *region_config)
+{
+	json_t	   *config = region_config == NULL ? NULL : json_loads(region_config, 0, NULL);
+	bool		is_masked = json_is_true(json_object_get(config, "secure_aggregation"));
+	bool		has_own_rate = json_object_get(config, "learning_rate") != NULL;
+
+	json_decref(config);
+	return is_masked && !has_own_rate;
+}
+
 /* Whoever trains. */
 static bool
 choose_trainer(const Given *given, const Made *made, FedIsland *island, FedError *err)
@@ -232,6 +244,7 @@ prepare(const Given *given, Made *made, FedIsland *island, FedError *err)
 		return FED_EXIT_USAGE;
 	}
 	island->accepts.privacy_unit = fed_json_text(island->record_terms, "unit");
+	island->accepts.needs_constant_rate = needs_constant_rate(made->region_config);
 	island->state_dir = island->model_dir = state_directory(given->state, island->host_id, err);
 	if (island->state_dir == NULL || !choose_trainer(given, made, island, err) ||
 		!lock_state(island, err) || (given->members == NULL && !fed_island_keep_journal(island, &made->journal, given->journal, err)))

@@ -133,6 +133,22 @@ print_settings(const json_t *plan)
 }
 
 static void
+print_refusals(json_t *reasons)
+{
+	const char *host_id;
+	json_t	   *reason;
+	size_t		shown = 0;
+
+	json_object_foreach(reasons, host_id, reason)
+	{
+		if (json_is_string(reason) && shown++ < MAX_NAMED_ISLANDS)
+			print_row("", "%s will not take part, because it %s", host_id, json_string_value(reason));
+	}
+	if (shown > MAX_NAMED_ISLANDS)
+		print_row("", "%zu more will not take part; --json lists them", shown - MAX_NAMED_ISLANDS);
+}
+
+static void
 print_islands(const json_t *plan)
 {
 	const json_t *ready = json_object_get(plan, "ready");
@@ -148,6 +164,7 @@ print_islands(const json_t *plan)
 		used += snprintf(names + used, sizeof(names) - used, "%s%.200s", i == 0 ? ": " : ", ", name ? name : "?");
 	}
 	print_row("Islands", "%zu can take part now%s%s", count, names, count > MAX_NAMED_ISLANDS ? " and others" : "");
+	print_refusals(json_object_get(plan, "not_agreed"));
 	if (count < needed)
 		print_row("", "the session would wait for more, because min_participants is %.0f", needed);
 }
@@ -236,14 +253,26 @@ is_part_of_any(const char *text, const json_t *notices)
 	return false;
 }
 
+/* The row of the Islands already has the notices about their conditions. */
 static void
-print_notices(const json_t *notices, const json_t *already_shown)
+print_notices(const json_t *plan)
 {
+	const json_t *notices = json_object_get(plan, "notices");
+	const json_t *private_notices = json_object_get(json_object_get(plan, "privacy"), "notices");
+
 	for (size_t i = 0; i < json_array_size(notices); i++)
 	{
 		const char *notice = json_string_value(json_array_get(notices, i));
+		const char *code = fed_json_text(json_array_get(json_object_get(plan, "notice_details"), i), "code");
 
-		if (notice != NULL && !is_part_of_any(notice, already_shown))
+		if (notice != NULL && (code == NULL || strcmp(code, "unmet_condition") != 0))
+			print_row("Notice", "%s", notice);
+	}
+	for (size_t i = 0; i < json_array_size(private_notices); i++)
+	{
+		const char *notice = json_string_value(json_array_get(private_notices, i));
+
+		if (notice != NULL && !is_part_of_any(notice, notices))
 			print_row("Notice", "%s", notice);
 	}
 }
@@ -251,15 +280,12 @@ print_notices(const json_t *notices, const json_t *already_shown)
 void
 fed_print_plan(const json_t *plan, int64_t rounds)
 {
-	const json_t *notices = json_object_get(plan, "notices");
-
 	print_row("Rounds", "%" PRId64, rounds);
 	print_settings(plan);
 	print_islands(plan);
 	print_duration(plan, rounds);
 	print_credits(plan, rounds);
 	print_epsilon(plan, rounds);
-	print_notices(notices, NULL);
-	print_notices(json_object_get(json_object_get(plan, "privacy"), "notices"), notices);
+	print_notices(plan);
 	puts("This was a dry run, so no session was started.");
 }

@@ -74,13 +74,38 @@ remember(Sending *sending, const FedAccept *accept, int64_t id, FedError *err)
 		fed_json_save(sending->path, sending->known, err);
 }
 
+/* Returns what the Island states with its consent, before the gate has filtered it. */
+static json_t *
+declaration(const Sending *sending, int64_t samples)
+{
+	json_t	   *conditions = fed_policy_conditions(sending->gate->policy);
+	json_t	   *message = json_object();
+
+	if (sending->accepts->needs_constant_rate)
+		json_object_set_new(conditions, "constant_rate", json_true());
+	if (json_object_size(conditions) > 0)
+		json_object_set(message, "conditions", conditions);
+	if (samples >= 0)
+		json_object_set_new(message, "summary", json_pack("{s:I}", "samples", (json_int_t) samples));
+	json_decref(conditions);
+	return message;
+}
+
 static bool
 send_consent(const Sending *sending, int64_t id, int64_t samples, FedError *err)
 {
-	bool		passes = samples >= 0 &&
-		fed_gate_passes(sending->gate, json_pack("{s:{s:I}}", "summary", "samples", (json_int_t) samples), NULL);
+	json_t	   *message = declaration(sending, samples);
+	const json_t *released = fed_gate_release(sending->gate, message, NULL) ? message : NULL;
+	const json_t *conditions = json_object_get(released, "conditions");
+	char	   *text = conditions == NULL ? NULL : fed_json_shortest(conditions);
+	bool		ok;
 
-	return fed_accept_workload(sending->t, id, passes ? samples : -1, sending->accepts->privacy_unit, err);
+	if (!fed_json_int(json_object_get(released, "summary"), "samples", &samples))
+		samples = -1;
+	ok = fed_accept_workload(sending->t, id, samples, sending->accepts->privacy_unit, text, err);
+	free(text);
+	json_decref(message);
+	return ok;
 }
 
 /* *id is 0 if the workload does not exist. */

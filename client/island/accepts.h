@@ -31,6 +31,7 @@ typedef struct FedAccepts
 	double		look_next;		/* fed_now() from which on it is asked whether they are still there */
 	FedTransport *region;		/* where the workloads have to exist as well, or NULL */
 	const char *privacy_unit;	/* what the trainer protects by record-level privacy, or NULL */
+	bool		needs_constant_rate;	/* its region masks updates, so it cannot follow a schedule */
 } FedAccepts;
 
 /*

@@ -61,6 +61,7 @@ _Static_assert(FED_SAFEGUARDS == 16, "CELLS needs one argument for each safeguar
 #define FOR_missing           CELLS(_, _, O, O, O, O, O, _, _, _, _, _, _, _, _, O)
 #define FOR_round_time        CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
 #define FOR_tenant_count      CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_conditions        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, O)
 #define FOR_pseudonyms        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
 #define FOR_reason            CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _)
 #define FOR_trainer_error     CELLS(_, _, _, _, O, _, _, _, _, _, _, O, _, _, _, O)
@@ -215,6 +216,10 @@ const FedDisclosure fed_disclosures[] = {
 		CONTENT(tenant_count), FED_IN_THE_OPEN, {"summary.tenants"},
 		AT_CONSENT, "the number of tenants",
 		.is_total = true,
+	},
+	{
+		CONTENT(conditions), FED_IN_THE_OPEN, {"conditions"},
+		AS_NEEDED, "your limits and required protections",
 	},
 	{
 		CONTENT(pseudonyms), FED_IN_THE_OPEN, {"pseudonym"},

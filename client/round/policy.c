@@ -256,6 +256,27 @@ fed_policy_consent(const FedPolicy *policy)
 	return policy == NULL ? &none : &policy->consent;
 }
 
+json_t *
+fed_policy_conditions(const FedPolicy *policy)
+{
+	static const char *const stated[] = {
+		"require", "max_local_epochs", "min_cohort", "min_noise_multiplier", "max_clip_norm", "lifetime_epsilon",
+		"record_epsilon", "secagg_mode", "secagg_weights", "secagg_metrics"
+	};
+	json_t	   *conditions = json_object();
+
+	for (size_t i = 0; policy != NULL && i < sizeof(stated) / sizeof(*stated); i++)
+	{
+		json_t	   *rule = json_object_get(policy->rules, stated[i]);
+
+		if (rule != NULL)
+			json_object_set(conditions, stated[i], rule);
+	}
+	if (fed_policy_consent(policy)->record_noise)
+		json_object_set_new(conditions, "record_noise", json_true());
+	return conditions;
+}
+
 bool
 fed_policy_demands_noise(const FedPolicy *policy)
 {

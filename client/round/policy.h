@@ -97,6 +97,12 @@ extern double fed_policy_record_epsilon(const FedPolicy *policy);
 /* Never returns NULL. */
 extern const FedConsent *fed_policy_consent(const FedPolicy *policy);
 
+/*
+ * Returns a new object with the rules by which a session's config alone can be refused, for the coordinator to plan
+ * with. It is empty if there are none, and NULL without memory. policy may be NULL.
+ */
+extern json_t *fed_policy_conditions(const FedPolicy *policy);
+
 /* Returns whether any rule refuses training without noise. */
 extern bool fed_policy_demands_noise(const FedPolicy *policy);
 

@@ -434,10 +434,11 @@ fed_report_trust(FedTransport *t, const uint8_t *keys, size_t len, FedError *err
 }
 
 bool
-fed_accept_workload(FedTransport *t, int64_t workload_id, int64_t num_samples, const char *privacy_unit, FedError *err)
+fed_accept_workload(FedTransport *t, int64_t workload_id, int64_t num_samples, const char *privacy_unit,
+					const char *conditions, FedError *err)
 {
-	const FedNamedCall call = {"accept_workload", 3, {FED_NUMBER("workload_id", workload_id),
-	FED_SAMPLES(num_samples), FED_TEXT("privacy_unit", privacy_unit)}};
+	const FedNamedCall call = {"accept_workload", 4, {FED_NUMBER("workload_id", workload_id),
+	FED_SAMPLES(num_samples), FED_TEXT("privacy_unit", privacy_unit), FED_JSON("conditions", conditions)}};
 
 	return call_void(t, &call, err);
 }

@@ -314,10 +314,9 @@ extern bool fed_say_away(FedTransport *t, int64_t seconds, FedError *err);
 /* The identity keys that the Island trusts, concatenated. */
 extern bool fed_report_trust(FedTransport *t, const uint8_t *keys, size_t len, FedError *err);
 
-/* num_samples < 0: not stated. */
-/* With privacy_unit, that of record-level privacy, the samples are withheld. */
-extern bool fed_accept_workload(FedTransport *t, int64_t workload_id,
-								int64_t num_samples, const char *privacy_unit, FedError *err);
+/* Replaces all that the Island has stated. num_samples < 0 states none, and so does a NULL text. conditions is JSON. */
+extern bool fed_accept_workload(FedTransport *t, int64_t workload_id, int64_t num_samples, const char *privacy_unit,
+								const char *conditions, FedError *err);
 
 /* *out is NULL if there is nothing to do. session_id may be NULL: any. */
 extern bool fed_next_task(FedTransport *t, const char *session_id,

@@ -43,6 +43,7 @@ WITHIN_EPSILON = {
     r"submit_evaluation\.metrics\.evaluation\.num_examples": "size of the held-out set|number of evaluated examples",
 }
 TERMS = {
+    r"accept_workload\.conditions\..*": "your limits and required protections",
     r".*\.terms\.conversations": "conversation",
     r".*\.terms\.epsilon_left": "epsilon",
     r".*\.terms\.evaluations_left": "evaluations",

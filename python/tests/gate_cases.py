@@ -90,7 +90,7 @@ SUMMARY = ROW_COUNTS | {
     "missing": "summary.missing",
     "round_time": "summary.seconds_a_round",
 }
-REASONS = {"reason": "reason", "trainer_error": "trainer_error"}
+REASONS = {"conditions": "conditions", "reason": "reason", "trainer_error": "trainer_error"}
 TENANTS = {"tenant_count": "summary.tenants", "pseudonyms": "pseudonym"}
 DECLINED = frozenset({"declined"})
 

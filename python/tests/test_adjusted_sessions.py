@@ -3,6 +3,7 @@
 import pandas as pd
 import pytest
 from sklearn.metrics import roc_auc_score
+from support.coordinator import ignoring_conditions
 from support.site import clinic, journalled, sites  # noqa: F401 - fixtures
 from support.waiting import has_ended
 from test_adjusted import assert_adjusted, expected_fit, visits
@@ -57,6 +58,7 @@ def test_terms_masks_and_lost_sites(sites):  # noqa: F811
     assert not any("adjusted_sums" in journalled(name, run) for name in names)
 
     # The last site declines the first round, because it is not masked.
-    run, summary = fit(names)
+    with ignoring_conditions(owner.cluster):
+        run, summary = fit(names)
     assert_adjusted(summary, expected_fit("logistic", rows.drop(3), has_groups=True))
     assert "dropped out" in summary["notes"][0]

@@ -33,7 +33,7 @@ SIZES = {"evaluated", "noisy_evaluated", "counts"}
 LABEL_COUNTS = {"counts", "metrics/auc", "training_metrics/recall"}
 METRICS = {*LOSSES, *SIZES, *ANSWER_SCORES, *LABEL_COUNTS, "noisy_accuracy"}
 COHORT = {"labels", "missing"}
-WITHIN_EPSILON = {*NOISY, "calibration", "steps", "pseudonyms", "reason"}
+WITHIN_EPSILON = {*NOISY, "calibration", "steps", "conditions", "pseudonyms", "reason"}
 # A task implies these, so no field has them.
 IMPLIED = {"weights", "validation", "folds", "site_results"}
 
@@ -79,6 +79,7 @@ def promised(case):
         ("cohort" not in share, {"missing"} if case.is_before_share else COHORT),
         (case.recipe != "custom" and (case.recipe != "chat" or case.is_before_gate), ANSWER_SCORES),
         (case.consent == "narrow", NOT_AGREED),
+        (case.is_before_gate, {"conditions"}),
         (case.hides_samples and not case.is_masked, {"samples"}),
         (case.hides_samples and not case.hides_metrics, SIZES),
         (case.policy == "hidden" and not case.hides_metrics, {*SIZES, *ROW_COUNTS, *COHORT, "steps"}),
@@ -107,6 +108,8 @@ def released_by_0_5_0(case):
         ("cohort" not in share, {"missing"}),
         # No built-in recipe computed these. A new chat site agrees to them on its screen.
         (case.recipe != "custom" and (case.recipe != "chat" or case.is_before_gate), ANSWER_SCORES),
+        # No site stated these. A new one agrees to that on its screen.
+        (case.is_before_gate, {"conditions"}),
         # clean_metrics, withhold and fed_accept_workload
         (case.policy == "loss only", {*METRICS, "steps", "settings"} - LOSSES),
         (case.epsilon, fields - WITHIN_EPSILON - {"trainer_error"}),
@@ -205,6 +208,17 @@ def test_only_recipes_with_the_shared_loop_offer_dp_sgd():
 
 def release(message, **terms):
     return ask({"policy": Gate(settings_with(**terms)).rules, "message": message})[0]
+
+
+def test_a_site_states_the_rules_that_can_refuse_a_session_and_no_others():
+    rules = {"require": ["secure_aggregation"], "max_local_epochs": 4, "min_cohort": 3, "secagg_weights": "hidden"}
+    private = {"workloads": ["risk"], "metrics": ["loss"], "share_trainer_errors": True}
+    request = {"message": {}, "conditions": True}
+    stated, withheld = ask(
+        request | {"policy": rules | private | {"consent": {"record_noise": True, "shared_budget": "/ledger"}}},
+        request | {"policy": rules | {"consent": {"agreed": ["weights", "reason"]}}},
+    )
+    assert stated == {"message": {"conditions": rules | {"record_noise": True}}} and withheld == {"message": {}}
 
 
 @pytest.mark.parametrize("part", ["", "summary", "holds", "noisy", "other"])

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 from sites import SETTINGS_OF_0_4_0, keep_only, write_format_3
-from support.coordinator import token
+from support.coordinator import ignoring_conditions, token
 from support.site import COLUMNS, FED, UPDATES, clinic, idle, journalled, patients, sites  # noqa: F401 - fixtures
 from support.waiting import status_of
 from test_privacy_reservations import TERMS
@@ -53,14 +53,15 @@ def test_terms_hold_with_and_without_secure_aggregation(sites):
     run = sites.train(3, islands=[control, masked, hidden], secure_aggregation=True, secagg_weights="hidden", **RECORD)
     assert not sites.received(run) and journalled(hidden, run) == dict.fromkeys(WITHIN_EPSILON, "masked")
 
-    run = sites.start(1, islands=[hidden])
-    sites.until(lambda: "requires sample counts to be hidden" in sites.processes[-1].log.read_text())
+    with ignoring_conditions(sites.owner.cluster):
+        run = sites.start(1, islands=[hidden])
+        sites.until(lambda: "requires sample counts to be hidden" in sites.processes[-1].log.read_text())
     assert not sites.received(run) and not journalled(hidden, run)
 
     assert {"examples", "labels"} <= sites.summary(control).keys() and sites.owner.sql(DECLARED, control)
     assert sites.summary(unshared).keys() == {"examples", "left_out", "samples", "seconds_a_round"}
     assert sites.summary(hidden).keys() == {"seconds_a_round", "terms"} and not sites.owner.sql(DECLARED, hidden)
-    assert journalled(hidden).keys() == {"round_time", "reason"}
+    assert journalled(hidden).keys() == {"round_time", "conditions", "reason"}
 
 
 def check_approved_epsilon(sites, approving, abstaining):
@@ -138,11 +139,14 @@ def test_a_site_with_epsilon_sends_only_noisy_figures(sites):
 
 def test_a_site_that_requires_record_noise_sends_nothing_else(sites):
     name = sites.join("gate-record", "--require=record-noise", "--max-epsilon=3")
-    run = sites.start(1, dp_mode="central", dp_sigma=0.001)
-    sites.until(lambda: status_of(run) == "failed")
+    plan = "SELECT federated_plan_session(federated_find_workload(%s)) -> 'not_agreed'"
+    assert sites.owner.sql(plan, sites.workload) == {name: "requires record-level noise (dp_mode record)"}
+    with ignoring_conditions(sites.owner.cluster):
+        run = sites.start(1, dp_mode="central", dp_sigma=0.001)
+        sites.until(lambda: status_of(run) == "failed")
     assert "requires record-level noise" in run.document["participants"][0]["reason"] and not sites.received(run)
     run = sites.train(1, **RECORD)
-    assert journalled(name, run).keys() == WITHIN_EPSILON and journalled(name).keys() == {"reason"}
+    assert journalled(name, run).keys() == WITHIN_EPSILON and journalled(name).keys() == {"conditions", "reason"}
     assert sites.summary(name).keys() == {"terms"} and not sites.owner.sql(DECLARED, name)
     sites.check_screen(name, run)
     report = sites.owner.sql("SELECT federated_report(result_version_id) FROM federated.sessions WHERE id = %s", run.id)
@@ -249,7 +253,7 @@ def test_tenants_declare_hessians_within_the_sites_terms(sites):
     run = sites.train(2)
     assert sites.received(run) == {"samples"}
     assert journalled(name, run) == dict.fromkeys(("weights", "hessian", "samples"), "open")
-    assert journalled(name).keys() == {"row_counts", "round_time", "tenant_count", "pseudonyms"}
+    assert journalled(name).keys() == {"row_counts", "round_time", "tenant_count", "conditions", "pseudonyms"}
     assert sites.summary(name)["tenants"] == 2 and "labels" not in sites.summary(name)
     sites.check_screen(name, run)
 

@@ -63,7 +63,7 @@ CALLERS = {
 }
 # Each of these functions asks the gate, or gets its result from one that does.
 GUARDS = {
-    "island/accepts.c:send_consent": "fed_gate_passes",
+    "island/accepts.c:send_consent": "fed_gate_release",
     "island/contact.c:fed_island_decline": "fed_gate_reason",
     "round/gate.c:fed_gate_reason": "fed_gate_release",
     "island/group.c:send_pseudonym": "fed_gate_passes",

@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 from conftest import add_island, in_background
 from sites import settings_with
+from support.coordinator import ignoring_conditions
 from test_recipe_algorithms import COLUMNS, table
 
 from federated import FederatedError
@@ -65,7 +66,8 @@ def test_sites_take_the_same_steps_and_keep_their_weights(cluster, server, tmp_p
 def test_a_policy_limits_the_epochs(cluster, server, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (policy := tmp_path / "policy.json").write_text('{"max_local_epochs": 2}')
-    run, _ = train(cluster, server, "limited", (9, 10, 70), policy, local_steps=5, local_epochs=1)
+    with ignoring_conditions(cluster):
+        run, _ = train(cluster, server, "limited", (9, 10, 70), policy, local_steps=5, local_epochs=1)
     done = {one["host_id"]: one["rounds_completed"] for one in run.document["participants"]}
     assert done == {"limited-9": 0, "limited-10": 2, "limited-70": 2}
     assert "would exceed the site's limit on local epochs" in json.dumps(run.document)

@@ -17,10 +17,10 @@ SELECT ARRAY[(SELECT count(*) FROM federated.sessions), (SELECT count(*) FROM fe
 
 @pytest.fixture
 def start(clinic):  # noqa: F811
-    """Return a function that runs fed session start for ten rounds, and cancels any session afterwards."""
+    """Return a function that runs fed session start with its ten rounds, and cancels any session afterwards."""
 
     def run(*options, workload=clinic.name, status=0):
-        command = ["session", "start", "--workload", workload, "--rounds=10", "--dsn", clinic.cluster.dsn("alice")]
+        command = ["session", "start", "--workload", workload, "--dsn", clinic.cluster.dsn("alice")]
         done = subprocess.run([_program.path(), *command, *options], capture_output=True, text=True, check=False)
         assert done.returncode == status, done.stderr
         return done
@@ -30,7 +30,7 @@ def start(clinic):  # noqa: F811
 
 
 def test_the_start_has_the_settings_and_credits_of_its_dry_run(clinic, start):  # noqa: F811
-    settings = ("auto_settings=true", "seed=1", "max_participants=3", 'price={"per_round": 1.5}', "budget=40")
+    settings = ("seed=1", "max_participants=3", 'price={"per_round": 1.5}', "budget=40")
     options = [f"--config={setting}" for setting in settings]
     before = clinic.sql(STATE)
     text, plan = start(*options, "--dry-run").stdout, json.loads(start(*options, "--dry-run", "--json").stdout)
@@ -43,13 +43,15 @@ def test_the_start_has_the_settings_and_credits_of_its_dry_run(clinic, start):  
     # Two Islands earn 30 in ten rounds. Three could earn 45, which the budget caps.
     assert "up to 30 for 10 rounds with 2 Islands" in text and "the start reserves 40," in text
     assert clinic.sql("SELECT federated_session(%s)", session)["credits"]["reserved"] == 40
-    assert "Epsilon   none" in text and "no Island that can take part has reported" in text
+    assert re.search(r"Settings  algorithm=fed_avg local_epochs=\d+ batch_size=\d+ learning_rate=.* seed=1", text)
+    assert not re.search("Epsilon|server_momentum|secure_aggregation", text)
+    assert "no Island that can take part has reported" in text
 
 
 def test_both_kinds_of_epsilon_are_stated(clinic, start):  # noqa: F811
     central = ("--config=dp_mode=central", "--config=dp_sigma=2", "--config=dp_delta=0.00001", "--dry-run")
     text = start(*central).stdout
-    assert "dp_mode=central dp_sampling=none dp_sigma=2" in text and text.count("the noise of each round") == 1
+    assert "dp_mode=central dp_sigma=2" in text and text.count("the noise of each round") == 1
     (epsilon,) = re.findall(r"([\d.]+) per Island at delta 1e-05, for 10 rounds", text)
     exact = json.loads(start(*central, "--json").stdout)["privacy"]["epsilon"]
     assert 0 <= float(epsilon) - exact < 0.001
@@ -57,11 +59,9 @@ def test_both_kinds_of_epsilon_are_stated(clinic, start):  # noqa: F811
 
     clinic.creator.create("all at once", "table", columns=COLUMNS, target="ill", epsilon=8)
     share = start("--dry-run", "--config=epsilon_budget=1.1", workload="all at once").stdout
-    whole = start("--dry-run", workload="all at once").stdout
-    assert "Epsilon   1.1 per record" in share and "all that the workload has left" not in share
-    assert "Epsilon   8 per record" in whole and "all that the workload has left" in whole
-    assert "instead of batch_size and local_epochs" in whole and "instead of batch_size" not in text
-    assert "withhold the time of a round" in whole and "withhold" not in text
+    assert "Epsilon   1.1 per record" in share
+    assert "instead of batch_size and local_epochs" in share and "instead of batch_size" not in text
+    assert "withhold the time of a round" in share and "withhold" not in text
 
 
 def test_a_dry_run_fails_if_the_start_would(clinic, start):  # noqa: F811

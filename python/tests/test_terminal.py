@@ -230,8 +230,10 @@ def test_a_dry_run_fits_the_terminal_and_cleans_names(coordinator):
     text = " ".join(" ".join(lines).split())
     assert max(map(len, lines)) <= 80 and "\033" not in text and "12 can take part now" in text
     plan |= {"expected_duration": {"text": "about 89 minutes"}, "refusal": None}
+    plan |= {"not_agreed": {"south": "requires secure aggregation"}}
     text = piped(coordinator, command).stdout
-    assert "Duration  about 89 minutes\n" in text
+    assert "Duration  about 89 minutes\n" in text and not re.search("Credits|Epsilon", text)
+    assert "south will not take part, because it requires secure aggregation\n" in text
 
 
 def test_a_verdict_shows_the_interval_that_decided_it(coordinator):
@@ -315,8 +317,31 @@ def test_a_notice_advises_a_command_instead_of_sql(coordinator):
     assert "notice: it is unchecked. Run fed model rollback digits 2" in shown(coordinator, f"session show {ID}")
 
 
+def test_a_start_is_watched_only_on_a_terminal(coordinator):
+    start = "session start --workload digits"
+    assert VERDICT[0] in shown(coordinator, start)
+    assert shown(coordinator, f"{start} --no-watch")[-1] == ID
+    assert json.loads(shown(coordinator, f"{start} --json")[-1]) == {"id": ID}
+    assert piped(coordinator, start).stdout == f"{ID}\n"
+
+
+@pytest.mark.parametrize(
+    ("option", "typed", "deletes"), [("", "y\n", True), ("", "\n", False), ("--yes", "", True), ("pipe", "", True)]
+)
+def test_a_deletion_asks_only_on_a_terminal(coordinator, option, typed, deletes):
+    calls = []
+    coordinator.answers["delete_session"] = lambda: calls.append("delete") or {}
+    words = ["session", "delete", ID, *coordinator.options]
+    if option == "pipe":
+        subprocess.run([_program.path(), *words], stdin=subprocess.DEVNULL, capture_output=True, check=True)
+    else:
+        lines = on_a_terminal(*words, *option.split(), typed=typed, status=0 if deletes else 1)
+        assert any('Delete session "nightly"' in line for line in lines) == bool(typed)
+    assert bool(calls) == deletes
+
+
 def test_a_start_prints_each_notice_once(coordinator):
-    lines = shown(coordinator, "session start --workload digits --rounds 10 --watch")
+    lines = shown(coordinator, "session start --workload digits")
     assert lines[0].startswith("NOTICE:  the noise is large.") and max(map(len, lines)) <= 80
     assert " ".join(" ".join(lines).split()).count("Lower dp_sigma") == 1
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 from safetensors.numpy import load_file
+from support.coordinator import ignoring_conditions
 from support.waiting import has_ended, until
 
 pytest.importorskip("trl")
@@ -114,7 +115,7 @@ def test_two_processes_train_as_one_through_a_cancellation_and_a_kill(cluster, s
     with one.running():
         expected = one.result(one.start(server))
 
-    with two.running(*TORCHRUN):
+    with ignoring_conditions(cluster), two.running(*TORCHRUN):
         refused = two.start(server, local_epochs=3)
         two.until(lambda: "the policy limits local_epochs to 2" in (two.folder / "log").read_text())
         if refused.status not in ("failed", "cancelled"):

@@ -69,6 +69,11 @@ is( $fed->sql("SELECT string_agg(i.host_id, ',' ORDER BY r.round_no, i.host_id) 
 like($fed->sql("SELECT string_agg(t.reason, ',') FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id WHERE r.session_id = '$session' AND r.kind = 'train' AND t.reason IS NOT NULL"),
 	qr/the lifetime epsilon of 4\.4 would be exceeded: 4\.37\d+ is spent, and this round costs 2\.19\d+/, 'and says why it does no more');
 like(slurp_file($node->basedir . '/strict.journal'), qr/"local_noise_multiplier":1\.0/, 'its journal has the noise');
+like($fed->sql("SELECT federated_plan_session($workload, 1, '{\"dp_sigma\": 2}') #>> '{not_agreed,island-1}'"),
+	qr/^requires local differential privacy/, 'it has told the coordinator its conditions');
+
+# The Island also enforces them against a coordinator that ignores them.
+$fed->sql('UPDATE federated.consents SET conditions = NULL');
 $session = $fed->start_session($workload, 1, dp_sigma => 2, dp_clip_norm => 1, min_participants => 3, min_updates => 2);
 ok($fed->wait_for_status($session, 'completed'), 'a session with central noise');
 like($fed->sql("SELECT string_agg(t.reason, ',') FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id WHERE r.session_id = '$session' AND r.kind = 'train' AND t.reason IS NOT NULL"),

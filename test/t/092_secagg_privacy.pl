@@ -207,6 +207,9 @@ like($fed->sql("$reasons '$session'"), qr/C6: the lifetime epsilon of 4\.8 would
 is_noised('without it', $session, 2, 3 * 2 / $clip_norm / 4, variance_of(3, 1, 2, 4));
 end(2);
 run(2, known(2), '--policy', "$base/short");
+# The Island must refuse even if the coordinator ignores its conditions.
+$fed->wait_for("EXISTS (SELECT FROM federated.consents WHERE conditions ? 'max_clip_norm')");
+$fed->sql("UPDATE federated.consents SET conditions = NULL WHERE conditions ? 'max_clip_norm'");
 $session = start(1, dp_sigma => 2, dp_clip_norm => 2, min_participants => 3);
 ok($fed->wait_for("EXISTS (SELECT FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id WHERE r.session_id = '$session' AND t.reason LIKE '%C6: the round''s clip norm is 2, but the policy allows at most 1%')"),
 	'nor is one there whose policy bounds the clip norm');

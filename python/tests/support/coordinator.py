@@ -111,6 +111,24 @@ def sql(server: Cluster, query: str, *parameters: object) -> Any:
         return cursor.fetchone()[0] if cursor.description else None
 
 
+@contextmanager
+def ignoring_conditions(cluster: Cluster) -> Iterator[None]:
+    """Make the coordinator invite Islands whatever they have stated, so that they must enforce their own policy."""
+    with cluster.connect() as admin:
+        admin.execute(
+            "CREATE FUNCTION public.ignore_conditions() RETURNS trigger LANGUAGE plpgsql"
+            " AS 'BEGIN NEW.conditions := NULL; RETURN NEW; END';"
+            "CREATE TRIGGER ignore_conditions BEFORE INSERT OR UPDATE ON federated.consents"
+            " FOR EACH ROW EXECUTE FUNCTION public.ignore_conditions();"
+            "UPDATE federated.consents SET conditions = NULL"
+        )
+    try:
+        yield
+    finally:
+        with cluster.connect() as admin:
+            admin.execute("DROP FUNCTION public.ignore_conditions CASCADE")
+
+
 @pytest.fixture(autouse=True)
 def own_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in [name for name in os.environ if re.fullmatch("PG[A-Z]+", name)]:
