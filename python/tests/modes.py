@@ -473,6 +473,7 @@ MODES = [
         {
             """--config '{"min_participants": 7}'""": ", 7]",
             "--watch": "python/tests/test_serve.py",
+            "--no-watch": TERMINAL,
             "--dry-run": "no session was started",
             "--json": JSON,
         },
@@ -482,7 +483,7 @@ MODES = [
     Mode(
         "session start",
         "--workload toy --rounds 2 --dry-run",
-        {"--config seed=77": "seed=77", "--watch": IGNORED, "--json": JSON},
+        {"--config seed=77": "seed=77", "--watch": IGNORED, "--no-watch": IGNORED, "--json": JSON},
     ),
     Mode("session list", "", {"--all": TERMINAL, "--json": JSON}, prepare=NEW_SESSION),
     Mode("session show", "nightly", {"--json": JSON}, prepare=NEW_SESSION),
@@ -490,7 +491,7 @@ MODES = [
     Mode("session pause", "nightly", {"--reason lunch": '"paused", "lunch"', "--json": JSON}, SESSION, NEW_SESSION),
     Mode("session resume", "nightly", {"--json": JSON}, prepare=PAUSED_SESSION),
     Mode("session cancel", "nightly", {"--reason typo": '"cancelled", "typo"', "--json": JSON}, SESSION, NEW_SESSION),
-    Mode("session delete", "nightly", {"--json": JSON}, prepare=ENDED_SESSION),
+    Mode("session delete", "nightly", {"--yes": TERMINAL, "--json": JSON}, prepare=ENDED_SESSION),
     Mode("new", "another"),
     Mode("doctor", effects={"--json": "python/tests/test_doctor.py"}),
     Mode(
