@@ -14,6 +14,7 @@ import numpy as np
 import pytest
 from conftest import add_island
 from sites import saved_site, settings_with
+from support.coordinator import ignoring_conditions
 from terminal import on_a_terminal
 
 from federated import FederatedError, _program
@@ -419,7 +420,8 @@ def test_it_fails_closed(cluster, server, tmp_path, name, reason):
     if name == "policy":
         study.island._options["policy"] = tmp_path / "policy"
         (tmp_path / "policy").write_text('{"require": ["differential_privacy"]}')
-    assert reason in study.run((lambda net, task: None) if name == "unconfirmed" else None)
+    with ignoring_conditions(cluster):
+        assert reason in study.run((lambda net, task: None) if name == "unconfirmed" else None)
     assert not study.journal.read_text()
     # Only the trainer that did not confirm has run, and so has cost its site a round.
     spent = study.entries()[0]["workload_spent"] if name == "unconfirmed" else 0
