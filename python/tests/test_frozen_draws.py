@@ -42,8 +42,7 @@ def test_a_seed_draws_the_same_conversations(base, tmp_path, protection):
     recipe = recipes.recipe_of(recipes.with_privacy(training, 3, {}) if protection == "epsilon" else training, "salt")
     examples = recipe.examples(recipe.read_data(file, {}))
     drawn = [recipe._redactor.redrawn(recipe, talk, random) for talk in examples.trained]
-    sequences = [one for talk in (*drawn, *examples.held_out) for one in recipe.sequences(talk)]
-    texts = [recipe.tokenizer.decode([one for one in part if one >= 0]) for pair in sequences for part in pair]
+    texts = decoded_sequences(recipe, [*drawn, *examples.held_out])
     assert hashlib.sha256(json.dumps(texts).encode()).hexdigest()[:16] == DIGESTS[protection]
 
 
@@ -79,3 +78,57 @@ def test_a_declared_task_holds_out_the_same_rows(base, tmp_path, answer, inputs,
     recipe = recipes.recipe_of({**training, "base": {"name": str(base)}, "answer": answer}, "salt")
     examples = recipe.examples(recipe.read_data(file, {}))
     assert sorted(int(re.search(r"\d+", talk[-1]["content"])[0]) for talk in examples.held_out) == held_out
+
+
+def decoded_sequences(recipe, talks):
+    """Return the text of each sequence, followed by the part of it that gets a loss."""
+    sequences = [one for talk in talks for one in recipe.sequences(talk)]
+    return [recipe.tokenizer.decode([one for one in part if one >= 0]) for pair in sequences for part in pair]
+
+
+def closed(**properties):
+    return {"type": "object", "properties": properties, "required": [*properties], "additionalProperties": False}
+
+
+VISIT = {
+    "type": "object",
+    "properties": {
+        "patient": {"type": "string", "format": "verbatim"},
+        "day": {"type": ["string", "null"], "format": "date"},
+        "dose": {"anyOf": [{"type": "integer"}, {"type": "null"}], "default": None},
+        "ward": {"enum": ["east", "west"]},
+        "steps": {
+            "type": "array",
+            "items": {"anyOf": [closed(drug={"type": "string"}), closed(test={"const": "ECG"})]},
+        },
+    },
+    "required": ["patient", "day"],
+}
+VISIT_DIGESTS = {
+    "none": "92b6a7dacaffcdd0",
+    "redact": "352ff9f4c48a137d",
+    "mask": "e5148e6994a779c9",
+    "epsilon": "e5148e6994a779c9",
+}
+
+
+@pytest.mark.parametrize("protection", VISIT_DIGESTS)
+def test_a_seed_draws_the_same_answers_under_a_schema(base, tmp_path, protection):
+    random, file = Random(0), tmp_path / "visits.jsonl"
+    with file.open("w") as stream:
+        for n in range(30):
+            name, dose = "".join(random.choices("bdklmnaeiou", k=7)).title(), random.randrange(100, 999)
+            steps = [{"drug": "aspirin"}, {"test": "ECG"}][: n % 3]
+            out = {"steps": steps, "ward": ["east", "west", None][n % 3], "dose": dose if n % 4 else None}
+            out |= {"patient": name} | ({"day": f"2024-03-{n + 1:02}"} if n % 5 else {})
+            text = f"{name} ({name}@clinic.org) took {dose} mg of aspirin on {n + 1} March 2024."
+            print(json.dumps({"text": text, "out": out}), file=stream)
+    options = {"mask": protection == "mask", "redact": protection in ("redact", "epsilon"), "schema": VISIT}
+    training = recipes.new_training("chat", inputs=["text"], target="out", **options)
+    training |= {"base": {"name": str(base)}, "answer": {"kind": "json", "keys": []}}
+    recipe = recipes.recipe_of(recipes.with_privacy(training, 3, {}) if protection == "epsilon" else training, "salt")
+    examples = recipe.examples(recipe.read_data(file, {}))
+    drawn = [recipe._redactor.redrawn(recipe, talk, random) for talk in examples.trained if protection != "none"]
+    texts = [decoded_sequences(recipe, side) for side in (drawn or examples.trained, examples.held_out)]
+    assert not examples.left_out
+    assert hashlib.sha256(json.dumps(texts).encode()).hexdigest()[:16] == VISIT_DIGESTS[protection]
