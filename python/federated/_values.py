@@ -8,15 +8,19 @@ from collections.abc import Iterable, Mapping, Sized
 from numbers import Real
 from typing import Any
 
+from ._json import MAX_DEPTH, too_deep
 from .errors import FederatedError
 
 
-def plain(value: Any) -> Any:
-    """As JSON and command lines take it."""
+def plain(value: Any, depth: int = 0) -> Any:
+    """Convert a value to the types that JSON and command lines take."""
+    # An option or a config is one level deeper within its request.
+    if depth > MAX_DEPTH + 1:
+        raise too_deep("an option or a config")
     if isinstance(value, Mapping):
-        return {str(name): plain(part) for name, part in value.items()}
+        return {str(name): plain(part, depth + 1) for name, part in value.items()}
     if isinstance(value, (list, tuple, set, frozenset)):
-        return [plain(part) for part in value]
+        return [plain(part, depth + 1) for part in value]
     if isinstance(value, os.PathLike):
         return os.fspath(value)
     if hasattr(value, "tolist"):

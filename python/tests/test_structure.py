@@ -26,8 +26,8 @@ ROOT = Path(federated.__file__).parent
 # From the bottom up, as in ARCHITECTURE.md. Parts of one layer do not import each other.
 LAYERS = (
     "_files _notes _terminal",
-    "errors _cgroups _children _collector _metrics _signals _tables _text _version",
-    "_declaration _progress",
+    "errors _cgroups _children _collector _markdown _metrics _signals _tables _text _version",
+    "_declaration _json _progress",
     "_program _training _values",
     "_bases _connections _data",
     "_base_transfer _models",

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import os
 import sys
 from typing import Any
 
+from .._json import parse_json
 from .._text import warn
 from ..errors import FederatedError
 from .connection import text_of
@@ -32,7 +32,7 @@ def read_object(setting: str) -> dict[str, Any]:
     else:
         text = sys.stdin.read() if setting == "-" else text_of("--config", setting.removeprefix("@"))
     try:
-        value = json.loads(text)
+        value = parse_json(text, "--config")
     except ValueError as error:
         raise FederatedError(f"--config {setting} is not valid JSON: {error}") from None
     if not isinstance(value, dict):
@@ -97,10 +97,10 @@ def pair(argument: str) -> tuple[str, Any]:
         raise FederatedError(f'"{argument}" must be KEY=VALUE')
     if value.startswith("@"):
         try:
-            return key, json.loads(text_of(key, value[1:]))
+            return key, parse_json(text_of(key, value[1:]), f'{key} "{value[1:]}"')
         except ValueError as error:
             raise FederatedError(f'{key} "{value[1:]}" is not valid JSON: {error}') from None
     try:
-        return key, json.loads(value)
+        return key, parse_json(value, key)
     except ValueError:
         return key, value.split(",") if "," in value else value
