@@ -5,18 +5,16 @@ from __future__ import annotations
 import json
 import re
 import sys
-import textwrap
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from .._data.schema.stored import indented
 from .._declaration import Declaration
+from .._markdown import code_block, front_matter, markdown, markdown_name
 from .._metrics import NON_METRICS
 from .forms import CLASSES
 from .training_file import RECIPE, SCHEMA, declaration_of
-
-# These keys of an evaluation describe its rows or its method.
 
 # The pipeline tag for each suffix of a model's class name, and for each task type of an adapter.
 PIPELINES = {
@@ -67,15 +65,15 @@ def about_folder(folder: Path) -> tuple[str, str, str]:
 
 
 def prompt_section(task: Declaration) -> str:
-    parts = ["## Prompt", f"The model writes `{task.target}`. Send one user message in this form:"]
-    parts.append(textwrap.indent(task.form, "    "))
+    parts = ["## Prompt", f"The model writes {markdown_name(task.target)}. Send one user message in this form:"]
+    parts.append(code_block(task.form))
     if task.json_inputs:
-        names = ", ".join(f"`{name}`" for name in task.json_inputs)
+        names = ", ".join(map(markdown_name, task.json_inputs))
         call = "json.dumps(value, sort_keys=True, ensure_ascii=False)"
         parts.append(f"Write {names} as `{call}` does, without null fields, and 3.0 as 3.")
     if task.system:
         parts += ["It was trained with this system message, which is an export's default:"]
-        parts.append(textwrap.indent(task.system, "    "))
+        parts.append(code_block(task.system))
     parts.append(f"A prompt and its answer had at most {task.max_length:,} tokens in training.")
     return "\n" + "\n\n".join(parts) + "\n"
 
@@ -86,7 +84,7 @@ def schema_section(task: Declaration) -> str:
         " Ollama and other runtimes do neither, so the application must."
     )
     parts = ["## Schema", f"The answers in training followed this JSON Schema, which is also in `{SCHEMA}`. {checks}"]
-    return "\n" + "\n\n".join([*parts, textwrap.indent(indented(task.schema), "    ")])
+    return "\n" + "\n\n".join([*parts, code_block(indented(task.schema))])
 
 
 def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
@@ -99,17 +97,17 @@ def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
         header["pipeline_tag"] = PIPELINES[kind]
     if statement.get("metrics"):
         header["metrics"] = sorted(statement["metrics"].keys() - set(NON_METRICS))
-    lines = [f"{key}: {json.dumps(value, ensure_ascii=False)}" for key, value in header.items()]
     if statement.get("libraries"):
-        used = ", ".join(f"{module} {version}" for module, version in statement["libraries"].items())
+        used = ", ".join(markdown(f"{module} {version}") for module, version in statement["libraries"].items())
         text += f"\n## Libraries\n\nTrained with {used}.\n"
     if task := declaration_of(folder):
         text += prompt_section(task) + (schema_section(task) if task.schema else "")
-    if library:
+    # The name comes from a file of the base, and must not end its code block.
+    if library and name.isidentifier():
         loading = f'from {library} import {name}\n\nmodel = {name}.from_pretrained(".")'
         text += f"\n## Load this folder\n\n```python\n{loading}\n```\n"
     if (folder / RECIPE).exists() and library != "peft":
         rows = "new/" if kind == "ImageClassification" else "new.csv"
         loading = f'import federated\n\nprint(federated.load(".").predict("{rows}"))'
         text += f"\n## {'Predict' if library else 'Load this folder'}\n\n```python\n{loading}\n```\n"
-    return "\n".join(["---", *lines, "---", "", text])
+    return f"{front_matter(header)}\n{text}"
