@@ -19,7 +19,7 @@ OPTIONS = {"inputs": ["text"], "target": "out", "max_length": 64}
 TRAINED = VersionHistory(
     "my task", 11, is_current=True, is_untrained=False, steps=150, can_continue=True, max_length=64
 )
-TRAIN = "fed session start --workload 'my task' --rounds 10 --config auto_settings=true"
+TRAIN = "fed session start --workload 'my task'"
 RIGHT = Example(is_right=True, is_answered=True, is_malformed=False, cut_after=None, prompt_tokens=20, answer_tokens=10)
 WRONG = replace(RIGHT, is_right=False)
 LONG = replace(WRONG, prompt_tokens=90)

@@ -105,7 +105,7 @@ class Advisor:
         if not (self.history and self.history.can_continue):
             return None
         workload = shell_words(self.history.workload)
-        return f"fed session start --workload {workload} --rounds 10 --config auto_settings=true"
+        return f"fed session start --workload {workload}"
 
     def untrained(self) -> NextStep | None:
         if not (self.history and self.history.is_untrained and self.history.is_current) or self.is_good:
