@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import unicodedata
-from collections import Counter
+from collections import Counter, defaultdict
+from collections.abc import Sequence
 from statistics import fmean
 
 # Unicode lets a line break after any letter of a script without spaces, so each of them is a token.
@@ -52,12 +53,20 @@ def word_f1(answer: str, expected: str) -> float:
 def rouge_l(answer: str, expected: str) -> float:
     """Return the F1 of the longest common subsequence of tokens, without stemming (Lin 2004)."""
     given, wanted = tokens_of(answer), tokens_of(expected)
-    lengths = [0] * (len(wanted) + 1)
-    for token in given:
-        before = lengths.copy()
-        for at, other in enumerate(wanted):
-            lengths[at + 1] = before[at] + 1 if token == other else max(lengths[at], before[at + 1])
-    return f1(lengths[-1], len(given), len(wanted))
+    return f1(common_length(given, wanted), len(given), len(wanted))
+
+
+def common_length(first: Sequence[str], second: Sequence[str]) -> int:
+    """Return the length of the longest common subsequence, by the bit-parallel method of Crochemore et al. (2001)."""
+    positions = defaultdict[str, int](int)
+    for index, token in enumerate(second):
+        positions[token] |= 1 << index
+    # A row of the usual table rises by one at each zero bit.
+    row = all_bits = (1 << len(second)) - 1
+    for token in first:
+        matches = row & positions.get(token, 0)
+        row = ((row + matches) | (row - matches)) & all_bits
+    return len(second) - row.bit_count()
 
 
 def ngrams(text: str, length: int) -> Counter[str]:
