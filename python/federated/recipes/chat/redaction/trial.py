@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from random import Random
 from typing import Any
 
 from ...._data import Sheet
+from ...._data.declared import columns_found, key_text
 from ...._data.sheet import WARNING
 from ...._declaration import TEXT
 from ...._progress import progress
@@ -16,6 +18,9 @@ from ...examples import Examples, reading_test_set
 from ...recipe import copy_of
 from . import cost
 from .fields.report import is_about_shares
+
+# Redaction takes about 10 ms for a short row, so a draft estimates its cost from a part of the sample.
+MAX_TRIAL_ROWS, MAX_TRIAL_CHARACTERS = 500, 500_000
 
 
 def redacted(recipe: Any, sheet: Sheet) -> Examples | None:
@@ -39,13 +44,29 @@ def learned_share_of_text(recipe: Any, sheet: Sheet) -> float | None:
     return float(examples.trained[0].redaction.learned_share)
 
 
+def bounded_sample(sheet: Sheet, columns: Sequence[str]) -> Sheet:
+    """Return a copy of a sheet with a random part of its rows, which is the same in every run."""
+    chosen, room = [], MAX_TRIAL_CHARACTERS
+    for row in Random(0).sample(sheet.rows, min(MAX_TRIAL_ROWS, len(sheet.rows))):
+        if (length := sum(len(key_text(row.values.get(column))) for column in columns)) <= room:
+            chosen.append(row)
+            room -= length
+    part = copy.copy(sheet)
+    part.rows = sorted(chosen, key=lambda row: row.line)
+    return part
+
+
 def draft_notes(recipe: Any, sheet: Sheet) -> Iterator[str]:
     """Tell a creator what a site would learn of the answers if it had the sample's rows and redacted them."""
+    part = bounded_sample(sheet, columns_found(sheet, recipe._spec.declaration))
     with reading_test_set():
-        examples = redacted(recipe, sheet)
+        examples = redacted(recipe, part)
     if not examples:
         return
-    yield f"If a site had only the sample's {len(examples):,} rows and redacted them:"
+    if len(part.rows) < len(sheet.rows):
+        yield f"If a site had only {len(examples):,} of the sample's {len(sheet.rows):,} rows and redacted them:"
+    else:
+        yield f"If a site had only the sample's {len(examples):,} rows and redacted them:"
     yield from (f"  {line}" for line in examples.note.splitlines() if is_about_shares(line))
     if recipe._spec.declaration.kind == TEXT:
         yield from (f"  {line}" for line in text_notes(examples.trained[0].redaction.learned_share))
