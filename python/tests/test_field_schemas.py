@@ -77,6 +77,24 @@ def test_a_quantity_stays_in_the_true_view_without_a_loss(read, key, text, is_sh
     assert bool(shown) == is_shown and "ok 100%" in site.note
 
 
+def test_a_surrogate_keeps_the_bounds_of_the_schema(read):
+    rows = [(f"Fever of {(degrees := round(37.1 + n / 5, 1))} today.", {"fever": degrees}) for n in range(20)]
+    site = read(rows, schema=schema_of(fever={"type": "number", "minimum": 30, "maximum": 45}))
+    taught = {json.loads(learned)["fever"] for _, learned in site.draws(3) if GAP not in learned}
+    assert len(taught) > 20 and all(30 <= degrees <= 45 for degrees in taught)
+
+
+def test_a_value_that_any_branch_lists_is_public(read):
+    rows = [("Seen.", {"stone": "Zirconite"})] * 3 + [("None.", {"stone": "none"})] * 12
+    assert "Zirconite" in all_learned(read(rows, schema=schema_of(stone={"anyOf": [{}, {"const": "Zirconite"}]})))
+
+
+def test_a_null_answer_is_redacted_by_field(read):
+    rows = [(f"{(own := name(Random(n)))} came.", {"name": own} if n % 2 else None) for n in range(24)]
+    site = read(rows, schema=json.dumps({"type": ["object", "null"], "properties": {"name": {"type": "string"}}}))
+    assert all(talk.field_rule for talk in site.examples.trained) and "null" in all_learned(site).split("\n")
+
+
 def test_a_value_beside_a_hidden_number_is_uncertain(read):
     site = read([(f"Earns {number} here.", {"grant": number < 48250}) for number in range(48211, 48300, 5)])
     assert "grant 0% (uncertain)" in site.note and "guess these fields: grant." in lost_fields(site)[0]

@@ -12,7 +12,15 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from support.coordinator import TREE
 
 from federated._commands.config import pair
-from federated._data.schema import parsed_schema, schema_caveats, schema_changes, schema_summary, stored_text
+from federated._data.schema import (
+    ignored_marks,
+    new_schema,
+    parsed_schema,
+    schema_caveats,
+    schema_changes,
+    schema_summary,
+    stored_text,
+)
 from federated._data.schema.copies import checked_copies
 from federated.errors import FederatedError
 
@@ -81,7 +89,7 @@ def problems(schema, value):
     return list(map(str, schema.violations(schema.written(value))))
 
 
-def test_keys_follow_the_schema_at_every_level_and_only_required_nulls_stay():
+def test_keys_follow_the_schema_at_every_level_and_a_repair_adds_required_nulls():
     row = {"zeta": 1, "payment": {"kind": "card"}, "items": [{"room": None, "count": 2.0, "name": "Tea"}], "town": "A"}
     assert schema_of(Booking.model_json_schema()).written({"alpha": None, "parts": [dict(BOOKING)], **row}) == (
         '{"town": "A", "day": null, "items": [{"name": "Tea", "count": 2}], "payment": {"kind": "card", "last": null},'
@@ -111,6 +119,10 @@ def test_keys_follow_the_schema_at_every_level_and_only_required_nulls_stay():
             ["items[].rooms is not in the schema (the nearest allowed key is room)"],
         ),
         ({"payment": {"kind": "cash"}}, ["payment.amount is missing"]),
+        (
+            {"payment": {"kind": "Cash", "amount": 1}},
+            ['payment.kind has a value that the schema does not list ("Cash"; the nearest allowed value is "cash")'],
+        ),
         ({"payment": "cash"}, ['payment must be an object or null (it is "cash")']),
         ({"payment": '{"amount": 3, "kind": "cash"}'}, []),
         ({"parts": [{"items": []}]}, ["parts[].town is missing"]),
@@ -174,6 +186,11 @@ def test_a_row_is_kept_exactly_if_pydantic_accepts_what_is_learned():
         {"type": "json_schema", "json_schema": {"name": "order", "strict": True, "schema": ZOD}},
         {"type": "function", "function": {"name": "order", "parameters": ZOD}},
         {"name": "order", "input_schema": ZOD},
+        [{"type": "function", "function": {"name": "order", "parameters": ZOD}}],
+        {"model": "any", "tools": [{"name": "order", "input_schema": ZOD}]},
+        {"response_format": {"type": "json_schema", "json_schema": {"name": "order", "schema": ZOD}}},
+        {"text": {"format": {"type": "json_schema", "name": "order", "schema": ZOD}}},
+        {"format": ZOD},
         json.dumps(ZOD, indent=2),
     ],
 )
@@ -204,6 +221,19 @@ def test_a_typo_in_the_schema_does_not_go_unnoticed():
     assert not schema_caveats(stored_text(Booking.model_json_schema()))
 
 
+def test_a_creator_is_told_which_formats_are_not_checked():
+    fields = {name: {"type": "string", "format": name} for name in ("email", "date-time", "uri", "verbatim")}
+    given = {"properties": fields | {"count": {"type": "integer", "format": "int64"}}}
+    assert schema_caveats(stored_text(given)) == ["These formats of the schema are not checked: email, uri."]
+
+
+def test_the_pattern_of_a_decimal_is_checked_as_a_format():
+    pattern = r"^(?!^[-+.]*$)[+-]?0*\d*\.?\d*$"
+    given = {"properties": {"price": {"anyOf": [{"type": "number"}, {"type": "string", "pattern": pattern}]}}}
+    assert problems(schema_of(given), {"price": "twelve"}) == ['price is not a decimal number such as 12.50 ("twelve")']
+    assert not problems(schema_of(given), {"price": "12.50"}) and not schema_caveats(stored_text(given))
+
+
 def test_a_broken_cell_is_called_that():
     assert problems(schema_of(ZOD), '{"to": {"z": "Av') == ["the answer is not valid JSON"]
 
@@ -228,6 +258,7 @@ def doubling(count):
     ("given", "message"),
     [
         ("schema.json", "write --option schema=@FILE"),
+        ([{"parameters": ZOD}] * 2, "a list of 2 items with objects among them"),
         ({"name": "order"}, "the answer needs a type"),
         ({"type": "text"}, '"type" is invalid: "text" is not among object, array'),
         ({"type": "object", "required": "town"}, '"required" is invalid'),
@@ -254,13 +285,16 @@ def test_a_bad_schema_gets_a_clear_error(given, message):
         schema_of(given)
 
 
-def test_a_recursive_union_cannot_hang_a_site(monkeypatch):
-    monkeypatch.setattr("federated._data.schema.validation.MAX_STEPS", 1000)
+def test_a_recursive_union_cannot_hang_a_site():
     branch = {"type": "object", "properties": {"a": {"$ref": "#"}}, "required": ["b"]}
-    schema, answer = schema_of({"anyOf": [branch] * 9}), '{"a":' * 20 + "{}" + "}" * 20
-    for apply in (schema.written, schema.violations):
-        with pytest.raises(FederatedError, match="more than 1,000 steps"):
-            apply(answer)
+    schema, answer = schema_of({"anyOf": [branch] * 9}), '{"a": ' * 20 + "{}" + "}" * 20
+    assert schema.written(answer) == answer and len(schema.violations(answer)) == 21
+
+
+def test_the_shapes_of_a_whole_schema_are_limited(monkeypatch):
+    monkeypatch.setattr("federated._data.schema.branches.MAX_TOTAL_BRANCHES", 100)
+    with pytest.raises(FederatedError, match="more than 100 shapes"):
+        schema_of(doubling(7))
 
 
 def damaged(value, draw):
@@ -355,19 +389,57 @@ def test_a_creator_is_told_what_is_proposed():
     text = stored_text(with_field(FREE))
     assert schema_summary(text) == "a (string; optional). Proposed as free of personal details: a"
     assert "until it confirms" in schema_caveats(text)[0]
-    assert "proposes no field" in schema_caveats(stored_text(FREE))[0]
     with pytest.raises(FederatedError, match='at "#/properties/a", "x-personal" must be true or false, but is "no"'):
         schema_of(with_field({"x-personal": "no"}))
 
 
-def doubling(depth):
+def shared_levels(depth):
     levels = {str(n): {"properties": {key: {"$ref": f"#/$defs/{n + 1}"} for key in "ab"}} for n in range(depth)}
     return with_field({"$ref": "#/$defs/0"}, **levels, **{str(depth): FREE})
 
 
 def test_shared_definitions_cannot_hang_the_search_for_proposals():
     with pytest.raises(FederatedError, match="more than 5,000 fields"):
-        schema_of(doubling(30))
+        schema_of(shared_levels(30))
+
+
+COPIED, NONE = TEXT | {"format": "verbatim"}, {"const": "none"}
+
+
+@pytest.mark.parametrize(
+    "field",
+    [
+        {"type": "integer", "format": "verbatim"},
+        {"type": "array", "items": {"properties": {"b": TEXT}}, "format": "verbatim"},
+        {"anyOf": [COPIED, TEXT]},
+        {"type": "object", "propertyNames": COPIED},
+        {"enum": ["a"], "x-personal": False},
+        {"type": "object", "additionalProperties": FREE},
+        {"anyOf": [FREE, {"type": "integer"}]},
+    ],
+)
+def test_a_mark_without_an_effect_is_refused_but_ignored_once_stored(field):
+    given = {"properties": {"a": field, "b": FREE | COPIED, "c": TEXT | {"x-personal": True}}}
+    with pytest.raises(FederatedError, match=r'at "#/properties/a.*has no effect'):
+        new_schema(given)
+    assert len(ignored_marks(stored_text(given))) == 1 and schema_of(given).non_personal_paths == ("b",)
+    del given["properties"]["a"]
+    assert new_schema(given) == stored_text(given)
+
+
+@pytest.mark.parametrize(
+    ("field", "value", "absent"),
+    [
+        *(({"anyOf": union}, "none", []) for union in ([COPIED, NONE], [NONE, COPIED])),
+        *(({"anyOf": union}, "fever", [("a", "fever")]) for union in ([COPIED, NONE], [NONE, COPIED])),
+        ({"type": "array", "items": TEXT, "format": "verbatim"}, ["rash", "fever"], [("a[]", "fever")]),
+        ({"type": "object", "additionalProperties": COPIED}, {"b": "fever"}, [("a.b", "fever")]),
+        ({"anyOf": [{"properties": {"b": TEXT}}, {"properties": {"c": COPIED}}]}, {"c": "fever"}, [("a.c", "fever")]),
+    ],
+)
+def test_the_check_of_copies_consults_every_branch(field, value, absent):
+    schema = parsed_schema(new_schema(with_field(field)))
+    assert checked_copies(json.dumps({"a": value}), {"text": "a rash"}, schema).absent == absent
 
 
 def test_a_replaced_schema_is_described_by_its_fields():

@@ -18,7 +18,7 @@ from .reader import read
 from .schema import parsed_schema
 from .sheet import FILE_ANSWERS, Question, Row, Sheet
 from .summary import lines_of
-from .values import NULLS, cell_text, decoded
+from .values import MAX_CELL_LENGTH, NULLS, cell_text, decoded
 from .white_space import as_written, untrimmed
 
 # These keys of --answer have another meaning.
@@ -117,7 +117,8 @@ def written(cell: Any, name: str, task: Declaration) -> str:
 
 def written_cells(row: Mapping[str, Any], columns: Sequence[str | None], task: Declaration) -> list[str]:
     """Write a row's inputs and its answer. `columns` has the file's names for them."""
-    cells = (None if column is None else row.get(column) for column in columns)
+    # Under some schemas null is an answer, but an absent cell never is.
+    cells = ("" if column is None else row.get(column, "") for column in columns)
     return [written(cell, name, task) for cell, name in zip(cells, task.columns, strict=True)]
 
 
@@ -135,11 +136,22 @@ def input_texts(row: Mapping[str, Any], columns: Sequence[str], task: Declaratio
     return texts
 
 
+def oversized_cell(row: Mapping[str, Any], columns: Iterable[str | None]) -> str | None:
+    """Explain why a row is refused before it is parsed, searched or tokenized, which can take gigabytes."""
+    for column in filter(None, columns):
+        if len(str(untrimmed(row.get(column)))) > MAX_CELL_LENGTH:
+            return f"a cell has more than {MAX_CELL_LENGTH:,} characters ({column})"
+    return None
+
+
 def declared_prompts(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[dict[int, Prompt], dict[int, str]]:
     """Return each row's prompt with its answer, and the reason for each row that has none."""
     inputs, target = find_columns(sheet, task, needs_target)
     prompts, left_out, gaps = {}, {}, dict[str, list[int]]()
     for line, row in sheet.rows:
+        if reason := oversized_cell(row, [*inputs, target]):
+            left_out[line] = reason
+            continue
         *cells, answer = written_cells(row, [*inputs, target], task)
         texts = dict(zip(inputs, cells, strict=True))
         if not any(texts.values()):

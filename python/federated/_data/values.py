@@ -23,10 +23,16 @@ NULLS = ("", "NULL", "\\N")
 # A number with this many characters that is exactly a 32-bit float has been widened from one.
 WIDENED_LENGTH = 13
 FLOAT32_MAX_EXACT = 2**24
+# The most characters of a cell or a message that a chat model is given. That is about 250,000 tokens.
+MAX_CELL_LENGTH = 1_000_000
 
 
 class Pairs(list[Any]):
     """Holds the keys and values of a Parquet map, which pyarrow returns as a list."""
+
+
+class Struct(dict[str, Any]):
+    """Holds a Parquet struct. It has the keys of all rows, so a null may stand for an absent key."""
 
 
 class UuidBytes(bytes):
@@ -77,16 +83,18 @@ def decoded(cell: Any) -> Any:
     return cell
 
 
-def normalised(value: Any, keys: Sequence[str] = (), is_nested: bool = True) -> Any:
+def normalised(value: Any, keys: Sequence[str] = (), is_nested: bool = True, keeps_nulls: bool = False) -> Any:
     """Convert a value to JSON's types, without what formats disagree on, such as null fields and the order of keys."""
     if isinstance(value, (np.ndarray, np.generic)):
         value = (value.astype(f"{value.dtype.kind}8[us]") if value.dtype.kind in "mM" else value).tolist()
     if isinstance(value, (Mapping, Pairs)):
-        fields = {str(normalised(key)): normalised(item) for key, item in dict(value).items()}
+        fields = {str(normalised(key)): normalised(item, keeps_nulls=keeps_nulls) for key, item in dict(value).items()}
+        if keeps_nulls:
+            return Struct(fields) if isinstance(value, Struct) else fields
         names = [*(key for key in keys if key in fields), *sorted(fields.keys() - set(keys))]
         return {name: fields[name] for name in names if fields[name] is not None}
     if isinstance(value, (list, tuple)):
-        return [normalised(item) for item in value]
+        return [normalised(item, keeps_nulls=keeps_nulls) for item in value]
     if value is None or type(value).__name__ in ("NAType", "NaTType"):
         return None
     if isinstance(value, int):

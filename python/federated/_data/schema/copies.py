@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ..._declaration import JSON
 from ..field_paths import Steps, path_of
 from ..verbatim import SearchedText, folded
+from .descriptions import copied_values
 
 if TYPE_CHECKING:
     from .schema import AnswerSchema
@@ -43,7 +44,7 @@ def checked_copies(answer: str, inputs: Mapping[str, str], schema: AnswerSchema)
         whole = schema.value_of(answer)
     except ValueError:
         return CheckedCopies(answer, [], [])
-    copies = list(schema.copied_values(whole))
+    copies = list(copied_values(schema.described(whole))) if schema.has_copied_values else []
     texts = {name: SearchedText(text) for name, text in inputs.items()} if copies else {}
     positions, absent, repetitions, is_changed = [], [], Counter[tuple[str, str]](), False
     for steps, value in copies:

@@ -9,13 +9,16 @@ from __future__ import annotations
 import difflib
 import json
 import unicodedata
-from typing import Any
+from itertools import pairwise
+from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from jsonschema import Draft7Validator
 from jsonschema.exceptions import best_match
 
+from ..._json import depth_of
 from ...errors import FederatedError
+from .formats import DECIMAL, FORMATS
 
 MAX_BYTES, MAX_DEPTH = 64_000, 32
 # These keywords have no subschema, and mean the same in all dialects.
@@ -24,16 +27,25 @@ ASSERTIONS = (
     *("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf", "minItems", "maxItems"),
     "uniqueItems",
 )
-# Neither Pydantic nor Zod writes these. To ignore one would admit rows that the creator has meant to exclude.
+# To ignore one would admit rows that the creator has meant to exclude.
 UNSUPPORTED = (
     *("if", "contains", "dependencies", "dependentRequired", "dependentSchemas", "unevaluatedItems"),
-    *("unevaluatedProperties", "$dynamicRef", "$recursiveRef"),
+    *("$dynamicRef", "$recursiveRef"),
 )
 PERSONAL = "x-personal"
 VERBATIM = "verbatim"
+# Pydantic writes a Decimal as a number or a string, exactly as it writes float | str. That string gets this key.
+MAY_BE_DECIMAL = "may be decimal"
+# Some versions and settings of Pydantic add a pattern to a Decimal. It begins with one of these.
+DECIMAL_PATTERNS = (
+    r"^(?!^[-+.]*$)[+-]?0*",
+    r"^[+-]?(?:(?:[0-9]+\.?[0-9]*|",
+    r"^[+-]?(?:0*[0-9]{",
+    r"^-?(?:(?:0|[1-9][0-9]",
+)
 KEYWORDS = (
     *(*ASSERTIONS, PERSONAL, "properties", "additionalProperties", "propertyNames", "patternProperties", "items"),
-    *("prefixItems", "additionalItems", "allOf", "anyOf", "oneOf", "$ref", "nullable"),
+    *("prefixItems", "additionalItems", "allOf", "anyOf", "oneOf", "$ref", "nullable", "unevaluatedProperties"),
 )
 TYPES = "object, array, string, integer, number, boolean and null"
 METASCHEMA = Draft7Validator(Draft7Validator.META_SCHEMA)
@@ -41,17 +53,16 @@ METASCHEMA = Draft7Validator(Draft7Validator.META_SCHEMA)
 Node = dict[str, Any]
 
 
+class Mark(NamedTuple):
+    """Holds one use of "x-personal" or of "format": "verbatim"."""
+
+    keyword: str
+    place: str
+    value: bool = True
+
+
 def invalid(place: str, problem: str) -> FederatedError:
     return FederatedError(f'the schema cannot be used: at "{place}", {problem}')
-
-
-def depth_of(value: Any) -> int:
-    """Count the levels of objects and lists, without recursion."""
-    depth, level = 0, [value]
-    while level := [one for one in level if isinstance(one, (dict, list))]:
-        level = [part for one in level for part in (one.values() if isinstance(one, dict) else one)]
-        depth += 1
-    return depth
 
 
 def document_of(text: str) -> Any:
@@ -74,6 +85,8 @@ class Translation:
         self.document = document_of(text)
         self.nodes: dict[str, Node] = {}
         self.has_patterns = False
+        self.unchecked_formats: set[str] = set()
+        self.marks: list[Mark] = []
         # Each ignored word that resembles one with an effect, with that one.
         self.misspellings: dict[str, str] = {}
         self._pending: list[tuple[Node, Any, str]] = []
@@ -99,24 +112,43 @@ class Translation:
             return {"not": {}}
         if unsupported := [keyword for keyword in (*UNSUPPORTED, "not") if keyword in given]:
             raise invalid(place, f'the keyword "{unsupported[0]}" is not supported; remove it')
-        self.has_patterns |= "pattern" in given or "patternProperties" in given
         self.misspellings |= misspellings_in(given)
         node = assertions(given, place) | self.object_parts(given, place) | self.list_parts(given, place)
-        node |= self.combinations(given, place) | personal_mark(given, place)
+        node |= self.combinations(given, place) | self.marks_in(given, place) | self.string_rules(given)
+        default = {"default": given["default"]} if "default" in given else {}
         # OpenAPI marks a nullable value with this keyword.
         if given.get("nullable") is True:
             self.nodes[f"{place} (unless null)"] = node
-            return {"anyOf": [node, {"type": "null"}]}
-        return node
+            return {"anyOf": [node, {"type": "null"}], **default}
+        return node | default
+
+    def marks_in(self, given: Node, place: str) -> Node:
+        found = [Mark(VERBATIM, place)] if given.get("format") == VERBATIM else []
+        if PERSONAL in given:
+            if not isinstance(value := given[PERSONAL], bool):
+                shown = json.dumps(value, ensure_ascii=False)
+                raise invalid(place, f'"{PERSONAL}" must be true or false, but is {shown:.80}')
+            found.append(Mark(PERSONAL, place, value))
+        self.marks += found
+        return {mark.keyword: mark for mark in found}
+
+    def string_rules(self, given: Node) -> Node:
+        """Record the patterns and formats that are not checked, and turn the pattern of a Decimal into a format."""
+        if str(given.get("pattern")).startswith(DECIMAL_PATTERNS):
+            return {"format": DECIMAL}
+        self.has_patterns |= "pattern" in given or "patternProperties" in given
+        is_about_strings = given.get("type") not in ("number", "integer")
+        if is_about_strings and (name := given.get("format")) not in (None, VERBATIM, *FORMATS, *self.misspellings):
+            self.unchecked_formats.add(str(name))
+        return {}
 
     def children(self, given: Node, keyword: str, place: str) -> list[Node]:
         if not isinstance(parts := given[keyword], list) or not parts:
             raise invalid(place, f'"{keyword}" must be a list of at least one schema')
         return [self.node(part, f"{place}/{keyword}/{index}") for index, part in enumerate(parts)]
 
-    def rest(self, given: Node, keyword: str, place: str) -> Node | bool:
-        """Return the schema of any further keys or items. False stays, so that their object or list is blamed."""
-        return given[keyword] is not False and self.node(given[keyword], f"{place}/{keyword}")
+    def child(self, given: Node, keyword: str, place: str) -> Node:
+        return self.node(given[keyword], f"{place}/{keyword}")
 
     def object_parts(self, given: Node, place: str) -> Node:
         node: Node = {}
@@ -125,24 +157,26 @@ class Translation:
         for key, part in properties.items():
             step = key.replace("~", "~0").replace("/", "~1")
             node.setdefault("properties", {})[key] = self.node(part, f"{place}/properties/{step}")
-        # Only a pattern could tell which keys are additional.
-        if "additionalProperties" in given and "patternProperties" not in given:
-            node["additionalProperties"] = self.rest(given, "additionalProperties", place)
-        if "propertyNames" in given:
-            node["propertyNames"] = self.node(given["propertyNames"], f"{place}/propertyNames")
-        return node
+        if "patternProperties" in given:
+            # Only a pattern could tell which keys are additional.
+            given = {**given, "additionalProperties": True}
+        keywords = ("additionalProperties", "unevaluatedProperties", "propertyNames")
+        return node | {keyword: self.child(given, keyword, place) for keyword in keywords if keyword in given}
 
     def list_parts(self, given: Node, place: str) -> Node:
         is_draft_7_tuple = isinstance(given.get("items"), list)
         first, further = ("items", "additionalItems") if is_draft_7_tuple else ("prefixItems", "items")
         node: Node = {"prefixItems": self.children(given, first, place)} if first in given else {}
-        return node | ({"items": self.rest(given, further, place)} if further in given else {})
+        return node | ({"items": self.child(given, further, place)} if further in given else {})
 
     def combinations(self, given: Node, place: str) -> Node:
         """Translate references and unions. oneOf becomes anyOf, because its branches may differ only by a pattern."""
         parts = [self.target(given["$ref"], place)] if "$ref" in given else []
         parts += self.children(given, "allOf", place) if "allOf" in given else []
         parts += [{"anyOf": self.children(given, union, place)} for union in ("anyOf", "oneOf") if union in given]
+        for index, (first, second) in enumerate(pairwise(given.get("anyOf", ())), 1):
+            if isinstance(first, dict) and first.get("type") == "number" and second == {"type": "string"}:
+                self.nodes[f"{place}/anyOf/{index}"][MAY_BE_DECIMAL] = True
         return {"allOf": parts} if parts else {}
 
     def target(self, reference: Any, place: str) -> Node:
@@ -182,11 +216,3 @@ def assertions(given: Node, place: str) -> Node:
     if node.get("enum") == []:
         raise invalid(place, '"enum" must list at least one value')
     return node
-
-
-def personal_mark(given: Node, place: str) -> Node:
-    if PERSONAL not in given:
-        return {}
-    if not isinstance(mark := given[PERSONAL], bool):
-        raise invalid(place, f'"{PERSONAL}" must be true or false, but is {json.dumps(mark, ensure_ascii=False):.80}')
-    return {PERSONAL: mark}

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from ..field_paths import is_frequent_key
 from .copies import checked_copies
+from .descriptions import possible_decimals, unknown_keys
 
 if TYPE_CHECKING:
     from .schema import AnswerSchema
@@ -52,10 +53,18 @@ def doubtful_rows(
     answers: Mapping[int, str], inputs: Mapping[int, Mapping[str, str]], schema: AnswerSchema
 ) -> Iterator[str]:
     """Warn of valid answers that teach something else than the schema's author expects."""
-    unknown, absent = RowProblems(), RowProblems()
+    unknown, absent, words = RowProblems(), RowProblems(), RowProblems()
+    with_quoted_numbers = set[str]()
     for line, answer in answers.items():
-        for path, hint in schema.unknown_keys(schema.value_of(answer)):
+        description = schema.described(schema.value_of(answer))
+        for path, hint in unknown_keys(description):
             unknown.add(f"the schema lacks the key {path}, which is", line, hint)
+        for path, is_number in possible_decimals(description):
+            kind = f"{path or 'the answer'} is no number"
+            if is_number:
+                with_quoted_numbers.add(kind)
+            else:
+                words.add(kind, line, "")
         for path, _ in checked_copies(answer, inputs[line], schema).absent:
             absent.add(f"{path or 'the answer'} must be copied from the input, but is not there", line, "")
     for kind, hints in list(unknown.kinds.items()):
@@ -66,3 +75,8 @@ def doubtful_rows(
         yield f"{text}. If it stands for a key of the schema, rename it, or that key is learned as empty."
     for text in absent.describe():
         yield f"{text}. Such a row is learned, and teaches the model to invent values."
+    # A field that is meant for numbers and words has no need to quote a number.
+    for kind in words.kinds.keys() - with_quoted_numbers:
+        del words.kinds[kind]
+    for text in words.describe():
+        yield f'{text}. If it is a Decimal, correct those rows. With "format": "decimal", the schema would refuse them.'

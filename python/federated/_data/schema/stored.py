@@ -6,21 +6,25 @@ import json
 from contextlib import suppress
 from typing import Any
 
+from ..._json import parse_json
 from ...errors import FederatedError
 from ..decoding import has_half_pair
 
 # Hosted models take a schema inside a response format or a tool, under one of these keys.
-WRAPPERS = ("json_schema", "schema", "function", "parameters", "input_schema")
+WRAPPERS = (
+    *("response_format", "text", "output_config", "output_format", "format", "json_schema", "schema"),
+    *("tools", "function", "parameters", "input_schema"),
+)
 SCHEMA_KEYWORDS = {"properties", "items", "enum", "$ref", "anyOf", "oneOf", "allOf"}
 
 
 def stored_text(given: Any) -> str:
     """Return the text of a schema, of its JSON text, or of a list of labels."""
     if isinstance(given, str):
-        with suppress(ValueError, RecursionError):
-            given = json.loads(given)
+        with suppress(ValueError):
+            given = parse_json(given, "the schema")
     if isinstance(given, list):
-        given = {"enum": given}
+        given = {"tools": given} if any(isinstance(item, dict) for item in given) else {"enum": given}
     if not isinstance(given, dict):
         raise FederatedError(
             f'option "schema" is {given!r:.80}, but must be a JSON Schema or a list of labels.'
@@ -36,8 +40,21 @@ def stored_text(given: Any) -> str:
 
 
 def unwrapped(given: dict[str, Any]) -> dict[str, Any]:
+    if given.keys() & SCHEMA_KEYWORDS:
+        return given
+    if isinstance(tools := given.get("tools"), list) and tools:
+        given = {**given, "tools": only_tool(tools)}
     inner = [given[key] for key in WRAPPERS if isinstance(given.get(key), dict)]
-    return unwrapped(inner[0]) if inner and not given.keys() & SCHEMA_KEYWORDS else given
+    return unwrapped(inner[0]) if inner else given
+
+
+def only_tool(tools: list[Any]) -> Any:
+    if len(tools) > 1:
+        raise FederatedError(
+            f"the schema is a list of {len(tools):,} items with objects among them, but must be one JSON Schema, one"
+            ' tool, or a list of labels. To allow several kinds of answer, join their schemas with "anyOf"'
+        )
+    return tools[0]
 
 
 def indented(text: str) -> str:

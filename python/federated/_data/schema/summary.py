@@ -8,8 +8,8 @@ from itertools import islice
 
 from ..._text import short_list
 from ..field_paths import Steps, path_of
-from .dialects import VERBATIM, Node
-from .schema import AnswerSchema, listed_values, types_of
+from .branches import Branch, Step, Subschema
+from .schema import AnswerSchema
 from .validation import quoted
 
 MAX_FIELDS, MAX_VALUES, MAX_LEVELS = 24, 6, 8
@@ -46,32 +46,34 @@ def traits_by_path(schema: AnswerSchema) -> dict[str, str]:
 
 def listed_fields(schema: AnswerSchema) -> list[tuple[str, str]]:
     # Shared definitions can describe exponentially many fields.
-    return list(dict.fromkeys(islice(fields_of(schema, schema.root, (), ()), 10 * MAX_FIELDS)))
+    return list(dict.fromkeys(islice(fields_of(schema.root, (), ()), 10 * MAX_FIELDS)))
 
 
 def fields_of(
-    schema: AnswerSchema, node: Node, steps: Steps, outer: Sequence[Node], is_optional: bool = False
+    subschema: Subschema, steps: Steps, outer: Sequence[Subschema], is_optional: bool = False
 ) -> Iterator[tuple[str, str]]:
-    """Yield the path and traits of each innermost field. Recursion ends where it returns to an `outer` node."""
-    branches, inner = schema.branches(node), list[tuple[str | int, Node, bool]]()
-    for branch in branches:
-        required = branch.get("required", ())
-        inner += [(key, part, key not in required) for key, part in branch.get("properties", {}).items()]
-        inner += [(0, part, False) for part in (*branch.get("prefixItems", ()), branch.get("items")) if part]
-    if len(outer) == MAX_LEVELS or any(part is one for _, part, _ in inner for one in outer):
+    """Yield the path and traits of each innermost field. Recursion ends where it returns to an `outer` one."""
+    inner = list[tuple[Step, Subschema, bool]]()
+    for branch in subschema.branches:
+        for step, part in branch.named_parts():
+            if isinstance(step, str):
+                inner.append((step, part, step not in branch.required))
+            elif any(one.parts for one in part.branches):
+                inner.append((step, part, False))
+    if len(outer) == MAX_LEVELS or any(part in outer for _, part, _ in inner):
         inner = []
     for step, part, may_be_absent in inner:
-        yield from fields_of(schema, part, (*steps, step), (*outer, node), is_optional or may_be_absent)
+        yield from fields_of(part, (*steps, step), (*outer, subschema), is_optional or may_be_absent)
     if not inner:
-        traits = "; ".join([*value_traits(branches), *(["optional"] if is_optional else [])])
+        traits = "; ".join([*value_traits(subschema.branches), *(["optional"] if is_optional else [])])
         yield path_of(steps), traits
 
 
-def value_traits(branches: Sequence[Node]) -> Iterator[str]:
-    values = [quoted(value) for branch in branches for value in listed_values(branch)]
+def value_traits(branches: Sequence[Branch]) -> Iterator[str]:
+    values = [quoted(value) for branch in branches for value in (branch.listed or {}).values()]
     options = [short_list(values, limit=MAX_VALUES)] if values else []
-    for branch in (branch for branch in branches if not listed_values(branch)):
-        options += sorted(types_of(branch), key=lambda name: (name == "null", name)) or ["anything"]
+    for branch in (branch for branch in branches if not branch.listed):
+        options += sorted(branch.types, key=lambda name: (name == "null", name)) or ["anything"]
     yield " or ".join(dict.fromkeys(options)) or "never given"
-    if any(branch.get("format") == VERBATIM for branch in branches):
+    if any(branch.verbatim for branch in branches):
         yield "copied from the input"

@@ -1,24 +1,22 @@
-"""Validates a value with jsonschema, and says by path how it violates the schema."""
+"""Finds the branches that accept a value, and says by path how a value violates the schema."""
 
 from __future__ import annotations
 
 import json
-import threading
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+import operator
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from fractions import Fraction
+from itertools import islice
 from typing import Any, NamedTuple
 
-from jsonschema import Draft202012Validator, FormatChecker, ValidationError, validators
+from ..field_paths import Steps, nearest, nearest_key, path_of
+from .branches import Branch, Step, Subschema, identity, stated_types, type_of
+from .formats import FORMATS, formatted_value
 
-from ..._text import short_list
-from ...errors import FederatedError
-from ..field_paths import nearest, nearest_key, path_of
-from .dialects import Node
-
-# Recursive unions can take exponential time, which must not hang a site.
-MAX_STEPS = 100_000
 MAX_LISTED_VALUES = 8
+# In a longer list, a wrong value is compared only with its alphabetical neighbours.
+MAX_COMPARED_VALUES = 50
 MISSING = "is missing"
 TYPE_NAMES = {
     "object": "an object",
@@ -29,8 +27,23 @@ TYPE_NAMES = {
     "boolean": "true or false",
     "null": "null",
 }
-# These keywords refuse a value as a whole.
-MISMATCHES = ("type", "enum", "const", "not")
+NUMBERS = ("integer", "number")
+# The types to which each bound applies, and its test of a value against the schema's argument.
+BOUND_TESTS: dict[str, tuple[tuple[str, ...], Callable[[Any, Any], bool]]] = {
+    "minimum": (NUMBERS, operator.ge),
+    "maximum": (NUMBERS, operator.le),
+    "exclusiveMinimum": (NUMBERS, operator.gt),
+    "exclusiveMaximum": (NUMBERS, operator.lt),
+    # In binary, 19.99 is no multiple of 0.01.
+    "multipleOf": (NUMBERS, lambda number, factor: not Fraction(str(number)) % Fraction(str(factor))),
+    "minLength": (("string",), lambda text, least: len(text) >= least),
+    "maxLength": (("string",), lambda text, most: len(text) <= most),
+    "minItems": (("array",), lambda items, least: len(items) >= least),
+    "maxItems": (("array",), lambda items, most: len(items) <= most),
+    "uniqueItems": (("array",), lambda items, is_set: not is_set or len(set(map(identity, items))) == len(items)),
+    "minProperties": (("object",), lambda fields, least: len(fields) >= least),
+    "maxProperties": (("object",), lambda fields, most: len(fields) <= most),
+}
 
 
 class Violation(NamedTuple):
@@ -44,117 +57,154 @@ class Violation(NamedTuple):
         return f"{self.path or 'the answer'} {self.problem}" + (f" ({self.detail})" if self.detail else "")
 
 
-class StepCounter(threading.local):
-    """Counts the references and unions that this thread has followed for one answer."""
+class Fault(NamedTuple):
+    """Holds a violation within some value. Its detail is costly, and most faults only serve to rank branches."""
 
-    steps = 0
-
-    def count(self) -> None:
-        self.steps += 1
-        if self.steps > MAX_STEPS:
-            raise FederatedError(
-                f"the schema needs more than {MAX_STEPS:,} steps to check one answer; simplify its recursive unions"
-            )
+    steps: Steps
+    problem: str
+    detail: Callable[[], str] = str
 
 
-STEP_COUNTER = StepCounter()
+def parts_of(value: Any) -> Iterable[tuple[Step, Any]]:
+    if isinstance(value, dict):
+        return value.items()
+    return enumerate(value) if isinstance(value, list) else ()
 
 
-def all_of(validator: Any, parts: list[Node], value: Any, _: Node) -> Iterator[ValidationError]:
-    for part in parts:
-        STEP_COUNTER.count()
-        yield from validator.descend(value, part)
+def children(branches: Sequence[Branch], step: Step) -> list[Subschema]:
+    """Return the subschemas of a field or item, in those branches that say something about it."""
+    return [child for child in dict.fromkeys(branch.child(step) for branch in branches) if child.nodes]
 
 
-def multiple_of(validator: Any, factor: float, value: Any, _: Node) -> Iterator[ValidationError]:
-    """Divide the decimal numbers. In binary, 19.99 is no multiple of 0.01."""
-    if validator.is_type(value, "number") and Fraction(str(value)) % Fraction(str(factor)):
-        yield ValidationError("")
+class Validator:
+    """Checks the parts of one answer. It remembers each result, or recursive unions would take exponential time."""
+
+    def __init__(self) -> None:
+        # Each entry keeps its value alive, whose ID is in its key.
+        self._accepting: dict[tuple[int, Subschema], tuple[Any, list[Branch]]] = {}
+        self._faults: dict[tuple[int, Branch], tuple[Any, list[Fault]]] = {}
+
+    def accepting(self, value: Any, subschema: Subschema) -> list[Branch]:
+        """Return all branches that accept a value."""
+        if (key := (id(value), subschema)) not in self._accepting:
+            self._accepting[key] = value, [one for one in subschema.candidates(value) if self._fits(value, one)]
+        return self._accepting[key][1]
+
+    def _fits(self, value: Any, branch: Branch) -> bool:
+        if isinstance(value, dict):
+            if not branch.required <= value.keys():
+                return False
+            if branch.keys and not all(self.accepting(key, branch.keys) for key in value):
+                return False
+        if not is_within_bounds(value, branch):
+            return False
+        return all(self.accepting(part, branch.child(step)) for step, part in parts_of(value))
+
+    def describing(self, value: Any, subschemas: Sequence[Subschema]) -> list[Branch]:
+        """Return all branches that accept a value. For an invalid one, return the branch that it violates least."""
+        if found := [branch for subschema in subschemas for branch in self.accepting(value, subschema)]:
+            return list(dict.fromkeys(found))
+        similar = [branch for subschema in subschemas for branch in similar_branches(value, subschema)]
+        return [min(similar, key=lambda branch: len(self.faults_as(value, branch)))] if similar else []
+
+    def described(
+        self, value: Any, subschemas: Sequence[Subschema], steps: Steps = ()
+    ) -> Iterator[tuple[Steps, Any, list[Branch]]]:
+        yield steps, value, (branches := self.describing(value, subschemas))
+        for step, part in parts_of(value):
+            yield from self.described(part, children(branches, step), (*steps, step))
+
+    def violations(self, value: Any, subschema: Subschema) -> list[Violation]:
+        faults = self._faults_in(value, subschema)
+        return list(dict.fromkeys(Violation(path_of(steps), problem, detail()) for steps, problem, detail in faults))
+
+    def _faults_in(self, value: Any, subschema: Subschema) -> list[Fault]:
+        """Blame the branch that fits best, such as the object of a nullable field, and not the union."""
+        if self.accepting(value, subschema):
+            return []
+        if candidates := subschema.candidates(value):
+            return min((self.faults_as(value, branch) for branch in candidates), key=len)
+        if isinstance(value, dict) and (tag := subschema.tag) is not None:
+            return [mismatch(value[tag], subschema.tags)._replace(steps=(tag,))]
+        return [mismatch(value, subschema)]
+
+    def faults_as(self, value: Any, branch: Branch) -> list[Fault]:
+        if (key := (id(value), branch)) not in self._faults:
+            faults = [
+                *bound_faults(value, branch),
+                *(self._key_faults(value, branch) if isinstance(value, dict) else ()),
+            ]
+            for step, part in parts_of(value):
+                if not is_forbidden_key(step, branch):
+                    inner = self._faults_in(part, branch.child(step))
+                    faults += [fault._replace(steps=(step, *fault.steps)) for fault in inner]
+            self._faults[key] = value, faults
+        return self._faults[key][1]
+
+    def _key_faults(self, fields: dict[str, Any], branch: Branch) -> Iterator[Fault]:
+        def misspelling(key: str) -> Callable[[], str]:
+            unknown = (one for one in fields if not branch.names(one))
+            return lambda: f"the row has {quoted(near)}" if (near := nearest(key, [*unknown])) else ""
+
+        def correction(key: str) -> Callable[[], str]:
+            return lambda: nearest_key(key, branch.properties, fields)
+
+        yield from (Fault((key,), MISSING, misspelling(key)) for key in branch.required if key not in fields)
+        for key in fields:
+            if is_forbidden_key(key, branch):
+                yield Fault((key,), "is not in the schema", correction(key))
+            elif branch.keys:
+                yield from self._faults_in(key, branch.keys)
 
 
-Validator = validators.extend(Draft202012Validator, {"allOf": all_of, "multipleOf": multiple_of})
-FORMATS = FormatChecker(["date"])
+def is_forbidden_key(step: Step, branch: Branch) -> bool:
+    return isinstance(step, str) and step not in branch.properties and not branch.child(step).branches
 
 
-def violations_of(value: Any, node: Node) -> list[Violation]:
-    errors = Validator(node, format_checker=FORMATS).iter_errors(value)
-    try:
-        return list(dict.fromkeys(one for error in errors for one in explained(error)))
-    except RecursionError:
-        return [Violation("", "has too many levels to be checked")]
+def similar_branches(value: Any, subschema: Subschema) -> list[Branch]:
+    """Return the branches by which an invalid value can be read. With an unknown tag, any object serves."""
+    return subschema.candidates(value) or subschema.unlisted_branches(type_of(value))[:1]
 
 
-def explained(error: ValidationError) -> Iterator[Violation]:
-    steps, value, rule, node = tuple(error.absolute_path), error.instance, error.validator_value, error.schema
-    path = path_of(steps)
-    if error.validator == "anyOf":
-        yield from union_violations(error)
-    elif error.validator in MISMATCHES:
-        yield mismatch(path, value, [error])
-    elif error.validator == "required":
-        unknown = [key for key in value if key not in node.get("properties", rule)]
-        for key in (key for key in rule if key not in value):
-            near = nearest(key, unknown)
-            yield Violation(path_of((*steps, key)), MISSING, f"the row has {quoted(near)}" if near else "")
-    elif error.validator == "additionalProperties":
-        known = node.get("properties", {})
-        for key in (key for key in value if key not in known):
-            yield Violation(path_of((*steps, key)), "is not in the schema", nearest_key(key, known, value))
-    elif error.validator == "format":
-        yield Violation(path, "is not a date such as 2024-03-01", quoted(value))
-    else:
-        detail = "" if isinstance(value, (dict, list)) else quoted(value)
-        yield Violation(path, f"violates {error.validator} {quoted(rule)}", detail)
+def is_within_bounds(value: Any, branch: Branch) -> bool:
+    """Check a value's bounds and its format, but nothing inside it."""
+    return not (branch.bounds or branch.formats) or not any(bound_faults(value, branch))
 
 
-def union_violations(error: ValidationError) -> list[Violation]:
-    """Blame the branch that fits best, such as the object of a nullable field, and not the union."""
-    branches = defaultdict[Any, list[ValidationError]](list)
-    for cause in error.context:
-        branches[cause.relative_schema_path[0]].append(cause)
-    fitting = [causes for causes in branches.values() if not mismatches(causes)]
-    if not fitting:
-        return [mismatch(path_of(error.absolute_path), error.instance, mismatches(error.context))]
-    explanations = [(causes, [one for cause in causes for one in explained(cause)]) for causes in fitting]
-    # A wrong constant is the tag of another branch.
-    return min(explanations, key=lambda pair: (any(one.validator == "const" for one in pair[0]), len(pair[1])))[1]
+def bound_faults(value: Any, branch: Branch) -> Iterator[Fault]:
+    def detail() -> str:
+        return "" if isinstance(value, (dict, list)) else quoted(value)
+
+    for keyword, argument in branch.bounds:
+        types, holds = BOUND_TESTS[keyword]
+        if type_of(value) in types and not holds(value, argument):
+            yield Fault((), f"violates {keyword} {quoted(argument)}", detail)
+    for name in branch.formats if isinstance(value, str) else ():
+        if formatted_value(value, name) is None:
+            yield Fault((), f"is not {FORMATS[name].description}", detail)
 
 
-def mismatches(causes: Sequence[ValidationError]) -> list[ValidationError]:
-    """Return the errors which say that a union's value as a whole is not what a branch takes."""
-    found = []
-    for cause in (cause for cause in causes if not cause.relative_path):
-        if cause.validator in MISMATCHES:
-            found.append(cause)
-        elif cause.validator == "anyOf":
-            inner = {one.relative_schema_path[0] for one in mismatches(cause.context)}
-            found += mismatches(cause.context) if len(inner) == len(cause.validator_value) else []
-    return found
+def mismatch(value: Any, subschema: Subschema) -> Fault:
+    """Describe a value that no branch lists, and whose type none takes."""
+    if subschema.listed:
+        return Fault((), "has a value that the schema does not list", lambda: listing_hint(value, subschema))
+    names = (
+        name for branch in subschema.branches for part in branch.parts if "type" in part for name in stated_types(part)
+    )
+    kinds = " or ".join(TYPE_NAMES[name] for name in dict.fromkeys(names) if subschema.unlisted_branches(name))
+    return Fault((), f"must be {kinds}", lambda: f"it is {quoted(value)}") if kinds else Fault((), "is not allowed")
 
 
-def mismatch(path: str, value: Any, errors: Iterable[ValidationError]) -> Violation:
-    allowed, types = list[Any](), list[str]()
-    for error in errors:
-        node = error.schema
-        if "enum" in node or "const" in node:
-            allowed += node["enum"] if "enum" in node else [node["const"]]
-        elif error.validator == "type":
-            types += [node["type"]] if isinstance(node["type"], str) else node["type"]
-    if allowed:
-        return unlisted_value(path, value, allowed)
-    if not types:
-        return Violation(path, "is not allowed")
-    kinds = " or ".join(TYPE_NAMES[name] for name in dict.fromkeys(types))
-    return Violation(path, f"must be {kinds}", f"it is {quoted(value)}")
-
-
-def unlisted_value(path: str, value: Any, allowed: Sequence[Any]) -> Violation:
-    texts = {str(one): quoted(one) for one in allowed}
-    if near := nearest(str(value), texts):
-        hint = f"the nearest allowed value is {texts[near]}"
-    else:
-        hint = f"the allowed values are {short_list(list(texts.values()), limit=MAX_LISTED_VALUES)}"
-    return Violation(path, "has a value that the schema does not list", f"{quoted(value)}; {hint}")
+def listing_hint(value: Any, subschema: Subschema) -> str:
+    texts, text = subschema.listed_texts, str(value).casefold()
+    position = bisect_left(texts, text, key=lambda pair: pair[0])
+    start = max(0, min(position - MAX_COMPARED_VALUES // 2, len(texts) - MAX_COMPARED_VALUES))
+    neighbours = dict(texts[start : start + MAX_COMPARED_VALUES])
+    if near := nearest(text, neighbours):
+        return f"{quoted(value)}; the nearest allowed value is {quoted(neighbours[near])}"
+    first = ", ".join(map(quoted, islice(subschema.listed.values(), MAX_LISTED_VALUES)))
+    more = len(texts) - MAX_LISTED_VALUES
+    return f"{quoted(value)}; the allowed values are {first}" + (f" and {more:,} more" if more > 0 else "")
 
 
 def quoted(value: Any) -> str:

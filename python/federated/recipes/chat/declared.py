@@ -16,7 +16,7 @@ from ..._data.conversations.messages import with_system
 from ..._data.conversations.units import PERSON
 from ..._data.declared import columns_found, declared_prompts, input_texts, key_cell, key_text, unnest
 from ..._data.decoding import HALF_PAIR, has_half_pair
-from ..._data.schema import parsed_schema
+from ..._data.schema import ignored_marks, parsed_schema
 from ..._data.schema.rows import VIOLATION, doubtful_rows, violating_rows
 from ..._declaration import Declaration
 from ..._notes import WARNING, NoteCode, coded, has_code
@@ -141,7 +141,7 @@ class DeclaredExampleMaker(ExampleMaker):
         return messages, []
 
     def notes(self, sheet: Sheet, talks: list[list[Any]], remarks: Counter[str]) -> list[str]:
-        return list(kind_description(self.task))
+        return [*kind_description(self.task), *ignored_marks(self.task.schema)]
 
     def warn(self, sheet: Sheet, talks: dict[int, Talk], held_lines: Sequence[int]) -> None:
         if self.excess_lengths:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterable, Iterator
 from random import Random
+from typing import TYPE_CHECKING
 
 from ....._data.conversations.messages import Message
+from ....._data.field_paths import Steps
 from ....._data.identifiers import Detector, occurrences, plain
 from ....._data.schema import parsed_schema
 from ....._declaration import LABEL, Declaration
@@ -15,6 +18,9 @@ from ..masking import NATIONAL_DIGITS, masked
 from .matching import CopyFinder, amounts
 from .scalars import Scalar, scalars_of
 from .secrets import RowSecrets
+
+if TYPE_CHECKING:
+    from ....._data.schema.branches import Branch
 
 # A phone number has at most so many digits before its national ones.
 MAX_PREFIX_DIGITS = 5
@@ -46,6 +52,7 @@ class FieldRow:
         self.marked = {one for one in self.secret if self.secrets.is_marked(one, self.identifiers[one])}
         # The keys and values that the schema names, and the values that it types as numbers.
         self.listed, self.numbers = set[Scalar](), set[Scalar]()
+        self.branches: dict[Steps, list[Branch]] = {}
         if task.schema:
             self.apply_schema()
 
@@ -86,23 +93,29 @@ class FieldRow:
 
     def apply_schema(self) -> None:
         schema = parsed_schema(self.task.schema)
-        from ....._data.schema.schema import listed_values, types_of
-
         described = schema.described(schema.value_of(self.at(self.answer)))
-        branches = {steps: branch for steps, _, branch in described}
-        listed = {steps for steps, value, branch in described if value in listed_values(branch)}
-        for one in (one for one in self.scalars if one.steps in branches):
+        self.branches = {steps: branches for steps, _, branches in described}
+        listed = {steps for steps, value, branches in described if any(branch.lists(value) for branch in branches)}
+        for one in (one for one in self.scalars if one.steps in self.branches):
             # A schema can also list whole objects and lists.
             if any(one.steps[:length] in listed for length in range(len(one.steps) + (not one.is_key))):
                 self.listed.add(one)
             elif one.is_key:
-                parent = branches[one.steps[:-1]]
-                names = schema.branches(parent["propertyNames"]) if "propertyNames" in parent else ()
-                named = [*parent.get("properties", ()), *parent.get("required", ())]
-                if one.text in named or any(one.text in listed_values(branch) for branch in names):
+                if any(branch.names(one.text) for branch in self.branches[one.steps[:-1]]):
                     self.listed.add(one)
-            elif not one.quote and types_of(branches[one.steps]) & {"number", "integer"}:
+            elif not one.quote and any(branch.types & {"number", "integer"} for branch in self.branches[one.steps]):
                 self.numbers.add(one)
+
+    def allows(self, scalar: Scalar, surrogate: str) -> bool:
+        """Return whether a surrogate keeps the bounds and the format that the schema gives its value."""
+        if scalar.is_key or not (branches := self.branches.get(scalar.steps)):
+            return True
+        try:
+            value = surrogate if scalar.quote else json.loads(surrogate)
+        except ValueError:
+            # The surrogate is no JSON number, so it cannot keep any bound.
+            return not all(branch.bounds for branch in branches)
+        return parsed_schema(self.task.schema).is_within_bounds(value, branches)
 
     def codes_of(self, scalars: Iterable[Scalar]) -> set[str]:
         return {code for one in scalars for code in self.identifiers[one]}

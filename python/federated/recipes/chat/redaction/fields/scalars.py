@@ -10,7 +10,7 @@ from typing import NamedTuple
 from ....._data.field_paths import Steps
 from ....._data.identifiers import plain
 from ....._data.lists import parsed
-from ....._declaration import LABEL, TEXT, Declaration
+from ....._declaration import JSON, LABEL, TEXT, Declaration
 
 # A workload that records no kind of answer can have Python's notation.
 TOKEN = re.compile(
@@ -60,7 +60,7 @@ class Scalar(NamedTuple):
 
 def scalars_of(answer: str, task: Declaration, offset: int = 0) -> list[Scalar] | None:
     """Return the keys and values of an answer that begins at `offset`, or None if it is free text."""
-    if task.kind == LABEL:
+    if task.kind == LABEL or (task.kind == JSON and answer == "null"):
         return [Scalar(answer.strip(), range(offset, offset + len(answer)), "", (task.target,))]
     if task.kind == TEXT or not isinstance(parsed(answer), (dict, list)):
         return None

@@ -128,7 +128,7 @@ class Surrogates:
             # The pieces of a value differ from the input's if a line break divides a word.
             if scalar not in self.row.kinds:
                 edits = {at: text if text == new or CopyFinder(text).find(new) else new for at, text in edits.items()}
-            if new != scalar.text and extremes.accept(edits):
+            if new != scalar.text and self.row.allows(scalar, new) and extremes.accept(edits):
                 return new, edits
             self.drawn = earlier
         return None
