@@ -11,7 +11,9 @@ from test_declared_values import base, drafted, with_answers  # noqa: F401
 import federated
 from federated._commands import run as fed
 from federated._data.schema.rows import VIOLATION
+from federated._data.values import decoded
 from federated._site import dataset
+from federated._study.reading import read_task_rows
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of
 from federated.recipes.chat.draft import offered_schema
@@ -97,6 +99,31 @@ def test_a_site_is_told_of_copied_values_that_its_inputs_lack(load):
     rows = with_answers(lambda n: {"town": "A", "items": [{"name": "tea" if n == 2 else "order"}]}, 12)
     (warning,) = load(rows, schema=SCHEMA)[0].warnings
     assert "items[].name must be copied from the input, but is not there in line 3" in warning
+
+
+@pytest.mark.parametrize(("price", "is_decimal"), [("12.50", True), (12.5, False)])
+def test_a_word_among_quoted_numbers_is_reported(load, price, is_decimal):
+    """Pydantic writes this schema both for Decimal and for float | str, so no row is left out."""
+    schema = {"properties": {"price": {"anyOf": [{"type": "number"}, {"type": "string"}]}}}
+    sheet, examples = load(with_answers(lambda n: {"price": "twelve" if n == 2 else price}, 12), schema=schema)
+    assert not examples.left_out
+    assert ["price is no number in line 3" in note for note in sheet.warnings] == [True] * is_decimal
+
+
+def test_a_mark_without_an_effect_is_refused_at_creation_and_noted_at_a_site(base, tmp_path):
+    schema = json.dumps({"properties": {"count": {"type": "integer", "format": "verbatim"}}})
+    with pytest.raises(FederatedError, match="has no effect"):
+        new_training("chat", inputs=["text"], target="out", schema=schema)
+    training = new_training("chat", inputs=["text"], target="out")
+    training["options"]["schema"] = schema
+    recipe = recipe_of({**training, "base": {"name": str(base)}, "answer": {"kind": "json"}}, "salt")
+    _, examples = dataset.load(recipe, write(tmp_path / "rows.jsonl", with_answers(lambda n: {"count": n}, 12)), {})
+    assert "A mark in the schema is ignored" in examples.note
+
+
+def test_the_draft_estimates_redaction_from_a_bounded_sample(drafted, monkeypatch):
+    monkeypatch.setattr("federated.recipes.chat.redaction.trial.MAX_TRIAL_ROWS", 15)
+    assert "If a site had only 15 of the sample's 40 rows and redacted them:" in drafted(bookings()).notes
 
 
 def bookings(count=40, **fields):
@@ -244,6 +271,31 @@ def test_fed_ask_checks_a_question_and_a_test(model, tmp_path, capsys):
         "1 of 3 answers violate the schema" in said and "1 of 3 answers have a value that is not in the input" in said
     )
     assert "expected answers violate the schema" in said
+
+
+def test_a_null_survives_the_file_of_answers_and_the_files_of_a_simulation(model, tmp_path):
+    schema = SCHEMA | {"additionalProperties": {"type": ["integer", "null"]}}
+    expected = {"town": "A", "rooms": None, "floor": None}
+    training = json.loads((model / "recipe.json").read_text())
+    training["options"]["schema"] = json.dumps(schema)
+    (model / "recipe.json").write_text(json.dumps(training))
+    file = write(tmp_path / "test.jsonl", [ROWS[0] | {"out": expected}])
+    assert fed(["ask", f"{model}/", f"--file={file}", f"--out={tmp_path / 'out.jsonl'}"]) == 0
+    assert json.loads((tmp_path / "out.jsonl").read_text())["out"] == expected
+    for options in ({}, {"schema": schema}):
+        ((_, row),) = read_task_rows(file, {"target": "out", **options}, {}).rows
+        assert decoded(row["out"]) == expected
+
+
+def test_fed_ask_scores_by_the_schema(model, tmp_path, capsys):
+    training = json.loads((model / "recipe.json").read_text())
+    schema = {"properties": SCHEMA["properties"] | {"nights": {"type": "integer", "default": 1}}}
+    training["options"]["schema"] = json.dumps(schema)
+    (model / "recipe.json").write_text(json.dumps(training))
+    file = write(tmp_path / "test.jsonl", [ROWS[0] | {"out": json.loads(GENERATED[0]) | {"nights": 1}}])
+    assert fed(["ask", f"{model}/", f"--file={file}", "--json"]) == 0
+    (scores,) = json.loads(capsys.readouterr().out)["scores"].values()
+    assert scores["exact_matches"] == scores["figures"]["field_recall"]["value"] == 1
 
 
 def test_positions_need_a_verbatim_field(tmp_path, capsys):

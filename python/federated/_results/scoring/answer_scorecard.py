@@ -44,6 +44,8 @@ RESERVED_LINES = 6
 class AnswerScorecard(Scorecard):
     """Scores generated answers."""
 
+    # The schema of the first model's task, by which all answers are read.
+    schema = ""
     # The expected answer of each row, and those of each example by its first line. An unreadable row has none.
     expected: dict[int, str]
     references: dict[int, list[str]]
@@ -60,6 +62,7 @@ class AnswerScorecard(Scorecard):
         if self.examples is not None:
             return
         prompts, reasons = predictor._prompts(sheet, options)
+        self.schema = task.schema if (task := predictor._reader.task) else ""
         self.expected = {line: one.expected for line, one in prompts.items() if one.expected}
         self.references = references_of(prompts, self.kind)
         self.inputs = {line: input_of(prompts[line]) for line in self.references}
@@ -82,7 +85,7 @@ class AnswerScorecard(Scorecard):
             sheet.notes.append("Rows with the same input are one example below, and its best reference counts.")
         self.groups = self.groups_of(sheet, self.references)
         self.answers = {name: [own.get(line, MISSING) for line in self.references] for name, own in models.items()}
-        measures = {name: answer_measures(self.cases(name), self.groups, self.kind) for name in models}
+        measures = {name: answer_measures(self.cases(name), self.groups, self.kind, self.schema) for name in models}
         start, is_narrow = len(sheet.notes), bool(self.marks) and len(models) == 2
         self.add(sheet, measures, dict.fromkeys(models, self.groups), measures, is_narrow)
         for name, predictions in self.answers.items():
@@ -98,7 +101,7 @@ class AnswerScorecard(Scorecard):
         if not self.expected:
             return []
         cases = [(predictions.get(line, MISSING).value, texts) for line, texts in self.references.items()]
-        figures = figures_of(answer_measures(cases, self.groups_of(sheet, self.references), self.kind))
+        figures = figures_of(answer_measures(cases, self.groups_of(sheet, self.references), self.kind, self.schema))
         return [f"Scores of {name}, with 95% intervals. The comparison follows.", *figure_table({name: figures})]
 
     @property
@@ -112,11 +115,13 @@ class AnswerScorecard(Scorecard):
     def score_rows(self, sheet: Sheet, name: str, predictions: Mapping[int, Prediction]) -> None:
         """Compare each row with its own expected answer."""
         pairs = {line: (predictions.get(line, MISSING).value, text) for line, text in self.expected.items()}
-        self.scores[name] = answer_scores(list(pairs.values()), self.kind)
+        self.scores[name] = answer_scores(list(pairs.values()), self.kind, self.schema)
         if self.kind != LABEL:
             sheet.notes.append(scores_line(name, self.scores[name]))
-        if self.kind in (JSON, LABEL) or any(holds_structure(text, self.kind) for text in self.expected.values()):
-            self.marks[name] = {line: is_exact(*pair, self.kind) for line, pair in pairs.items()}
+        if self.kind in (JSON, LABEL) or any(
+            holds_structure(text, self.kind, self.schema) for text in self.expected.values()
+        ):
+            self.marks[name] = {line: is_exact(*pair, self.kind, self.schema) for line, pair in pairs.items()}
 
     def add_majority(self, sheet: Sheet) -> None:
         labels = [text for text in self.expected.values() if text]
@@ -129,17 +134,19 @@ class AnswerScorecard(Scorecard):
 
     def add_errors(self) -> None:
         fields = ExpectedFields(
-            [self.inputs.get(line, "") for line in self.references], self.references.values(), self.kind
+            [self.inputs.get(line, "") for line in self.references], self.references.values(), self.kind, self.schema
         )
         for name, scores in self.scores.items():
             cases = self.cases(name)
-            scores |= {"confusions": confused_labels(cases)} if self.kind == LABEL else fields.errors(cases)
+            scores |= (
+                {"confusions": confused_labels(cases, self.schema)} if self.kind == LABEL else fields.errors(cases)
+            )
 
     def add_thresholds(self) -> None:
         for name, predictions in self.answers.items():
             probabilities = [one.probability for one in predictions]
             if any(probability is not None for probability in probabilities):
-                is_right = exact_matches(self.cases(name), self.kind)
+                is_right = exact_matches(self.cases(name), self.kind, self.schema)
                 self.scores[name]["thresholds"] = threshold_scores(probabilities, is_right, self.groups)
 
     def detail_notes(self, above: Sequence[str]) -> list[str]:
@@ -157,12 +164,14 @@ class AnswerScorecard(Scorecard):
         """Collect what the choice of a next step needs to know about the asked model's answers."""
         examples = []
         for (line, references), answer in zip(self.references.items(), self.answers[self.asked], strict=True):
-            expects_json = any(holds_structure(one, self.kind) for one in references)
+            expects_json = any(holds_structure(one, self.kind, self.schema) for one in references)
             is_answered = answer.value is not None
             example = Example(
-                is_right=any(is_exact(answer.value, one, self.kind) for one in references),
+                is_right=any(is_exact(answer.value, one, self.kind, self.schema) for one in references),
                 is_answered=is_answered,
-                is_malformed=expects_json and is_answered and not is_structure(given_value(answer.value, self.kind)),
+                is_malformed=expects_json
+                and is_answered
+                and not is_structure(given_value(answer.value, self.kind, self.schema)),
                 cut_after=None if answer.has_looped else answer.cut_after,
             )
             example.prompt_tokens, example.answer_tokens = self.lengths.get(line, (0, 0))

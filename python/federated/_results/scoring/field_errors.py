@@ -35,12 +35,14 @@ Confusion = tuple[str, str, str]
 class ExpectedFields:
     """Knows from a test's expected answers alone which fields are copied and which hold labels."""
 
-    def __init__(self, inputs: Sequence[str], references: Iterable[Sequence[str]], kind: str | None) -> None:
-        self.inputs, self.kind, self.searched = inputs, kind, cache(SearchedText)
+    def __init__(
+        self, inputs: Sequence[str], references: Iterable[Sequence[str]], kind: str | None, schema: str = ""
+    ) -> None:
+        self.inputs, self.kind, self.schema, self.searched = inputs, kind, schema, cache(SearchedText)
         values = defaultdict[str, list[tuple[Any, str]]](list)
         for text, own in zip(inputs, references, strict=True):
             for reference in own:
-                for steps, (_, value) in fields_in(expected_value(reference, kind)):
+                for steps, (_, value) in fields_in(expected_value(reference, kind, schema)):
                     values[path_of(steps)].append((value, text))
         self.copied = {path for path, own in values.items() if self.are_copied(own)}
         self.labels = {path for path, own in values.items() if kind_of([str(value) for value, _ in own]) == LABEL}
@@ -52,7 +54,7 @@ class ExpectedFields:
         """Count the fields from which precision and recall are computed, with the worst path first."""
         outcomes, confusions = defaultdict[str, Counter[str]](Counter), Counter[Confusion]()
         for text, (answer, references) in zip(self.inputs, cases, strict=True):
-            for pair in closest_fields(answer or "", references, self.kind):
+            for pair in closest_fields(answer or "", references, self.kind, self.schema):
                 path = path_of(pair.steps)
                 outcomes[path][outcome := self.outcome(pair, path, text)] += 1
                 if outcome == "wrong" and path in self.labels and pair.wanted and pair.given:
@@ -86,11 +88,11 @@ def spelled(field: Typed) -> str:
     return json_text(field[1])
 
 
-def confused_labels(cases: Iterable[Case]) -> list[dict[str, Any]]:
+def confused_labels(cases: Iterable[Case], schema: str = "") -> list[dict[str, Any]]:
     """List the confusions of a task whose whole answer is a label, and so has the empty path."""
     counts = Counter[Confusion]()
     for answer, references in cases:
-        if answer is not None and references and not is_exact(answer, references[0], LABEL):
+        if answer is not None and references and not is_exact(answer, references[0], LABEL, schema):
             expected, given = (json_text(" ".join(composed(one).split())) for one in (references[0], answer))
             counts["", expected, given] += 1
     return confusion_list(counts)

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Hashable, Iterator
 from contextlib import suppress
 from decimal import Decimal
+from functools import lru_cache
 from itertools import product
 from typing import Any, NamedTuple
 
 from ..._data.field_paths import Steps, walk
+from ..._data.schema import parsed_schema
 from ..._data.values import cell_text, decoded
 from .texts import composed
 
@@ -27,6 +30,10 @@ class Embedded(dict[str, Any]):
     """Holds an object that a string spells, as the arguments of a logged function call do."""
 
 
+class Positional(dict[int, Any]):
+    """Holds the items of a tuple by their index, so that each is compared with the one in its own position."""
+
+
 class FieldPair(NamedTuple):
     """Holds a field of an answer and the expected one that corresponds to it. One of them can be None."""
 
@@ -39,10 +46,17 @@ class FieldPair(NamedTuple):
         return self.given == self.wanted
 
 
-def parse(text: str) -> Any:
+@lru_cache(maxsize=64)
+def parse(text: str, schema: str = "") -> Any:
     """Return a JSON text as a value that can be compared, or None for any other text. A code fence is allowed."""
+    text = FENCE.sub("", text.strip())
     try:
-        return comparable(loads(FENCE.sub("", text.strip())))
+        if not schema:
+            return comparable(loads(text))
+        answer_schema = parsed_schema(schema)
+        meaning = answer_schema.meaning(composed(text))
+        # If the schema allows it, null is an answer without any field.
+        return {} if meaning is None and answer_schema.takes_null else comparable(meaning, has_schema=True)
     except NOT_JSON:
         return None
 
@@ -57,16 +71,26 @@ def rewritten(text: str) -> str:
     return cell_text(value) if is_structure(value) else text
 
 
-def comparable(value: Any, depth: int = 0) -> Any:
-    """Pair each field's value with its type, because true equals 1 in Python. A null field counts as absent."""
+def comparable(value: Any, depth: int = 0, has_schema: bool = False) -> Any:
+    """Pair each field's value with its type, because true equals 1 in Python.
+
+    A null is never a field. Without a schema it equals an absent key, and with one it makes two objects differ.
+    """
     # Only NaN and Infinity are parsed as floats.
     if isinstance(value, float) or depth > MAX_DEPTH:
         raise ValueError("not valid JSON")
     if isinstance(value, dict):
-        parts = {name: part for name, part in value.items() if part is not None}
-        return {composed(name): comparable(part, depth + 1) for name, part in parts.items()}
-    if isinstance(value, list):
-        return [comparable(part, depth + 1) for part in value]
+        fields: dict[str | None, Any] = {}
+        for name, part in value.items():
+            if name is not None and part is not None:
+                fields[composed(name)] = comparable(part, depth + 1, has_schema)
+            elif has_schema:
+                # The key None names the branches that accept the object.
+                fields[name] = part
+        return fields
+    if isinstance(value, (list, tuple)):
+        items = [comparable(part, depth + 1, has_schema) for part in value]
+        return Positional(enumerate(items)) if isinstance(value, tuple) else items
     if depth and isinstance(value, str) and value.lstrip().startswith("{"):
         with suppress(*NOT_JSON):
             return Embedded(comparable(loads(value), depth))
@@ -98,6 +122,27 @@ def field_pairs(given: Any, wanted: Any, steps: Steps = ()) -> list[FieldPair]:
 
 
 def item_pairs(given: list[Any], wanted: list[Any], steps: Steps) -> list[FieldPair]:
+    """Pair the equal items by their hash. Only the others are compared with each other, in quadratic time."""
+    unpaired = defaultdict[Hashable, list[int]](list)
+    for index, item in reversed(list(enumerate(wanted))):
+        unpaired[hashable(item)].append(index)
+    pairs, extra, missing = [], [], dict(enumerate(wanted))
+    for item in given:
+        if indexes := unpaired.get(hashable(item)):
+            pairs += field_pairs(item, missing.pop(indexes.pop()), steps)
+        else:
+            extra.append(item)
+    return pairs + similar_item_pairs(extra, list(missing.values()), steps)
+
+
+def hashable(value: Any) -> Hashable:
+    if isinstance(value, dict):
+        return frozenset((name, hashable(part)) for name, part in value.items())
+    key: Hashable = tuple(map(hashable, value)) if isinstance(value, (list, tuple)) else value
+    return key
+
+
+def similar_item_pairs(given: list[Any], wanted: list[Any], steps: Steps) -> list[FieldPair]:
     """Pair the most similar items first, so that a missing item does not make all later ones wrong."""
     places = product(range(len(given)), range(len(wanted)))
     candidates = {(own, other): field_pairs(given[own], wanted[other], steps) for own, other in places}
