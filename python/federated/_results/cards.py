@@ -105,6 +105,9 @@ def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
     # The name comes from a file of the base, and must not end its code block.
     if library and name.isidentifier():
         loading = f'from {library} import {name}\n\nmodel = {name}.from_pretrained(".")'
+        if task and library == "peft":
+            loading += "\n# PEFT keeps the base's settings, but this model was tested without sampling."
+            loading += "\nmodel.generation_config.do_sample = False"
         text += f"\n## Load this folder\n\n```python\n{loading}\n```\n"
     if (folder / RECIPE).exists() and library != "peft":
         rows = "new/" if kind == "ImageClassification" else "new.csv"
