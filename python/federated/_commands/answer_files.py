@@ -17,11 +17,13 @@ from typing import Any
 
 from .._data import Sheet
 from .._data.copies import is_on_disk
+from .._data.declared import answer_key, written
 from .._data.lists import label_list
 from .._data.numbers import currency_of, is_number
 from .._data.reader import WORKBOOKS
 from .._data.values import cell_text
 from .._data.white_space import untrimmed
+from .._declaration import JSON, Declaration
 from .._results.partial_file import PartialFile
 from .._text import one_line, print_wrapped
 from .._training import TrainingSpec
@@ -142,9 +144,12 @@ def write_answers(
         cells = answers["prediction"].items()
         answers = answers | {"prediction": {at: label_list(one) if isinstance(one, list) else one for at, one in cells}}
     is_generated = spec is not None and not spec.descriptor.has_predictor
-    declared = set(sheet.found.values()) if spec and spec.declaration and spec.declaration.kind else set()
+    task = spec.declaration if spec else None
+    declared = set(sheet.found.values()) if task and task.kind else set()
 
     def input_cell(row: Mapping[str, Any], name: str) -> Any:
+        if task and task.schema and name in row and name == sheet.found.get(answer_key(task.target)):
+            return expected_cell(row[name], task, is_typed)
         return as_read(row.get(name), is_typed) if name in declared else untrimmed(row.get(name))
 
     rows = (
@@ -166,6 +171,14 @@ def write_answers(
         lines = csv.writer(file, delimiter=separator, lineterminator="\n" if form else "\r\n")
         lines.writerow(map(as_text, titles))
         lines.writerows([as_text(cell_for(sheet, cell)) for cell in row] for row in rows)
+
+
+def expected_cell(cell: Any, task: Declaration, keeps_types: bool) -> Any:
+    """Return an expected answer with the nulls that mean something under the task's schema."""
+    text = written(cell, task.target, task)
+    if task.kind == JSON and isinstance(cell, (dict, list)):
+        return json.loads(text)
+    return text if cell is None and text else as_read(cell, keeps_types)
 
 
 def as_read(cell: Any, keeps_types: bool) -> Any:

@@ -22,7 +22,7 @@ from .parquet import parquet_file, parquet_folder
 from .separated import SAMPLE_ROWS
 from .sheet import Sheet, text_of_cell
 from .statistical_dates import converted
-from .values import Pairs, UuidBytes, WallClock
+from .values import Pairs, Struct, UuidBytes, WallClock
 from .white_space import INDENTATION, trimmed
 
 READSTAT_FUNCTIONS = {SPSS: "read_sav", STATA: "read_dta", SAS: "read_sas7bdat", SAS_TRANSPORT: "read_xport"}
@@ -64,7 +64,7 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
     for name, raw, column, bad in zip(sheet.columns, table.columns, columns, impossible, strict=True):
         if bad is not None:
             stored.objects[name] = np.where(bad.to_numpy(), IMPOSSIBLE, np.array(column.to_pylist(), object)).tolist()
-        elif keeps_space and (getattr(raw.type, "tz", None) or "map<" in str(raw.type)):
+        elif keeps_space and (getattr(raw.type, "tz", None) or re.search("map<|struct<", str(raw.type))):
             stored.objects[name] = exact_cells(raw, column)
         elif keeps_space and getattr(raw.type, "extension_name", None) == "arrow.uuid":
             stored.objects[name] = [cell and UuidBytes(cell) for cell in column.to_pylist()]
@@ -80,7 +80,7 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
 
 
 def exact_cells(raw: pa.ChunkedArray, column: pa.ChunkedArray) -> list[Any]:
-    """Return the cells of a normalized column in subclasses that remember a time zone, or that a list is a map."""
+    """Return the cells of a normalized column in subclasses that remember a time zone, a map or a struct."""
     if not pa.types.is_timestamp(raw.type):
         return [with_maps(cell, column.type) for cell in column.to_pylist()]
     cells = [local and WallClock.combine(local.date(), local.time()) for local in column.to_pylist()]
@@ -92,8 +92,10 @@ def exact_cells(raw: pa.ChunkedArray, column: pa.ChunkedArray) -> list[Any]:
 
 
 def with_maps(value: Any, kind: pa.DataType) -> Any:
-    if isinstance(value, dict):
-        return {field.name: with_maps(value[field.name], field.type) for field in kind}
+    if isinstance(kind, pa.BaseExtensionType):
+        kind = kind.storage_type
+    if isinstance(value, dict) and pa.types.is_struct(kind):
+        return Struct({field.name: with_maps(value[field.name], field.type) for field in kind})
     if not isinstance(value, list):
         return value
     if pa.types.is_map(kind):

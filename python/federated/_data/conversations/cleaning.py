@@ -8,12 +8,15 @@ from collections.abc import Collection, Iterator, Sequence
 from ..._notes import NoteCode, coded
 from .. import Sheet
 from ..sheet import yes_or_no
+from ..values import MAX_CELL_LENGTH
 from .mail import stripped
 from .messages import (
     Message,
     is_empty,
     learned,
 )
+
+OVERSIZED = f"a message has more than {MAX_CELL_LENGTH:,} characters"
 
 
 class Cleaner:
@@ -25,13 +28,17 @@ class Cleaner:
         self.parts, self.note_count, self.event_count = Counter[str](), 0, 0
         # The lines of the conversations that had an answer only if their notes counted.
         self.noted: set[int] = set()
+        # The lines of the conversations that are too large to be cleaned, searched or tokenized.
+        self.oversized: set[int] = set()
 
     def clean(self, line: int, messages: list[Message], are_notes: Sequence[bool]) -> list[Message]:
         kept = [part for part, is_note in zip(messages, are_notes, strict=True) if not is_note]
         self.note_count += sum(are_notes)
         if any(are_notes) and not any(part["role"] == "assistant" for part in kept):
             self.noted.add(line)
-        if self.strips:
+        if any(len(str(field)) > MAX_CELL_LENGTH for part in kept for field in part.values()):
+            self.oversized.add(line)
+        elif self.strips:
             kept = stripped(kept, self.parts)
         while learned(kept[:-1]) and is_blank(kept[-1]):
             kept = kept[:-1]

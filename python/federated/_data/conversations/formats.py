@@ -13,7 +13,7 @@ from ..dates import first_part
 from ..lists import parsed
 from ..sheet import ONLY_NOTES, plain_name
 from . import missing_ids
-from .cleaning import Cleaner, is_event
+from .cleaning import OVERSIZED, Cleaner, is_event
 from .decisions import decide, decide_whether
 from .grouping import Grouping, texts_of
 from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, note_fields, with_roles
@@ -96,6 +96,7 @@ def conversations(
             ask_about_customers(original, column, must_answer=False)
     sheet.notes += cleaner.notes()
     left_out |= {line: ONLY_NOTES for line in cleaner.noted & found.keys() if not learned(found[line])}
+    left_out |= dict.fromkeys(cleaner.oversized & found.keys(), OVERSIZED)
     return {line: talk for line, talk in found.items() if line not in left_out}, left_out
 
 
