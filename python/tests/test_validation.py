@@ -113,7 +113,7 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
         fold.publish()
     assert f"{fold.number}\tno\tfold\t" in study.creator._way.fed("model", "list", NAME)
     command = ("model", "validate", NAME, "--folds", 2)
-    assert "needs 1 more session and no credits" in fed(*command, "--dry-run")
+    assert "needs 1 more session." in fed(*command, "--dry-run")
     plain = fed(*command, "--json")
     sessions = len(study.creator.runs())
     assert fed(*command, "--rounds", 2, "--json") == plain and len(study.creator.runs()) == sessions
