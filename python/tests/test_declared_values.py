@@ -284,7 +284,7 @@ def with_answers(answer_of, count=60):
 @pytest.mark.parametrize("suffix", ["jsonl", "csv"])
 def test_a_draft_shows_the_keys_that_it_stores(drafted, suffix):
     found = drafted(ROWS, suffix)
-    assert found.answer == ANSWER and found.options.keys() == {"inputs", "target", "max_length"}
+    assert found.answer == ANSWER and found.options.keys() == {"inputs", "target", "system", "max_length"}
     assert "Answers must be JSON, with the keys town, paid, n in this order. Other keys are sorted." in found.notes
 
 
@@ -436,15 +436,14 @@ def test_a_simulation_drafts_the_kind_from_all_sites(base, tmp_path, monkeypatch
     monkeypatch.chdir(tmp_path)
     rows = [{"text": row["text"], "out": {**row["out"], "at": NOON, "sum": Decimal("3.50")}} for row in ROWS]
     files = [str(write(tmp_path / name, part)) for name, part in [("a.csv", rows[:30]), ("b.parquet", rows[30:])]]
-    options = ["--recipe=chat", f"--base={base}", "--target=out", "--rounds=1", "--compare=no", "--out=result"]
+    options = ["--recipe=chat", f"--base={base}", "--target=out", "--rounds=1", "--compare=no", "--redact=no", "--out=result"]
     (tmp_path / "b.parquet").chmod(0o600)
     assert fed(["simulate", *files, *options]) == 0
     assert (tmp_path / "result").stat().st_mode & 0o777 == 0o700
     said = capsys.readouterr().out
     assert '"at": "2024-03-01T12:30:05", "sum": 3.5}' in said
-    # The formats cause no warning. These are about the single round, and about redaction of the order's number.
-    expected = ("Warning: these settings will probably train too little", "Warning: the model may only learn to guess")
-    assert said.count("Warning") == sum(map(said.count, expected))
+    # The formats cause no warning. This one is about redaction of the order's number.
+    assert said.count("Warning") == said.count("Warning: the model may only learn to guess")
     answer = json.loads((tmp_path / "result/recipe.json").read_text())["answer"]
     assert answer["kind"] == JSON and set(answer["keys"]) == {"town", "paid", "n", "at", "sum"}
 
