@@ -113,7 +113,7 @@ def test_only_common_codes_are_kept(drafted: Drafter) -> None:
     patients = {"icd10": codes, "patient_id": [row // 4 for row in range(ROWS)]}
     for wishes in ({}, {"group": "patient_id"}):
         columns, notes = drafted(patients, **wishes)
-        assert columns["icd10"]["values"] == ["A00", "B00"] and ("add --group patient_id" in notes) == (not wishes)
+        assert columns["icd10"]["values"] == ["A00", "B00"] and ("add --group none" in notes) == (not wishes)
 
 
 def test_a_target_of_people_gets_a_warning(drafted: Drafter) -> None:

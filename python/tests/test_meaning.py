@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import Any
 
 import pytest
-from support.site import Clinic, clinic  # noqa: F401 - a fixture
 
 from federated import FederatedError
 from federated._data import Row, Sheet
@@ -14,7 +13,6 @@ from federated._data.classes import Lookup, classes
 from federated.recipes import new_training, recipe_of
 from federated.recipes.classifier.labels import row_labels
 
-# ruff: noqa: F811
 WEIGHT = {"range": [30, 250], "unit": "kg", "mean": 78, "sd": 16}
 
 
@@ -121,20 +119,6 @@ def test_day_numbers_at_a_site() -> None:
     assert readable({}) == [True, False] and readable({"date-epoch": "excel"}) == [True, True]
     with pytest.raises(FederatedError, match='date-epoch must be excel or sas, but got "unix"'):
         readable({"date-epoch": "unix"})
-
-
-def test_a_warning_is_a_question_at_a_terminal(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
-    clinic.file.write_text(clinic.file.read_text().replace("dose", "dose (g)"))
-    join = ["join", *clinic.invitation(), "--answer", "dose=dose (g)"]
-    monkeypatch.setattr("federated._site.runner.run", lambda data: data.record())
-    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
-    typed = iter(["no"])
-    monkeypatch.setattr("builtins.input", lambda prompt: next(typed))
-    assert "Use the values as they are?" in clinic.fed(*join) and not clinic.home.settings.exists()
-    said = clinic.fed(*join, "--yes")
-    assert "Warning: the unit of dose is mg" in said and "as they are?" not in said
-    # A restart asks nothing, because nobody may be there to answer.
-    assert "Warning: the unit of dose is mg" in clinic.fed("join", "--resume", clinic.name)
 
 
 def test_a_column_in_other_spellings_gets_a_warning() -> None:

@@ -136,11 +136,12 @@ def test_the_check_fails_until_the_loss_is_fixed_or_accepted(clinic):
         clinic.start("--resume", clinic.name, *options)
 
     clinic.start(*clinic.invitation(), "--yes")
+    # With 30 new rows, the site would decline instead.
     with clinic.file.open("a") as file:
-        file.writelines(f"{age},5,sick\n{age},15,no\n" for age in range(20, 40))
+        file.writelines(f"{age},5,sick\n{age},15,no\n" for age in range(20, 34))
     clinic.expect(clinic.train())
     for said in (clinic.log.read_text(), clinic.fed("status"), clinic.fed("status", "--check", status=1)):
-        assert "left out: 20 of 40" in said and 'ill is "sick"' in said and "dose is 15" in said
+        assert "left out: 14 of 28" in said and 'ill is "sick"' in said and "dose is 15" in said
     assert "sick" not in clinic.sql("SELECT jsonb_agg(federated.full_capabilities(i))::text FROM federated.islands i")
     restart("--map", "ill:sick=yes", "--yes")
     said = clinic.fed("status", "--check", status=1)

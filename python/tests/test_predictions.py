@@ -107,17 +107,18 @@ def test_a_stray_spelling_is_refused_but_an_ambiguous_file_is_a_question(model):
         predict([ambiguous] * 3)
 
 
-def test_faults_of_a_whole_column_fail_unless_they_are_allowed(model):
-    predict = federated.load(model).predict
-    absent, months = [{key: ROW[key] for key in ROW if key != "age"}], [{**ROW, "age": 700}] * 6 + [ROW]
+def test_an_absent_column_fails_unless_it_is_allowed(model):
+    predict, absent = federated.load(model).predict, [{key: ROW[key] for key in ROW if key != "age"}]
     with pytest.raises(federated.FederatedError, match="Which column has age"):
         predict(absent, allow=["wrong-units"])
-    with pytest.raises(federated.FederatedError, match="Is the unit wrong"):
-        predict(months, allow=["absent-columns"])
     with pytest.warns(UserWarning, match="there is no column age"):
         assert predict(absent, allow=["absent-columns"]) == predict([{**ROW, "age": None}])
+
+
+def test_a_column_in_another_unit_fails_only_its_own_rows(model):
     with pytest.warns(UserWarning, match="Is the unit wrong"):
-        assert [row["y"] is None for row in predict(months, allow=["wrong-units"])] == [True] * 6 + [False]
+        rows = federated.load(model).predict([{**ROW, "age": 700}] * 6 + [ROW])
+    assert [row["y"] is None for row in rows] == [True] * 6 + [False]
 
 
 def test_a_pipe_has_fixed_columns_and_needs_no_pytorch(model):

@@ -16,7 +16,7 @@ from federated._data.conversations.decisions import BASIS, completed
 from federated._data.conversations.units import stored_unit
 from federated._data.sheet import GROUP
 from federated._island.worker import Declined
-from federated._site.consent.gaps import repeated_people
+from federated._site.consent.gaps import person_doubt
 from federated._site.consent.units import spent_word, unit_word
 from federated._site.settings import Tenancy
 from federated._site.site import folder_of
@@ -226,7 +226,8 @@ def test_a_person_decides_the_split_only_when_the_site_joins(chat, reading_of):
         return [row for copy in "ab" for row in pair(f"{n}{copy}", f"To {n}", Von=f"c{n}@example.org")]
 
     plain, named = reading_of(rows_of), reading_of(rows_of, person="Von")
-    assert "Von" in next(repeated_people(chat, plain)) and not list(repeated_people(chat, named))
+    doubts = [person_doubt(chat, one.sheet, one.examples, has_epsilon=False) for one in (plain, named)]
+    assert "Von" in doubts[0].problem and doubts[1] is None
     assert not any(one[1] == other[1] for one in named.examples.trained for other in named.examples.held_out)
     for first, answer in ((plain, "Von"), (named, "none")):
         rebind(chat, layout=first.sheet.layout)
