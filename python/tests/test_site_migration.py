@@ -33,6 +33,11 @@ LABELS = {"summary": {"labels": {"yes": 9}}, "tenants": Tenancy("00", 5, "shop")
 UNCORRECTED = {"agreed": ["counts", "metrics"]}
 
 
+def with_schema(schema, left_out):
+    training = {**CHAT, "options": {**DECLARED["options"], "schema": json.dumps(schema)}, "answer": {"kind": "json"}}
+    return {"training": training, "summary": {"examples": 20, "left_out": left_out}}
+
+
 @pytest.fixture(autouse=True)
 def home(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
@@ -67,6 +72,10 @@ def contents():
         ({"training": DECLARED, "mask": True}, {"reads_values": False}, "by field"),
         ({"training": DECLARED}, {"reads_values": False}, None),
         ({"training": CHAT, "redact": True}, {"reads_values": False}, None),
+        (with_schema({"type": ["object", "null"]}, left_out=2), {}, "is null"),
+        (with_schema({"type": "object", "required": ["urea"]}, left_out=2), {}, "is null"),
+        (with_schema({"type": ["object", "null"]}, left_out=0), {}, None),
+        (with_schema({"properties": {"smoker": {"type": ["boolean", "null"]}}}, left_out=2), {}, None),
         ({}, {"sends_all_metrics": False}, "all metrics"),
         ({}, {"yes_accepts_changes": False}, "--yes would"),
     ],

@@ -14,7 +14,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from .._data.schema import parsed_schema
 from .._training import Input, TrainingSpec
+from ..errors import FederatedError
 from .folder import Folder, joined_folders, read_json, root, write_file
 from .journal import Journal
 
@@ -175,6 +177,8 @@ def pending_changes(old: Mapping[str, Any], spec: TrainingSpec) -> Iterator[str]
             yield "it would write its cells in one way for all formats, so more rows may fit"
         if any(old.get(key) or spec.options.get(key) for key in ("redact", "mask")):
             yield "it would redact JSON answers and labels by field, and learn values that it has left out so far"
+    if spec.declaration and old["summary"].get("left_out") != 0 and keeps_more_rows(spec.declaration.schema):
+        yield "it may learn rows that it has left out so far, because their answer or one of its entries is null"
     # The screens of versions 0.4.0 to 0.6.0 said that label counts are sent only for all tenants together.
     if old.get("tenants") and "labels" in old["summary"] and not spec.privacy and "tenant_labels" not in old["agreed"]:
         yield "each tenant's label counts would be sent, which your earlier screen denied"
@@ -185,6 +189,14 @@ def pending_changes(old: Mapping[str, Any], spec: TrainingSpec) -> Iterator[str]
     # Version 0.3.0 ignored --yes with --resume, so a restart script may have that option without meaning it.
     if not old.get("yes_accepts_changes", True):
         yield "from now on, fed join --resume --yes would also accept changes"
+
+
+def keeps_more_rows(schema: str) -> bool:
+    """Return whether a schema has valid answers that were left out up to version 0.11.0, which dropped their nulls."""
+    # A schema that cannot be used is reported when the site reads its rows.
+    with contextlib.suppress(FederatedError):
+        return bool(schema) and parsed_schema(schema).needs_unnamed_nulls
+    return False
 
 
 def lacks_consent_to_pairs(old: Mapping[str, Any], spec: TrainingSpec) -> bool:

@@ -21,6 +21,7 @@ class AnswerSample:
     def __init__(self, recipe: Any, net: Any, examples: Examples) -> None:
         task = recipe._spec.declaration
         self.kind = task.kind if task else None
+        self.schema: str = task.schema if task else ""
         self.answerer = Answerer(net, recipe.tokenizer, task)
         # Against redacted answers, a model that writes only placeholders would be right.
         talks = (getattr(talk, "original", talk) for talk in examples.held_out)
@@ -49,4 +50,4 @@ class AnswerSample:
         """Score the weights that the model has now."""
         answers = dict(self.answerer.answers(self.prompts, self.max_new_tokens))
         cases = [(answers[at], self.references[at]) for at in self.prompts]
-        return figures_of(answer_measures(cases, self.groups, self.kind))
+        return figures_of(answer_measures(cases, self.groups, self.kind, self.schema))

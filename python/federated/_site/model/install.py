@@ -14,6 +14,7 @@ from ..._bases import base_of
 from ..._bases.memory import free_memory
 from ..._data import Sheet
 from ..._data.sheet import MAP, PERCENT, VALUES
+from ..._markdown import markdown
 from ..._results.cards import card_of
 from ..._results.forms import FORMS, unpack
 from ..._results.ollama import into_ollama, model_names
@@ -220,7 +221,8 @@ def remove_leftovers(folder: Path) -> None:
 
 
 def write_tuned_card(folder: Path, model: Mapping[str, Any]) -> None:
-    card = card_of(folder, TUNED_CARD.format(**model), {"base": model["training"].get("base")})
+    text = TUNED_CARD.format(workload=markdown(model["workload"]), version=model["version"])
+    card = card_of(folder, text, {"base": model["training"].get("base")})
     (folder / "README.md").write_text(card)
 
 

@@ -55,7 +55,7 @@ from .install import ModelFile, install, installed
 # This process holds several sets of weights beside the idle Island. Smaller micro-batches make up for that memory.
 MICRO_BATCH_SHARE = 0.5
 # Identifies the definition of the stored scores of generated answers.
-SCORING_RULES = 11
+SCORING_RULES = 12
 
 
 def session_of(coordinator: Coordinator, version: Mapping[str, Any]) -> tuple[dict[str, Any], int, int]:

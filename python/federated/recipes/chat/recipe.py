@@ -33,7 +33,7 @@ from ..._data.conversations.messages import learned
 from ..._data.declared import read_declared
 from ..._data.file_sheet import FileSheet
 from ..._data.identifiers import Detector
-from ..._data.schema import check_kind, stored_text
+from ..._data.schema import check_kind, new_schema
 from ..._data.text_files import read_texts, without_copies
 from ..._declaration import DEFAULT_MAX_LENGTH
 from ..._declaration import OPTIONS as DECLARATION_OPTIONS
@@ -105,7 +105,7 @@ class Chat(ChatEncoding, LoraRecipe):
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
         stored = super().stored_options(options)
         if "schema" in stored and cls.options is Chat.options:
-            stored["schema"] = stored_text(stored["schema"])
+            stored["schema"] = new_schema(stored["schema"])
         return stored
 
     def __init__(self, training: Mapping[str, Any]) -> None:
