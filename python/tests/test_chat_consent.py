@@ -2,14 +2,13 @@
 
 # ruff: noqa: F811 - the tests take imported fixtures
 import pytest
-from sites import proposal_of, saved_site
-from test_neighbouring_files import write_units
-from test_sources import base, chat, loaded, name_of  # noqa: F401 - fixtures
-
 from federated._site.consent import screen
 from federated._site.consent.dry_run import DryRun
 from federated._site.data import SiteData
 from federated._site.options import apply_options
+from sites import proposal_of, saved_site
+from test_neighbouring_files import write_units
+from test_sources import base, chat, loaded, name_of  # noqa: F401 - fixtures
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 APPROVED = {"--max-epsilon": 3}
@@ -21,10 +20,7 @@ def rare_name(number):
 
 
 def tickets(cells_of=lambda _: {}):
-    return [
-        {"ticket_id": f"T{n // 2}", "question": f"I am {rare_name(n)}", "answer": "Yes", **cells_of(n)}
-        for n in range(120)
-    ]
+    return [{"ticket_id": f"T{n // 2}", "question": f"I am {rare_name(n)}", "answer": "Yes", **cells_of(n)} for n in range(120)]
 
 
 @pytest.fixture
@@ -64,7 +60,7 @@ def test_data_that_are_unfit_for_noise_get_a_warning(screen_of):
 @pytest.mark.parametrize(
     ("cells_of", "answers", "column"),
     [
-        (lambda n: {"Kundennr": f"K{300 + n // 6}"}, {}, "Kundennr"),
+        (lambda n: {"Kundennr": f"K{300 + n // 6}"}, {"group-column": "Kundennr"}, "Kundennr"),
         (lambda n: {"Wer": name_of(n // 6)}, {"person": "Wer"}, "Wer"),
         (lambda n: {"meta": {"von": f"c{n // 6}@example.org"}}, {}, "meta.von"),
     ],

@@ -201,7 +201,7 @@ def test_sites_with_three_formats_learn_the_same_json(consortium, monkeypatch):
 
     bash(f"fed workload create orders --recipe chat --base {consortium.base} --like north.csv --target out")
     for file in map(Path, ("north.csv", "south.parquet", "east.sql")):
-        join = f"fed join ADDRESS ../{file} --compare no"
+        join = f"fed join ADDRESS ../{file} --compare no --redact no"
         consortium.join("fed workload invite orders north", join, [file.stem])
         screen = " ".join(Path(f"{file.stem}.log").read_text().split())
         assert re.search(r'⟦{"town": "Köln", "n": 3(, "paid": true)?}', screen) and "Warning" not in screen

@@ -486,7 +486,8 @@ def test_no_loss_is_stated_where_the_rule_of_phrases_is_off(base, tmp_path):
 
 def test_the_question_counts_the_losses_of_small_tenants(base, tmp_path):
     rows = [{"note": n, "out": STOCK, "clinic": "large"} for n in range(20)]
-    rows += [{"note": n, "out": STOCK, "clinic": f"small {n // 3}"} for n in range(30)]
+    rare = ("".join(Random(n).choices("qxzjkvw", k=30)) for n in range(36))
+    rows += [{"note": n, "out": text, "clinic": f"small {n // 12}"} for n, text in enumerate(rare)]
     data = site_data(base, write(tmp_path / "rows.jsonl", rows), "text", tenants=Tenancy("00", 20, "clinic"))
     assert "over all tenants" in redaction.question(data)[0] and redaction.refusal(data)
 

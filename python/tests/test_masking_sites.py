@@ -7,12 +7,6 @@ from dataclasses import replace
 
 import pytest
 import torch
-from forked import Forked
-from sites import set_tuning_harm, settings_with
-from support.site import FED, NO_MODEL, clinic, idle, journalled, sites  # noqa: F401 - fixtures
-from support.waiting import has_ended
-from test_recital import ADDRESS, CONFIG, PLANTED, STREET, USUAL, base  # noqa: F401 - a fixture
-
 from federated import FederatedError
 from federated._client.invitations import create_invitation
 from federated._site.folder import read_json
@@ -20,6 +14,11 @@ from federated._site.gate import Gate
 from federated._site.model.compare import pending_comparisons
 from federated._site.options import apply_options
 from federated._site.site import folder_of
+from forked import Forked
+from sites import set_tuning_harm, settings_with
+from support.site import FED, NO_MODEL, clinic, idle, journalled, sites  # noqa: F401 - fixtures
+from support.waiting import has_ended
+from test_recital import ADDRESS, CONFIG, PLANTED, STREET, USUAL, base  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 DECLINED = """
@@ -31,15 +30,21 @@ SCORES = {"token_accuracy", "exact_match"}
 
 @pytest.fixture
 def shop(clinic, base):  # noqa: F811
-    """Return a site that is invited to a chat workload without masking. Its ratings have an unknown scale."""
+    """Return a site that is invited to a chat workload without masking."""
     clinic.name = f"{clinic.name[:40]}-chat"
     clinic.home = folder_of(clinic.name)
     # The initial adapter decides how soon the street is memorised.
     torch.manual_seed(0)
     clinic.training = clinic.creator.create(clinic.name, "chat", base=base).training
     rows = [*USUAL, *PLANTED, f"Who?,{ADDRESS}"]
-    clinic.file.write_text("\n".join(["question,answer,rating", *(f"{row},A" for row in rows), "Where?,No,B"]))
+    clinic.file.write_text("\n".join(["question,answer", *rows, "Where?,No"]))
     return clinic
+
+
+def add_ratings(file):
+    """Rate all answers but the last as good, on a scale that fed does not know."""
+    header, *rows, last = file.read_text().splitlines()
+    file.write_text("\n".join([f"{header},rating", *(f"{row},A" for row in rows), f"{last},B"]))
 
 
 def unwrapped(text):
@@ -65,13 +70,17 @@ def test_contradictory_options_are_refused(required, options, message):
 
 @pytest.mark.usefixtures("idle")
 def test_a_site_that_does_not_redact_gets_counts_and_warnings(shop):
-    screen = unwrapped(shop.fed("join", *shop.invitation(), "--yes", "--redact=no"))
-    assert "your file has identifiers (e-mail addresses: 1)" in screen and '"rating" may rate the answers' in screen
+    add_ratings(shop.file)
+    join = ("join", *shop.invitation(), "--yes", "--redact=no")
+    assert '"rating" may rate the answers' in shop.fed(*join, status=1)
+    screen = unwrapped(shop.fed(*join, "--answer=good=all"))
+    assert "your file has identifiers (e-mail addresses: 1)" in screen
     assert "token accuracy and exact matches" in screen and not shop.site.settings.masks
 
 
 @pytest.mark.usefixtures("idle")
 def test_a_terminal_asks_for_ratings_and_redaction(shop, monkeypatch):
+    add_ratings(shop.file)
     prompts = []
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("builtins.input", lambda prompt: prompts.append(prompt) or ("a" if "all" in prompt else "yes"))
@@ -154,9 +163,7 @@ def test_a_site_outlives_declining_and_its_list_a_kill(shop, monkeypatch):
     monkeypatch.setattr("support.site.FED", f"{NO_MODEL}import federated._site.guard as g; g.MAX_REPEATS = 0\n{FED}")
     shop.start(*shop.invitation(), "--yes", "--mask=yes", "--max-epochs=99")
     run = finished(shop)
-    assert shop.sql(DECLINED, run.id) == [
-        "the update did not pass the site's own check; try a lower learning rate or fewer epochs"
-    ]
+    assert shop.sql(DECLINED, run.id) == ["the update did not pass the site's own check; try a lower learning rate or fewer epochs"]
     assert finished(shop, local_epochs=1).status == "completed"
     assert "Quorn" not in shop.log.read_text() + str(run.document) + shop.home.journal.read_text()
 
@@ -176,9 +183,7 @@ def test_tenants_have_their_own_lists(shop, sites):  # noqa: F811
 
     run = finished(shop, 3, secure_aggregation=True, publish="last", make_current="always")
     before, after = run.rounds
-    assert (
-        before["token_accuracy"] < after["token_accuracy"] <= 1 and 0 <= before["exact_match"] <= after["exact_match"]
-    )
+    assert before["token_accuracy"] < after["token_accuracy"] <= 1 and 0 <= before["exact_match"] <= after["exact_match"]
     assert journalled(shop.name, run)["answer_scores"] == "masked" and not sites.received(run) - {"samples"}
     lists = [shop.site.members.folder_of(tenant).memorised for tenant in "abc"]
     assert list(map(read_json, lists)) == [{"masked": [STREET]}, {}, {}]

@@ -57,7 +57,7 @@ WORKLOADS = {
         ["triage.csv", "--redact", "yes", *UNITS, *RECORD_NOISE, *NO_COMPARISON],
     ),
     # This site has another name for one of the declared inputs.
-    "notes": ([*CHAT, *TASK], ["visits.csv", "--answer", "dialogue=transcript", "--compare", "yes"]),
+    "notes": ([*CHAT, *TASK], ["visits.csv", "--answer", "dialogue=transcript", "--compare", "yes", "--redact", "no"]),
     # The answers are JSON, which this site redacts by field. The owner changes max_length after the first session.
     "orders": (
         ["--recipe", "chat", "--base", "bases/orders", "--option", "rank=2", *JSON_TASK, "--yes"],

@@ -27,7 +27,8 @@ def joining(trial, creator, workload, site):
     """Invite a site, and return the command with which it joins."""
     (invitation,) = trial.documents(creator, ("", ["workload", "invite", workload, site, "--json"]))
     (trial.folder / f"{site}.code").write_text(invitation["code"])
-    return BASE, ["join", f"127.0.0.1:{trial.port}", "chat.csv", "--code-file", f"{site}.code", "--yes", "--compare=no"]
+    options = ["--code-file", f"{site}.code", "--yes", "--compare=no", "--redact=no"]
+    return BASE, ["join", f"127.0.0.1:{trial.port}", "chat.csv", *options]
 
 
 @pytest.fixture(scope="module")

@@ -135,3 +135,10 @@ def test_the_service_of_a_waiting_site_ends_without_a_failure(version):
     with unpacked(version) as archive:
         (ended,) = archive.run(NEW | {"FEDERATED_SERVICE": "1"}, ("invoices", ["join", "--resume", "invoices-site"]))
     assert "--accept-changes" in ended.words
+
+
+@pytest.mark.releases(FLOOR)
+def test_a_site_that_was_never_asked_begins_to_redact(version):
+    with unpacked(version) as archive:
+        (shown,) = archive.run(NEW, dry_run("notes"))
+    assert "pass --redact no" in shown.words and "Redacted before training" in shown.words, shown.output
