@@ -11,6 +11,7 @@ from support.waiting import until
 from terminal import on_a_terminal
 
 from federated import FederatedError, _program
+from federated._version import VERSION
 
 
 @pytest.fixture
@@ -109,7 +110,7 @@ def test_a_replaced_machine_is_told(cluster, workload, url, tmp_path, monkeypatc
         assert 'NOTICE:  Island "mover" has already joined' in " ".join(refused)
         assert sql(cluster, codes) == 0
         code = on_a_terminal(*invite, typed="y\n")[-1]
-        invitation = sql(cluster, "SELECT federated.open_invitation(%s) ->> 'invite'", code)
+        invitation = sql(cluster, "SELECT federated.open_invitation(%s, %s) ->> 'invite'", code, VERSION)
         enroll = ["island", "enroll", "--url", url, "--invite", "-", "--token-file", str(tmp_path / "new")]
         _program.run(*enroll, given=invitation)
         assert "Another machine has redeemed a new invitation" in island.communicate(timeout=60)[1].decode()

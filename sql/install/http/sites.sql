@@ -41,6 +41,27 @@ $$;
 COMMENT ON FUNCTION federated.refuse_removed(federated.islands, text) IS
 	'Refuse (42501) an Island that was removed from the workload with this name';
 
+-- A process that polls for all workloads goes on while its Island has any, and is told once none is left.
+CREATE OR REPLACE FUNCTION federated.refuse_removed_poll(island federated.islands, workload text) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF coalesce(workload, '') <> '' THEN
+		PERFORM federated.refuse_removed(island, workload);
+		RETURN;
+	END IF;
+	PERFORM federated.refuse_removed(island, w.name)
+	FROM federated.removed_sites r JOIN federated.workloads w ON w.id = r.workload_id
+	WHERE r.island_id = island.id AND NOT EXISTS (
+		SELECT FROM federated.islands i JOIN federated.consents c ON c.island_id = i.id
+		WHERE i.id = island.id OR i.group_name = island.host_id)
+	ORDER BY r.removed_at DESC;
+END
+$$;
+COMMENT ON FUNCTION federated.refuse_removed_poll(federated.islands, text) IS
+	'Refuse (42501) a poll for one workload, or without a name for all, if a removal has left it nothing to wait for';
+
 -- Sites share 256 locks, so that a transaction that speaks for many cannot fill the lock table.
 CREATE OR REPLACE FUNCTION federated.site_gate(island federated.islands, workload_id bigint) RETURNS bigint
 LANGUAGE sql IMMUTABLE

@@ -79,7 +79,7 @@ AS $$
 		 FROM federated.workload_heads h WHERE h.version_id = version.id),
 		(SELECT format('It is tagged %s.', string_agg(format('"%s"', t.tag), ', ' ORDER BY t.tag COLLATE "C"))
 		 FROM federated.version_tags t WHERE t.version_id = version.id HAVING count(*) > 0),
-		(SELECT format('%s is still active and uses it.', CASE WHEN federated.sees_session(s.id) THEN 'Session ' || s.id ELSE 'Another user''s session' END)
+		(SELECT format('Session %s is still active and uses it.', s.id)
 		 FROM federated.sessions s
 		 WHERE s.status IN ('recruiting', 'training', 'paused')
 		   AND version.id IN (s.base_version_id, s.current_version_id, s.best_version_id)

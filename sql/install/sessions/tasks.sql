@@ -173,7 +173,7 @@ BEGIN
 		   CASE WHEN me.group_name IS NULL THEN federated.note_process(me, served, fed_version) END
 	INTO has_task, has_lost_task, has_removal, may_owe;
 	IF has_removal THEN
-		PERFORM federated.refuse_removed(me, served);
+		PERFORM federated.refuse_removed_poll(me, served);
 	END IF;
 	IF has_lost_task THEN
 		has_task := federated.reclaim_tasks(me.id, served) OR has_task;
