@@ -9,7 +9,7 @@ from typing import Any
 
 from .._base_transfer.download import download_base, is_missing
 from .._connections.coordinator import Coordinator
-from .._data.schema import stored_text
+from .._data.schema import new_schema
 from .._training import Input, TrainingSpec
 from ..errors import FederatedError
 
@@ -32,7 +32,7 @@ class OptionChange:
             if reason := why_fixed(TrainingSpec.parse(training), name):
                 raise FederatedError(f'option "{name}" of workload "{workload["name"]}" cannot be changed: {reason}')
         if "schema" in options:
-            options = {**options, "schema": stored_text(options["schema"])}
+            options = {**options, "schema": new_schema(options["schema"])}
         # This refuses another user or an active session before the base is downloaded.
         self.outdated_sites = self.store({})
         present = recipe_of(training)

@@ -130,7 +130,7 @@ class PromptReader:
         if self.task and (column := sheet.found.get(answer_key(self.task.target))):
             for line, row in sheet.rows:
                 if examples.pop(line, None) is not None and (
-                    text := written(row.get(column), self.task.target, self.task)
+                    text := written(row.get(column, ""), self.task.target, self.task)
                 ):
                     examples[line] = text
         return examples

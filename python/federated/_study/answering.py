@@ -55,7 +55,8 @@ def answer_key(sites: Mapping[str, SiteQuestions], kind: str | None) -> AnswerKe
     references = [texts for one in sites.values() for texts in one.scorecard.references.values()]
     groups = numbered([group for one in sites.values() for group in one.groups()])
     rows = places_of({name: len(one.scorecard.references) for name, one in sites.items()})
-    return AnswerKey(references, groups, rows, kind)
+    schema = next((one.scorecard.schema for one in sites.values()), "")
+    return AnswerKey(references, groups, rows, kind, schema)
 
 
 def token_counts(sites: Iterable[SiteQuestions]) -> list[tuple[int, int]]:

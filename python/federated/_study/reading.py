@@ -13,11 +13,12 @@ from .._data.cache import Cache
 from .._data.declared import find_columns, read_declared, unnest
 from .._data.file_sheet import FileSheet
 from .._data.reader import read
+from .._data.schema import parsed_schema, stored_text
 from .._data.sheet import GROUP, Row, Sheet
 from .._data.text_files import CONTENT
 from .._data.values import Pairs, cell_text, decoded, normalised
 from .._data.white_space import as_written, trimmed
-from .._declaration import Declaration
+from .._declaration import JSON, Declaration
 from .._text import say
 from .._training import Input
 from .doubts import raise_open_doubt
@@ -60,18 +61,25 @@ def read_task_rows(path: Path, options: Mapping[str, Any], answers: Mapping[str,
     """Read a file for the task that a chat workload's options declare."""
     sheet = read_declared(path, [str(options["target"])], answers)
     unnest(sheet, [options.get("group", "")], has_kind=True)
+    target = str(options["target"])
+    answer_columns = sheet.matches(target) or sheet.matches(target.partition(".")[0])
+    # Only a schema can tell which nulls of a Parquet struct are real.
+    schema = parsed_schema(stored_text(options["schema"])) if "schema" in options and sheet.matches(target) else None
     for _, row in sheet.rows:
+        if schema and schema.kind == JSON:
+            row.update({name: schema.written(row[name]) for name in answer_columns if name in row})
         # The sites' files are CSV or JSON Lines, which lack the other types.
-        row.update({name: portable(cell) for name, cell in row.items()})
+        row.update({name: portable(cell, keeps_nulls=name in answer_columns) for name, cell in row.items()})
     sheet.answers = {key: value for key, value in answers.items() if key not in FORMAT_ANSWERS}
     return sheet
 
 
-def portable(cell: Any) -> Any:
+def portable(cell: Any, keeps_nulls: bool = False) -> Any:
     """Convert a cell to JSON's types. The draft needs the order of an object's keys."""
     if isinstance(cell, str):
         return trimmed(as_written(cell))
-    return normalised(cell, list(dict(cell)) if isinstance(cell, (dict, Pairs)) else (), is_nested=False)
+    keys = list(dict(cell)) if isinstance(cell, (dict, Pairs)) else ()
+    return normalised(cell, keys, is_nested=False, keeps_nulls=keeps_nulls)
 
 
 def identify_by_input(sheet: Sheet, task: Declaration, answers: Mapping[str, str]) -> None:

@@ -33,12 +33,13 @@ class AnswerKey:
     groups: Array
     rows: Mapping[str, Array]
     kind: str | None
+    schema: str = ""
 
     @property
     def main_score(self) -> str:
         if self.kind == LABEL:
             return "accuracy"
-        has_json = any(holds_structure(text, self.kind) for texts in self.references for text in texts)
+        has_json = any(holds_structure(text, self.kind, self.schema) for texts in self.references for text in texts)
         return "exact_match" if has_json else "rouge_l"
 
     def groups_of(self, rows: Array) -> Array:
@@ -47,14 +48,15 @@ class AnswerKey:
     def measures(self, answers: Sequence[Prediction], rows: Array | None = None) -> dict[str, Measure]:
         rows = np.arange(len(answers)) if rows is None else rows
         cases = [(answers[row].value, self.references[row]) for row in rows.tolist()]
-        return answer_measures(cases, self.groups_of(rows), self.kind)
+        return answer_measures(cases, self.groups_of(rows), self.kind, self.schema)
 
     def thresholds(self, answers: Sequence[Prediction]) -> list[dict[str, Any]]:
         """Count the answers that reach each probability. Free text has none."""
         if all(one.probability is None for one in answers):
             return []
         cases = [(one.value, texts) for one, texts in zip(answers, self.references, strict=True)]
-        return threshold_scores([one.probability for one in answers], exact_matches(cases, self.kind), self.groups)
+        is_right = exact_matches(cases, self.kind, self.schema)
+        return threshold_scores([one.probability for one in answers], is_right, self.groups)
 
     def compared(self, federated: Sequence[Prediction], alone: Sequence[Prediction], rows: Array) -> dict[str, Any]:
         """Return the scores of both models on these examples, and the paired differences."""
