@@ -94,15 +94,15 @@ put_round(json_t *object, json_t *config, const FedPlan *plan, const FedTask *ta
 	return ok;
 }
 
-/* This differs between Islands, so the text cannot have it. */
+/* Copies a flag that differs between Islands, so that the text cannot have it. */
 static bool
-put_external(json_t *object, const FedTask *task)
+put_flag(json_t *object, const FedTask *task, const char *name)
 {
 	json_t	   *document = json_loads(task->document, 0, NULL);
-	bool		is_external = json_is_true(json_object_get(document, "external"));
+	bool		is_set = json_is_true(json_object_get(document, name));
 
 	json_decref(document);
-	return !is_external || json_object_set_new(object, "external", json_true()) == 0;
+	return !is_set || json_object_set_new(object, name, json_true()) == 0;
 }
 
 char *
@@ -122,7 +122,8 @@ fed_plan_task(const FedPlan *plan, const FedTask *task, uint32_t round, FedError
 		ok = is_for_checks(entry->name) || (value != NULL && put(is_outside(entry->name) ? object : config, entry->name, value));
 		json_decref(value);
 	}
-	ok = ok && (task->evaluate_only ? put_external(object, task) : put_round(object, config, plan, task, round, err));
+	ok = ok && put_flag(object, task, "old_split");
+	ok = ok && (task->evaluate_only ? put_flag(object, task, "external") : put_round(object, config, plan, task, round, err));
 	text = ok ? json_dumps(object, JSON_INDENT(1)) : NULL;
 	json_decref(object);
 	if (text == NULL)
