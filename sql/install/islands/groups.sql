@@ -392,7 +392,7 @@ DECLARE
 	own CONSTANT federated.islands := federated.require_group();
 BEGIN
 	PERFORM federated.require_version(fed_version);
-	PERFORM federated.refuse_removed(own, workload);
+	PERFORM federated.refuse_removed_poll(own, workload);
 	RETURN (
 		WITH live AS MATERIALIZED (
 			SELECT r.id, r.session_id, r.state, r.opened_at, r.deadline, s.config -> 'round_timeout' AS timeout,
