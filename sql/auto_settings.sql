@@ -38,7 +38,7 @@ SELECT config, test.choice(:chat, 10, config::jsonb) FROM unnest(ARRAY[
 	'{"algorithm": "fed_prox"}', '{"algorithm": "fed_prox", "proximal_mu": 0.1}',
 	'{"algorithm": "fed_avgm"}', '{"intermittent": true}',
 	'{"min_participants": 4}', '{"dp_sigma": 1, "dp_mode": "central"}', '{"dp_sigma": 1, "dp_mode": "record"}',
-	'{"secure_aggregation": true, "secagg_weights": "hidden"}']) config;
+	'{"secure_aggregation": true, "secagg_weights": "hidden", "secagg_sample_cap": 5000}']) config;
 
 -- The README's request says how to train, so it gets no schedule and keeps its best round.
 SELECT test.auto(workload, 10, request) -> 'config'
@@ -99,7 +99,7 @@ WITH features (config) AS (
 	SELECT jsonb_build_object('algorithm', name) FROM federated.algorithms
 	UNION ALL SELECT unnest(ARRAY['{"server_optimizer": "fed_dyn"}', '{"batch_size": 64}', '{"warmup_rounds": 2}',
 		'{"learning_rate": 0.3}', '{"local_epochs": 3}', '{"aggregation": "median"}', '{"intermittent": true}',
-		'{"secure_aggregation": true}', '{"secure_aggregation": true, "secagg_weights": "hidden"}',
+		'{"secure_aggregation": true}', '{"secure_aggregation": true, "secagg_weights": "hidden", "secagg_sample_cap": 5000}',
 		'{"dp_sigma": 1, "dp_mode": "central"}', '{"dp_sigma": 1, "dp_mode": "record"}'])::jsonb)
 SELECT count(test.check_auto(:chat, 5, pair)) > 100, count(test.check_auto(:tab, 10, pair)) > 100
 FROM (SELECT DISTINCT a.config || b.config FROM features a, features b ORDER BY 1) pairs (pair);

@@ -72,7 +72,7 @@ SELECT rounds, config, test.published(:chat, rounds, config::jsonb) FROM (VALUES
 	(10, '{"learning_rate_schedule": "cosine"}'), (10, '{"learning_rate_schedule": "constant"}'),
 	(10, '{"server_optimizer": "fed_adam"}'), (10, '{"publish": "best"}'), (10, '{"best_metric": "loss"}'),
 	(10, '{"patience": 3}'), (10, '{"target": {"metric": "loss", "value": 0.1}}'),
-	(10, '{"secure_aggregation": true}'), (10, '{"secure_aggregation": true, "secagg_weights": "hidden"}'),
+	(10, '{"secure_aggregation": true}'), (10, '{"secure_aggregation": true, "secagg_weights": "hidden", "secagg_sample_cap": 5000}'),
 	(10, '{"dp_sigma": 1, "dp_mode": "central"}')) v (rounds, config);
 
 -- An epoch has four batches here. A table gets 5 to 10 epochs to reach 300 steps, or 150 for a numeric target.
