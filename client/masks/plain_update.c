@@ -184,6 +184,9 @@ fill_pair(const Making *making, double bound, uint32_t weight, const double *val
  * An evaluation has the weight of its examples if the session sums their
  * number, whose bound is then the cap. The number itself has the full weight,
  * so that the sum is the total. Everything else has the weight of the update.
+ *
+ * Without that number, the capped samples stand in. They are scaled to the bound
+ * too, because the sample cap may be far from it.
  */
 static uint32_t
 metric_weight(const Making *making, const json_t *metrics, const char *name)
@@ -193,8 +196,10 @@ metric_weight(const Making *making, const json_t *metrics, const char *name)
 
 	if (strcmp(name, COUNT_NAME) == 0)
 		return FED_W_CAP;
-	if (strncmp(name, EVALUATION, strlen(EVALUATION)) != 0 || !metric_value(metrics, COUNT_NAME, &examples))
+	if (strncmp(name, EVALUATION, strlen(EVALUATION)) != 0)
 		return making->quantiser.W;
+	if (!metric_value(metrics, COUNT_NAME, &examples))
+		examples = (double) making->quantiser.W / FED_W_CAP * plan->n_cap;
 	for (size_t i = 0; i < plan->n_bounded; i++)
 	{
 		if (strcmp(plan->bounded[i].name, COUNT_NAME) == 0)

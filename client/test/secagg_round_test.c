@@ -207,7 +207,8 @@ test_weights_of_metrics(void)
 	check(weighs(3, counted, FED_W_CAP / 8, FED_W_CAP), "an evaluation is weighted by its examples, the training by its samples");
 	check(weighs(3, "{\"evaluation\":{\"loss\":1,\"num_examples\":1000},\"training\":{\"loss\":2}}", FED_W_CAP, FED_W_CAP),
 		  "the bound of the count caps that weight");
-	check(weighs(3, "{\"evaluation\":{\"loss\":1},\"training\":{\"loss\":2}}", FED_W_CAP / 4, 0), "without a count the samples are the weight");
+	check(weighs(3, "{\"evaluation\":{\"loss\":1},\"training\":{\"loss\":2}}", FED_W_CAP, 0),
+		  "without a count the samples stand in for it, under the same bound");
 	check(weighs(2, counted, FED_W_CAP / 4, 0), "a session that does not sum the count learns nothing of it");
 }
 
