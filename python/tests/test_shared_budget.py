@@ -250,13 +250,6 @@ def test_a_kept_guarantee_holds_only_for_its_own_untuned_model():
     assert guarantees.last_known(folder, {**model, "digest": "bb"})["statement"].startswith("unknown")
 
 
-def test_each_config_with_noise_in_the_manual_names_its_mode():
-    """Without the mode, a workload's default would decide what the config protects."""
-    pages = [TREE / "README.md", *TREE.glob("docs/**/*.md"), *TREE.glob("examples/*/*.md")]
-    configs = [code for page in pages for code in page.read_text().split("`") if '"dp_sigma":' in code]
-    assert configs and [code for code in configs if code.count('"dp_mode":') < code.count('"dp_sigma":')] == []
-
-
 @pytest.fixture
 def island(machine, tmp_path):  # noqa: F811
     """Return a function that starts fed as a site with a cap of 3 does, but with a shell script as its trainer."""

@@ -68,7 +68,7 @@ class Sizes(Lost):
 
     def play(self, n, missing):
         numbers = list(range(1, n + 1))
-        self.lose(numbers, missing, base=numpy.zeros(COUNT, numpy.float32))
+        self.lose(numbers, missing, base=numpy.zeros(COUNT, numpy.float32), secagg_range=1, secagg_sample_cap=10000)
         self.assertEqual(self.document["n_max"], n)
 
     def check_integers(self):
