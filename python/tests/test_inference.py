@@ -197,6 +197,12 @@ def test_yes_takes_no_schema_that_does_not_fit_its_sample(creator, base, tmp_pat
     assert "schema" not in creator.training("unfit")["options"]
 
 
+def test_a_regression_whose_event_is_unknown_needs_an_answer(creator, tmp_path):
+    create = ("event", "--like", sample(tmp_path, "amount", "age", "label"), "--target=label", "--time=age", "--yes")
+    assert "add --option positive=a or b" in creator.create(*create, status=1)
+    assert "Recipe: regression" in creator.create(*create, "--option=positive=a")
+
+
 def test_a_long_name_is_refused_before_the_sample_is_read(creator):
     assert "200 characters, but has 201" in creator.create("w" * 201, "--like=missing.csv", "--target=y", status=1)
 
@@ -206,7 +212,9 @@ def test_a_declared_task_is_exported_without_sampling(server, base, tmp_path, fo
     sampling = shutil.copytree(base, tmp_path / "base")
     (sampling / "generation_config.json").write_text('{"do_sample": true, "temperature": 0.7, "top_p": 0.8}')
     for name, task in {"declared": {"inputs": ["a"], "target": "b"}, "free": {}}.items():
-        folder = server.create(f"{name}-{form}", base=str(sampling), **task).save(tmp_path / name, format=form)
+        version = server.create(f"{name}-{form}", base=str(sampling), **task)
+        assert version.open()[0].generation_config.do_sample == (not task)
+        folder = version.save(tmp_path / name, format=form)
         settings = json.loads((folder / "generation_config.json").read_text())
         assert (settings["do_sample"], "temperature" in settings) == (not task, not task)
         if form == "ollama":

@@ -375,7 +375,7 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
 def redacts(args: argparse.Namespace, config: dict[str, Any]) -> bool:
     """Return whether the sites begin with redaction. As at a real site, noise for each record replaces it."""
     if args.redact or args.options.get("redact"):
-        return args.redact != "no"
+        return bool(args.redact != "no")
     has_record_noise = args.epsilon or (config.get("dp_mode") == "record" and config.keys() & NOISE_KEYS)
     return args.descriptor.generates_text and not has_record_noise
 

@@ -138,7 +138,11 @@ def open_model(source: Path, base: Base, trained: bool = True) -> tuple[Any, Any
     tokenizer = load_tokenizer(base_folder)
     tokenizer.chat_template = template_of(base, tokenizer)
     if (source / ADAPTER).exists():
-        return (merge(source, base) if trained else load_base(source, base)), tokenizer
+        net = merge(source, base) if trained else load_base(source, base)
+        if task := base.spec.declaration:
+            settings = exported_settings(net.generation_config.to_diff_dict(), task)
+            net.generation_config = transformers.GenerationConfig(**settings)
+        return net, tokenizer
     (kind, *_) = json.loads((source / CONFIG).read_text())["architectures"]
     return from_files(getattr(transformers, kind), source if trained else base_folder, dtype="auto"), tokenizer
 
