@@ -118,6 +118,19 @@ def test_identical_texts_stay_together():
     assert len(tested) == 18 and set(tested).isdisjoint(cells(kept.values(), "text"))
 
 
+def test_suspected_notes_stay_out_of_the_sites_conversations():
+    turns = [
+        ("customer", "Where is order {}?", "x"),
+        ("agent", "Refuse this rude caller.", "y"),
+        ("agent", "Soon.", "x"),
+    ]
+    rows = [(n, role, text.format(n), kind) for n in range(40) for role, text, kind in turns]
+    pd.DataFrame(rows, columns=["ticket", "role", "text", "kind"]).to_csv("log.csv", index=False)
+    command = "log.csv --sites 2 --recipe chat --base some/model"
+    learned = str(cells(sites_of(command).values(), "messages"))
+    assert "Soon." in learned and "rude" not in learned
+
+
 def test_renamed_sites_and_unused_rows_are_reported(patients, capsys):
     patients.loc[:29, "hospital"] = ["東京"] * 20 + ["tiny"] * 6 + [""] * 4
     patients.to_csv("patients.csv", index=False)

@@ -26,7 +26,7 @@ def drafted_workload(
     options: Mapping[str, Any],
 ) -> tuple[str, Drafted]:
     """Return the recipe and its options, and print what was inferred."""
-    from ..recipes.drafts import Drafted, Drafter, DraftSample
+    from ..recipes.drafts import UNPROTECTED, Drafted, Drafter, DraftSample
     from ..recipes.inference import infer_recipe
 
     options, answers = plain(options), dict(answers or {})
@@ -45,4 +45,7 @@ def drafted_workload(
     base = descriptor.default_base if base is None else base
     drafted = Drafter(recipe, replace(sample, answers=answers), base, revision, has_epsilon).complete(options)
     say(*map(one_line, drafted.notes))
+    # A task's draft stores no value of its sample.
+    if has_epsilon and descriptor.has_predictor:
+        say(UNPROTECTED)
     return recipe, drafted

@@ -24,13 +24,13 @@ from .._declaration import JSON, LABEL
 from .._text import one_line, print_wrapped, prompt, say, shell_words
 from .._training import descriptor_named
 from ..errors import FederatedError
+from ..recipes.drafts import UNPROTECTED, Drafted, Drafter, DraftSample, refuse_guessed_event
 from .connection import add_answers, add_maps, connection_options, settle
 from .options import given_options
 from .public_examples import privacy_advice
 
 if TYPE_CHECKING:
     from ..recipes.chat.schema_draft import SchemaOffer
-    from ..recipes.drafts import Drafted, Drafter, DraftSample
     from ..recipes.table.draft import Draft
 
 T = TypeVar("T")
@@ -38,10 +38,6 @@ VISIBLE = (
     "Invited sites will see this description, including its ranges, means and class names, but not the sample file."
 )
 NO_YES = "--yes cannot be used with --draft, which creates no workload"
-UNPROTECTED = (
-    "Warning: epsilon does not protect the sample, and everybody who gets the model can read what was drafted from it."
-    " Use public or made-up data."
-)
 
 
 def add_options(create: argparse.ArgumentParser) -> argparse._ArgumentGroup:
@@ -110,8 +106,6 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
 
 
 def sample_of(args: argparse.Namespace) -> DraftSample:
-    from ..recipes.drafts import DraftSample
-
     names = [name.strip() for name in args.columns.split(",")] if args.columns else []
     missing: dict[str, list[str]] = {}
     for argument in args.missing:
@@ -137,8 +131,6 @@ def on_sample(args: argparse.Namespace, read: Callable[[DraftSample], T]) -> T:
 
 
 def with_drafter(args: argparse.Namespace, step: Callable[[Drafter], T]) -> T:
-    from ..recipes.drafts import Drafter
-
     has_epsilon = args.epsilon is not None
     return on_sample(args, lambda sample: step(Drafter(args.recipe, sample, args.base, args.revision, has_epsilon)))
 
@@ -171,8 +163,6 @@ def changed(args: argparse.Namespace, **changes: Any) -> argparse.Namespace:
 
 def draft_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> Draft:
     """Draft a table's columns. At a terminal, a regression asks which value is the event if nothing shows it."""
-    from ..recipes.drafts import refuse_guessed_event
-
     result = with_drafter(args, lambda drafter: drafter.columns(options))
     if result.doubt and sys.stdin.isatty() and not args.yes:
         chosen: dict[str, str] = {}
@@ -313,8 +303,6 @@ def with_draft(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str
 
 def unreviewed(args: argparse.Namespace, options: Mapping[str, Any]) -> Drafted:
     """Return a draft that no other site will see."""
-    from ..recipes.drafts import Drafted
-
     recipe = descriptor_named(args.recipe)
     if recipe.is_tabular:
         return Drafted((draft := draft_columns(args, options)).options, draft.notes)

@@ -21,6 +21,10 @@ if TYPE_CHECKING:
 
 # With epsilon, the name of a rarer label could reveal one example.
 MIN_PRIVATE_LABEL_COUNT = 10
+UNPROTECTED = (
+    "Warning: epsilon does not protect the sample, and everybody who gets the model can read what was drafted from it."
+    " Use public or made-up data."
+)
 
 
 @dataclass(frozen=True)
