@@ -78,6 +78,10 @@ WHERE host_id = 'island-b';
 SELECT test.meaning();
 ROLLBACK;
 BEGIN;
+UPDATE federated.consents SET conditions = '{"max_local_epochs": 1}';
+SELECT test.meaning('{"local_epochs": 1}');
+ROLLBACK;
+BEGIN;
 UPDATE federated.islands SET max_islands = 5 WHERE host_id = 'island-d';
 SELECT test.meaning('{"islands": ["island-a", "island-d"]}');
 ROLLBACK;
@@ -88,7 +92,8 @@ SELECT test.meaning();
 -- A session cannot weaken the protection in its workload's config, but it can strengthen it
 SELECT federated_set_training(:workload, '{"recipe": "table", "recipe_revision": 3}');
 SELECT test.declare('abc', 100, 'row');
-SELECT count(test.run_as('regress_admin', format('SELECT federated_enroll_identity(%L, sha256(%L))', 'island-' || x, x)))
+SELECT count(test.run_as('regress_admin',
+						 format('SELECT federated_enroll_identity(%L, sha256(%L))', 'island-' || x, x)))
 FROM unnest('{a,b,c}'::text[]) x;
 CREATE FUNCTION test.under(bound jsonb, given jsonb, rounds integer DEFAULT 2) RETURNS text
 LANGUAGE sql

@@ -123,7 +123,8 @@ fed_plan_task(const FedPlan *plan, const FedTask *task, uint32_t round, FedError
 		json_decref(value);
 	}
 	ok = ok && put_flag(object, task, "old_split");
-	ok = ok && (task->evaluate_only ? put_flag(object, task, "external") : put_round(object, config, plan, task, round, err));
+	ok = ok && (task->evaluate_only ? put_flag(object, task, "external") :
+				put_round(object, config, plan, task, round, err));
 	text = ok ? json_dumps(object, JSON_INDENT(1)) : NULL;
 	json_decref(object);
 	if (text == NULL)

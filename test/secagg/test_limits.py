@@ -45,7 +45,7 @@ class Limits(Case):
         self.begin(NUMBERS)
         self.send(samples, steps)
         self.until("aborted")
-        self.check_failed("an Island reported 900 samples, but the cap that was derived from the declared counts is 256")
+        self.check_failed("reported 900 samples, but the cap that was derived from the declared counts is 256")
         self.check_nothing_revealed()
         changes = self.changes()
         self.send([100] * 3, steps)

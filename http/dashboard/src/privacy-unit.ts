@@ -7,9 +7,11 @@ export type Unit = 'row' | 'island';
 
 // With these recipes the coordinator chooses the mode itself, and prefers rows.
 const hasOpenMode = (workload: Workload | undefined): boolean =>
-  !workload?.dp_mode && !workload?.training?.privacy && ['table', 'text', 'image'].includes(workload?.training?.recipe ?? '');
+  !workload?.dp_mode && !workload?.training?.privacy &&
+  ['table', 'text', 'image'].includes(workload?.training?.recipe ?? '');
 
-const prefersRows = (workload: Workload | undefined): boolean => workload?.dp_mode === 'record' || hasOpenMode(workload);
+const prefersRows = (workload: Workload | undefined): boolean =>
+  workload?.dp_mode === 'record' || hasOpenMode(workload);
 
 // The form's text "unit" is no config key. It remembers the choice of Islands, whose mode depends on other settings.
 export function unitOf({ dp_mode, unit }: Texts, workload: Workload | undefined): Unit {

@@ -84,7 +84,8 @@ BEGIN
 			coalesce(bound -> 'min_updates', '3')::integer)) || bound;
 	END IF;
 	IF federated.uses_secagg(bound) AND NOT given ? 'continues' THEN
-		bound := jsonb_strip_nulls(jsonb_build_object('secagg_mode', federated.default_secagg_mode(workload.id))) || bound;
+		bound := jsonb_strip_nulls(jsonb_build_object('secagg_mode', federated.default_secagg_mode(workload.id)))
+			|| bound;
 	END IF;
 	RETURN bound;
 END

@@ -37,7 +37,7 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	RETURN format('epsilon_budget is %s: %s is spent, and another round would bring it to %s', session.config ->> 'epsilon_budget',
-				  round((federated.compose_privacy(federated.costs_of_parts(session), federated.session_delta(session))).epsilon::numeric, 4),
+				  round(federated.spent_by_parts(session)::numeric, 4),
 				  round(after_next.epsilon::numeric, 4));
 END
 $$;

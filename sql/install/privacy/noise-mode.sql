@@ -28,12 +28,14 @@ AS $$
 	FROM federated.invited_consents(session.config, session.workload_id) c
 	JOIN federated.islands i ON i.id = c.island_id,
 		 federated.site_terms(session.workload_id, i.id) terms,
-		 federated.missing_record_consent(session, i.id, terms) reason
+		 -- The length of a round is the only stated condition that this mode can break and another one meet.
+		 coalesce(federated.missing_record_consent(session, i.id, terms),
+				  federated.unmet_length_condition(session, c)) reason
 	WHERE reason IS NOT NULL AND NOT terms @> '{"validate_only": true}'
 	ORDER BY i.host_id COLLATE "C" LIMIT 1
 $$;
 COMMENT ON FUNCTION federated.unable_island(federated.sessions) IS
-	'Name an invited Island that cannot train in a planned session with record-level privacy, and say why; NULL if none';
+	'Name an invited Island that cannot train in a planned record-level session, and say why; NULL if there is none';
 
 CREATE OR REPLACE FUNCTION federated.record_mode_obstacle(given jsonb, workload federated.workloads,
 														  total_rounds integer) RETURNS text

@@ -94,7 +94,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.spent_by_parts(federated.sessions) IS
-	'Return the epsilon that an ended session and those that it continues have spent or reserved together';
+	'Return the epsilon that a session and those that it continues have spent or reserved together';
 
 CREATE OR REPLACE FUNCTION federated.with_inherited_privacy(given jsonb, workload federated.workloads) RETURNS jsonb
 LANGUAGE plpgsql STABLE

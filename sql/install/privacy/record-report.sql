@@ -41,7 +41,8 @@ LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT format('%s record-level epsilon %s',
-				  CASE WHEN plan ? 'continued' THEN 'this session and its earlier parts spend' ELSE 'this session spends' END,
+				  CASE WHEN plan ? 'continued' THEN 'this session and its earlier parts spend'
+					   ELSE 'this session spends' END,
 				  federated.short_bound((plan -> 'epsilon_budget')::float8))
 $$;
 COMMENT ON FUNCTION federated.spending_text(jsonb) IS 'Say what a session with this dp_record spends';
@@ -61,8 +62,8 @@ DECLARE
 BEGIN
 	RETURN federated.message('epsilon_share', format(
 		'%s per %s, with dp_sigma %s; %s of the workload''s %s will be left', federated.spending_text(plan),
-		federated.planned_unit(plan), plan -> 'noise_multiplier', federated.short_number(greatest(0, remaining)::float8),
-		federated.short_number(total)));
+		federated.planned_unit(plan), plan -> 'noise_multiplier',
+		federated.short_number(greatest(0, remaining)::float8), federated.short_number(total)));
 END
 $$;
 COMMENT ON FUNCTION federated.share_notice(federated.sessions, federated.workloads) IS

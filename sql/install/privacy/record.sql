@@ -170,7 +170,8 @@ CREATE OR REPLACE FUNCTION federated.epsilon_left(workload federated.workloads) 
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT greatest(0, round(((workload.training #> '{privacy,epsilon}')::float8 - coalesce(sum(s.share), 0))::numeric, 6))
+	SELECT greatest(0, round(((workload.training #> '{privacy,epsilon}')::float8
+							  - coalesce(sum(s.share), 0))::numeric, 6))
 	FROM federated.record_shares(workload.id) s
 $$;
 COMMENT ON FUNCTION federated.epsilon_left(federated.workloads) IS

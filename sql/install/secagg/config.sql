@@ -189,6 +189,7 @@ DECLARE
 	mode CONSTANT text := config ->> 'secagg_mode';
 	cohort CONSTANT integer := config -> 'secagg_max_cohort';
 	levels CONSTANT float8 := floor(2147483647 / cohort);
+	cap CONSTANT numeric := config -> 'secagg_sample_cap';
 BEGIN
 	IF mode = 'semi_honest' THEN
 		PERFORM federated.warn(
@@ -210,7 +211,7 @@ BEGIN
 			hint => 'Set min_participants to 4 or more.');
 	END IF;
 	IF NOT federated.is_derived_limit(config, 'secagg_sample_cap')
-		AND log(2::numeric, levels::numeric) - log(2::numeric, (config -> 'secagg_sample_cap')::numeric / least((config -> 'secagg_sample_cap')::numeric, samples)) < 16 THEN
+		AND log(2::numeric, levels::numeric) - log(2::numeric, cap / least(cap, samples)) < 16 THEN
 		PERFORM federated.warn(
 			'updates will lose precision',
 			detail => format('secagg_max_cohort is %s, secagg_sample_cap is %s, and Islands declare %s samples'
@@ -241,7 +242,8 @@ BEGIN
 		RETURN config;
 	END IF;
 	SELECT * INTO invited FROM federated.secagg_unnamed(workload.id);
-	config := jsonb_strip_nulls(jsonb_build_object('secagg_mode', federated.default_secagg_mode(workload.id))) || config;
+	config := jsonb_strip_nulls(jsonb_build_object('secagg_mode', federated.default_secagg_mode(workload.id)))
+		|| config;
 	cohort := coalesce((config -> 'secagg_max_cohort')::integer, (given -> 'max_participants')::integer,
 					   least(128, greatest(invited.islands, (config -> 'min_participants')::integer, (config -> 'min_updates')::integer)));
 	-- Who is invited fits into a round.
