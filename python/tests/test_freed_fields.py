@@ -148,7 +148,7 @@ def test_an_answer_about_a_field_waits_for_the_question_about_redaction(clinic, 
     clinic.creator.create(clinic.name, "chat", base=str(base), **task)
     join = ("join", *clinic.invitation())
     assert "add --redact yes" in clinic.fed(*join, FREE_DRUGS, "--yes", "--redact=no", status=1)
-    monkeypatch.setattr(questions, "about_remaining_doubts", lambda _: None)
+    monkeypatch.setattr(questions, "optional_doubts", lambda _: [])
     use_terminal(monkeypatch, ["no", "yes", "y"])
     assert "yes / no" not in clinic.fed(*join, "--answer=personal:effect=no", status=1)
     assert "needs redaction" in paragraphs([clinic.fed(*join, FREE_DRUGS, status=1)]) and not started
@@ -159,7 +159,7 @@ def test_a_terminal_shows_the_rare_values_of_all_tenants_and_keeps_none(clinic, 
     workload = clinic.admin._workload(clinic.name)
     code = clinic.folder / "code"
     code.write_text(create_invitation(clinic.admin._way, workload, clinic.name, None, 2)["code"])
-    monkeypatch.setattr(questions, "about_remaining_doubts", lambda _: None)
+    monkeypatch.setattr(questions, "optional_doubts", lambda _: [])
     use_terminal(monkeypatch, ["no", "yes", "y"])
     said = paragraphs([clinic.fed("join", clinic.api.url, clinic.file, f"--code-file={code}", "--by=ward")])
     example = said.partition('32 different values in drugs[]. These are among the rarest: "')[2].partition('"')[0]

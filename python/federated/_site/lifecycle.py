@@ -9,7 +9,7 @@ from typing import Any
 
 from .._connections import trial
 from .._connections.coordinator import OutdatedCoordinator
-from .._text import one_line, print_wrapped, say, warn
+from .._text import print_wrapped, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, runner, service
 from .budget import accounts, caps, describe
@@ -19,7 +19,6 @@ from .folder import write_file
 from .gate import Gate
 from .invitation import fetch_ca, normalize_address
 from .joining.negotiation import negotiate
-from .joining.questions import CostlyRedaction
 from .joining.request import Request
 from .joining.review import Change
 from .joining.terms import following_workload
@@ -70,8 +69,6 @@ def check_invited(site: Site, stored: Settings | None, request: Request) -> None
     """Refuse a site that could not use its invitation, and say what is special about one that can."""
     if site.settings.closed_reason:
         raise FederatedError(f"{runner.Closed(site)}. {NOT_JOINED}")
-    if site.settings.pending_changes and not request.approver.is_deliberate:
-        raise FederatedError(f"{waiting_notice(site)}, or use the invitation in a terminal without --yes. {NOT_JOINED}")
     if not request.is_dry_run:
         site.folder.check_usable()
     refuse_running(site, request)
@@ -83,20 +80,16 @@ def check_invited(site: Site, stored: Settings | None, request: Request) -> None
 
 def resume(site: Site, request: Request) -> None:
     if not service.is_service():
-        return restart(site, request)
-    # A service ends without a failure if only its owner can help, because systemd would keep restarting it.
-    if site.status.state is State.LEFT:
-        return None
-    if not site.settings.closed_reason:
-        if site.settings.pending_changes and not request.approver.is_deliberate:
-            return say(f"{waiting_notice(site)}.")
+        restart(site, request)
+    elif site.status.state is not State.LEFT:
         service.back_off(site)
-    try:
-        with runner.noting_failure(site):
-            restart(site, request)
-    except (runner.Closed, CostlyRedaction) as error:
-        say(f"{error}.")
-    return None
+        try:
+            with runner.noting_failure(site):
+                restart(site, request)
+        except runner.NeedsOwner as error:
+            # The service ends without a failure, because systemd would keep restarting it.
+            service.reset_back_off(site)
+            say(f"{error}.")
 
 
 def restart(site: Site, request: Request) -> None:
@@ -107,8 +100,6 @@ def restart(site: Site, request: Request) -> None:
     if site.settings.closed_reason:
         update_closed(site, request)
         raise runner.Closed(site)
-    if site.settings.pending_changes and not request.approver.is_deliberate:
-        raise FederatedError(waiting_notice(site))
     stored, workload = site.settings, fetch_workload(site, request)
     if request.is_dry_run:
         say(f"Dry run of {site.name}.")
@@ -127,17 +118,6 @@ def restart(site: Site, request: Request) -> None:
         settings = save_consent(Site(site.folder, proposal.with_scaled_baseline()))
     say(*fields.protected_again(site.name, stored, settings))
     start(proposal.data, settings, request)
-
-
-def waiting_notice(site: Site) -> str:
-    """Say why a site with pending changes does not start, and how to agree to them."""
-    command = f"fed join --resume {site.name}"
-    background = " --background" if service.unit_of(site).exists() else ""
-    return (
-        f'{site.name} needs new consent for "{one_line(site.settings.workload)}":'
-        f" {', and '.join(site.settings.pending_changes)}. Preview that with {command} --dry-run, and agree with"
-        f" {command} --accept-changes{background}"
-    )
 
 
 def update_closed(site: Site, request: Request) -> None:

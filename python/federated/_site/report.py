@@ -18,6 +18,7 @@ from .budget import accounts, describe, readiness, repair
 from .consent import fields, gaps, guarantees, wording
 from .consent.changes import workload_change
 from .gate import Gate
+from .joining.review import waiting_notice
 from .members import Member
 from .model.compare import Comparison, pending_comparisons
 from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
@@ -196,7 +197,7 @@ class SiteReport:
             return self.alert(f"{runner.Closed(self.site)}.")
         if self.site.settings.pending_changes:
             self.current_state = State.NEEDS_CONSENT
-            return self.alert(f"{lifecycle.waiting_notice(self.site)}.")
+            return self.alert(f"{waiting_notice(self.site)}.")
         if change:
             self.current_state = State.NEEDS_CONSENT
             return self.alert(f'{name} needs new consent for "{workload}": {change}. Review it with {resume}.')

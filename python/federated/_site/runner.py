@@ -56,7 +56,11 @@ class NeedsConsent(FederatedError):
         )
 
 
-class Closed(FederatedError):
+class NeedsOwner(FederatedError):
+    """Reports that a site cannot start, and that only its owner can change that."""
+
+
+class Closed(NeedsOwner):
     """Reports that a site can never train its workload again."""
 
     def __init__(self, site: Site) -> None:
@@ -117,12 +121,11 @@ def noting_failure(site: Site) -> Iterator[None]:
     """Leave an error for fed status, because nobody watches a service's output."""
     try:
         yield
-    except Closed:
-        # fed status derives this state from the settings.
-        raise
     except Exception as error:
         with contextlib.suppress(OSError):
-            if site.status.state is not State.NEEDS_CONSENT and not site.folder.is_running():
+            # fed status derives these reasons itself.
+            is_known = site.status.state is State.NEEDS_CONSENT or site.settings.pending_changes
+            if not is_known and not isinstance(error, Closed) and not site.folder.is_running():
                 problem = one_line(str(error) or type(error).__name__)[:1000]
                 site.update_status(state=State.JOINED, problem=problem, file_missing=isinstance(error, MissingFile))
         raise

@@ -69,6 +69,9 @@ def show(proposal: Proposal) -> None:
     It has what an owner must know in order to decide, including every warning. A dry run adds methods and advice.
     """
     data, gate, settings = proposal.data, proposal.gate, proposal.site.settings
+    if settings.can_free_fields:
+        paths = settings.proposed_fields if proposal.request.is_dry_run else settings.freed_fields
+        fields.show_examples(settings, data.sheets, paths)
     file, *about_file = training_data(data, gate)
     header, tenants = ([], []) if proposal.tenant else (list(data.screen_header()), list(data.screen_footer()))
     sent = Sent(data, proposal.trial, gate)

@@ -44,10 +44,7 @@ def negotiate(
     review = settled_review(site, stored, changes, request)
     say(*review.remarks())
     announce(review.of_data, site, stored, request)
-    if not review.needs_screen:
-        return review
-    questions.show_field_examples(review)
-    return review if ask_consent(review.proposal) else None
+    return review if not review.needs_screen or ask_consent(review.proposal) else None
 
 
 def settled_review(site: Site, stored: Settings | None, changes: Sequence[Change], request: Request) -> Review:

@@ -27,11 +27,6 @@ class Approver(Enum):
         """Return whether the owner sees or means to accept a change. --yes does not count: restart scripts have it."""
         return self not in (Approver.NOBODY, Approver.YES)
 
-    @property
-    def seeks_changes(self) -> bool:
-        """Return whether the command is about changes, so that it also proposes those that can wait."""
-        return self in (Approver.ACCEPT_CHANGES, Approver.DRY_RUN)
-
 
 @dataclass(frozen=True)
 class Request:
@@ -60,3 +55,12 @@ class Request:
     @property
     def is_dry_run(self) -> bool:
         return self.approver is Approver.DRY_RUN
+
+    @property
+    def has_owner(self) -> bool:
+        return self.approver is Approver.OWNER
+
+    @property
+    def seeks_changes(self) -> bool:
+        """Return whether the command is about changes, so that it also proposes those that can wait."""
+        return self.approver in (Approver.ACCEPT_CHANGES, Approver.DRY_RUN) and not self.is_invited

@@ -12,7 +12,7 @@ from ..._data.conversations.units import UNIT
 from ..._data.decoding import sample_line
 from ..._data.sheet import GROUP
 from ..._text import one_line
-from .. import encoding, new_rows, runner
+from .. import encoding, new_rows, runner, service
 from ..consent import local_training, units
 from ..consent.changes import sharing_changes, source_changes, workload_change
 from ..gate import not_agreed
@@ -83,10 +83,10 @@ class Review:
         if (self.proposal.terms.layout or {}).get(UNIT) != (stored.layout or {}).get(UNIT):
             changes.append(Change("record-level privacy would protect its conversations instead of single rows"))
         changes += map(Change, self.proposal.data.changes)
-        if request.approver is Approver.ACCEPT_CHANGES and self.losses:
+        if request.seeks_changes and not request.is_dry_run and self.losses:
             changes.append(Change("its new rows lose more than the rows that you agreed to"))
         # Any consent screen lists these contents, so the owner has to hear of them whenever there is one.
-        if self.withheld and (self.of_terms or changes or request.approver.seeks_changes):
+        if self.withheld and (self.of_terms or changes or request.seeks_changes):
             changes.append(Change(f"it would also send {', '.join(self.withheld)}"))
         return changes
 
@@ -125,7 +125,7 @@ class Review:
         request, terms, name = self.proposal.request, self.proposal.terms, self.proposal.data.site.name
         if request.is_invited:
             return
-        if request.approver.seeks_changes:
+        if request.seeks_changes:
             yield from new_rows.shortened(self.losses)
         if units.offered_key(terms, self.proposal.data.largest.reading) and "conversation" not in request.answers:
             yield units.offer(name)
@@ -146,6 +146,11 @@ def require_approver(changes: Sequence[Change], site: Site, stored: Settings | N
         return
     if not any(change.needs_deliberation or request.approver is Approver.NOBODY for change in changes):
         return
+    if stored.pending_changes:
+        other_way = (
+            ", or use the invitation in a terminal without --yes; the code is still valid" if request.is_invited else ""
+        )
+        raise runner.NeedsOwner(waiting_notice(Site(site.folder, stored)) + other_way)
     reason = ", and ".join(change.text for change in changes)
     options = [word for change in changes for word in change.options]
     # A change that only this command's options bring is not the state of the saved site.
@@ -156,3 +161,14 @@ def require_approver(changes: Sequence[Change], site: Site, stored: Settings | N
         with contextlib.suppress(OSError):
             site.update_status(state=State.NEEDS_CONSENT, reason=reason, workload_changed=workload_changed)
     raise runner.NeedsConsent(site, reason, *options)
+
+
+def waiting_notice(site: Site) -> str:
+    """Say why a site with pending changes does not start, and how to agree to them."""
+    command = f"fed join --resume {site.name}"
+    background = " --background" if service.unit_of(site).exists() else ""
+    return (
+        f'{site.name} needs new consent for "{one_line(site.settings.workload)}":'
+        f" {', and '.join(site.settings.pending_changes)}. Preview that with {command} --dry-run, and agree with"
+        f" {command} --accept-changes{background}"
+    )

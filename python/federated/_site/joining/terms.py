@@ -15,13 +15,13 @@ from ..consent.changes import is_replaced, workload_change
 from ..options import apply_options, with_default_share
 from ..settings import SECURE_AGGREGATION, Settings
 from ..site import Site
-from .request import Approver, Request
+from .request import Request
 
 
 def terms_of(site: Site, request: Request) -> Settings:
     """Return the site's settings with the request's options and the defaults, or refuse those that do not fit."""
     terms = fields.with_answers(apply_options(site.settings, request.options, request.answers), request.answers)
-    may_lower_cap = request.is_invited or request.approver is Approver.ACCEPT_CHANGES
+    may_lower_cap = request.is_invited or request.seeks_changes
     terms = caps.with_lowered_cap(Site(site.folder, terms), request.options.get("--max-epsilon"), may_lower_cap)
     required = request.options.get("--require")
     # Only --require none opts out. Another --require replaces the list, but must not drop a protection unnoticed.

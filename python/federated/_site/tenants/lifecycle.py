@@ -14,6 +14,7 @@ from ..consent.changes import source_changes
 from ..joining.negotiation import ask_consent
 from ..joining.proposal import Proposal
 from ..joining.request import Request
+from ..joining.review import waiting_notice
 from ..members import Member
 from ..model.install import remove_leftovers
 from ..site import Site
@@ -124,7 +125,7 @@ def take_back(site: Site, given: str, request: Request) -> None:
     if site.settings.closed_reason:
         raise runner.Closed(site)
     if site.settings.pending_changes:
-        raise FederatedError(lifecycle.waiting_notice(site))
+        raise FederatedError(waiting_notice(site))
     if not tenants.similar_to(given):
         find_tenant([tenants], given)
     for change in source_changes(site.settings, site.settings):
