@@ -120,7 +120,7 @@ def test_every_role_is_accounted_for(cluster, access):
 def test_the_sentence_names_everybody_who_can_get_the_model(cluster, access):
     named = named_for("get the model")
     assert named == {role for name in MODEL for role, _ in access[name]}
-    assert ("creator", "all") in access["federated_start_session"]
+    assert ("creator", "own") in access["federated_start_session"]
     for role in NAMES.keys() - named:
         assert {name for name, is_binary in granted(cluster, role) if is_binary} <= set(NO_WEIGHTS), role
 
