@@ -388,8 +388,8 @@ def test_an_input_that_identifies_persons_is_counted(read, column, kind):
     site = read(rows, inputs=[column, "note"], kind=kind)
     assert "harbour" not in (learned := site.all_learned()) and "well" in learned
     private = read(rows, inputs=[column, "note"], kind=kind, epsilon=3)
-    warnings = gaps.repeated_people(private.recipe, dataset.Reading(None, private.sheet, private.examples))
-    assert f'"{column}" repeats, up to 14 times' in "".join(warnings)
+    gaps.person_doubt(private.recipe, private.sheet, private.examples, has_epsilon=True)
+    assert f'"{column}" repeats, up to 14 times' in "".join(private.sheet.warnings)
 
 
 def test_a_few_categories_are_asked_about_but_not_counted(read):

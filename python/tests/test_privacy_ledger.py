@@ -112,9 +112,6 @@ def test_the_screen_warns_of_a_weak_or_void_guarantee():
     for site in (plain, private):
         (warning,) = gaps.voided_guarantees(site, reading_of("a.csv"))
         assert "same data, so it voids" in warning
-    for recipe in map(recipe_of, (TABLE, PRIVATE)):
-        assert not list(gaps.repeated_people(recipe, reading_of("a.csv")))
-        assert "--group" in next(gaps.repeated_people(recipe, reading_of("a.csv", 2)))
 
 
 @pytest.mark.parametrize(

@@ -36,7 +36,7 @@ from .budget import accounts, readiness
 from .consent import units
 from .consent.changes import data_changes, usable
 from .context import context_of, layout_of
-from .doubts import refuse_doubtful
+from .doubts import InDoubt, refuse_doubtful
 from .gate import Gate
 from .members import Member
 from .memorised import MASKED, strings_of
@@ -88,8 +88,11 @@ class MemberData:
 
     def read_privately(self) -> MemberData:
         recipe, sheet = self.recipe._with_privacy(), copy.copy(self.reading.sheet)
-        sheet.notes, sheet.found, sheet.layout = [], dict(sheet.found), {}
+        sheet.notes, sheet.doubts, sheet.found, sheet.layout = [], [], dict(sheet.found), {}
         reading = replace(self.reading, sheet=sheet, examples=dataset.examples_of(recipe, sheet))
+        # A safe reading that depends on other rows, such as that of suspected notes, is not available here.
+        if stopping := [doubt for doubt in sheet.doubts if doubt.stops]:
+            raise InDoubt(stopping)
         # The ordinary reading has been compared with the consent.
         return MemberData(replace(self.member, baseline=None), recipe, reading)
 
@@ -239,7 +242,7 @@ class SiteData:
             reading = self.largest.reading
         else:
             reading = dataset.Reading(file, *dataset.load(self.recipe, file, answers))
-            refuse_doubtful(self.recipe, reading, self.has_epsilon)
+            refuse_doubtful(self.recipe, reading, member.folder, self.has_epsilon)
         self.members = {member.host_id: MemberData(member, self.recipe, reading)}
         self.last_source = stamp, dict(answers)
 

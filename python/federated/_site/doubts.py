@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING
 from .._data.sheet import Doubt, Question
 from .._text import one_line
 from ..errors import FederatedError
+from . import new_rows
 from .consent import gaps
 from .dataset import Reading
+from .folder import Folder
 
 if TYPE_CHECKING:
     from ..recipes import Recipe
@@ -23,9 +25,10 @@ class InDoubt(FederatedError):
         self.doubts = doubts
 
 
-def refuse_doubtful(recipe: Recipe, reading: Reading, has_epsilon: bool) -> None:
-    """Add the doubt about persons to the sheet's own, and raise those that need an answer in the site's terms."""
+def refuse_doubtful(recipe: Recipe, reading: Reading, folder: Folder, has_epsilon: bool) -> None:
+    """Add the doubts about persons and new rows to the sheet's own, and raise those that need an answer."""
     sheet = reading.sheet
+    new_rows.doubt_values(folder, reading)
     if about_persons := gaps.person_doubt(recipe, sheet, reading.examples, has_epsilon):
         sheet.doubts.append(about_persons)
     if blocking := [doubt for doubt in sheet.doubts if doubt.stops or doubt.safe_answer is not None]:

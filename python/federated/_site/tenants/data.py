@@ -155,7 +155,7 @@ class TenantData(SiteData):
             # With empty caches, the examples and updates do not depend on rows that have since been deleted.
             recipe = self.recipe_for(member)
             reading = dataset.Reading(Path(self.site.settings.file), sheet, dataset.examples_of(recipe, sheet), digest)
-            refuse_doubtful(recipe, reading, self.has_epsilon)
+            refuse_doubtful(recipe, reading, member.folder, self.has_epsilon)
         self.sources[member.host_id] = source
         baseline = member.baseline or self.baseline_of(reading)
         return MemberData(replace(member, baseline=baseline, sha256=digest), recipe, reading)
