@@ -15,7 +15,8 @@ static const char usage[] =
 "  Shows what a policy lets an Island send. Reads one JSON object from each line\n"
 "  of standard input, with the optional keys policy, task, message and journal.\n"
 "  Prints what is left of the message, or else the table of all contents.\n"
-"  With \"keys\": {\"metrics\": [\"auc\"]}, the table says which of these may leave.\n";
+"  With \"keys\": {\"metrics\": [\"auc\"]}, the table says which of these may leave.\n"
+"  With \"conditions\": true, the message also gets the conditions that the policy states.\n";
 
 /* Appends to released those of a content's keys that may leave, and returns the mildest action among them. */
 static FedAction
@@ -77,8 +78,13 @@ reply_to(const json_t *request, const FedPolicy *policy, FedError *err)
 	if (message == NULL)
 		return table(&gate, json_object_get(request, "keys"));
 	if (!json_is_object(message))
+	{
 		fed_error_set(err, FED_ERR_USAGE, "\"message\" must be a JSON object");
-	else if (fed_gate_release(&gate, message, err))
+		return NULL;
+	}
+	if (json_is_true(json_object_get(request, "conditions")))
+		json_object_set_new(message, "conditions", fed_policy_conditions(policy));
+	if (fed_gate_release(&gate, message, err))
 		return json_pack("{s:O}", "message", message);
 	return err->kind == FED_ERR_POLICY ? json_pack("{s:s}", "declined", err->message) : NULL;
 }

@@ -18,16 +18,18 @@ WHERE s.id::text = ANY (%s) AND %s IN (i.host_id, i.group_name)
 """
 ISLANDS = """
 SELECT jsonb_object_agg(host_id, coalesce(federated.full_capabilities(i) -> 'data' -> %s::text, '{}')
-    || jsonb_build_object('samples', (SELECT max(num_samples) FROM federated.consents WHERE island_id = i.id)))
+    || (SELECT jsonb_build_object('samples', max(num_samples), 'conditions', max(conditions::text))
+        FROM federated.consents WHERE island_id = i.id))
 FROM federated.islands i WHERE %s IN (host_id, group_name)
 """
 SUMMARY = {"examples": "row_counts", "left_out": "row_counts", "labels": "labels", "missing": "missing"}
 SUMMARY |= {"seconds_a_round": "round_time", "tenants": "tenant_count", "samples": "samples"}
-SUMMARY |= {"startup_seconds": "row_counts"}
+SUMMARY |= {"startup_seconds": "row_counts", "conditions": "conditions"}
 TRAINING = {"local_steps": "steps", "loss": "training_metrics"}
 NOISY = {"accuracy": "noisy_accuracy", "num_examples": "noisy_evaluated"}
 # The sessions of the tests need not cause these.
 OCCASIONAL = {"validation", "site_results", "folds", "reason", "calibration", "adjusted_sums", "residual_sums"}
+OCCASIONAL |= {"conditions"}
 
 
 def contents_in(line):

@@ -15,7 +15,7 @@ import numpy as np
 import pytest
 from safetensors.numpy import save_file
 from sites import SETTINGS_OF_0_3_0, keep_only, settings_with
-from support.coordinator import token
+from support.coordinator import ignoring_conditions, token
 from support.site import Clinic, clinic, joined  # noqa: F401 - fixtures
 from support.waiting import has_ended, status_of, until
 
@@ -100,8 +100,9 @@ def test_sessions_beyond_the_bounds_are_declined(clinic: Clinic) -> None:
         ({"local_epochs": 25, "dp_sigma": 1}, "the policy limits local_epochs to 10, but the session uses 25"),
         ({"local_epochs": 10}, "the policy requires differential privacy"),
     ):
-        run = clinic.session(**config)
-        clinic.until(lambda: status_of(run) == "failed")  # noqa: B023
+        with ignoring_conditions(clinic.cluster):
+            run = clinic.session(**config)
+            clinic.until(lambda: status_of(run) == "failed")  # noqa: B023
         assert reason in run.document["reason"] and reason in run.notices[0] and reason in clinic.fed("status")
     assert not clinic.events("sending")
     clinic.session(local_epochs=10, dp_sigma=1)

@@ -221,10 +221,17 @@ class Gate:
         replace_summary(coordinator, folder.host_id, self.settings.workload, self.summary(folder, evaluations_used))
 
     def send_samples(self, coordinator: Coordinator, folder: Folder, workload: Mapping[str, Any], samples: int) -> None:
-        if self.release({"samples": samples}, folder):
-            # A call without the unit would withdraw it.
-            unit = self.dp_sgd_unit
-            coordinator.call("accept_workload", workload_id=workload["id"], num_samples=samples, privacy_unit=unit)
+        if not self.release({"samples": samples}, folder):
+            return
+        # The call replaces all that the site has stated, so it repeats the unit and the conditions.
+        conditions = self.ask(message={}, conditions=True, journal=str(folder.journal))["message"].get("conditions")
+        coordinator.call(
+            "accept_workload",
+            workload_id=workload["id"],
+            num_samples=samples,
+            privacy_unit=self.dp_sgd_unit,
+            conditions=conditions,
+        )
 
 
 def replace_summary(coordinator: Coordinator, host_id: str, workload: str, summary: Mapping[str, Any]) -> None:
