@@ -1,8 +1,8 @@
 -- Islands: the conditions under which each trains a workload, and whether a session meets them.
 --
--- An Island states the rules of its policy when it accepts a workload, and enforces them itself (client/round/policy.c).
--- The coordinator reads them only so that it does not count on an Island that will decline. A rule whose outcome is
--- not known in advance, such as a budget that is partly spent, therefore counts as met.
+-- An Island states the rules of its policy when it accepts a workload, and enforces them itself, in
+-- client/round/policy.c. The coordinator reads them only so that it does not count on an Island that will decline. A
+-- rule whose outcome is not known in advance, such as a budget that is partly spent, therefore counts as met.
 
 -- A newer client may state further rules. They are stored and ignored.
 CREATE OR REPLACE FUNCTION federated.require_conditions(conditions jsonb) RETURNS void
@@ -243,7 +243,8 @@ BEGIN
 		-- A participant that declines gives its own reason.
 		stating := federated.outsiders(session.id, stating, false);
 	ELSIF stating <> '{}' THEN
-		cohort := greatest(cardinality(federated.eligible_for(session)), (session.config -> 'min_participants')::bigint);
+		cohort := greatest(cardinality(federated.eligible_for(session)),
+						   (session.config -> 'min_participants')::bigint);
 	END IF;
 	RETURN QUERY
 	SELECT DISTINCT coalesce(i.group_name, i.host_id), r.reason
@@ -278,8 +279,8 @@ $$;
 COMMENT ON FUNCTION federated.refusal_notices(federated.sessions) IS
 	'Name the sites whose conditions a session does not meet, with one notice for each reason';
 
--- A site that has joined with a built-in recipe can always run DP-SGD. It offers no unit only if the noise would replace
--- one of its safeguards, and its owner has approved no epsilon for that.
+-- A site that has joined with a built-in recipe can always run DP-SGD. It offers no unit only if the noise would
+-- replace one of its safeguards, and its owner has approved no epsilon for that.
 CREATE OR REPLACE FUNCTION federated.require_record_sites(session federated.sessions, workload federated.workloads)
 RETURNS void
 LANGUAGE plpgsql STABLE

@@ -61,8 +61,8 @@ END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text, jsonb) IS
 	'Agree to train a workload, and declare the number of samples for it. privacy_unit: row or person, if the trainer'
-	' implements record-level differential privacy. conditions: the rules of its policy, by which only sessions that meet'
-	' them invite it. Each call replaces all three values';
+	' implements record-level differential privacy. conditions: the rules of its policy, by which only sessions that'
+	' meet them invite it. Each call replaces all three values';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text, jsonb) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.withdraw_consent(island federated.islands, workload_id bigint) RETURNS boolean

@@ -62,9 +62,8 @@ BEGIN
 	END IF;
 	absent := federated.ids_except(
 		ARRAY(SELECT c.island_id FROM federated.consents c WHERE c.workload_id = session.workload_id), ready);
-	absent := ARRAY(SELECT i.id FROM (SELECT a.id, a AS island FROM federated.islands a
-									  WHERE a.id = ANY (absent) OFFSET 0) i
-					WHERE CASE WHEN (i.island).group_name IS NULL THEN federated.is_expected_back(session, i.island) END);
+	absent := ARRAY(SELECT i.id FROM federated.islands i WHERE i.id = ANY (absent)
+					AND CASE WHEN i.group_name IS NULL THEN federated.is_expected_back(session, i) END);
 	IF absent <> '{}' THEN
 		absent := federated.ids_except(federated.willing_islands(session, ready || absent), ready);
 	END IF;
