@@ -118,13 +118,13 @@ def test_questions_alone_with_a_system_message(asked, tmp_path, layout, options)
     assert asked("Q0", "--system", "New") == expected
 
 
-@pytest.mark.parametrize(("marks", "base"), [({}, "new"), ({"scoring_rules": 11}, "kept")])
+@pytest.mark.parametrize(("marks", "base"), [({}, "new"), ({"scoring_rules": 12}, "kept")])
 def test_an_interrupted_comparison_keeps_only_the_scores_of_the_same_rules(monkeypatch, tmp_path, marks, base):
     monkeypatch.setattr(tune, "AnswerSample", Mock(**{"return_value.summary.return_value": {}}))
     state = {"answer_scores": {**marks, "models": {"base": "kept"}}}
     work = Mock(state=state, folder=tmp_path, save=state.update, **{"model.measure.return_value": "new"})
     tune.MemberTraining.score_answers(work)
-    assert state["answer_scores"] == {"scoring_rules": 11, "models": {"base": base, "joint": "new"}}
+    assert state["answer_scores"] == {"scoring_rules": 12, "models": {"base": base, "joint": "new"}}
 
 
 def test_json_is_scored_by_field():
