@@ -5,6 +5,7 @@ from __future__ import annotations
 import unicodedata
 from array import array
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 
 # A field is copied if the inputs contain this share of its values, and it has enough of them to tell.
 COPIED_SHARE, MIN_COPIED_VALUES = 0.95, 5
@@ -17,12 +18,15 @@ def folded(text: str) -> str:
     return "".join(unicodedata.normalize("NFD", text.casefold()).split())
 
 
+folded_character = lru_cache(maxsize=4096)(folded)
+
+
 class SearchedText:
     """Holds one input, prepared for the search of many values."""
 
     def __init__(self, text: str) -> None:
         self.text = text
-        pieces = [folded(character) for character in text]
+        pieces = list(map(folded_character, text))
         self._folded = "".join(pieces)
         # The position in the text of each folded character.
         self._origins = array("I", (position for position, piece in enumerate(pieces) for _ in piece))

@@ -49,6 +49,8 @@ def holds_structure(text: str, kind: str | None = None, schema: str = "") -> boo
 def is_exact(answer: str | None, expected: str, kind: str | None = None, schema: str = "") -> bool:
     if answer is None:
         return False
+    if schema and answer == expected:
+        return True
     if (wanted := expected_value(expected, kind, schema)) is not None:
         return bool(given_value(answer, kind, schema) == wanted)
     return is_same_text(answer, expected) or (bool(schema) and is_same_value(answer, expected, schema))
@@ -102,22 +104,32 @@ def field_counts(
     return counts_of(closest_fields(answer, references, kind, schema))
 
 
+def case_marks(case: Case, kind: str | None, schema: str) -> tuple[int, ...]:
+    """Tell whether an answer is exact, should be JSON and is JSON, and count its fields. Each text is parsed once."""
+    answer, references = case
+    return (
+        any(is_exact(answer, one, kind, schema) for one in references),
+        any(holds_structure(one, kind, schema) for one in references),
+        is_structure(parse(answer or "", schema if kind == JSON else "")),
+        *field_counts(answer or "", references, kind, schema),
+    )
+
+
 def answer_measures(
     cases: Sequence[Case], groups: Array, kind: str | None = None, schema: str = ""
 ) -> dict[str, Measure]:
     """Measure each answer against its best reference. Structures are scored by field, and other answers as text."""
-    measures = defined(exact_match=share(exact_matches(cases, kind, schema), np.ones(len(cases)), groups))
+    marks = np.array([case_marks(case, kind, schema) for case in cases], float).reshape(-1, 6).T
+    (is_match, is_json, is_valid), (right, given, wanted) = marks[:3] > 0, marks[3:]
+    measures = defined(exact_match=share(is_match, np.ones(len(cases)), groups))
     if kind == LABEL:
         # Programs rely on the keys of text, so labels keep them.
         measures = defined(accuracy=measures.get("exact_match")) | measures
     # A missing answer earns as little as an empty one. An unreadable row is taken to expect what most others do.
     pairs = [(answer or "", references) for answer, references in cases]
     is_read = np.array([bool(references) for _, references in cases])
-    is_json = np.array([any(holds_structure(one, kind, schema) for one in references) for _, references in cases])
     is_json[~is_read] = 2 * is_json.sum() > is_read.sum()
     if is_json.any():
-        is_valid = np.array([is_structure(parse(answer, schema if kind == JSON else "")) for answer, _ in pairs])
-        right, given, wanted = np.array([field_counts(*pair, kind, schema) for pair in pairs], float).T
         wanted[is_json & ~is_read] = wanted[is_json & is_read].mean()
         measures |= defined(
             valid_json=share(is_valid & is_json, is_json, groups),

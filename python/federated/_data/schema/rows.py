@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from ..field_paths import is_frequent_key
-from .copies import checked_copies
-from .descriptions import possible_decimals, unknown_keys
+from ..field_paths import Steps, is_frequent_key, path_of
+from ..verbatim import SearchedText
+from .descriptions import copied_values, possible_decimals, unknown_keys
 
 if TYPE_CHECKING:
     from .schema import AnswerSchema
@@ -49,6 +49,12 @@ def violating_rows(answers: Mapping[int, str], schema: AnswerSchema) -> tuple[se
     return lines, list(problems.describe())
 
 
+def absent_copies(copies: Sequence[tuple[Steps, str]], inputs: Iterable[str]) -> list[str]:
+    """Return the paths of the values that no input contains."""
+    texts = [SearchedText(text) for text in inputs] if copies else []
+    return [path_of(steps) for steps, value in copies if not any(any(text.all_places(value)) for text in texts)]
+
+
 def doubtful_rows(
     answers: Mapping[int, str], inputs: Mapping[int, Mapping[str, str]], schema: AnswerSchema
 ) -> Iterator[str]:
@@ -65,7 +71,7 @@ def doubtful_rows(
                 with_quoted_numbers.add(kind)
             else:
                 words.add(kind, line, "")
-        for path, _ in checked_copies(answer, inputs[line], schema).absent:
+        for path in absent_copies(list(copied_values(description)), inputs[line].values()):
             absent.add(f"{path or 'the answer'} must be copied from the input, but is not there", line, "")
     for kind, hints in list(unknown.kinds.items()):
         # A rare key matters too if it stands for another one, which the model would learn to leave empty.

@@ -73,7 +73,8 @@ def parts_of(value: Any) -> Iterable[tuple[Step, Any]]:
 
 def children(branches: Sequence[Branch], step: Step) -> list[Subschema]:
     """Return the subschemas of a field or item, in those branches that say something about it."""
-    return [child for child in dict.fromkeys(branch.child(step) for branch in branches) if child.nodes]
+    found = [child for branch in branches if (child := branch.child(step)).nodes]
+    return list(dict.fromkeys(found)) if len(found) > 1 else found
 
 
 class Validator:
@@ -86,6 +87,8 @@ class Validator:
 
     def accepting(self, value: Any, subschema: Subschema) -> list[Branch]:
         """Return all branches that accept a value."""
+        if not isinstance(value, (dict, list)):
+            return [branch for branch in subschema.candidates(value) if is_within_bounds(value, branch)]
         if (key := (id(value), subschema)) not in self._accepting:
             self._accepting[key] = value, [one for one in subschema.candidates(value) if self._fits(value, one)]
         return self._accepting[key][1]

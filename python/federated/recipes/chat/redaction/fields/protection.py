@@ -21,7 +21,7 @@ from ..redactor import Redactor, sources_of
 from ..rule import SAMPLE, label_count, script_warnings
 from . import report
 from .rule import FieldRule
-from .scalars import scalars_of
+from .scalars import has_fields
 
 
 class FieldProtection:
@@ -33,7 +33,7 @@ class FieldProtection:
         self.talks = self.trained + [talk for talk in examples.held_out if self.has_fields(talk.original)]
 
     def has_fields(self, messages: list[Any]) -> bool:
-        return scalars_of(messages[-1]["content"], self.task) is not None
+        return has_fields(messages[-1]["content"], self.task)
 
     def apply(
         self, sheet: Sheet, lines: Sequence[int], rows: Mapping[int, list[Any]], id_columns: Sequence[IdColumn]

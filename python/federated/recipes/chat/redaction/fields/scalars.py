@@ -58,6 +58,14 @@ class Scalar(NamedTuple):
         return " ".join(self.text.casefold().split())
 
 
+def has_fields(answer: str, task: Declaration) -> bool:
+    """Return whether an answer is redacted by field, and not as free text."""
+    # A task with this kind writes valid JSON, which needs no check of its tokens.
+    if task.kind == JSON and isinstance(parsed(answer), (dict, list)):
+        return True
+    return scalars_of(answer, task) is not None
+
+
 def scalars_of(answer: str, task: Declaration, offset: int = 0) -> list[Scalar] | None:
     """Return the keys and values of an answer that begins at `offset`, or None if it is free text."""
     if task.kind == LABEL or (task.kind == JSON and answer == "null"):
