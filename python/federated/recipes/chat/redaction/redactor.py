@@ -20,7 +20,7 @@ from ..mask import Tokens
 from .authors import author_names
 from .copies import origins
 from .fields.rule import RowRule
-from .fields.scalars import scalars_of
+from .fields.scalars import has_fields
 from .fields.secrets import has_any, pattern_matches
 from .masking import MaskedTalk, masked, masking_notes
 from .phrases import Sources
@@ -82,7 +82,9 @@ class Redactor:
             authors.pop(sheet.found[answer_key(task.target)], None)
         # A site's own model may sign with the site's names.
         names = set[str]().union(*authors.values()) if authors and not context.is_tuning else set[str]()
-        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public, task)
+        answers = (talk.original[-1]["content"] for talk in (*talks, *examples.held_out))
+        has_prose = task is None or not all(has_fields(answer, task) for answer in answers)
+        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public, task, has_prose)
         for warning in redaction.name_warnings:
             sheet.warn(warning)
         # A fold of a cross-validation also trains on held-out rows.
@@ -104,7 +106,7 @@ class Redactor:
 
     def draw(self, recipe: ChatEncoding, talk: MaskedTalk, random: Random) -> MaskedTalk:
         task = recipe._spec.declaration
-        if task and scalars_of(talk.original[-1]["content"], task) is not None:
+        if task and has_fields(talk.original[-1]["content"], task):
             rule = talk.field_rule if self.drops_rare_phrases else self.row_rule(recipe, talk, task)
             assert isinstance(rule, RowRule), "examples() counts the values"
             return rule.example(talk.original, self.hidden).draw(random).encoded(recipe.encoder)

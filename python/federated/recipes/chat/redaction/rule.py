@@ -51,6 +51,7 @@ class Redaction:
         keep: Sequence[str],
         public: PublicAnswers = NO_PUBLIC_ANSWERS,
         task: Declaration | None = None,
+        has_prose: bool = True,
     ) -> None:
         self.encoder, self.keep, self.public, self.task = encoder, keep, public, task
         self.speller, lexicon = readers_of(encoder)
@@ -69,6 +70,10 @@ class Redaction:
         )
         random, hashes, sample = Random(0), [], list[tuple[MaskedTalk, list[Tokens]]]()
         for talk, start in zip(talks, shared, strict=True):
+            # Only free text is redacted by its phrases, which are costly to count.
+            if not has_prose and len(sample) == SAMPLE:
+                hashes.append(array("q"))
+                continue
             sequences = self.encode(drawn := self.substituted(talk, random))
             answers = list(self.speller.answers(sequences))[len(learned(talk[:start])) :]
             hashes.append(array("q", {one for text in answers for _, one in self.phrases(text, drawn)}))
