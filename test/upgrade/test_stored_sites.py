@@ -120,7 +120,7 @@ def test_a_site_keeps_its_public_answers_units_and_noise(screens):
 def test_a_site_goes_on_redacting_by_field(readings, screens):
     screen = screens["orders"]
     assert re.search(r"item \d+% \(made up\)", screen), screen
-    assert "--accept-changes" not in screen + readings["orders"].output
+    assert "would redact" not in screen and "needs new consent" not in readings["orders"].output
 
 
 @pytest.mark.releases("0.4.0", FLOOR)
