@@ -6,10 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-import numpy as np
-
 from ..._data.conversations.units import PERSON, PERSON_SPLIT
-from ..._data.numbers import is_missing
 from ..._data.sheet import FILTER, GROUP, NO_GROUP, Doubt, Question, Sheet
 from ..._notes import NoteCode, coded
 from ..._text import shell_words
@@ -23,44 +20,8 @@ from ..status import State
 if TYPE_CHECKING:
     from ...recipes import Examples, Recipe
 
-# So many rows show a repeated identifier even in a shuffled table of millions.
-INSPECTED_ROWS = 100_000
 # A new split costs a joined site all figures of its versions. So few repeated rows hardly bias those figures.
 STRAY_SHARE = 0.01
-
-
-def repeated_people(recipe: Recipe, reading: Reading, protects_rows: bool = False) -> Iterator[str]:
-    """Warn of a column that seems to identify people with several rows, unless it is already handled."""
-    from ...recipes.table.column_names import hints_of
-    from ...recipes.table.people import MANY_VALUES
-
-    sheet, group = reading.sheet, reading.sheet.found.get(GROUP)
-    if recipe.protects_persons or (group and not recipe.privacy and not protects_rows):
-        return
-    used = set(reading.columns)
-    unused = [name for name in sheet.columns if name not in used and "person id" in hints_of(name)]
-    # Redaction may count by such a column, which neither the split nor the noise does.
-    unused += [name for name in reading.examples.sources.customer_columns if name not in unused]
-    if PERSON_SPLIT in sheet.layout and not recipe.privacy and not protects_rows:
-        return
-    sources, has_epsilon = reading.examples.sources, recipe.privacy or protects_rows
-    most_rows = dict(sources.rows_per_person) if has_epsilon and not group else {}
-    for name in [group] if group else unused:
-        cells = sheet.cells(name).factors(np.arange(sheet.row_count) < INSPECTED_ROWS)
-        counts = [count for value, count in cells.counted() if not is_missing(value)]
-        if MANY_VALUES < len(counts) < sum(counts):
-            most_rows[name] = max(counts)
-    units = "conversations" if sources.conversation_key else "rows"
-    for name, count in most_rows.items():
-        found = f'Warning: "{name}" repeats, up to {count:,} times. If it identifies people,'
-        if has_epsilon:
-            yield (
-                f"{found} epsilon does not protect them, only single {units}."
-                " Ask the owner for a workload with --group."
-            )
-        else:
-            advice = f"add --group {shell_words(name)}, or the model is evaluated on people it was trained on."
-            yield coded(NoteCode.SUGGESTED_GROUP, f"{found} {advice}", name)
 
 
 def person_doubt(recipe: Recipe, sheet: Sheet, examples: Examples, has_epsilon: bool) -> Doubt | None:

@@ -76,7 +76,7 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
     added_lines = subsample(sheet, target)
     result = Draft({"columns": [], "target": target, **({"group": group} if group else {})}, list(sheet.notes))
     if group and not wishes.group:
-        result.notes.append(drafted_group_note(group))
+        result.notes.append(f'"{group}" is left out of the inputs. {drafted_group_note(group)}')
     result.notes += by_cause((row.line, reason) for row, reason in sheet.rejected)
     result.notes += drop_extra_headers(sheet, target)
     # A row without a target is never trained on, and may be a row of totals.
