@@ -24,7 +24,7 @@ LANGUAGE sql RETURN test.stop_after(test.start('long', workload, rounds, config)
 CREATE FUNCTION test.step(session uuid) RETURNS json LANGUAGE sql
 RETURN federated_session(session) #> '{ending,next_steps,1}';
 CREATE FUNCTION test.without_id(text) RETURNS text LANGUAGE sql
-RETURN regexp_replace($1, '[0-9a-f]{8}-[0-9a-f-]{27}', 'ID');
+RETURN regexp_replace($1, '[0-9a-f]{8}-[0-9a-f-]{27}', 'ID', 'g');
 CREATE FUNCTION test.advice(session uuid) RETURNS text LANGUAGE sql
 RETURN (SELECT (s ->> 'text') || ': ' || test.without_id(s ->> 'command') FROM test.step(session) s);
 CREATE FUNCTION test.continue(session uuid) RETURNS uuid LANGUAGE sql
@@ -44,10 +44,18 @@ SELECT test.stopped(:workload, 5, 0) AS early \gset
 SELECT FROM federated_delete_version(:workload, 6);
 SELECT test.step(:'early') IS NULL, test.step(:'third') IS NULL;
 
--- An offer that was taken is gone. The key names an ended session of the workload, and a version of it.
+-- The parts have one name, and name each other. An offer that was taken is gone.
+SELECT d ->> 'name', d ->> 'continues' = :'first', d ->> 'continued_by' = :'third',
+	   regexp_replace(d #>> '{ending,text}', '\m[0-9a-f]{8}\M', 'ID', 'g')
+FROM federated_session(:'second') d;
 SELECT test.without_id(federated_session(:'first') #>> '{ending,next_steps}');
+
+SELECT FROM federated_share_workload(:workload, 'regress_other');
+-- The key names an ended session of the workload that has no continuation, and the base is one of its versions.
+SELECT test.without_id(test.try('regress_creator', format('SELECT federated_plan_session(%s, 1, %L)', :workload,
+														  jsonb_build_object('continues', :'first'))));
 SELECT test.without_id(test.try('regress_' || creator, format('SELECT federated_plan_session(%s, %s, %L) IS NULL',
-	:workload, rounds, jsonb_build_object('continues', :'first', 'base_version', '3') || config::jsonb)))
+	:workload, rounds, jsonb_build_object('continues', :'third', 'base_version', '3') || config::jsonb)))
 FROM (VALUES ('creator', 1, '{}'), ('creator', 1, '{"continues": "first"}'), ('other', 1, '{}'), ('creator', 0, '{}'),
 			 ('creator', 1, '{"dp_sigma": 5}')) request (creator, rounds, config);
 SELECT test.try('regress_creator', format('SELECT federated_plan_session(%s, 1, %L)', :workload,
@@ -57,10 +65,16 @@ SELECT test.try('regress_creator', format('SELECT federated_plan_session(%s, 1, 
 CREATE FUNCTION test.continued(workload bigint, rounds integer, done integer, config jsonb) RETURNS text
 LANGUAGE plpgsql AS $$
 DECLARE
-	session CONSTANT uuid := test.stopped(workload, rounds, done, config);
+	earlier CONSTANT uuid := test.stopped(workload, rounds, done, config);
+	later json;
 BEGIN
-	RETURN regexp_replace(test.step(session) ->> 'command',
-						  '"(seed|heartbeat_timeout|base_version|continues)": [^,}]+(, )?', '', 'g');
+	IF test.step(earlier) -> 'sql' IS NULL THEN
+		RETURN test.step(earlier) ->> 'command';
+	END IF;
+	later := test.run_as('regress_creator', format('SELECT federated_session(%L)', test.continue(earlier)));
+	PERFORM federated_cancel_session((later ->> 'id')::uuid);
+	RETURN format('%s rounds with %s', later -> 'total_rounds',
+				  (later -> 'given')::jsonb - '{seed,heartbeat_timeout,base_version,continues}'::text[]);
 END
 $$;
 SELECT test.continued(:workload, 5, 2, config) FROM jsonb_array_elements('[
@@ -68,11 +82,15 @@ SELECT test.continued(:workload, 5, 2, config) FROM jsonb_array_elements('[
 	{"warmup_rounds": 3, "learning_rate_schedule": "cosine"}, {"allow_join": true}, {"auto_settings": true},
 	{"islands": ["island-a", "island-b", "island-c", "absent"], "hyperparameters": {"note": "it''s"}}]') config;
 
--- The noise stays, and both sessions together keep the budget.
+-- A continuation gets the rest of the credits, also if the request repeats the whole budget.
+SELECT test.stopped(:workload, 5, 2, '{"price": {"per_round": 1}, "budget": 13}') AS priced \gset
+SELECT test.try('regress_creator', format('SELECT federated_plan_session(%s, 3, %L) #> %L', :workload,
+										  config || jsonb_build_object('continues', :'priced'), '{config,budget}'))
+FROM jsonb_array_elements('[{}, {"budget": 7}, {"budget": 13}]') config;
+
+-- The command has only the rounds that the privacy budget has left.
 SELECT test.continued(:workload, 10, 2, config) FROM jsonb_array_elements('[
-	{"dp_sigma": 5}, {"dp_sigma": 5, "epsilon_budget": 2}, {"dp_sigma": 5, "epsilon_budget": 1.3},
-	{"dp_sigma": 5, "epsilon_budget": 4, "dp_sampling": "poisson"},
-	{"dp_mode": "record", "dp_sigma": 3}, {"dp_mode": "record", "epsilon_budget": 4}]') config;
+	{"dp_sigma": 5, "epsilon_budget": 2}, {"dp_sigma": 5, "epsilon_budget": 1.3}]') config;
 SELECT test.stopped(:workload, 4, 2, '{"dp_mode": "record", "epsilon_budget": 4}') AS noisy \gset
 SELECT test.continue(:'noisy') AS rest \gset
 SELECT test.stop_after(:'rest', 2) IS NOT NULL;
@@ -98,16 +116,6 @@ SELECT test.until_null(:'paid');
 SELECT test.run_as('regress_a', format('SELECT federated_next_task(%L) IS NOT NULL', :'paid'));
 SELECT FROM federated_cancel_session(:'paid');
 SELECT substring(test.advice(:'paid') FROM '--rounds [0-9]+');
-
--- On a workload with an epsilon, the shares of sessions are added up.
-SELECT test.workload('private', 0) AS private \gset
-SELECT federated_set_training(:private, '{"recipe": "own:Recipe", "privacy": {"epsilon": 8, "delta": 1e-5,
-	"unit": "row", "sampling_rate": 0.1, "steps": 10, "learning_rate": 0.1, "clip_norm": 1}}');
-SELECT count(test.run_as('regress_' || i,
-						 format('SELECT federated_accept_workload(%s, 1, privacy_unit => ''row'')', :private)))
-FROM string_to_table('abc', NULL) i;
-SELECT test.continued(:private, 4, 1, '{"epsilon_budget": 2}');
-SELECT test.continued(:private, 4, 1, '{}');
 
 -- The new session waits for an offline participant, and does not call it absent.
 SELECT test.workload('waits', 0) AS waits \gset
@@ -158,8 +166,8 @@ BEGIN
 	PERFORM test.until_null(id);
 	PERFORM federated_cancel_session(id);
 	SELECT * INTO session FROM federated.sessions s WHERE s.name = 'terms' ORDER BY s.created_at DESC;
-	next := federated_plan_session(workload, 5, federated.continued_config(session, 1, 0)) -> 'config';
-	RETURN (SELECT jsonb_object_agg(key, value) FROM jsonb_each(next - '{islands,base_version,continues}'::text[])
+	next := federated_plan_session(workload, 5, jsonb_build_object('continues', session.id)) -> 'config';
+	RETURN (SELECT jsonb_object_agg(key, value) FROM jsonb_each(next - '{islands,base_version,continues,dp_delta}'::text[])
 			WHERE value IS DISTINCT FROM session.config -> key);
 END
 $$;

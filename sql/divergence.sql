@@ -36,7 +36,7 @@ BEGIN
 END
 $$;
 CREATE FUNCTION test.story(session uuid) RETURNS SETOF text LANGUAGE sql AS $$
-	SELECT regexp_replace(line, '"(seed|heartbeat_timeout|continues|islands)": (\[.*\]|[^,}]+)(, )?', '', 'g')
+	SELECT regexp_replace(line, '\m[0-9a-f]{8}(-[0-9a-f-]{27})?\M', 'ID', 'g')
 	FROM CAST(federated_session(session) AS jsonb) d, LATERAL (
 		SELECT d ->> 'status'
 		UNION ALL SELECT concat(m ->> 'code', ': ', left(m ->> 'text', 100))
@@ -48,24 +48,25 @@ CREATE FUNCTION test.story(session uuid) RETURNS SETOF text LANGUAGE sql AS $$
 	WHERE line IS NOT NULL
 $$;
 
--- The loss explodes before the updates turn NaN. The continuation is judged against the first base.
+-- The loss explodes before the updates turn NaN. The continuation measures the first base again, to judge by it.
 SELECT test.play(test.begin(6), '{3, 0.9, 0.4, 30, 3000}') AS first \gset
 SELECT test.story(:'first');
 SELECT test.run_as('regress_creator', federated_session(:'first') #>> '{ending,next_steps,1,sql}') AS second \gset
-SELECT test.story(test.play(:'second', '{0.4, 0.3, 0.3, 0.4, 0.5}'));
+SELECT test.story(test.play(:'second', '{0.4, 0.3, 0.3, 0.4, 0.5, 2}'));
+SELECT config -> 'learning_rate' FROM federated.sessions WHERE id = :'second';
 SELECT j ->> 'headline', j #>> '{figure,text}'
 FROM json_extract_path(federated_session(:'second'), 'outcome', 'judgement') j;
 
--- The best round of an earlier part can be the result. Its figure outlives that part.
+-- The best round of an earlier part can be the result. Its figure is the one that the continuation has measured.
 SELECT test.play(test.begin(4, '{"publish": "best"}'), '{3, 0.4, 0.5}') AS first \gset
 SELECT test.run_as('regress_creator', federated_session(:'first') #>> '{ending,next_steps,1,sql}') AS second \gset
-SELECT FROM test.play(:'second', '{0.4, 0.5, 0.6, 0.7}'), federated_delete_session(:'first');
+SELECT FROM test.play(:'second', '{0.35, 0.5, 0.6, 0.7, 2}'), federated_delete_session(:'first');
 SELECT current_version, judgement #>> '{figure,text}' FROM federated.session_list WHERE id = :'second';
 
 -- NaN in the first round
 SELECT test.story(test.play(test.begin(3), '{}'));
 
--- Without held-out rows the training loss shows it. An explicit choice of the last round is kept.
+-- Without held-out rows the training loss shows it. A diverged result is published, but is not current.
 SELECT test.story(test.play(test.begin(3), '{}', '{2, 1, 300000, NULL}'));
 SELECT test.story(test.play(test.begin(3, '{"publish": "last"}'), '{3, 0.3, 2.8, 2.7}'));
 

@@ -49,6 +49,9 @@ SELECT test.run_as('regress_admin', 'SELECT federated_approve_samples(''island-c
 SELECT test.answer(:'counts', '{"accuracy": 0.5, "num_examples": 30}', '{"accuracy": 1, "num_examples": 10}', '{"accuracy": 0, "num_examples": 1000000}');
 SELECT test.run_as('regress_admin', 'SELECT federated_approve_samples(''island-c'', NULL)');
 SELECT test.answer(:'counts', '{"accuracy": 0.9, "num_examples": 20}', '{"accuracy": 0.875, "num_examples": 16}', '{"accuracy": 0.5, "num_examples": 2}');
+-- their rows have changed since the first round, so they evaluate the base again
+SELECT test.answer(:'counts', VARIADIC array_agg(jsonb_build_object('accuracy', 0.5, 'num_examples', n)))
+FROM unnest('{20,16,2}'::integer[]) n;
 SELECT round, kind, evaluation FROM test.evaluations WHERE session_id = :'counts';
 -- Islands see no sum over fewer than three
 SELECT test.run_as('regress_a', format('SELECT evaluation FROM federated_api.rounds WHERE session_id = %L AND round = 4', :'counts'));
@@ -105,10 +108,10 @@ SELECT n, test.verdict(test.losses(test.start('meanwhile', :workload, 1), 1, 0.5
 -- make_current always needs no comparison
 SELECT test.losses(test.start('always', :workload, 1, '{"make_current": "always"}'), 1) AS sid \gset
 SELECT test.answer(:'sid', 'null', 'null', 'null'), test.verdict(:'sid');
--- A session that never evaluates its base has nothing to compare with, and says so
+-- A session that never evaluates its base has nothing to compare with, and its verdict says so
 SELECT test.start('no baseline', :workload, 1) AS sid \gset
 SELECT test.answer(:'sid', '{}', '{}', '{}'), test.verdict(test.losses(:'sid', 9));
-SELECT regexp_replace(federated_session(:'sid') -> 'notices' ->> 0, '\d+', 'N', 'g') AS notice;
+SELECT federated_session(:'sid') #>> '{outcome,judgement,code}' AS judgement;
 
 -- Recipes publish the version with the lowest loss. This training is as version 0.3.0 stored it
 SELECT test.workload('recipe', 0) AS workload \gset
@@ -147,7 +150,8 @@ END
 $$;
 SET client_min_messages = error;
 SELECT config, test.planned('{"recipe": "text", "recipe_revision": 3, "config": {"patience": 3, "evaluate_every": 2}}', config)
-FROM unnest(ARRAY['{}', '{"dp_sigma": 1}', '{"secure_aggregation": true}', '{"secure_aggregation": true, "dp_sigma": 1}',
+FROM unnest(ARRAY['{}', '{"dp_sigma": 1}', '{"secure_aggregation": true}',
+				  '{"secure_aggregation": true, "dp_sigma": 1, "make_current": "never"}',
 				  '{"secure_aggregation": true, "secagg_metrics": "none"}', '{"secure_aggregation": true, "secagg_metrics": "visible"}',
 				  '{"secure_aggregation": true, "secagg_metric_bounds": {"evaluation": {"auc": 1}}}', '{"keep_versions": "last"}', '{"publish": "last"}',
 				  '{"target": {"metric": "auc", "value": 0.9}}', '{"dp_sigma": 1, "publish": "best"}']::jsonb[]) config;

@@ -59,7 +59,8 @@ CALL test.train('11', 1, :'record', '{2,1,1,1}');
 SELECT federated_import_model(:w, federated_export_model(:w, 11)) \gset
 SELECT base, substring(notice FROM 'the model will have.*')
 FROM unnest('{12,8}'::text[]) base,
-	 federated_plan_session(:w, 1, :'record'::jsonb || jsonb_build_object('base_version', base)) plan,
+	 federated_plan_session(:w, 1, :'record'::jsonb
+								   || jsonb_build_object('base_version', base, 'make_current', 'never')) plan,
 	 jsonb_array_elements_text(plan::jsonb -> 'notices') notice
 WHERE notice ~ 'the model will have';
 CALL test.train('13', 12, :'record');

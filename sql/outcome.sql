@@ -187,15 +187,26 @@ SELECT c, ARRAY(SELECT test.noise_notices(:w, c))
 FROM jsonb_array_elements('[{"dp_sigma": 15}, {"dp_sigma": 18}, {"dp_sigma": 15, "dp_mode": "local"},
 	{"dp_sigma": 90, "secure_aggregation": true, "secagg_mode": "semi_honest"}, {"dp_sigma": 30, "min_participants": 12},
 	{"dp_sigma": 36, "min_participants": 12, "secure_aggregation": true, "secagg_mode": "semi_honest"}]') c;
--- Once the current version is evaluated, the start says what it takes to replace it
-SELECT test.box(test.play(test.start('plain', :w, 1), '[[2, 2, 2], [1, 1, 1]]'));
-SELECT c, test.noise_notices(:w, c)
-FROM jsonb_array_elements('[{"dp_sigma": 60}, {"dp_sigma": 63}, {"dp_sigma": 63, "make_current": "always"},
-	{"dp_sigma": 63, "secure_aggregation": true, "secagg_mode": "semi_honest"}, {"dp_sigma": 1, "dp_mode": "record"}]') c;
+-- A drowned first model must clearly beat a constant
+SELECT m, test.brief(test.play(test.start('drowned', :w, 1, '{"dp_sigma": 18, "min_participants": 3}'),
+							   format('[[9, 9, 9], [%1$s, %1$s, %1$s]]', m || '{"loss": 0.5}')::jsonb))
+FROM jsonb_array_elements('[{"baseline_loss": 0.5}, {"accuracy": 0.52, "majority_accuracy": 0.51, "num_examples": 100},
+							{"accuracy": 0.8, "majority_accuracy": 0.51, "num_examples": 100}]') m;
+-- Once a trained version is current, a session that cannot compare needs make_current
+SELECT c, test.try('regress_creator', format('SELECT federated_plan_session(%s, 1, %L) IS NOT NULL', :w, c))
+FROM jsonb_array_elements('[{"dp_sigma": 63}, {"dp_sigma": 1, "dp_mode": "record"},
+	{"dp_sigma": 1, "dp_mode": "record", "make_current": "never"},
+	{"dp_sigma": 63, "secure_aggregation": true, "secagg_mode": "semi_honest"}]') c;
+-- Any noise needs a comparison, and drowning noise a gain. A base that round 1 has not measured is evaluated last.
 SELECT test.box(s), test.codes(test.doc(s) -> 'notice_details')
-FROM (VALUES (63, '[[null, null, null], [null, null, null]]'), (63, '[[1, 1, 1], [9, 9, 9]]'),
-			 (60, '[[null, null, null], [null, null, null]]')) c (sigma, curve),
+FROM (VALUES (1, '[[null, null, null], [null, null, null]]'), (18, '[[1, 1, 1], [9, 9, 9]]'),
+			 (18, '[[1, 1, 1], [1, 1, 1]]'), (18, '[[null, null, null], [1, 1, 1], [2, 2, 2]]')) c (sigma, curve),
 	 test.play(test.start('noisy', :w, 1, jsonb_build_object('dp_sigma', sigma, 'min_participants', 3)), curve::jsonb) s;
+-- The mean favours a result that only one site likes
+SELECT test.brief(s), test.doc(s) #>> '{outcome,reason}' FROM test.run('[[4, 4, 9000], [40, 40, 1000]]') s;
+SELECT test.brief(test.run(curve::jsonb))
+FROM unnest('{"[[4, 4, 9000], [40, 5, 1000]]", "[[0.01, 0.01, 9], [0.05, 0.05, 1]]", "[[4, 9000], [9, 1000]]",
+			  "[[4, 9000], [41, 1000]]"}'::text[]) curve;
 RESET client_min_messages;
 
 -- A first model is judged against a constant, and the next one against its base

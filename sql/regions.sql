@@ -162,7 +162,7 @@ BEGIN
 	PERFORM test.give(task || '{"kind": "evaluate"}', model, config);
 	CALL test.finish(session, '{0.1,0.1}');
 	PERFORM federated_import_model(workload, federated_export_model(workload));
-	descendant := test.start('descendant', workload, 1, config);
+	descendant := test.start('descendant', workload, 1, config || '{"make_current": "always"}');
 	CALL test.finish(descendant, '{0.1,0.1}');
 	PERFORM federated_rollback(workload, 1);
 END
@@ -185,7 +185,8 @@ FROM federated.model_versions v JOIN federated.sessions s ON s.id = (federated.f
 WHERE v.workload_id = :workload AND v.round_no > 0;
 CREATE TABLE test.right_claims AS TABLE test.claims;
 TABLE test.right_claims ORDER BY version;
-SELECT federated_plan_session(:workload, 1, '{"dp_mode": "record", "dp_sigma": 3.2, "base_version": "9"}')
+SELECT federated_plan_session(:workload, 1,
+							  '{"dp_mode": "record", "dp_sigma": 3.2, "base_version": "9", "make_current": "never"}')
 	#>> '{notices,0}' AS notice;
 -- Release 0.9.0 stored no such limit
 UPDATE federated.model_versions

@@ -63,10 +63,10 @@ SELECT s AS sid FROM test.train_once(:workload, '{"base_version": "1"}', 0.2, 0.
 SELECT s.status, r.compares, r.base_version_id = h.version_id AS of_current, test.tasks(s.id)
 FROM federated.sessions s JOIN federated.rounds r ON r.id = test.round(s.id) JOIN federated.workload_heads h ON h.workload_id = s.workload_id WHERE s.id = :'sid';
 SELECT test.run_as('regress_a', format('SELECT federated_model_slice(%s, 0) IS NOT NULL', base_version_id)) AS readable FROM federated.rounds WHERE id = test.round(:'sid');
--- visible metrics of a session with secure aggregation, too, but not masked ones
+-- with secure aggregation, too
 BEGIN;
 UPDATE federated.rounds SET base_version_id = federated_find_version(:workload, 2) WHERE id = test.round(:'sid'); -- as if it had not been asked yet
-SELECT more, federated.version_to_compare(m) IS NOT NULL AS compares, federated.comparison_veto(m, 'session')
+SELECT more, federated.version_to_compare(m) IS NOT NULL AS compares
 FROM federated.sessions s,
 	 unnest(ARRAY['{"secagg_metrics": "visible"}', '{"secagg_metrics": "masked"}', '{"secagg_metrics": "masked", "make_current": "always"}']::jsonb[]) more,
 	 LATERAL jsonb_populate_record(s, jsonb_build_object('config', s.config || '{"secure_aggregation": true}' || more)) m

@@ -138,6 +138,16 @@ print_ending(FILE *stream, const json_t *ending)
 	}
 }
 
+/* Once a session has ended, its ending names its parts. */
+static void
+print_earlier_part(const json_t *document)
+{
+	const char *earlier = fed_json_text(document, "continues");
+
+	if (earlier != NULL && fed_json_text(json_object_get(document, "ending"), "text") == NULL)
+		print_paragraph(stdout, 2, "continues: session %s", earlier);
+}
+
 void
 fed_print_outcome(const FedSession *session, bool with_details)
 {
@@ -145,6 +155,7 @@ fed_print_outcome(const FedSession *session, bool with_details)
 	FILE	   *stream = is_terminal ? stdout : stderr;
 	const char *settings = fed_json_text(json_object_get(session->document, "settings_note"), "text");
 
+	print_earlier_part(session->document);
 	if (is_terminal && session->judgement != NULL)
 		print_other_reasons(session);
 	else if (session->reason[0] != '\0')

@@ -4,25 +4,27 @@
 -- evaluate that one, too. A session that has metrics fails closed: without a comparison the current version stays.
 
 CREATE OR REPLACE FUNCTION federated.base_evaluation(session federated.sessions) RETURNS federated.rounds
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT federated.full_round((
-		SELECT r FROM federated.rounds r
-		WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
-		  -- a region begins with what it first receives
-		  AND (r.base_version_id = (SELECT federated.baseline_id(session)) OR session.upper_session IS NOT NULL)
-		ORDER BY r.session_id <> session.id, r.id LIMIT 1))
+BEGIN
+	-- A region begins with the model that it receives first.
+	RETURN federated.first_evaluation(session, CASE WHEN session.upper_session IS NULL THEN federated.baseline_id(session)
+		ELSE (SELECT r.base_version_id FROM federated.rounds r
+			  WHERE r.session_id = session.id AND r.state = 'closed' ORDER BY r.id LIMIT 1) END);
+END
 $$;
 COMMENT ON FUNCTION federated.base_evaluation(federated.sessions) IS 'The round that evaluated a session''s baseline';
 
+-- A continuation that has ended may have its result's only evaluation in an earlier part.
 CREATE OR REPLACE FUNCTION federated.result_evaluation(session federated.sessions) RETURNS federated.rounds
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT federated.full_round((
 		SELECT r FROM federated.rounds r
-		WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
+		WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed'
+		  AND (r.session_id = session.id OR session.result_version_id IS NOT NULL)
 		  AND r.base_version_id = (SELECT federated.version_to_publish(session))
 		ORDER BY r.id DESC LIMIT 1))
 $$;
@@ -42,57 +44,18 @@ AS $$
 	WHERE h.workload_id = session.workload_id AND v.status = 'ready' AND v.id <> federated.baseline_id(session)
 	  AND federated.guards_current(session) AND federated.first_veto(session) IS NULL
 	  -- With record-level privacy, a site has paid for the evaluation of the result only.
-	  AND NOT federated.protects_records(session.config)
+	  AND NOT federated.protects_records(session.config) AND NOT federated.replaces_old_split(session)
 	  AND (federated.watched_metric(session, federated.result_evaluation(session))).value IS NOT NULL
 $$;
 COMMENT ON FUNCTION federated.rival_version(federated.sessions) IS
 	'The current version, if a session did not begin with it and must compare its evaluated result with it; otherwise NULL';
 
-CREATE OR REPLACE FUNCTION federated.version_to_compare(session federated.sessions) RETURNS bigint
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	rival CONSTANT bigint := federated.rival_version(session);
-	compared CONSTANT bigint[] := ARRAY(SELECT r.base_version_id FROM federated.rounds r WHERE r.session_id = session.id AND r.compares);
-BEGIN
-	-- Each masked sum uses up part of what its Islands may reveal. The limit ends a session whose rival keeps changing.
-	IF rival IS NULL OR rival = ANY (compared) OR cardinality(compared) >= 5 OR federated.masks_round(session, 'evaluate')
-		OR coalesce(federated.base_obstacle(session), federated.base_veto(session)) IS NOT NULL THEN
-		RETURN NULL;
-	END IF;
-	RETURN rival;
-END
-$$;
-COMMENT ON FUNCTION federated.version_to_compare(federated.sessions) IS 'The version that a session''s Islands must evaluate before it completes; NULL if there is none';
-
-CREATE OR REPLACE FUNCTION federated.open_comparison(session federated.sessions, version_id bigint) RETURNS text
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	evaluated CONSTANT federated.rounds := federated.result_evaluation(session);
-	round federated.rounds;
-BEGIN
-	INSERT INTO federated.rounds (session_id, round_no, kind, base_version_id, deadline, compares)
-	VALUES (session.id, session.current_round, 'evaluate', federated.hold_version(version_id), statement_timestamp() + federated.round_timeout(session), true)
-	RETURNING * INTO round;
-	PERFORM federated.assign_task(round, t.island_id)
-	FROM federated.tasks t JOIN federated.participants p ON p.session_id = session.id AND p.island_id = t.island_id
-	WHERE t.round_id = evaluated.id AND t.state = 'done' AND p.left_at IS NULL AND federated.is_alive(session, t.island_id);
-	PERFORM federated.log_opened(session, round);
-	PERFORM federated.announce_task(session.id);
-	RETURN 'round_opened';
-END
-$$;
-COMMENT ON FUNCTION federated.open_comparison(federated.sessions, bigint) IS
-	'Have the Islands that evaluated a session''s result evaluate another version, on the same data';
-
 -- The means of two rounds can differ for the same model: trainers count training rows in one task and held-out rows in
 -- another, and Islands come and go. So both are taken over the same Islands, with the weights of the later round.
 --
 -- The rounds' own figures are compared if they are already alike, which keeps them pooled; if they are masked; or if
--- the rounds are two samples of a fleet, whose few common Islands would say less.
+-- the rounds are two samples of a fleet, whose few common Islands would say less. An Island whose rows have changed is
+-- left out. If most have changed, the comparison is marked "other_rows", and decides nothing.
 CREATE OR REPLACE FUNCTION federated.compare_rounds(session federated.sessions, metric text, later federated.rounds,
 													earlier federated.rounds) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -106,13 +69,11 @@ DECLARE
 	pairs record;
 	is_reweighted boolean;
 BEGIN
-	SELECT count(a.value + b.value) AS common, count(*) AS islands, least(count(a.value), count(b.value)) AS fewer,
-		   bool_and(a.weight IS NOT DISTINCT FROM b.weight) AS is_alike, sum(a.weight) AS total_weight,
-		   sum(a.weight) FILTER (WHERE b.value IS NOT NULL) AS weight, sum(a.weight * b.value) AS before,
-		   sum(a.weight * a.value) FILTER (WHERE b.value IS NOT NULL) AS after
-	INTO pairs
-	FROM federated.metric_reports(later.id, metric) a
-	FULL JOIN federated.metric_reports(earlier.id, metric) b USING (island_id);
+	SELECT count(p.after + p.before) AS common, count(*) AS islands, least(count(p.after), count(p.before)) AS fewer,
+		   bool_and(p.weight IS NOT DISTINCT FROM p.weight_before) AS is_alike, sum(p.weight) AS total_weight,
+		   sum(p.weight) FILTER (WHERE p.before IS NOT NULL) AS weight, sum(p.weight * p.before) AS before,
+		   sum(p.weight * p.after) FILTER (WHERE p.before IS NOT NULL) AS after
+	INTO pairs FROM federated.paired_reports(session, metric, later.id, earlier.id) p;
 	is_reweighted := pairs.common > 0 AND 2 * pairs.common >= pairs.fewer AND NOT pairs.is_alike;
 	IF is_reweighted THEN
 		before := pairs.before / pairs.weight;
@@ -125,6 +86,7 @@ BEGIN
 	RETURN jsonb_strip_nulls(jsonb_build_object(
 		'metric', metric, 'before', before, 'after', after, 'examples', examples, 'common', pairs.common,
 		'median_change', federated.median_change(session, metric, later.id, earlier.id),
+		'other_rows', nullif(federated.changed_share(session, later, earlier) > 0.5, false),
 		-- The creator of a differentially private session must not learn a mean over fewer Islands than its rounds show.
 		'is_secret', is_reweighted AND pairs.common < pairs.islands AND federated.is_private(session.config)));
 END
@@ -149,12 +111,16 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	IF comparison ? 'other_rows' THEN
+		RETURN NULL;
+	END IF;
 	RETURN coalesce((comparison -> 'median_change')::numeric,
 					(comparison -> 'after')::numeric - (comparison -> 'before')::numeric);
 END
 $$;
 COMMENT ON FUNCTION federated.change_of(jsonb) IS
-	'Return the change that decides a comparison: the median, or else that of the means. NULL if a side is missing';
+	'Return the change that decides a comparison: the median, or else that of the means. NULL if a side is missing, or'
+	' has other rows';
 
 -- The median is unweighted, because an Island also reports its own weight.
 CREATE OR REPLACE FUNCTION federated.median_change(session federated.sessions, metric text, later bigint,
@@ -167,12 +133,11 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	RETURN (
-		SELECT CASE WHEN count(a.value - b.value) >= 3 THEN federated.median(array_agg(a.value - b.value))
+		SELECT CASE WHEN count(p.after - p.before) >= 3 THEN federated.median(array_agg(p.after - p.before))
 					-- With sampling, the two rounds may have hardly an Island in common.
-					WHEN least(count(a.value), count(b.value)) >= 3
-						THEN federated.median(array_agg(a.value)) - federated.median(array_agg(b.value)) END
-		FROM federated.metric_reports(later, metric) a
-		FULL JOIN federated.metric_reports(earlier, metric) b USING (island_id));
+					WHEN least(count(p.after), count(p.before)) >= 3
+						THEN federated.median(array_agg(p.after)) - federated.median(array_agg(p.before)) END
+		FROM federated.paired_reports(session, metric, later, earlier) p);
 END
 $$;
 COMMENT ON FUNCTION federated.median_change(federated.sessions, text, bigint, bigint) IS
@@ -281,21 +246,42 @@ BEGIN
 	END IF;
 	result := federated.result_evaluation(session);
 	watched := federated.watched_metric(session, result);
-	RETURN federated.compare_rounds(session, watched.metric, result, federated.full_round((
-			SELECT r FROM federated.rounds r
-			WHERE r.session_id = session.id AND r.compares AND r.base_version_id = rival AND r.state = 'closed')))
+	RETURN federated.compare_rounds(session, watched.metric, result, federated.first_evaluation(session, rival))
 		|| jsonb_build_object('sign', watched.sign, 'version', (federated.get_version(rival)).version);
 END
 $$;
 COMMENT ON FUNCTION federated.compare_with_rival(federated.sessions) IS
 	'Compare a session''s result with a current version other than its base; NULL if that is not needed';
 
-CREATE OR REPLACE FUNCTION federated.base_obstacle(session federated.sessions) RETURNS jsonb
+-- Masks allow no second evaluation of the baseline. A first model need not wait for one, if the means are in its favour.
+CREATE OR REPLACE FUNCTION federated.lacks_baseline(session federated.sessions) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	base CONSTANT federated.rounds := federated.base_evaluation(session);
+	comparison CONSTANT jsonb := federated.compare_with_base(session);
+	gain CONSTANT numeric := (comparison -> 'sign')::integer
+		* ((comparison -> 'after')::numeric - (comparison -> 'before')::numeric);
+BEGIN
+	IF federated.change_of(comparison) IS NOT NULL OR NOT federated.continues_current(session)
+		OR (federated.watched_metric(session, federated.result_evaluation(session))).value IS NULL
+		OR federated.masks_round(session, 'evaluate') AND federated.is_first_model(session) AND coalesce(gain, 0) >= 0
+	THEN
+		RETURN false;
+	END IF;
+	RETURN base.id IS NULL OR base.compares OR comparison ? 'other_rows';
+END
+$$;
+COMMENT ON FUNCTION federated.lacks_baseline(federated.sessions) IS
+	'Return whether a session has evaluated its result, but could not evaluate its current baseline on the same rows';
+
+CREATE OR REPLACE FUNCTION federated.base_obstacle(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	base CONSTANT federated.rounds := federated.first_evaluation(session, session.base_version_id);
 	result CONSTANT federated.rounds := federated.result_evaluation(session);
 	watched CONSTANT record := federated.watched_metric(session, base);
 	after CONSTANT float8 := result.evaluation ->> watched.metric;
@@ -309,7 +295,9 @@ BEGIN
 			THEN 'the session has no metrics, and the current version was evaluated'
 		WHEN session.config ->> 'secagg_metrics' = 'masked' AND watched.sign < 0
 			 AND least(after, watched.value) >= 0.999 * bound
-			THEN format('its %s was clamped to its limit in secagg_metric_bounds', watched.metric) END,
+			THEN format('its %s was clamped to its limit in secagg_metric_bounds', watched.metric)
+		WHEN federated.lacks_baseline(session)
+			THEN 'the Islands did not evaluate it and the current version on the same rows' END,
 		ARRAY[watched.metric]);
 END
 $$;
@@ -341,12 +329,59 @@ $$;
 COMMENT ON FUNCTION federated.rival_veto(federated.sessions) IS
 	'Object if a session''s result is worse than a current version other than its base';
 
+-- A small loss can double by chance. A score such as an accuracy counts by its distance from 1.
+CREATE OR REPLACE FUNCTION federated.has_worsened(before numeric, after numeric, sign integer, factor integer)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN sign < 0 THEN after - before > greatest((factor - 1) * abs(before), 0.1)
+			ELSE before <= 1 AND before - after > greatest((factor - 1) * (1 - before), 0.1) END;
+COMMENT ON FUNCTION federated.has_worsened(numeric, numeric, integer, integer) IS
+	'Return whether the error that a metric measures has grown by more than a factor, and by more than 0.1';
+
+-- One site with faulty data can dominate the mean, which then rewards a model that fits only that site. Two sites have
+-- no majority, so half of them suffice if the damage is much larger.
+CREATE OR REPLACE FUNCTION federated.majority_veto(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	current CONSTANT federated.model_versions := federated.current_version(session.workload_id);
+	result CONSTANT federated.rounds := federated.result_evaluation(session);
+	watched CONSTANT record := federated.watched_metric(session, result);
+	brief CONSTANT text := format('the result''s %s is far behind that of version %s at most sites', watched.metric,
+								  current.version);
+	harmed bigint[];
+	names text[];
+BEGIN
+	SELECT array_agg(p.island_id) FILTER (WHERE is_far_worse) INTO harmed
+	FROM federated.paired_reports(session, watched.metric, result.id,
+								  (federated.first_evaluation(session, current.id)).id) p,
+		 federated.has_worsened(p.before, p.after, watched.sign, 2) is_far_worse
+	HAVING 2 * count(p.after + p.before) >= least(count(p.after), count(p.before))
+	   AND (2 * count(*) FILTER (WHERE is_far_worse) > count(p.after + p.before)
+			OR 2 * count(*) FILTER (WHERE federated.has_worsened(p.before, p.after, watched.sign, 10))
+			   >= count(p.after + p.before));
+	IF harmed IS NULL THEN
+		RETURN NULL;
+	ELSIF NOT federated.is_private(session.config) THEN
+		names := ARRAY(SELECT i.host_id FROM federated.islands i WHERE i.id = ANY (harmed)
+					   ORDER BY i.host_id COLLATE "C");
+	END IF;
+	RETURN federated.message('worse_at_most_sites',
+		concat(brief, ' (' || nullif(federated.first_names(names), '') || ')',
+			   ', although the mean is not: check the data of the other sites'), names[:10], brief);
+END
+$$;
+COMMENT ON FUNCTION federated.majority_veto(federated.sessions) IS
+	'Object if a session''s result is far worse than the current version at most Islands';
+
 CREATE OR REPLACE FUNCTION federated.comparison_veto(session federated.sessions, cause text) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	rival jsonb;
+	problem text;
 BEGIN
 	-- Early stopping has compared the version with the base on the creator's data, but with no other version.
 	IF cause = 'early_stopping' THEN
@@ -356,37 +391,15 @@ BEGIN
 				'early stopping did not compare the result with the current version') END;
 	END IF;
 	rival := federated.compare_with_rival(session);
-	RETURN coalesce(federated.base_obstacle(session), federated.message('not_compared', CASE
+	problem := CASE
 		WHEN rival IS NULL THEN NULL
-		WHEN federated.masks_round(session, 'evaluate')
-			THEN 'the result was not compared with the current version, because metrics are masked'
-		WHEN rival -> 'common' = '0' THEN format(
-			'the result could not be compared: no Island evaluated both the result and the current version, %s',
-			rival -> 'version') END));
+		WHEN rival ? 'other_rows' THEN 'the Islands did not evaluate it and the current version on the same rows'
+		WHEN federated.change_of(rival) IS NULL
+			OR rival -> 'common' = '0' AND NOT federated.masks_round(session, 'evaluate')
+			THEN format('no Island evaluated both the result and the current version, %s', rival -> 'version') END;
+	RETURN coalesce(federated.base_obstacle(session),
+					federated.message('not_compared', 'the result could not be compared: ' || problem));
 END
 $$;
 COMMENT ON FUNCTION federated.comparison_veto(federated.sessions, text) IS
 	'Object if a comparison that a session''s result needs has failed';
-
-CREATE OR REPLACE FUNCTION federated.unevaluated_result(session federated.sessions) RETURNS jsonb
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT federated.message('unchecked_result', format('version %s became current %s', v.version,
-			CASE (federated.full_version(v)).metrics WHEN '{}' THEN 'without being evaluated'
-				 ELSE 'without a comparison, because the session has no accuracy or loss for the previous version' END),
-			ARRAY[b.version::text])
-		|| jsonb_build_object('hint', format('SELECT federated_rollback(%s, %s); -- makes version %2$s current again',
-											 v.workload_id, b.version),
-			'fed_hint', format('To make version %s current again: fed model rollback %s %1$s', b.version,
-							   federated.workload_argument(v.workload_id)))
-	FROM federated.head_moves m JOIN federated.model_versions v ON v.id = m.to_version_id JOIN federated.model_versions b ON b.id = m.from_version_id
-	WHERE v.id = session.result_version_id AND m.reason = 'trained' AND b.source_id IS NOT NULL
-	  AND ((federated.full_version(v)).metrics = '{}'
-		   OR federated.guards_current(session) AND (federated.watched_metric(session, federated.base_evaluation(session))).value IS NULL
-			  AND NOT EXISTS (SELECT FROM federated.rounds r WHERE r.session_id = session.id AND r.compares))
-	  AND EXISTS (SELECT FROM federated.workload_heads h WHERE h.version_id = v.id)
-	ORDER BY m.id DESC LIMIT 1
-$$;
-COMMENT ON FUNCTION federated.unevaluated_result(federated.sessions) IS
-	'That the result of a session took the place of another one without an evaluation or a comparison, and how to undo it; otherwise NULL';

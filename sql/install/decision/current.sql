@@ -56,6 +56,22 @@ $$;
 COMMENT ON FUNCTION federated.continues_current(federated.sessions) IS
 	'Return whether the current version is a session''s baseline, or the result that it has already published';
 
+CREATE OR REPLACE FUNCTION federated.is_first_model(session federated.sessions) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	current CONSTANT integer := (federated.current_version(session.workload_id)).version;
+BEGIN
+	RETURN current = 1 OR federated.replaces_old_split(session) OR EXISTS (
+		SELECT FROM federated.workloads w
+		WHERE w.id = session.workload_id AND w.training #> '{public_examples,version}' = to_jsonb(current));
+END
+$$;
+COMMENT ON FUNCTION federated.is_first_model(federated.sessions) IS
+	'Return whether a session has no trained version to beat: the current one is the workload''s starting point, or'
+	' some sites can no longer evaluate it';
+
 CREATE OR REPLACE FUNCTION federated.ownership_veto(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -133,7 +149,9 @@ BEGIN
 		CASE WHEN cause = 'session' AND compares THEN federated.base_veto(session) END,
 		CASE WHEN cause = 'session' AND compares THEN federated.rival_veto(session) END,
 		CASE WHEN is_result AND compares THEN federated.comparison_veto(session, cause) END,
-		CASE WHEN is_result AND NOT is_forced THEN federated.noise_veto(session, cause) END);
+		CASE WHEN cause = 'session' AND compares THEN federated.majority_veto(session) END,
+		CASE WHEN is_result AND NOT is_forced THEN federated.divergence_veto(session, version) END,
+		CASE WHEN cause = 'session' AND NOT is_forced THEN federated.noise_veto(session) END);
 END
 $$;
 COMMENT ON FUNCTION federated.first_veto(federated.sessions, federated.model_versions, text) IS

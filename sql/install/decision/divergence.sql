@@ -1,28 +1,29 @@
 -- Training that goes wrong: a last round that is far worse than the best, a loss that explodes, and updates with NaN.
 --
--- No rule here fails a session. Differentially private sessions choose nothing by their losses.
+-- No rule here fails a session, but a diverged result does not become current.
+-- Differentially private sessions choose nothing by their losses.
 
 -- The document of a session reads this, so it joins round_details instead of calling full_round() for each round.
 CREATE OR REPLACE FUNCTION federated.loss_curve(session federated.sessions, part text)
-RETURNS TABLE (round_id bigint, is_own boolean, version_id bigint, loss numeric)
+RETURNS TABLE (round_id bigint, is_comparison boolean, version_id bigint, loss numeric, examples jsonb)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET jit = off
 AS $$
 BEGIN
 	RETURN QUERY
-	SELECT r.id, r.session_id = session.id,
-		   CASE part WHEN 'evaluation' THEN r.base_version_id ELSE r.result_version_id END, (metrics -> 'loss')::numeric
+	SELECT r.id, r.compares, CASE part WHEN 'evaluation' THEN r.base_version_id ELSE r.result_version_id END,
+		   (metrics -> 'loss')::numeric, coalesce(d.evaluation, r.evaluation) -> 'num_examples'
 	FROM federated.rounds r
 	LEFT JOIN LATERAL (SELECT * FROM federated.round_details a WHERE a.round_id = r.id OFFSET 0) d ON true
 	CROSS JOIN coalesce(CASE part WHEN 'evaluation' THEN d.evaluation ELSE d.training END,
 						CASE part WHEN 'evaluation' THEN r.evaluation ELSE r.training END) metrics
-	WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
-	  AND jsonb_typeof(metrics -> 'loss') = 'number';
+	WHERE r.session_id = session.id AND r.state = 'closed' AND jsonb_typeof(metrics -> 'loss') = 'number'
+	  AND (NOT r.compares OR r.base_version_id IN (federated.baseline_id(session), session.best_version_id));
 END
 $$;
 COMMENT ON FUNCTION federated.loss_curve(federated.sessions, text) IS
-	'List the losses of a session''s parts, from "evaluation" or "training", with the versions that they describe';
+	'List the losses that a session has measured, from "evaluation" or "training", with the versions that they describe';
 
 -- Means also differ by their Islands, and one malicious Island can set them.
 CREATE OR REPLACE FUNCTION federated.loss_change(session federated.sessions, part text, later_id bigint,
@@ -35,7 +36,9 @@ DECLARE
 	earlier CONSTANT federated.rounds := federated.full_round(
 		(SELECT r FROM federated.rounds r WHERE r.id = earlier_id));
 BEGIN
-	IF federated.uses_median(session) THEN
+	IF federated.changed_share(session, later, earlier) > 0.5 THEN
+		RETURN;
+	ELSIF federated.uses_median(session) THEN
 		before := federated.median(array_agg((r.metrics -> 'loss')::numeric))
 			FROM federated.weighted_reports(earlier.id, part) r;
 		after := federated.median(array_agg((r.metrics -> 'loss')::numeric))
@@ -50,7 +53,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.loss_change(federated.sessions, text, bigint, bigint) IS
-	'Return the loss in two rounds, weighted alike, or its medians if the aggregation is Byzantine-robust';
+	'Return the loss in two rounds, weighted alike, or its medians if the aggregation is Byzantine-robust; NULLs if'
+	' most rows differ';
 
 -- A small loss can double by chance, so the rise must also undo much of the training.
 CREATE OR REPLACE FUNCTION federated.has_exploded(loss numeric, lowest numeric, first numeric) RETURNS boolean
@@ -59,35 +63,47 @@ RETURN loss - lowest > greatest(2 * abs(lowest), (first - lowest) / 2, 0.1);
 COMMENT ON FUNCTION federated.has_exploded(numeric, numeric, numeric) IS
 	'Return whether a loss has tripled since its lowest value, and has lost half of its gain since the first';
 
-CREATE OR REPLACE FUNCTION federated.loss_explosion(session federated.sessions, part text, OUT version_id bigint,
+CREATE OR REPLACE FUNCTION federated.loss_explosion(session federated.sessions, part text,
+													only_examples jsonb DEFAULT NULL, OUT version_id bigint,
 													OUT first numeric, OUT lowest numeric, OUT latest numeric)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	lowest_id bigint;
-	latest_id bigint;
+	lowest_round federated.rounds;
+	latest_round federated.rounds;
 	change record;
 BEGIN
-	SELECT (array_agg(c.loss ORDER BY c.round_id))[1], min(c.loss), (array_agg(c.round_id ORDER BY c.loss))[1],
-		   (array_agg(c.loss ORDER BY c.round_id DESC) FILTER (WHERE c.is_own))[1],
-		   max(c.round_id) FILTER (WHERE c.is_own)
-	INTO first, lowest, lowest_id, latest, latest_id FROM federated.loss_curve(session, part) c;
+	SELECT (array_agg(c.loss ORDER BY c.version_id, c.round_id))[1], min(c.loss),
+		   (array_agg(c.loss ORDER BY c.round_id DESC) FILTER (WHERE NOT c.is_comparison))[1],
+		   (array_agg(c.round_id ORDER BY c.loss))[1], max(c.round_id) FILTER (WHERE NOT c.is_comparison)
+	INTO first, lowest, latest, lowest_round.id, latest_round.id
+	FROM federated.loss_curve(session, part) c WHERE only_examples IS NULL OR c.examples = only_examples;
 	IF federated.has_exploded(latest, lowest, first) IS NOT TRUE THEN
 		RETURN;
 	END IF;
-	change := federated.loss_change(session, part, latest_id, lowest_id);
+	lowest_round := federated.full_round((SELECT r FROM federated.rounds r WHERE r.id = lowest_round.id));
+	latest_round := federated.full_round((SELECT r FROM federated.rounds r WHERE r.id = latest_round.id));
+	-- If rows have changed since the lowest loss, only the rounds with today's rows can show a rise.
+	IF only_examples IS NULL AND latest_round.evaluation ? 'num_examples'
+		AND federated.changed_share(session, latest_round, lowest_round) > 0 THEN
+		SELECT * INTO version_id, first, lowest, latest
+		FROM federated.loss_explosion(session, part, latest_round.evaluation -> 'num_examples');
+		RETURN;
+	END IF;
+	change := federated.loss_change(session, part, latest_round.id, lowest_round.id);
 	IF federated.has_exploded(change.after, change.before, first) THEN
 		WITH own AS (SELECT c.*, federated.has_exploded(c.loss, lowest, first) AS is_high
-					 FROM federated.loss_curve(session, part) c WHERE c.is_own)
+					 FROM federated.loss_curve(session, part) c WHERE NOT c.is_comparison)
 		SELECT o.version_id INTO version_id FROM own o
 		WHERE o.round_id > (SELECT coalesce(max(s.round_id), 0) FROM own s WHERE NOT s.is_high)
 		ORDER BY o.round_id LIMIT 1;
 	END IF;
 END
 $$;
-COMMENT ON FUNCTION federated.loss_explosion(federated.sessions, text) IS
-	'Return the first, lowest and latest loss, and the version since which it has stayed exploded, if there is one';
+COMMENT ON FUNCTION federated.loss_explosion(federated.sessions, text, jsonb) IS
+	'Return the first, lowest and latest loss, and the version since which it has stayed exploded, if there is one.'
+	' With only_examples, only rounds with this number of evaluated examples count';
 
 -- The reason of a decline is the site's own text. These are the phrases of fed and of the JavaScript client.
 CREATE OR REPLACE FUNCTION federated.is_mostly_nan(round federated.rounds) RETURNS boolean
@@ -174,6 +190,20 @@ $$;
 COMMENT ON FUNCTION federated.divergence(federated.sessions) IS
 	'Return the notice that training has diverged, or NULL, and the first version that shows it, if one does';
 
+CREATE OR REPLACE FUNCTION federated.divergence_veto(session federated.sessions, version federated.model_versions)
+RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	diverged CONSTANT record := federated.divergence(session);
+BEGIN
+	RETURN CASE WHEN version.id >= diverged.version_id THEN diverged.message - 'hint' END;
+END
+$$;
+COMMENT ON FUNCTION federated.divergence_veto(federated.sessions, federated.model_versions) IS
+	'Object if a version was trained after its session had diverged';
+
 CREATE OR REPLACE FUNCTION federated.sound_version(session federated.sessions, diverged_id bigint)
 RETURNS federated.model_versions
 LANGUAGE plpgsql STABLE
@@ -208,7 +238,7 @@ BEGIN
 	END IF;
 	first := (federated.base_evaluation(session)).evaluation -> 'loss';
 	change := federated.loss_change(session, 'evaluation',
-		(SELECT max(c.round_id) FROM federated.loss_curve(session, 'evaluation') c),
+		(SELECT max(c.round_id) FROM federated.loss_curve(session, 'evaluation') c WHERE NOT c.is_comparison),
 		(federated.first_evaluation(session, session.best_version_id)).id);
 	RETURN (change.after - change.before > greatest(abs(change.before) / 2, (first - change.before) / 10)
 			OR (federated.divergence(session)).version_id > session.best_version_id) IS TRUE;

@@ -118,7 +118,10 @@ BEGIN
 	RETURN (figure - 'is_mean') || jsonb_build_object(
 		'metric', main.metric, 'before', before, 'rows', estimate #> '{overall,rows}',
 		'short', concat(main.label, ' ', federated.score_text(figure -> 'value'),
-			CASE WHEN estimate @> '{"noisy": true}' THEN ' (noisy)' WHEN figure ? 'is_mean' THEN ' (mean)' END),
+			CASE WHEN estimate @> '{"noisy": true}'
+					 THEN concat(' (noisy', ', ' || federated.score_text(figure -> 'low') || ' to '
+								 || federated.score_text(figure -> 'high'), ')')
+				 WHEN figure ? 'is_mean' THEN ' (mean)' END),
 		'text', concat(upper(left(main.label, 1)), substr(main.label, 2), ' ',
 			coalesce(federated.change_text(before, figure -> 'value'), 'is ' || CASE WHEN figure ? 'low'
 				THEN federated.figure_text(figure - 'is_mean', '95% CI ')
@@ -233,7 +236,6 @@ DECLARE
 	is_own CONSTANT boolean := best ->> 'kind' = 'held_out';
 	is_partial CONSTANT boolean := verdict @> '{"against": "base", "certain": false}';
 	diverged CONSTANT record := federated.divergence(session);
-	uncompared CONSTANT integer := (federated.uncompared_version(session)).version;
 BEGIN
 	RETURN QUERY
 	SELECT jsonb_build_object('code', c.code, 'warns', c.warns, 'text', c.text) FROM (VALUES
@@ -278,10 +280,7 @@ BEGIN
 		 'The same rows chose the published round, so the figure tends to be too good.'),
 		('selected_round', false, best ->> 'kind' = 'evaluation' AND session.total_rounds > 1
 			AND federated.selects_round(session),
-		 'These rows may have chosen the published round, so the figure can be too good.'),
-		('unchecked_result', best IS NULL, uncompared IS NOT NULL,
-		 format('This version has not been compared with version %s, which it replaced. Privacy noise can damage a'
-				' model, so test it before you rely on it.', uncompared))
+		 'These rows may have chosen the published round, so the figure can be too good.')
 	) c (code, warns, applies, text) WHERE c.applies;
 END
 $$;

@@ -1,4 +1,4 @@
--- Noise that may damage a result: a session's notices, the last rule of the decision in current.sql, and a caveat.
+-- Noise that may damage a result: a session's notice, its refusal, and the last rule of the decision in current.sql.
 
 -- Before training, the Islands that can join now stand in for the participants.
 CREATE OR REPLACE FUNCTION federated.session_noise(session federated.sessions, OUT ratio float8, OUT description text)
@@ -66,101 +66,138 @@ $$;
 COMMENT ON FUNCTION federated.is_evaluated(federated.model_versions) IS
 	'Return whether Islands or a central test set have measured a version';
 
-CREATE OR REPLACE FUNCTION federated.noise_risk(session federated.sessions) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.noise_needs_comparison(session federated.sessions) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT (federated.is_private(session.config) OR federated.protects_records(session.config))
+		OR session.kind <> 'training' OR session.upper_session IS NOT NULL
+		OR federated.users_choice(session) = 'always' THEN
+		RETURN false;
+	END IF;
+	RETURN NOT federated.is_first_model(session) OR federated.drowning_notice(session) IS NOT NULL;
+END
+$$;
+COMMENT ON FUNCTION federated.noise_needs_comparison(federated.sessions) IS
+	'Return whether a session''s result has noise, and would replace a trained version or is drowned in that noise';
+
+CREATE OR REPLACE FUNCTION federated.needs_choice(session federated.sessions) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.users_choice(session) IS NOT NULL OR session.kind <> 'training' THEN
+		RETURN false;
+	ELSIF federated.protects_records(session.config) OR federated.is_private(session.config)
+		AND (session.config ->> 'secagg_metrics' = 'none' OR federated.starts_afresh(session.workload_id)) THEN
+		RETURN NOT federated.is_first_model(session);
+	END IF;
+	RETURN false;
+END
+$$;
+COMMENT ON FUNCTION federated.needs_choice(federated.sessions) IS
+	'Return whether a session needs make_current, because its noisy result cannot be compared with the trained version'
+	' that it would replace';
+
+CREATE OR REPLACE FUNCTION federated.require_choice(session federated.sessions) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	ratio CONSTANT float8 := (federated.session_noise(session)).ratio;
-	-- On a workload with a budget of its own, all sessions have noise and their results become current by default.
-	risk CONSTANT text := CASE
-		WHEN federated.chooses_record_privacy(session.config) THEN 'record-level privacy costs accuracy'
-		WHEN ratio > 20 THEN format('the noise is %s times the largest update', round(ratio::numeric)) END;
-	current federated.model_versions;
+	current CONSTANT integer := (federated.current_version(session.workload_id)).version;
 BEGIN
-	IF risk IS NULL OR session.upper_session IS NOT NULL THEN
-		RETURN NULL;
+	IF federated.needs_choice(session) THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = 'config key "make_current" is missing',
+			DETAIL = format('Privacy noise can damage a model, and the sites cannot compare this session''s result with'
+							' the current version, %s.', current),
+			HINT = format(federated.by_interface('Set "make_current" to "never"', fed => 'Add --config make_current=never')
+				|| ' to keep version %1$s in use, test the result against it (fed ask --compare %1$s), and put the result'
+				' into use with a rollback if it is better. With "always", the result replaces version %1$s untested.',
+				current);
 	END IF;
-	current := federated.current_version(session.workload_id);
-	RETURN CASE WHEN federated.is_evaluated(current)
-				THEN federated.message('noisy_result', risk, ARRAY[current.version::text]) END;
 END
 $$;
-COMMENT ON FUNCTION federated.noise_risk(federated.sessions) IS
-	'Return why a session''s noise endangers an evaluated current version, whose number is the subject; otherwise NULL';
+COMMENT ON FUNCTION federated.require_choice(federated.sessions) IS
+	'Refuse (22023) a planned session that would spend a privacy budget on a result that nothing can check';
+
+CREATE OR REPLACE FUNCTION federated.beats_constant(session federated.sessions) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	evaluation CONSTANT jsonb := (federated.result_evaluation(session)).evaluation;
+	verdict CONSTANT jsonb := federated.verdict_on_constant(
+		jsonb_strip_nulls(federated.direct_estimate(session, false)));
+BEGIN
+	IF verdict ? 'skill' THEN
+		RETURN verdict ->> 'verdict' = 'better';
+	END IF;
+	RETURN coalesce((federated.accuracy_interval(evaluation))[1], (evaluation -> 'accuracy')::numeric)
+		> (evaluation -> 'majority_accuracy')::numeric;
+END
+$$;
+COMMENT ON FUNCTION federated.beats_constant(federated.sessions) IS
+	'Return whether a session''s result is better than a constant prediction; NULL if the Islands report none';
 
 -- The rules before this one have already stopped a result that lost a comparison.
-CREATE OR REPLACE FUNCTION federated.noise_veto(session federated.sessions, cause text) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.noise_veto(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	risk CONSTANT jsonb := federated.noise_risk(session);
+	current CONSTANT integer := (federated.current_version(session.workload_id)).version;
+	comparison jsonb;
+	ratio numeric;
+	gain numeric;
+	problem text;
 BEGIN
-	IF risk IS NULL OR (CASE
-		WHEN NOT federated.continues_current(session)
-			THEN cause = 'session' AND federated.change_of(federated.compare_with_rival(session)) IS NOT NULL
-		ELSE cause = 'early_stopping' OR federated.change_of(federated.compare_with_base(session)) IS NOT NULL END) THEN
+	IF NOT federated.noise_needs_comparison(session) THEN
 		RETURN NULL;
 	END IF;
-	RETURN risk || jsonb_build_object('text', format('%s, and the result was not compared with version %s',
-													 risk ->> 'text', risk #>> '{subjects,0}'));
+	ratio := round((federated.drowning_notice(session) -> 'ratio')::numeric);
+	comparison := CASE WHEN federated.continues_current(session) OR federated.replaces_old_split(session)
+					   THEN federated.compare_with_base(session) ELSE federated.compare_with_rival(session) END;
+	gain := (comparison -> 'sign')::integer * federated.change_of(comparison);
+	problem := CASE
+		WHEN gain IS NULL THEN format('was not compared with version %s', current)
+		WHEN ratio IS NULL THEN NULL
+		WHEN gain <= 0 THEN format('did not beat version %s', current)
+		WHEN federated.is_first_model(session) AND NOT federated.beats_constant(session)
+			THEN 'did not beat a constant prediction' END;
+	RETURN federated.message('noisy_result',
+		coalesce('the noise is ' || ratio || ' times the largest update', 'privacy noise can damage a model')
+		|| ', and the result ' || problem, ARRAY[current::text]);
 END
 $$;
-COMMENT ON FUNCTION federated.noise_veto(federated.sessions, text) IS
-	'Object if a noisy result would replace an evaluated version without a comparison';
+COMMENT ON FUNCTION federated.noise_veto(federated.sessions) IS
+	'Object if a noisy result lacks the comparison that it needs, or is drowned in noise and has not won it';
 
-CREATE OR REPLACE FUNCTION federated.noise_veto_notice(session federated.sessions) RETURNS SETOF jsonb
+-- A site adds noise to its counts of right and wrong answers, at least as much as its rounds have paid for. The
+-- interval has every accuracy that these counts do not reject (Fieller's method), so it covers noise and sampling.
+CREATE OR REPLACE FUNCTION federated.noisy_interval(session federated.sessions, round federated.rounds) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	can_compare CONSTANT boolean := NOT federated.protects_records(session.config)
-		AND session.config ->> 'secagg_metrics' IS DISTINCT FROM 'none'
-		AND NOT (federated.draws_islands(session.config) AND federated.continues_current(session));
+	plan CONSTANT jsonb := session.config -> 'dp_record';
+	sigma CONSTANT float8 := plan -> 'noise_multiplier';
+	round_cost CONSTANT float8 := (plan -> 'steps')::float8 * ((plan -> 'sampling_rate')::float8 / sigma) ^ 2;
+	accuracy CONSTANT float8 := round.evaluation ->> 'accuracy';
+	units CONSTANT float8 := round.evaluation ->> 'num_examples';
+	variance float8;
 BEGIN
-	RETURN QUERY
-	SELECT risk || jsonb_build_object(
-		'text', format('%s, so the result will %s', risk ->> 'text', format(CASE WHEN can_compare
-			THEN 'replace version %s only if a comparison supports it'
-			ELSE 'not replace version %s, with which it cannot be compared' END, risk #>> '{subjects,0}')),
-		'hint', 'To replace it in any case, set "make_current": "always"')
-	FROM federated.noise_risk(session) risk
-	WHERE CASE WHEN risk IS NOT NULL THEN federated.users_choice(session) IS DISTINCT FROM 'always'
-										  AND federated.first_veto(session) IS NULL END;
+	SELECT sum(greatest(sigma ^ 2, 1 / (round_cost * greatest(p.rounds_completed, 1)))) INTO variance
+	FROM federated.participants p JOIN federated.tasks t ON t.round_id = round.id AND t.island_id = p.island_id
+	WHERE p.session_id = round.session_id AND t.state = 'done';
+	RETURN (SELECT jsonb_build_object('low', min(thousandths) / 1000::float8, 'high', max(thousandths) / 1000::float8)
+			FROM generate_series(0, 1000) thousandths, CAST(thousandths / 1000.0 AS float8) p
+			WHERE units * (abs(accuracy - p) - 0.001)
+				<= 1.96 * sqrt(variance * (p ^ 2 + (1 - p) ^ 2) + units * p * (1 - p))
+			HAVING count(*) > 0);
 END
 $$;
-COMMENT ON FUNCTION federated.noise_veto_notice(federated.sessions) IS
-	'Say in advance that a noisy result needs a comparison or "always" to become current';
-
--- No rule stops such a result in a workload with epsilon, or if nobody has evaluated the version that it replaces.
-CREATE OR REPLACE FUNCTION federated.uncompared_version(session federated.sessions) RETURNS federated.model_versions
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	recipe text;
-	result federated.model_versions;
-	replaced federated.model_versions;
-	is_compared boolean;
-BEGIN
-	IF (federated.is_private(session.config) OR federated.protects_records(session.config)) IS NOT TRUE
-		OR NOT federated.decision_of(session) @> '{"current": true, "cause": "session"}' THEN
-		RETURN NULL;
-	END IF;
-	recipe := (SELECT w.training ->> 'recipe' FROM federated.workloads w WHERE w.id = session.workload_id);
-	result := federated.current_version(session.workload_id);
-	replaced := federated.replaced_version(result);
-	-- Only a language model is of use before any training.
-	IF result.id IS DISTINCT FROM session.result_version_id OR federated.is_testable(recipe) IS NOT TRUE
-		OR federated.is_untrained(replaced) AND recipe <> 'chat' THEN
-		RETURN NULL;
-	END IF;
-	is_compared := CASE replaced.id WHEN federated.baseline_id(session)
-		THEN federated.change_of(federated.compare_with_base(session)) IS NOT NULL
-		ELSE EXISTS (SELECT FROM federated.rounds r WHERE r.session_id = session.id AND r.compares) END;
-	RETURN CASE WHEN NOT is_compared AND NOT federated.is_tested_against(result, replaced) THEN replaced END;
-END
-$$;
-COMMENT ON FUNCTION federated.uncompared_version(federated.sessions) IS
-	'Return the version that a differentially private result has replaced, while it is current and lacks a comparison';
+COMMENT ON FUNCTION federated.noisy_interval(federated.sessions, federated.rounds) IS
+	'Return the 95% interval of an accuracy that has record-level noise; NULL if the round has no accuracy or count';

@@ -231,12 +231,11 @@ DECLARE
 	weights numeric[];
 	are_samples boolean;
 BEGIN
-	SELECT array_agg(a.value - b.value) FILTER (WHERE a.value - b.value IS NOT NULL),
-		   array_agg(a.weight) FILTER (WHERE a.value - b.value IS NOT NULL),
-		   2 * count(a.value - b.value) < least(count(a.value), count(b.value))
+	SELECT array_agg(p.after - p.before) FILTER (WHERE p.after - p.before IS NOT NULL),
+		   array_agg(p.weight) FILTER (WHERE p.after - p.before IS NOT NULL),
+		   2 * count(p.after - p.before) < least(count(p.after), count(p.before))
 	INTO changes, weights, are_samples
-	FROM federated.metric_reports(result.id, comparison ->> 'metric') a
-	FULL JOIN federated.metric_reports(base.id, comparison ->> 'metric') b USING (island_id);
+	FROM federated.paired_reports(session, comparison ->> 'metric', result.id, base.id) p;
 	-- The means of two samples of a fleet are not paired, and differ mainly by their Islands.
 	IF are_samples OR changes IS NULL AND federated.evaluators(base) <> federated.evaluators(result) THEN
 		sums := NULL;
@@ -245,9 +244,7 @@ BEGIN
 		examples := least(examples, cardinality(federated.evaluators(base)), cardinality(federated.evaluators(result)));
 	END IF;
 	-- Sites pair each row with the base of the session in which they evaluate it.
-	IF session.config ? 'continues'
-		AND base.base_version_id <> (SELECT s.base_version_id FROM federated.sessions s WHERE s.id = result.session_id)
-	THEN
+	IF federated.baseline_id(session) <> session.base_version_id THEN
 		sums := sums - '97';
 	END IF;
 	IF federated.counts_independent_rows(session, result) THEN

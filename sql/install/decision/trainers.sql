@@ -171,7 +171,8 @@ BEGIN
 		session.config := session.config - 'islands';
 	END IF;
 	IF NOT is_full AND NOT session.config ? 'islands' OR session.upper_session IS NOT NULL
-		OR federated.continues_current(session) AND NOT federated.starts_afresh(session.workload_id) THEN
+		OR federated.continues_current(session) AND NOT federated.starts_afresh(session.workload_id)
+		OR federated.replaces_old_split(session) THEN
 		RETURN NULL;
 	END IF;
 	RETURN (

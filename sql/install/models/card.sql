@@ -38,14 +38,17 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT string_agg(format('%s %s', federated.markdown(m.key), trim_scale(round(n.value, greatest(0, 3 - floor(log(nullif(abs(n.value), 0))))::integer)))
-				|| CASE WHEN m.key = 'accuracy' AND NOT noisy THEN coalesce(' (95% CI ' || array_to_string(federated.accuracy_interval(metrics), ' to ') || ')', '') ELSE '' END,
+				|| CASE WHEN m.key = 'accuracy' THEN coalesce(' (95% CI ' || array_to_string(federated.accuracy_interval(metrics), ' to ') || ')', '') ELSE '' END,
 				', ' ORDER BY m.key COLLATE "C")
-		|| coalesce(CASE WHEN noisy THEN ' on about ' || (metrics ->> 'num_examples') || ' rows or persons (both noisy)'
-						 ELSE ' on ' || (metrics ->> 'num_examples') || CASE metrics -> 'num_examples' WHEN '1' THEN ' example' ELSE ' examples' END END, '')
+		|| coalesce(' on ' || (metrics ->> 'num_examples')
+					|| CASE metrics -> 'num_examples' WHEN '1' THEN ' example' ELSE ' examples' END, '')
 		|| CASE WHEN (metrics -> 'pooled_cases')::numeric < 10 THEN ' (pooled; unreliable: fewer than ten cases of an outcome)' WHEN metrics ? 'pooled_cases' THEN ' (pooled)' ELSE '' END
 		|| CASE WHEN metrics ? 'auc_is_mean' THEN ', but the AUC is a mean over Islands' ELSE '' END
 	FROM jsonb_each(CASE jsonb_typeof(metrics) WHEN 'object' THEN metrics - federated.non_metrics() END) m,
 		 LATERAL (SELECT m.value::numeric) n (value)
+	HAVING NOT noisy
+	UNION ALL
+	SELECT 'noisy, and therefore stated only with its interval, in the verdict' WHERE noisy AND metrics <> '{}'
 $$;
 COMMENT ON FUNCTION federated.evaluation_text(jsonb, boolean) IS
 	'Metrics in Markdown, to four significant digits, with the number of examples if it is known; NULL if there are none. Noisy ones have no confidence interval';

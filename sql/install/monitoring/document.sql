@@ -222,7 +222,9 @@ BEGIN
 		'upper_session', session.upper_session, 'given', session.given, 'kind', session.kind,
 		'outcome', federated.session_outcome(session), 'reason_details', federated.shown_reasons(session),
 		'notice_details', notices, 'expected_duration', federated.expected_duration(session),
-		'settings_note', federated.settings_note(session), 'ending', federated.session_ending(session));
+		'settings_note', federated.settings_note(session), 'ending', federated.session_ending(session),
+		'continues', session.config -> 'continues',
+		'continued_by', (SELECT s.id FROM federated.continuations(session) s LIMIT 1));
 END
 $$;
 COMMENT ON FUNCTION federated.describe_session(federated.sessions, integer, bigint[]) IS

@@ -28,6 +28,43 @@ LANGUAGE sql STABLE
 RETURN federated.command_step('To see which versions can be used', 'fed model list', workload);
 COMMENT ON FUNCTION federated.list_step(text) IS 'Return the next step for an ending that has no better one';
 
+CREATE OR REPLACE FUNCTION federated.start_step(session federated.sessions, purpose text, rounds integer, config jsonb)
+RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT federated.command_step(purpose, 'fed session start --workload',
+			federated.workload_argument(session.workload_id), '--rounds ' || rounds,
+			'--config', federated.shell_word(config::text))
+		|| jsonb_build_object('sql', format('SELECT federated_start_session(%L, %s, %s, %L);',
+											session.name, session.workload_id, rounds, config))
+$$;
+COMMENT ON FUNCTION federated.start_step(federated.sessions, text, integer, jsonb) IS
+	'Return the step that starts another session of the same workload, as a command and in SQL';
+
+CREATE OR REPLACE FUNCTION federated.restart_step(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	limits CONSTANT jsonb := federated.masked_limit_changes(session);
+	step jsonb;
+BEGIN
+	IF federated.old_split_notice(session) IS NOT NULL THEN
+		RETURN federated.start_step(session, 'To train a model that all sites can evaluate', session.total_rounds,
+									(session.given - 'continues') || '{"base_version": "1"}');
+	END IF;
+	step := federated.continuation_step(session, coalesce(limits, '{}'));
+	IF limits IS NOT NULL AND (step ? 'sql') IS NOT TRUE THEN
+		RETURN federated.start_step(session, 'To train again with limits that fit the updates', session.total_rounds,
+									(session.given - 'continues') || limits);
+	END IF;
+	RETURN step;
+END
+$$;
+COMMENT ON FUNCTION federated.restart_step(federated.sessions) IS
+	'Return the command that continues or repeats an ended session, or else exports its work; NULL if none is needed';
+
 CREATE OR REPLACE FUNCTION federated.rollback_step(session federated.sessions, purpose text,
 												   version federated.model_versions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -124,7 +161,8 @@ DECLARE
 	workload CONSTANT text := federated.workload_argument(result.workload_id);
 	judgement CONSTANT jsonb := federated.read_judgement(result.id);
 	replaced CONSTANT federated.model_versions := federated.replaced_version(result);
-	is_worse CONSTANT boolean := 'worse' IN (judgement ->> 'code', judgement ->> 'test_verdict') IS TRUE;
+	is_worse CONSTANT boolean := 'worse' IN (judgement ->> 'code', judgement ->> 'test_verdict') IS TRUE
+		OR federated.decision_of(session) ->> 'code' = 'worse_at_most_sites';
 	use CONSTANT jsonb := federated.use_step(result, in_use, is_worse);
 	promote CONSTANT jsonb := federated.rollback_step(session, 'To put version %s into use', result);
 	steps jsonb[] := ARRAY[use];
@@ -133,9 +171,6 @@ BEGIN
 		IF result.id = in_use.id AND replaced.status = 'ready' THEN
 			steps := federated.rollback_step(session, 'To return to version %s', replaced) || steps;
 		END IF;
-	ELSIF (federated.uncompared_version(session)).status = 'ready' THEN
-		steps := ARRAY[federated.test_step(result, in_use),
-					   federated.rollback_step(session, 'To return to version %s', replaced)];
 	ELSIF judgement ->> 'test_verdict' = 'better' AND replaced.id = in_use.id THEN
 		steps := promote || steps;
 	-- These decisions leave the choice to the creator.
@@ -171,7 +206,7 @@ BEGIN
 	-- The last version may lack an evaluation, so the one before it stands in.
 	session.result_version_id := (
 		SELECT r.base_version_id FROM federated.rounds r
-		WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
+		WHERE r.session_id = session.id AND r.state = 'closed'
 		  AND r.base_version_id IN (version.id, version.parent_id) ORDER BY r.base_version_id DESC LIMIT 1);
 	IF version.status = 'ready' AND version.id <> federated.baseline_id(session) AND federated.is_charged(version)
 		AND NOT (federated.guards_current(session) AND federated.base_veto(session) IS NOT NULL) THEN
@@ -193,8 +228,9 @@ DECLARE
 	is_result_in_use CONSTANT boolean := in_use.id = session.result_version_id;
 BEGIN
 	IF version.id > in_use.id OR version.id IS NOT NULL AND is_result_in_use THEN
-		RETURN federated.rollback_step(session, CASE WHEN federated.is_evaluated(version)
-			THEN 'To put version %s into use' ELSE 'To put version %s into use without an evaluation' END, version);
+		RETURN federated.rollback_step(session, 'To put version %s into use' || CASE
+			WHEN NOT federated.is_evaluated(version) THEN ' without an evaluation'
+			WHEN (federated.base_evaluation(session)).id IS NULL THEN ' without a comparison' ELSE '' END, version);
 	ELSIF is_result_in_use THEN
 		version := federated.replaced_version(in_use);
 		RETURN CASE version.status WHEN 'ready'
@@ -214,8 +250,8 @@ AS $$
 DECLARE
 	workload CONSTANT text := federated.workload_argument(session.workload_id);
 	diverged CONSTANT record := federated.divergence(session);
-	later CONSTANT uuid := (SELECT s.id FROM federated.continuations(session) s ORDER BY s.created_at DESC LIMIT 1);
-	continuation jsonb := CASE WHEN later IS NULL THEN federated.continuation_step(session) END;
+	later CONSTANT uuid := (SELECT s.id FROM federated.continuations(session) s LIMIT 1);
+	continuation jsonb := CASE WHEN later IS NULL THEN federated.restart_step(session) END;
 	result federated.model_versions;
 	steps jsonb[] := '{}';
 BEGIN
@@ -234,7 +270,7 @@ BEGIN
 		steps := ARRAY[federated.rescue_step(session, in_use)];
 	END IF;
 	steps := array_remove(steps, NULL);
-	IF steps = '{}' THEN
+	IF steps = '{}' AND (continuation IS NULL OR federated.masked_limit_changes(session) IS NULL) THEN
 		steps := ARRAY[CASE WHEN session.status = 'failed' AND diverged.message IS NULL
 			THEN federated.command_step('To see which Islands can train', 'fed island list --workload', workload)
 			ELSE federated.list_step(workload) END];
@@ -261,6 +297,9 @@ BEGIN
 	diverged := federated.brief_text((federated.divergence(session)).message);
 	RETURN jsonb_build_object('current_version', in_use.version, 'next_steps', federated.next_steps(session, in_use),
 		'text', concat(upper(left(diverged, 1)) || substr(diverged, 2) || '. ',
+					   'This session continued session ' || left(session.config ->> 'continues', 8) || '. ',
+					   (SELECT 'Its next part is session ' || left(s.id::text, 8) || '. '
+						FROM federated.continuations(session) s LIMIT 1),
 					   format('Version %s is in use', in_use.version)));
 END
 $$;

@@ -109,8 +109,7 @@ BEGIN
 		SELECT federated.message('unverified_keys', n, federated.unverified_islands(session))
 		FROM federated.unverified_notice(session) n
 		UNION ALL SELECT federated.record_notices(session) WHERE federated.protects_records(session.config)
-		UNION ALL SELECT federated.consent_notice(session)
-		UNION ALL SELECT federated.noise_veto_notice(session);
+		UNION ALL SELECT federated.consent_notice(session);
 		-- After the first round, left_out() names the actual stragglers. A fleet is too large to scan for each watcher.
 		IF session.id IS NULL OR session.current_round <= 1 AND NOT federated.is_intermittent(session.config) THEN
 			RETURN QUERY SELECT federated.deadline_notice(session);
@@ -172,8 +171,6 @@ BEGIN
 		  WHERE federated.is_intermittent(session.config)
 		  UNION ALL
 		  SELECT federated.message('weaker_mode', federated.weaker_mode(session))
-		  UNION ALL
-		  SELECT federated.unevaluated_result(session) WHERE session.status = 'completed'
 		  UNION ALL
 		  SELECT federated.update_notices(session) WHERE federated.caller_island() IS NULL
 		  UNION ALL

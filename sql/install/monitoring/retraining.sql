@@ -176,6 +176,8 @@ BEGIN
 	SELECT n.notice
 	FROM (SELECT federated.unfinished_notice(session) WHERE session.finished_at IS NULL
 		  UNION ALL
+		  SELECT federated.old_split_notice(session)
+		  UNION ALL
 		  -- Absence is the normal state of a device.
 		  SELECT federated.base_notices(session)
 		  WHERE NOT federated.is_intermittent(session.config)

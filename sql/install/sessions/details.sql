@@ -68,7 +68,7 @@ BEGIN
 	SET best_value_screened = true,
 		best_value = (SELECT (r.evaluation ->> watched.metric)::float8
 					  FROM federated.rounds r CROSS JOIN LATERAL federated.watched_metric(s, federated.full_round(r)) watched
-					  WHERE r.session_id = s.id AND r.base_version_id = s.best_version_id AND NOT r.compares
+					  WHERE r.session_id = s.id AND r.base_version_id = s.best_version_id
 						AND watched.value = (federated.full_session(s)).best_value
 					  ORDER BY r.id LIMIT 1)
 	WHERE s.id = screen_best_value.session_id AND NOT s.best_value_screened;
@@ -116,7 +116,7 @@ BEGIN
 	UPDATE federated.model_versions v SET metrics = NEW.evaluation, metrics_screened = true
 	FROM federated.version_details d
 	WHERE v.id = NEW.base_version_id AND d.version_id = v.id AND d.metrics = whole.evaluation
-	  AND NOT v.metrics_screened AND NEW.few_reports IS NOT NULL AND NOT NEW.compares;
+	  AND NOT v.metrics_screened AND NEW.few_reports IS NOT NULL AND (NOT NEW.compares OR v.published_at IS NULL);
 	RETURN NEW;
 END
 $$;

@@ -82,7 +82,7 @@ AS $$
 BEGIN
 	RETURN (SELECT federated.message(s.stop_code, (federated.full_session(s)).stop_reason, CASE s.stop_code
 				WHEN 'target_reached' THEN ARRAY[s.config #>> '{target,metric}']
-				WHEN 'patience' THEN ARRAY[(federated.watched_metric(s, federated.base_evaluation(s))).metric] END,
+				WHEN 'patience' THEN ARRAY[(federated.watched_metric(s, federated.final_evaluation(s))).metric] END,
 				s.stop_reason)
 			FROM federated.sessions s WHERE s.id = session_id);
 END

@@ -224,12 +224,31 @@ $$;
 COMMENT ON FUNCTION federated.run_estimate(federated.sessions[]) IS
 	'Return the estimate of a cross-validation, or NULL if it is unfinished';
 
+CREATE OR REPLACE FUNCTION federated.with_noisy_interval(estimate jsonb, session federated.sessions,
+														 round federated.rounds) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	accuracy CONSTANT jsonb := estimate #> '{overall,metrics,accuracy}';
+BEGIN
+	IF accuracy IS NULL OR NOT federated.protects_records(session.config) THEN
+		RETURN estimate;
+	END IF;
+	RETURN jsonb_set(estimate, '{overall,metrics,accuracy}',
+					 accuracy || coalesce(federated.noisy_interval(session, round), '{}'));
+END
+$$;
+COMMENT ON FUNCTION federated.with_noisy_interval(jsonb, federated.sessions, federated.rounds) IS
+	'Add its interval to an accuracy that has record-level noise';
+
 CREATE OR REPLACE FUNCTION federated.direct_estimate(session federated.sessions, with_sites boolean) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT federated.estimate(CASE WHEN session.kind <> 'evaluation' THEN 'held_out' WHEN p.is_external THEN 'external'
-								   ELSE 'evaluation' END, ARRAY[r.id], with_sites)
+	SELECT federated.with_noisy_interval(federated.estimate(
+			CASE WHEN session.kind <> 'evaluation' THEN 'held_out' WHEN p.is_external THEN 'external'
+				 ELSE 'evaluation' END, ARRAY[r.id], with_sites), session, r)
 		|| jsonb_build_object('session_id', session.id, 'noisy', federated.protects_records(session.config),
 			'apparent', nullif(federated.is_regression(session.workload_id) AND NOT p.is_external, false),
 			'selected', federated.selects_round(session))
@@ -316,7 +335,8 @@ AS $$
 			THEN kept.estimate - 'deleted'
 				 || jsonb_build_object('sites', live.estimate -> 'sites', 'overall', live.estimate -> 'overall')
 		ELSE coalesce(kept.estimate, live.estimate) END) e
-	WHERE e IS NOT NULL
+	-- A noisy accuracy misleads without its interval.
+	WHERE NOT e @? '$ ? (@.noisy == true).overall.metrics.accuracy ? (!exists(@.low))'
 	ORDER BY e ? 'changed',
 			 -- A later evaluation at sites that trained reuses their held-out rows, so a smaller one adds nothing.
 			 (e ->> 'kind' = 'evaluation' AND (e #>> '{overall,rows}')::numeric

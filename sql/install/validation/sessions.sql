@@ -36,6 +36,8 @@ BEGIN
 		RETURN federated.missing_record_consent(session, island_id, terms);
 	ELSIF NOT federated.validates(session) THEN
 		RETURN NULL;
+	ELSIF terms ? 'split_changed_at' AND federated.has_old_split(session.base_version_id, island_id) THEN
+		RETURN 'has a new split, and cannot evaluate a version that was trained on its old one';
 	END IF;
 	RETURN CASE WHEN (SELECT w.training IS NULL FROM federated.workloads w WHERE w.id = session.workload_id) THEN NULL
 		WHEN NOT terms @> '{"share": ["validation"]}' THEN 'has not agreed to validation (fed join --resume ISLAND --share all)'

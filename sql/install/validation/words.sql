@@ -100,7 +100,7 @@ AS $$
 		 'Accuracy alone can mislead: with a rare outcome, always predicting the common one scores high.'),
 		('$.absent > 0', format('Participants that sent no evaluation, and whose rows are missing here: %s.', estimate -> 'absent')),
 		('$.overall.reliable == false || $.sites[*].reliable == false', '* Unreliable: fewer than ten independent cases of a class, or of a numeric target.'),
-		('$.noisy == true', 'These figures have differential privacy noise, so they have no intervals.'),
+		('$.noisy == true', 'These figures have differential privacy noise. The 95% interval includes it.'),
 		('exists($.overall.metrics.concordance)', 'The concordance index compares rows of the same site only, and has no interval. The loss grows with the rows of a site or fold, so do not compare it across estimates.'),
 		('$.pooled == false && !($.noisy == true) && !exists($.overall.metrics.concordance)'
 		 ' && !exists($.overall.metrics.token_accuracy)',
