@@ -499,6 +499,7 @@ class Refusals(Case):
                                            other.get("metrics", "{}"), other.get("signature", one.signature))
             commits.update(no_samples=say(samples=None), metrics=say(metrics='{"training": {"loss": 1}}'),
                            signature=say(signature=bytes(64)), none=say(signature=None))
+            commits.update(excess=say(samples=10 * one.samples + 1))
             return say()
 
         one.commit = commit
@@ -509,7 +510,7 @@ class Refusals(Case):
         self.assertEqual(answer["status"], "accepted")
         self.assertEqual({name: given["reason"] for name, given in commits.items()},
                          {"no_samples": "bad_num_samples", "metrics": "bad_metrics", "signature": "secagg_bad_signature",
-                          "none": "secagg_bad_signature"})
+                          "none": "secagg_bad_signature", "excess": "bad_num_samples"})
 
     def test_slices(self):
         self.begin([1, 2, 3])
