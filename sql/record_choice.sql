@@ -92,18 +92,19 @@ FROM jsonb_array_elements(federated_statement(:base) -> 'evaluations') e;
 SELECT card ~ '[|] plain [|].*95% CI' AS has_interval, card ~ '"learning_rate"' AS shows_unused_key
 FROM federated_model_card(:base) card;
 ROLLBACK;
-SELECT jsonb_path_query_array(test.choice(:'noisy', '{notice_details}')::jsonb, '$[*].code') AS notices;
+\set noisy_trial '{"dp_mode": "record", "dp_sigma": 3.2, "make_current": "never"}'
+SELECT jsonb_path_query_array(test.choice(:'noisy_trial', '{notice_details}')::jsonb, '$[*].code') AS notices;
 SELECT test.start('third', :workload, 1, :'noisy'::jsonb || '{"make_current": "always"}') AS third \gset
 CALL test.drive(:'third');
 CALL test.finish(:'third', '{1,1,1,1}');
 SELECT * FROM test.guarantee(:'third');
 SELECT test.card_privacy(:'third');
-SELECT base, jsonb_path_exists(test.choice(:'noisy'::jsonb || base, '{notice_details}')::jsonb,
+SELECT base, jsonb_path_exists(test.choice(:'noisy_trial'::jsonb || base, '{notice_details}')::jsonb,
 							   '$[*] ? (@.code == "unprotected_base")') AS has_no_epsilon
 FROM unnest(ARRAY['{}', '{"base_version": "1"}']::jsonb[]) base;
 
 -- There is no budget in which a cancelled round could stay reserved
-SELECT test.start('cancelled', :workload, 1, :'noisy') AS cancelled \gset
+SELECT test.start('cancelled', :workload, 1, :'noisy_trial') AS cancelled \gset
 CALL test.drive(:'cancelled');
 SELECT test.run_as('regress_a', 'SELECT federated_next_task()') IS NOT NULL AS has_task;
 SELECT federated_cancel_session(:'cancelled');
@@ -135,6 +136,7 @@ AS $$
 					  '{"dp_sigma": 9, "secure_aggregation": true}']) c
 $$;
 SET client_min_messages = error;
+SELECT FROM federated_rollback(:workload, 1); -- a first model needs no make_current
 SELECT test.modes('chosen');
 SELECT role, mode, test.outcome(role, format('SELECT federated_set_dp_mode(%s, %L)', :workload, mode))
 FROM (VALUES ('regress_other'::name, 'record'), ('regress_creator', 'local'), ('regress_creator', 'record')) v (role, mode);

@@ -64,11 +64,11 @@ UPDATE federated.rounds SET evaluation = '{"accuracy": 0.5, "num_examples": 100}
 UPDATE federated.round_details SET evaluation = '{"accuracy": 0.5, "num_examples": 100}' WHERE round_id = test.round(:'first');
 UPDATE federated.model_versions SET metrics = '{"accuracy": 0.5, "num_examples": 100}', metrics_screened = false, held_out = '{"accuracy": 0.6, "num_examples": 10}'
 WHERE id = :result;
-SELECT line FROM string_to_table(federated_model_card(:result), E'\n') line WHERE line ~ 'accuracy 0';
+SELECT line FROM string_to_table(federated_model_card(:result), E'\n') line WHERE line ~ 'ccuracy (is )?0|noisy, and';
 SELECT jsonb_path_query_array(federated_statement(:result), 'strict $.**.accuracy_interval') AS intervals;
 
 -- A session that received nothing costs nothing
-SELECT test.start('unused', :workload, 4, '{"epsilon_budget": 2}') AS unused \gset
+SELECT test.start('unused', :workload, 4, '{"epsilon_budget": 2, "make_current": "always"}') AS unused \gset
 CALL test.drive(:'unused');
 SELECT rounds, epsilon, lost FROM federated.privacy_spent WHERE session_id = :'unused';
 BEGIN;
@@ -82,7 +82,7 @@ SELECT federated.charged_rounds(:'unused') AS charged, federated.epsilon_left(w)
 CREATE FUNCTION test.epsilon_left() RETURNS numeric
 LANGUAGE sql
 AS $$ SELECT round(federated.epsilon_left(w)::numeric, 2) FROM federated.workloads w WHERE name = 'record' $$;
-SELECT test.start('fetched', :workload, 4, '{"epsilon_budget": 2}') AS fetched \gset
+SELECT test.start('fetched', :workload, 4, '{"epsilon_budget": 2, "make_current": "always"}') AS fetched \gset
 CALL test.drive(:'fetched');
 SELECT format('SELECT federated_release_epsilon(%s)', test.round(:'fetched')) AS release \gset
 SELECT test.run_as(role, 'SELECT federated_next_task()') IS NOT NULL AS has_task
@@ -100,7 +100,7 @@ SELECT test.try('regress_b', :'release');
 SELECT test.epsilon_left();
 
 -- A cancelled session returns what it has not spent. A deleted one returns nothing.
-SELECT test.start('second', :workload, 4, '{"epsilon_budget": 2}') AS second \gset
+SELECT test.start('second', :workload, 4, '{"epsilon_budget": 2, "make_current": "always"}') AS second \gset
 CALL test.drive(:'second');
 SELECT test.submit('a', :'second', 1, '{1,1,1,1}');
 SELECT test.try('regress_a', format('SELECT federated_release_epsilon(%s)', test.round(:'second'))) AS no_refund;
@@ -110,7 +110,7 @@ SELECT federated_delete_session(:'second') ->> 'name' AS deleted;
 SELECT round(federated.epsilon_left(w)::numeric, 2) AS left FROM federated.workloads w WHERE id = :workload;
 
 -- With too little noise for all rounds, training stops at the budget
-SELECT test.start('third', :workload, 5, '{"dp_sigma": 4, "epsilon_budget": 0.97}') AS third \gset
+SELECT test.start('third', :workload, 5, '{"dp_sigma": 4, "epsilon_budget": 0.97, "make_current": "always"}') AS third \gset
 CALL test.drive(:'third');
 CALL test.finish(:'third', '{1,1,1,1}');
 SELECT d ->> 'status' AS status, d ->> 'current_round' AS rounds, d ->> 'reason' AS reason, (d #>> '{privacy,workload_epsilon}')::float8 < 3 AS within_budget

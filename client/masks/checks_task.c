@@ -156,13 +156,15 @@ fed_check_manifest(const FedPlan *plan, const FedManifest *manifest, FedError *e
 		fed_refuse(err, 3, "the model's tensors do not match those in the task definition");
 }
 
+/* The last round is followed by its evaluation, and by up to 15 of the versions that the result is compared with. */
+#define MAX_EVALUATIONS 16
+
 bool
 fed_check_order(const FedPlan *plan, const FedState *state, uint32_t round, uint32_t attempt, bool evaluation, FedError *err)
 {
 	bool		same = round == state->round && attempt == state->attempt;
 
-	/* What is only evaluated follows the last round. */
-	if (round > plan->total_rounds + (evaluation ? 1 : 0))
+	if (round > plan->total_rounds + (evaluation ? MAX_EVALUATIONS : 0))
 		return fed_refuse(err, 4, "round %" PRIu32 " is out of range: the session's last round is %" PRIu32, round, plan->total_rounds);
 	if (attempt < 1 || attempt > plan->max_attempts)
 		return fed_refuse(err, 4, "attempt %" PRIu32 " is out of range: the session allows at most %" PRIu32, attempt, plan->max_attempts);

@@ -209,11 +209,17 @@ COMMENT ON FUNCTION federated.masks_round(federated.sessions, text) IS
 -- Attempts
 
 CREATE OR REPLACE FUNCTION federated.wire_round(round federated.rounds) RETURNS integer
-LANGUAGE sql IMMUTABLE
+LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
-AS $$ SELECT round.round_no + CASE round.kind WHEN 'evaluate' THEN 1 ELSE 0 END $$;
+AS $$
+	SELECT round.round_no + CASE round.kind WHEN 'evaluate' THEN (
+		SELECT 1 + count(*) FROM federated.rounds r
+		WHERE r.session_id = round.session_id AND r.round_no = round.round_no AND r.compares AND r.id <= round.id)
+		ELSE 0 END
+$$;
 COMMENT ON FUNCTION federated.wire_round(federated.rounds) IS
-	'A round''s number for secure aggregation: the evaluation after the last round is one more, as nothing is revealed twice in one';
+	'Return a round''s number for secure aggregation. Each evaluation after the last round has a number of its own,'
+	' because nothing is revealed twice in one round';
 
 CREATE OR REPLACE FUNCTION federated.live_attempt(round_id bigint) RETURNS federated.secagg_attempts
 LANGUAGE plpgsql STABLE

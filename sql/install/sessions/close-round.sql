@@ -215,11 +215,10 @@ DECLARE
 BEGIN
 	PERFORM federated.count_updates(closed), federated.count_round(closed.id);
 	PERFORM federated.at_close(session, closed);
-	IF NOT closed.compares THEN
-		session := federated.apply_evaluation(session, closed);
-		PERFORM federated.screen_best_value(session.id) WHERE NOT session.best_value_screened;
-		PERFORM federated.retire_versions(session);
-	END IF;
+	session := CASE WHEN closed.compares THEN federated.apply_comparison(session, closed)
+					ELSE federated.apply_evaluation(session, closed) END;
+	PERFORM federated.screen_best_value(session.id) WHERE NOT session.best_value_screened;
+	PERFORM federated.retire_versions(session);
 	-- The current version must not change between this check and the publication.
 	PERFORM federated.lock_head(session.workload_id);
 	other := federated.version_to_compare(session);

@@ -60,7 +60,7 @@ test('a start without a share is refused at its field, which says how much is le
   expect(sql(`SELECT count(*) FROM federated.sessions WHERE workload_id = ${workload}`)).toBe('0');
 });
 
-test('a session takes a share of the budget, shows its epsilon per person, and gives a noisy accuracy no interval', async ({ page }) => {
+test('a session takes a share of the budget, shows its epsilon per person, and shows a noisy accuracy only with its interval', async ({ page }) => {
   await page.getByLabel('Name').fill('Per person');
   await page.getByLabel('Rounds', { exact: true }).fill('1');
   await page.getByLabel('Epsilon budget').fill('1');
@@ -84,18 +84,16 @@ test('a session takes a share of the budget, shows its epsilon per person, and g
   await expect(epsilons).toHaveText([/this session(0\.9\d+|1) of 1$/, /all sessions(0\.9\d+|1) of 3$/, /new sessions2$/]);
   await expect(panel).toContainText('all rows of one person');
   await answerRound(id, 'evaluate', (round) => `federated_submit_evaluation(${round}, 1, '{"evaluation": {"accuracy": 0.8, "num_examples": 40}}')`);
-  await expect(result(page)).toContainText(/Accuracy is 0\.800 on about 120 .*with noise.*Trained with record-level differential privacy \(epsilon [\d.]+ per person\)/);
-  await expect(page.getByRole('region', { name: 'Metrics' })).toContainText('about 0.800 accuracy');
-  await expect(page.getByRole('region', { name: 'Events' })).toContainText('published: accuracy 0.8');
+  await expect(result(page)).toContainText(/Accuracy is 0\.800 \(95% CI [\d.]+ to [\d.]+\) on about 120 .*with noise.*Trained with record-level differential privacy \(epsilon [\d.]+ per person\)/);
+  await expect(page.getByRole('region', { name: 'Metrics' })).toContainText('there is no curve');
+  await expect(page.getByRole('region', { name: 'Events' })).not.toContainText('accuracy');
   await expect(page.getByRole('region', { name: 'Model versions' })).toContainText('noisy');
-  await expect(page.getByRole('main')).not.toContainText('95% CI');
   await expectGoodLooks(page, 'record-level');
   for (const link of ['Use this model', 'Workloads', 'Sessions']) {
     await page.getByRole('link', { name: link, exact: true }).first().click();
     await expect(page.getByRole('heading', { level: 1 })).toHaveText(link === 'Use this model' ? 'patients, version 2' : link);
-    // The first page also lists the models of other workloads, with their intervals.
+    // The first page also lists the models of other workloads.
     const own = page.locator(link === 'Sessions' ? 'main li, main tr' : 'main').filter({ hasText: 'patients' });
-    await expect(own.first()).toContainText('noisy');
-    await expect(own.filter({ hasText: '95% CI' })).toHaveCount(0);
+    await expect(own.first()).toContainText(/noisy, [\d.]+ to [\d.]+|95% CI/);
   }
 });
