@@ -64,7 +64,7 @@ def test_a_count_is_shown_with_the_metrics() -> None:
     page = picture({**document, "participants": []}, Table([row]))
     assert "after round 2: accuracy 0.5 (95% CI" in page and page.count("<polyline") == 2
     page = picture({**document, "participants": [], "privacy": {"mode": "record"}}, Table([row]))
-    assert "accuracy 0.5 on about 100 rows or persons (both noisy)" in page and "95% CI" not in page
+    assert "accuracy 0.5" not in page and "95% CI" not in page
 
 
 def test_a_recipe_of_ones_own_reports_loss_and_count() -> None:

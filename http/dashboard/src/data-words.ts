@@ -22,7 +22,7 @@ const examples = ({ num_examples: count }: Metrics): string | null => (count ? p
 export function measuredWords({ evaluation, mean, cosine, noisy }: Measured): string {
   const name = sortMetrics(Object.keys(evaluation ?? {})).find((metric) => mean[metric] !== undefined);
   return [
-    name !== undefined && `${noisy ? 'with noise in all figures: ' : ''}${name} ${formatScore(evaluation![name]!)} on its ${examples(evaluation!) ?? 'data'}, ${formatScore(mean[name]!)} across all Islands${mean.num_examples ? ` (${examples(mean)})` : ''}`,
+    name !== undefined && !noisy && `${name} ${formatScore(evaluation![name]!)} on its ${examples(evaluation!) ?? 'data'}, ${formatScore(mean[name]!)} across all Islands${mean.num_examples ? ` (${examples(mean)})` : ''}`,
     cosine !== null && `update direction: ${directionWords(cosine)}`,
   ]
     .filter(Boolean)

@@ -1,5 +1,5 @@
 // An evaluation in words: its metrics, the interval of its accuracy, and the number of its examples.
-import { formatCount, formatScore, plural } from './format';
+import { formatScore, plural } from './format';
 import { METRIC_LABELS, NON_METRICS } from './metric-catalog';
 import type { Metrics } from './types';
 
@@ -29,10 +29,8 @@ export function intervalWords(metrics: Metrics, name: string): string {
   return interval ? ` (95% CI ${interval.map((end) => end.toFixed(3)).join(' to ')})` : '';
 }
 
-// With record-level privacy, the accuracy and its count include noise. The interval would ignore it, so there is none.
-export function countWords({ num_examples: examples }: Metrics, isNoisy: boolean): string {
-  if (examples === undefined) return '';
-  return isNoisy ? ` on about ${formatCount(Math.round(examples))} rows or persons (both noisy)` : ` on ${plural(examples, 'example')}`;
+export function countWords({ num_examples: examples }: Metrics): string {
+  return examples === undefined ? '' : ` on ${plural(examples, 'example')}`;
 }
 
 // Says how the Islands' figures were combined. For loss and accuracy, their mean is the pooled figure.
@@ -51,10 +49,12 @@ export function curveBasis(evaluations: Metrics[]): string {
   return means === 0 ? 'Pooled across Islands' : `Pooled across Islands, but the AUC is a mean${means < pooled.length ? ' in some rounds' : ''}`;
 }
 
+// A noisy accuracy misleads without its interval, which only the coordinator's judgement has.
 export function evaluationWords(metrics: Metrics, most: number, isNoisy = false): string {
   const shown = distinctMetrics(metrics).slice(0, most);
-  if (shown.length === 0) return '';
-  return shown.map((name) => `${metricName(name)} ${formatScore(metrics[name]!)}${isNoisy ? '' : intervalWords(metrics, name)}`).join(', ') + countWords(metrics, isNoisy) + basisWords(metrics, shown);
+  if (shown.length === 0 || isNoisy) return '';
+  const figures = shown.map((name) => `${metricName(name)} ${formatScore(metrics[name]!)}${intervalWords(metrics, name)}`);
+  return figures.join(', ') + countWords(metrics) + basisWords(metrics, shown);
 }
 
 // Islands evaluate the model that they receive, which the round before has made.

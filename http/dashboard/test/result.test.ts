@@ -83,9 +83,9 @@ test('a model has the epsilon of its guarantee, never that of one session', () =
   assert.match(words('central', null, null), /\(no epsilon is claimed for the model\)/);
 });
 
-test('a noisy accuracy has no interval', () => {
+test('an event omits a noisy accuracy', () => {
   const metrics = { accuracy: 0.8, num_examples: 120.4 };
-  assert.doesNotMatch(eventText({ id: 1, at: '', actor: '', kind: 'round_closed', detail: { round: 2, evaluation: metrics } }, true), /CI/);
+  assert.doesNotMatch(eventText({ id: 1, at: '', actor: '', kind: 'round_closed', detail: { round: 2, evaluation: metrics } }, true), /accuracy/);
 });
 
 test('CSV has all digits, and no formula', () => {

@@ -43,14 +43,12 @@ def has_noisy_metrics(document: Mapping[str, Any]) -> bool:
 
 def metric_words(metrics: Mapping[str, Any], separator: str = ", ", is_noisy: bool = False) -> str:
     """Names and values, and the number of examples that they rest on."""
+    if is_noisy:
+        return ""  # A noisy accuracy misleads without its interval, which only the judgement has.
     shown = separator.join(
-        f"{name} {show(value)}{'' if is_noisy else confidence(metrics, name)}"
-        for name, value in metrics.items()
-        if name not in NON_METRICS
+        f"{name} {show(value)}{confidence(metrics, name)}" for name, value in metrics.items() if name not in NON_METRICS
     )
     examples = metrics.get("num_examples")
-    if is_noisy and shown and examples:
-        return f"{shown} on about {examples:,.0f} rows or persons (both noisy)"
     return f"{shown} on {examples:,.0f} example{'' if examples == 1 else 's'}" if shown and examples else shown
 
 
@@ -201,7 +199,7 @@ def picture(document: dict[str, Any], rows: Table) -> str:
     title = html.escape(summary(document)).replace("\n", "<br>")
     if end := expected_end(document):
         title += f"<br>{html.escape(end)}"
-    counted = [row for row in rows if "num_examples" in row]
+    counted = [row for row in rows if "num_examples" in row and not is_noisy]
     newest = "".join(
         html.escape(f"after round {row['round']}: {words(row, is_noisy)}") + "<br>" for row in counted[-1:]
     )

@@ -277,12 +277,12 @@ def held_out_metrics(run: Run, version: Version) -> Iterator[str]:
         return
     evaluations = {one["base_version_id"]: one["evaluation"] for one in document["rounds"] if one["evaluation"]}
     models = {"before training": document["rounds"][0]["base_version_id"], FEDERATED: version.facts["version_id"]}
-    if models[FEDERATED] not in evaluations:
+    if models[FEDERATED] not in evaluations or has_noisy_metrics(document):
         return
     yield "On the rows that the sites held out (optimistic if they also chose the best round):"
     for name, version_id in models.items():
         if metrics := evaluations.get(version_id):
-            yield f"  {name}: {metric_words(metrics, is_noisy=has_noisy_metrics(document))}{basis_words(metrics)}"
+            yield f"  {name}: {metric_words(metrics)}{basis_words(metrics)}"
 
 
 def save_companions(version: Version, out: Path, with_report: bool) -> None:

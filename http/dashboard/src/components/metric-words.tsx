@@ -6,14 +6,14 @@ import type { Metrics } from '../types';
 interface Props {
   metrics: Metrics | null | undefined;
   most: number;
-  isNoisy: boolean; // with record-level privacy
+  isNoisy: boolean; // with record-level privacy: only the judgement shows such a figure, with its interval
   isBrief?: boolean; // without the interval
   leading?: string | undefined; // the metric to show first
 }
 
 export function MetricWords({ metrics, most, isNoisy, isBrief, leading }: Props) {
-  if (!metrics) return null;
-  const count = countWords(metrics, isNoisy);
+  if (!metrics || isNoisy) return null;
+  const count = countWords(metrics);
   return (
     <>
       {distinctMetrics(metrics)
@@ -22,7 +22,7 @@ export function MetricWords({ metrics, most, isNoisy, isBrief, leading }: Props)
         .map((name) => (
           <span key={name} class="metric">
             {metricName(name)} <strong>{formatScore(metrics[name]!)}</strong>
-            {!isNoisy && !isBrief && intervalWords(metrics, name)}
+            {!isBrief && intervalWords(metrics, name)}
           </span>
         ))}
       {count && <span class="metric muted">{count}</span>}

@@ -27,11 +27,11 @@ interface Props {
   names: Record<string, string>; // of the sessions in its lineage
 }
 
-function Figures({ metrics, isNoisy }: { metrics: Metrics; isNoisy: boolean }) {
+function Figures({ metrics }: { metrics: Metrics }) {
   return (
     <dl class="figures">
       {distinctMetrics(metrics).map((name) => (
-        <Fact key={name} name={metricLabel(name)} value={<><strong>{formatScore(metrics[name]!)}</strong><small>{!isNoisy && intervalWords(metrics, name)}</small></>} />
+        <Fact key={name} name={metricLabel(name)} value={<><strong>{formatScore(metrics[name]!)}</strong><small>{intervalWords(metrics, name)}</small></>} />
       ))}
     </dl>
   );
@@ -42,22 +42,22 @@ function OwnEvaluation({ version, facts }: Props) {
   if (Object.keys(metrics).length === 0) {
     return facts.creator_test ? null : <p class="muted">This version was published without an evaluation.</p>;
   }
-  const isNoisy = hasNoisyMetrics(version);
+  if (hasNoisyMetrics(version)) return null; // the judgement has the figure, with the interval of its noise
   const islands = facts.evaluations.find(({ original }) => original)?.islands;
   return (
     <>
       <p class="muted">
-        Its own session evaluated it{countWords(metrics, isNoisy)} at {islands ? someNames(islands, 8) : 'the Islands'}
+        Its own session evaluated it{countWords(metrics)} at {islands ? someNames(islands, 8) : 'the Islands'}
         {basisWords(metrics, Object.keys(metrics))}:
       </p>
-      <Figures metrics={metrics} isNoisy={isNoisy} />
+      <Figures metrics={metrics} />
     </>
   );
 }
 
 function Evidence(props: Props) {
   const { facts } = props;
-  const later = facts.evaluations.filter(({ original }) => !original);
+  const later = facts.evaluations.filter(({ original, noisy }) => !original && !noisy);
   return (
     <>
       <OwnEvaluation {...props} />
@@ -71,10 +71,10 @@ function Evidence(props: Props) {
         <details>
           <summary>{plural(later.length, 'later evaluation')}</summary>
           <ul>
-            {later.map(({ session_id, session, at, metrics, noisy = false, islands: by }) => (
+            {later.map(({ session_id, session, at, metrics, islands: by }) => (
               <li key={`${session_id} ${at}`}>
                 <SessionLink id={session_id} names={{ [session_id]: session }} />
-                {by && `, by ${plural(by.length, 'Island')}`}: <MetricWords metrics={metrics} most={2} isNoisy={noisy} />
+                {by && `, by ${plural(by.length, 'Island')}`}: <MetricWords metrics={metrics} most={2} isNoisy={false} />
               </li>
             ))}
           </ul>

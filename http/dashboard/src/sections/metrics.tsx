@@ -5,7 +5,6 @@ import { MetricChart } from '../components/metric-chart';
 import { Panel } from '../components/panel';
 import { listsAll } from '../counts';
 import { curveBasis } from '../evaluation';
-import { formatScore } from '../format';
 import {
   fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands, withoutMetrics,
   withPublished,
@@ -18,16 +17,13 @@ import type { SectionProps } from './section';
 
 const MOST = 10; // more curves cannot be told apart
 
-// The only metric of such a session. One point needs no chart.
-function NoisyAccuracy({ accuracy }: { accuracy: number }) {
+// The judgement shows the only metric of such a session, with the interval of its noise.
+function NoisyAccuracy() {
   return (
     <Panel id="metrics" title="Metrics">
       <div class="no-chart">
-        <p>
-          <strong>about {formatScore(accuracy)}</strong> accuracy on held-out data
-        </p>
         <p class="muted">
-          With record-level differential privacy there is no curve: the sites report one accuracy at the end, with noise. With a few small sites it can be off by 0.1. Each site sees its exact metrics in “fed status”.
+          With record-level differential privacy there is no curve: the sites report one accuracy at the end, with noise. The result states it with its interval. Each site sees its exact metrics in “fed status”.
         </p>
       </div>
     </Panel>
@@ -79,5 +75,5 @@ function Curves({ session }: SectionProps) {
 
 export function MetricCharts({ session }: SectionProps) {
   const accuracy = isRecordLevel(session.privacy) ? session.rounds.at(-1)?.evaluation.accuracy : undefined;
-  return accuracy === undefined ? <Curves session={session} /> : <NoisyAccuracy accuracy={accuracy} />;
+  return accuracy === undefined ? <Curves session={session} /> : <NoisyAccuracy />;
 }
