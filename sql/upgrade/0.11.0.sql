@@ -29,3 +29,6 @@ CREATE TABLE federated.removed_sites (
 -- A redeemed invitation replaces the credentials of an earlier machine, which is told so.
 ALTER TABLE federated.tokens ADD COLUMN replaced_at timestamptz;
 ALTER TABLE federated.logins ADD COLUMN lost_island text;
+
+-- A loss curve has only the session's own rounds, with their numbers of examples.
+DROP FUNCTION IF EXISTS federated.loss_curve;

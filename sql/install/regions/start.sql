@@ -87,6 +87,10 @@ BEGIN
 	IF (federated.get_workload(workload_id)).training IS NOT NULL THEN
 		config := '{"auto_settings": false}' || config;
 	END IF;
+	-- The parent coordinator judges the result, so a region's noisy session must not be refused for lack of a choice.
+	IF NOT coalesce((federated.get_workload(workload_id)).training -> 'config', '{}') ? 'make_current' THEN
+		config := '{"make_current": "unless_worse"}' || config;
+	END IF;
 	session.id := @extschema@.federated_start_session(coalesce(task ->> 'session', 'session ' || (task ->> 'session_id')), workload_id,
 		(task -> 'total_rounds')::integer, federated.region_config(task, config));
 	UPDATE federated.sessions s SET upper_session = (task ->> 'session_id')::uuid, upper_island = island

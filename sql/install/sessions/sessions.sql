@@ -144,7 +144,6 @@ AS $$
 DECLARE
 	world CONSTANT record := federated.cluster_identity();
 	seed CONSTANT bigint := coalesce((session.config ->> 'seed')::bigint, federated.random_seed());
-	planned CONSTANT federated.sessions := session;
 BEGIN
 	INSERT INTO federated.sessions (name, workload_id, kind, total_rounds, config, given, rules, owner_role,
 									base_version_id, current_version_id, seed, queued_after, recruit_deadline,
@@ -158,7 +157,6 @@ BEGIN
 			-- The parts of a validation share a transaction, and lists must show them in order.
 			greatest(now(), (SELECT s.created_at + '1 us' FROM federated.sessions s WHERE s.id = session.queued_after)))
 	RETURNING * INTO session;
-	PERFORM federated.hold_earlier_parts(session.id, planned) WHERE session.config ? 'continues';
 
 	PERFORM federated.log_event(session.id, 'session_created', jsonb_build_object(
 		'name', session.name, 'workload', (federated.get_workload(session.workload_id)).name,
@@ -200,13 +198,9 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	notice CONSTANT jsonb := (SELECT n FROM federated.noise_veto_notice(session) n);
 	change jsonb;
 BEGIN
 	PERFORM federated.announce_privacy(session);
-	IF notice IS NOT NULL THEN
-		RAISE NOTICE USING MESSAGE = notice ->> 'text', HINT = (notice ->> 'hint') || '.';
-	END IF;
 	PERFORM federated.announce_idle_keys(session);
 	PERFORM federated.announce_unverified(session);
 	PERFORM federated.announce_excluded_devices(session);
@@ -214,7 +208,7 @@ BEGIN
 	PERFORM federated.warn(n ->> 'text', hint => (n ->> 'hint') || '.') FROM federated.consent_notice(session) n;
 	PERFORM federated.warn(n ->> 'text', hint => (n ->> 'hint') || '.') FROM federated.deadline_notice(session) n;
 	FOR change IN SELECT federated.retraining_notices(session) LOOP
-		RAISE NOTICE USING MESSAGE = change ->> 'text';
+		RAISE NOTICE USING MESSAGE = concat_ws('. ', change ->> 'text', change ->> 'hint');
 	END LOOP;
 	PERFORM federated.inform(federated.settings_note(session) ->> 'text');
 	PERFORM federated.inform(federated.expected_duration(session) ->> 'text');
@@ -245,6 +239,7 @@ BEGIN
 	PERFORM federated.check_session_arguments(name, total_rounds);
 	PERFORM federated.require_argument('base_workload_id', base_workload_id);
 	workload := federated.get_workload(base_workload_id);
+	PERFORM federated.lock_earlier_part(workload.id, total_rounds, config);
 	IF workload.training ? 'privacy' THEN
 		-- Two starts must not both take the rest of the budget.
 		PERFORM federated.require_read_committed(), federated.lock_workload(workload.id);
@@ -252,7 +247,8 @@ BEGIN
 	END IF;
 	session := federated.planned_session(workload, total_rounds, config);
 	PERFORM federated.check_part(session) WHERE session.config ? 'validation';
-	session := federated.create_session(name, session);
+	-- A continuation has the name of its first part.
+	session := federated.create_session(coalesce(session.name, name), session);
 	PERFORM federated.announce_session(session);
 	PERFORM federated.make_durable();
 	RETURN session.id;
