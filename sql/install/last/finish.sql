@@ -29,18 +29,19 @@ $$;
 DROP FUNCTION federated.define_endpoint(text, text, text, text, text[], text, text);
 
 -- After an update: functions that this version has no more. All others have just been written, in one transaction.
+-- One statement drops them all, because some depend on each other.
 DO $$
 DECLARE
-	routine regprocedure;
-BEGIN
-	FOR routine IN
-		SELECT p.oid::regprocedure
+	obsolete CONSTANT text := (
+		SELECT string_agg(p.oid::regprocedure::text, ', ')
 		FROM pg_proc p JOIN pg_depend d ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid AND d.deptype = 'e'
-		JOIN pg_extension e ON d.refclassid = 'pg_extension'::regclass AND e.oid = d.refobjid AND e.extname = 'federated'
-		WHERE p.xmin <> (SELECT k.xmin FROM pg_proc k WHERE k.oid = 'federated.caller_role()'::regprocedure)
-	LOOP
-		EXECUTE format('DROP ROUTINE %s', routine);
-	END LOOP;
+		JOIN pg_extension e ON d.refclassid = 'pg_extension'::regclass AND e.oid = d.refobjid
+		WHERE e.extname = 'federated'
+		  AND p.xmin <> (SELECT k.xmin FROM pg_proc k WHERE k.oid = 'federated.caller_role()'::regprocedure));
+BEGIN
+	IF obsolete IS NOT NULL THEN
+		EXECUTE 'DROP ROUTINE ' || obsolete;
+	END IF;
 END
 $$;
 
