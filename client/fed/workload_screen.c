@@ -32,6 +32,13 @@ append(char *line, const char *separator, const char *format,...)
 	va_end(arguments);
 }
 
+static void
+append_sentence(char *line, const char *text)
+{
+	if (text[0] != '\0')
+		append(line, " ", "%s%s", text, text[strlen(text) - 1] == '.' ? "" : ".");
+}
+
 static const char *
 text_of(const json_t *object, const char *key)
 {
@@ -99,10 +106,9 @@ print_current_version(const json_t *current)
 			   strcmp(text_of(current, "kind"), "import") == 0 ? ", imported" : "");
 	print_field("Current", line);
 	line[0] = '\0';
-	append(line, " ", "%s", text_of(judgement, "headline"));
-	append(line, " ", "%s", text_of(json_object_get(judgement, "figure"), "text"));
-	append(line, " ", "%s", text_of(json_object_get(judgement, "caveat"), "text"));
-	fed_text_trim(line);
+	append_sentence(line, text_of(judgement, "headline"));
+	append_sentence(line, text_of(json_object_get(judgement, "figure"), "text"));
+	append_sentence(line, text_of(json_object_get(judgement, "caveat"), "text"));
 	print_field("Verdict", line);
 }
 
