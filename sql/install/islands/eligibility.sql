@@ -1,8 +1,7 @@
 -- Islands: which workloads they accept, and whether they meet what these ask for.
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_accept_workload(workload_id bigint, num_samples bigint DEFAULT NULL,
-																 privacy_unit text DEFAULT NULL,
-																 conditions jsonb DEFAULT NULL)
+CREATE OR REPLACE FUNCTION @extschema@.federated_accept_workload(workload_id bigint, num_samples bigint,
+																 privacy_unit text, conditions jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -60,10 +59,19 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text, jsonb) IS
-	'Agree to train a workload, and declare the number of samples for it. privacy_unit: row or person, if the trainer'
-	' implements record-level differential privacy. conditions: the rules of its policy, by which only sessions that'
-	' meet them invite it. Each call replaces all three values';
+	'The same, with conditions: the rules of the Island''s policy. Only sessions that meet them invite it';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text, jsonb) TO federated_island;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_accept_workload(workload_id bigint, num_samples bigint DEFAULT NULL,
+																 privacy_unit text DEFAULT NULL)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN PERFORM @extschema@.federated_accept_workload(workload_id, num_samples, privacy_unit, NULL); END $$;
+COMMENT ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text) IS
+	'Agree to train a workload, and declare the number of samples for it. privacy_unit: row or person, if the trainer'
+	' implements record-level differential privacy. Each call replaces all that the Island has declared';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.withdraw_consent(island federated.islands, workload_id bigint) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
