@@ -77,11 +77,10 @@ fed_describe_main_metric(const json_t *metrics, bool is_noisy, char *out, size_t
 	bool		is_mean;
 
 	out[0] = '\0';
-	if (name == NULL)
+	if (name == NULL || is_noisy)
 		return;
 	is_mean = strcmp(name, "accuracy") != 0 && strcmp(name, "loss") != 0 && !json_object_get(metrics, "pooled_cases");
-	snprintf(out, size, "%s%s %.3g%s", is_mean ? "mean " : "", name, json_number_value(json_object_get(metrics, name)),
-			 is_noisy ? " (noisy)" : "");
+	snprintf(out, size, "%s%s %.3g", is_mean ? "mean " : "", name, json_number_value(json_object_get(metrics, name)));
 }
 
 /* The count comes first, as a long line is cut. */
@@ -94,9 +93,10 @@ fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t siz
 	json_t	   *value;
 
 	out[0] = '\0';
-	if (examples >= 1 && is_noisy)
-		snprintf(out, size, "about %.15g rows or persons", examples);
-	else if (examples >= 1)
+	/* A noisy accuracy misleads without its interval, which only the coordinator's judgement has. */
+	if (is_noisy)
+		return;
+	if (examples >= 1)
 		snprintf(out, size, "%.15g example%s", examples, examples == 1 ? "" : "s");
 	json_object_foreach((json_t *) metrics, name, value)
 	{
@@ -106,11 +106,9 @@ fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t siz
 		if (!json_is_number(value) || size - used < 2 || is_count(name))
 			continue;
 		snprintf(out + used, size - used, "%s%s %.4g", used > 0 ? ", " : "", name, number);
-		if (strcmp(name, "accuracy") == 0 && !is_noisy && examples >= 1 && number >= 0 && number <= 1)
+		if (strcmp(name, "accuracy") == 0 && examples >= 1 && number >= 0 && number <= 1)
 			append_interval(number, effective >= 1 ? effective : examples, out, size);
 	}
-	if (examples >= 1 && is_noisy)
-		snprintf(out + strlen(out), size - strlen(out), " (both noisy)");
 }
 
 static void

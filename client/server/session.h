@@ -56,7 +56,7 @@ extern void fed_session_free(FedSession *session);
 /* As its server has it. NULL, and *gone, if that has no such session; NULL without it if nobody knows just now. */
 extern FedSession *fed_find_session(FedTransport *t, const char *id, bool *gone);
 
-/* The numbers of a flat object as "name value", commas between; "" if it has none. is_noisy: by record-level privacy. */
+/* The numbers of a flat object as "name value", commas between; "" if it has none, or has record-level noise. */
 extern void fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t size);
 
 /* Describes the evaluation of several Islands, and says whether it is pooled or a mean. */
