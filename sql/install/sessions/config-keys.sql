@@ -69,7 +69,7 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('islands', 'array', NULL, false, NULL, NULL, NULL, 'Islands to invite, as a list of host_id values. A group stands for all of its'
  ' members. If not set: every eligible Island'),
 ('base_version', 'text', NULL, false, NULL, NULL, NULL, 'Version to start from: its number, as text, or a tag. If not set: the current version'),
-('continues', 'text', NULL, false, NULL, NULL, NULL, 'Id of an ended session that this one continues from base_version.'
+('continues', 'text', NULL, false, NULL, NULL, NULL, 'Id of an ended session that this one continues, with its plan.'
  ' Both are judged as one session. The ending of a failed or cancelled session prints the whole command'),
 ('allow_join', 'boolean', NULL, false, NULL, NULL, 'false', 'Allow eligible Islands to join between rounds. With intermittent the default is true'),
 ('intermittent', 'boolean', NULL, false, NULL, NULL, NULL, 'For devices that go offline without notice: rounds sample the'

@@ -85,6 +85,8 @@ BEGIN
 	PERFORM federated.require_may_train(workload);
 	PERFORM federated.refuse_closed(workload);
 	PERFORM federated.refuse_scaffold(workload, config);
+	earlier := federated.earlier_part(workload.id, total_rounds, config);
+	config := federated.continued_config(earlier, config);
 	planned.workload_id := workload.id;
 	planned.kind := federated.session_kind(total_rounds, config);
 	planned.total_rounds := total_rounds;
@@ -96,7 +98,6 @@ BEGIN
 		PERFORM federated.warn_of_secagg(planned.config, i.without, i.samples)
 		FROM federated.secagg_unnamed(workload.id) i;
 	END IF;
-	earlier := federated.continued_session(planned);
 	planned := federated.with_auto_settings(planned, workload, earlier);
 	planned.rules := federated.decision_rules(planned, workload)
 		|| jsonb_build_object('awaits_sites', federated.awaits_sites(planned, workload));
@@ -105,6 +106,7 @@ BEGIN
 	planned := federated.with_earlier_parts(planned, earlier);
 	PERFORM federated.check_validation(planned);
 	PERFORM federated.require_record_sites(planned, workload) WHERE federated.chooses_record_privacy(planned.config);
+	PERFORM federated.require_choice(planned);
 	RETURN planned;
 END
 $$;
