@@ -305,7 +305,7 @@ def test_metrics_of_a_model_that_is_not_in_use() -> None:
     session = {"name": "risk", "status": "completed", "reason": None, "evaluation": {"loss": 9}}
     assert "Metrics of that session's model, which is not in use here: loss 9" in progress(session, False)
     session["evaluation"] = {"accuracy": 0.5, "num_examples": 44}
-    assert progress(session, True, True).endswith("accuracy 0.5 on about 44 rows or persons (both noisy).")
+    assert "accuracy" not in progress(session, True, True)
 
 
 def test_a_pending_installation_is_no_warning(joined: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
