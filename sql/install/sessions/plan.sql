@@ -84,9 +84,9 @@ DECLARE
 BEGIN
 	PERFORM federated.require_may_train(workload);
 	PERFORM federated.refuse_closed(workload);
-	PERFORM federated.refuse_scaffold(workload, config);
 	earlier := federated.earlier_part(workload.id, total_rounds, config);
 	config := federated.continued_config(earlier, config);
+	PERFORM federated.refuse_scaffold(workload, config);
 	planned.workload_id := workload.id;
 	planned.kind := federated.session_kind(total_rounds, config);
 	planned.total_rounds := total_rounds;
