@@ -55,6 +55,7 @@ sub new
 	if ($self->has('0.2.0')) { $self->$_ for qw(start_corrected start_buffered start_region) }
 	if ($self->has('0.3.0')) { $self->start_closed }
 	if ($self->has('0.4.0')) { $self->$_ for qw(start_group start_record start_intermittent change_recipe invite_as_owner) }
+	if ($self->has('0.11.0')) { $self->borrow_workload }
 	if ($self->has('0.5.0')) { $self->$_ for qw(finish_study start_devices) }
 	if ($self->has('0.6.0')) { $self->$_ for qw(delete_evaluation stop_early start_validation reserve_epsilon) }
 	if ($self->has('0.7.0')) { $self->$_ for qw(upload_bases choose_record_privacy) }
@@ -336,6 +337,18 @@ sub invite_as_owner
 	$fed->configure('federated.owner_invites' => 'on');
 	FederatedTest::Connection->new($fed->node, 'bob')->sql(q{SELECT federated_set_training(federated_create_workload('of bob'), '{"recipe": "table"}');
 		SELECT federated_invite_site(federated_find_workload('of bob'), 'guest')});
+	return;
+}
+
+# A creator has used another's workload, when that needed no permission.
+sub borrow_workload
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $workload = $self->{borrowed} = $fed->new_workload($self->players);
+
+	FederatedTest::Connection->new($fed->node, 'bob')
+	  ->sql("SELECT federated_cancel_session(federated_start_session('borrowed', $workload, 1, '{\"min_participants\": 9}'))");
 	return;
 }
 
@@ -1164,6 +1177,8 @@ sub keeps_data
 	is($fed->sql("SELECT i.capabilities #> '{data,risk}', a.capabilities #> '{data,risk,labels}' FROM federated.islands i"
 		  . " JOIN federated_api.islands a USING (host_id) WHERE host_id = 'clinic'"), '{"examples": 40}|{"ill": 3}', "$name: label counts have left the table");
 	is_deeply($self->additions, $self->{additions}, "$name: groups, record-level budgets and earlier recipes are kept") if $self->{additions};
+	is($fed->sql(q{SELECT id, shared_with FROM federated.workloads WHERE 'bob' = ANY (shared_with) OR shared_with IS NULL}),
+		"$self->{borrowed}|{bob}", "$name: a creator keeps the right that it has used") if $self->{borrowed};
 	$self->keeps_study($name) if $self->{study};
 	return;
 }
