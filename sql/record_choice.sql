@@ -149,7 +149,8 @@ FROM unnest('{scaffold,fed_prox}'::text[]) algorithm;
 -- A workload's price per sample yields, and a session's own is refused
 SELECT federated_set_price(:workload, '{"per_round": 1, "per_thousand_samples": 2, "max_samples": 500}');
 SELECT test.choice('{"dp_sigma": 9, "max_participants": 2}', '{config,price}') AS price,
-	   test.choice('{"dp_sigma": 9, "max_participants": 2}', '{notice_details,2,subjects}') AS notice;
+	   jsonb_path_query_first(test.choice('{"dp_sigma": 9, "max_participants": 2}', '{notice_details}')::jsonb,
+							  '$[*] ? (@.code == "idle_key").subjects') AS notice;
 SELECT test.choice(jsonb_build_object('dp_sigma', 9, 'max_participants', 2, 'price', price), '{config,price}')
 FROM federated.workloads WHERE id = :workload;
 

@@ -62,7 +62,7 @@ class Machine:
         self.processes[name].wait()
 
     def session(self, workload, islands_needed=1, **config):
-        config = {"epsilon_budget": TERMS["epsilon"], **config}
+        config = {"epsilon_budget": TERMS["epsilon"], "make_current": "always", **config}
         return self.server.start(workload, 4, min_participants=islands_needed, heartbeat_timeout=600, **config)
 
 

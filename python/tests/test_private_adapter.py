@@ -196,7 +196,9 @@ def test_persons_train_under_secure_aggregation_and_survive_a_kill(sites, base, 
     assert masked.document["privacy"]["unit"] == "person" and journalled(name, masked).keys() == {"weights", "steps"}
     assert changed(weights_in(first), weights_in(masked.last())) == {"B"}
 
-    run = owner.creator.start(name, 6, epsilon_budget=40, min_participants=3, heartbeat_timeout=600)
+    run = owner.creator.start(
+        name, 6, epsilon_budget=40, make_current="always", min_participants=3, heartbeat_timeout=600
+    )
     sites.until(lambda: session_column(run, "current_round") > 1)
     (killed := sites.processes.pop()).send_signal(signal.SIGKILL)
     killed.wait()

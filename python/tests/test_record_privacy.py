@@ -331,7 +331,7 @@ def test_status_promises_no_session_when_the_shares_are_used_up(cluster, server,
     study = Study(cluster, server, tmp_path, "record-shares")
     coordinator = Database(cluster.dsn("record_shares"))
     for share, expected in ((1, "if its privacy budget allows"), (2, "no other can start")):
-        assert study.run(epsilon_budget=share) is None
+        assert study.run(epsilon_budget=share, make_current="always") is None
         assert expected in outlook(coordinator, coordinator.rows("sessions"), has_budget=True)
     assert study.entries()[-2]["workload_spent"] < 2.5, "the site's ledger alone would leave room"
 

@@ -18,12 +18,13 @@ class Limits(Case):
             player(number).samples = count
             self.patched(number, "delta", lambda task, step=step: numpy.full(task["parameters"], step, numpy.float32))
 
-    def changes(self):
+    def run_printed_statement(self):
+        """Start the session that the ending of a failed one recommends."""
         document = server().value("SELECT federated_session(%s)", self.session)
         self.assertIsNone(document["result_version"])
-        (reason,) = document["reason_details"]
-        self.assertEqual(reason["code"], "masked_limit")
-        return reason["changes"]
+        self.assertEqual([reason["code"] for reason in document["reason_details"]], ["masked_limit"])
+        self.session = str(server().value(document["ending"]["next_steps"][0]["sql"]))
+        self.until("advertise")
 
     def check_mean(self, samples, steps):
         self.until("done")
@@ -47,22 +48,19 @@ class Limits(Case):
         self.until("aborted")
         self.check_failed("reported 900 samples, but the cap that was derived from the declared counts is 256")
         self.check_nothing_revealed()
-        changes = self.changes()
-        self.send([100] * 3, steps)
-        self.begin(NUMBERS, **changes)
-        self.send(samples, steps)
+        self.run_printed_statement()
         self.check_mean(samples, steps)
 
     def test_values_beyond_the_range(self):
         samples, steps = [100] * 3, [3000, 1, 1]
         self.send(samples, steps)
-        self.begin(NUMBERS, rounds=2)
+        self.begin(NUMBERS)
         self.until("failed")
         self.check_failed("10 update values exceeded the derived range of ±512. Set secagg_range to 8192")
         self.check_nothing_revealed()
         self.check_cleared()
         self.check_state("failed", attempt=1)
-        self.begin(NUMBERS, **self.changes())
+        self.run_printed_statement()
         self.until("done")
         numpy.testing.assert_allclose(server().weights(self.session) - self.base, 3002 / 3, rtol=1e-6)
 
