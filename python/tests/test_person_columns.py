@@ -5,6 +5,8 @@ from dataclasses import replace
 
 import pytest
 from sites import settings_with
+from support.site import clinic  # noqa: F401 - a fixture
+from support.waiting import has_ended
 
 from federated._data.sheet import GROUP
 from federated._site import dataset
@@ -16,6 +18,7 @@ from federated.recipes.context import rebind
 from federated.recipes.person_columns import names_persons
 from federated.recipes.table.draft import Wishes, draft
 
+# ruff: noqa: F811
 COLUMNS = {"lab": {"range": [0, 200]}, "ill": {"values": ["no", "yes"]}}
 
 
@@ -88,3 +91,30 @@ def test_a_site_evaluates_only_the_versions_that_it_knows_to_be_free_of_its_old_
         return [name for name in versions if splits.has_old_split(folder.models, name, own)]
 
     assert old_ones(100.0) == ["old"] and not old_ones(None) and "new" in old_ones(200.0)
+
+
+@pytest.mark.filterwarnings("ignore:these sites have a new split")
+def test_after_a_new_split_only_training_from_version_1_gets_a_figure(clinic):
+    def train(**config):
+        run = clinic.session(**config)
+        clinic.until(lambda: has_ended(run))
+        assert run.status == "completed", run.document["reason"]
+        return run, any("accuracy" in row for row in run.rounds)
+
+    clinic.start(*clinic.invitation(), "--yes")
+    assert train()[1]
+    clinic.stop()
+    header, *rows = clinic.file.read_text().splitlines()
+    clinic.file.write_text("\n".join([f"{header},patient_id", *(f"{row},P{n // 4}" for n, row in enumerate(rows))]))
+    clinic.log.unlink()
+    clinic.start("--resume", clinic.name, "--accept-changes")
+    clinic.until(lambda: "new split holds out" in clinic.fed("status"))
+    continued, has_figure = train()
+    assert not has_figure and "version 1" in str(continued.document["notices"])
+    afresh, has_figure = train(base_version="1")
+    assert has_figure
+    version = int(afresh.document["result_version"])
+    clinic.expect(version, f"Version {version} on your")
+
+    clinic.creator._way.fed("model", "export", clinic.name, str(export := clinic.folder / "my-model"))
+    clinic.fed("ask", export, "--file", clinic.file)
