@@ -2,13 +2,14 @@
 
 # ruff: noqa: F811 - the tests take imported fixtures
 import pytest
+from sites import proposal_of, saved_site
+from test_neighbouring_files import write_units
+from test_sources import base, chat, loaded, name_of  # noqa: F401 - fixtures
+
 from federated._site.consent import screen
 from federated._site.consent.dry_run import DryRun
 from federated._site.data import SiteData
 from federated._site.options import apply_options
-from sites import proposal_of, saved_site
-from test_neighbouring_files import write_units
-from test_sources import base, chat, loaded, name_of  # noqa: F401 - fixtures
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 APPROVED = {"--max-epsilon": 3}
@@ -20,7 +21,10 @@ def rare_name(number):
 
 
 def tickets(cells_of=lambda _: {}):
-    return [{"ticket_id": f"T{n // 2}", "question": f"I am {rare_name(n)}", "answer": "Yes", **cells_of(n)} for n in range(120)]
+    return [
+        {"ticket_id": f"T{n // 2}", "question": f"I am {rare_name(n)}", "answer": "Yes", **cells_of(n)}
+        for n in range(120)
+    ]
 
 
 @pytest.fixture

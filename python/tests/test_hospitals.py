@@ -8,15 +8,16 @@ import shlex
 import subprocess
 from pathlib import Path
 
-import federated
 import pytest
 from conftest import package_programs
-from federated import _commands as commands
-from federated import _program
 from support.coordinator import token, url  # noqa: F401 - a fixture
 from support.questions import GuideReader
 from support.waiting import while_running
 from test_join import fed, said
+
+import federated
+from federated import _commands as commands
+from federated import _program
 
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
 MANUAL = DOCS / "examples/tables.md"
@@ -50,7 +51,9 @@ def test_four_hospitals(cluster, url, tmp_path, capsys):  # noqa: F811
     (tmp_path / "token").write_text(token(cluster, "carol", "creator"))
     (tmp_path / "token").chmod(0o600)
     create = command_in(MANUAL, "workload create heart")
-    assert 'Workload "heart" (ID 1)' in re.sub(r"ID \d+", "ID 1", said(fed(tmp_path, *create, "--url", url, "--token-file", tmp_path / "token")))
+    assert 'Workload "heart" (ID 1)' in re.sub(
+        r"ID \d+", "ID 1", said(fed(tmp_path, *create, "--url", url, "--token-file", tmp_path / "token"))
+    )
     admin = federated.connect(url=url, token=token(cluster, "root", "admin"))
     files = {name: HEART / f"processed.{name}.data" for name in ROWS}
     options = {name: ["--yes"] if name == "switzerland" else ["--yes", "--compare", "no"] for name in ROWS}
@@ -60,14 +63,19 @@ def test_four_hospitals(cluster, url, tmp_path, capsys):  # noqa: F811
         told = {row["host_id"]: (row["examples"], row["left_out"]) for row in admin.sites("heart")}
         assert told == {name: (count, 0) for name, count in ROWS.items()}
         creator = federated.connect(url=url, token_file=tmp_path / "token")
-        first, second = (creator.start("heart", 10, seed=7, base_version="1", make_current="always", **PROMISED).wait(show=False) for _ in range(2))
+        first, second = (
+            creator.start("heart", 10, seed=7, base_version="1", make_current="always", **PROMISED).wait(show=False)
+            for _ in range(2)
+        )
         assert first.status == "completed" and first.last().facts["digest"] == second.last().facts["digest"]
         assert first.rounds[-1].keys() >= {"auc", "recall", "precision", "accuracy", "majority_accuracy"}
         while_running(sites, lambda: (tmp_path / "federated/hungarian/models/newest.json").exists())
         assert "actual yes" in said(fed(tmp_path, "status", "hungarian"))
         state = tmp_path / "federated/switzerland/comparison/state.json"
         while_running(sites, lambda: state.exists() and '"verdict"' in state.read_text())
-        while_running(sites, lambda: "Cannot tell whether joining paid: " in said(fed(tmp_path, "status", "switzerland")))
+        while_running(
+            sites, lambda: "Cannot tell whether joining paid: " in said(fed(tmp_path, "status", "switzerland"))
+        )
         check_validation(tmp_path, capsys, "--url", url, "--token-file", str(tmp_path / "token"))
     finally:
         for site in sites:
@@ -127,7 +135,8 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
     others = {host_id: folder for host_id, folder in folders.items() if host_id != "dp-va"}
     unattended = [*options, "--yes", "--answer=column-order=yes"]
     sites = [
-        fed(folder, "join", url, HEART / f"processed.{folder.name}.data", *unattended, code=codes[host_id]) for host_id, folder in others.items()
+        fed(folder, "join", url, HEART / f"processed.{folder.name}.data", *unattended, code=codes[host_id])
+        for host_id, folder in others.items()
     ]
     monkeypatch.setenv("PATH", f"{package_programs(tmp_path / 'bin')}:{os.environ['PATH']}")
     monkeypatch.setenv("XDG_DATA_HOME", str(folders["dp-va"]))
@@ -160,4 +169,6 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
         check_journal([json.loads(line) for line in journal.read_text().splitlines()], screen, dry_run)
     assert "epsilon 3 over all sessions (delta 1e-05), of which 3.00 is spent" in here(*as_site("status", host_id))
     assert "epsilon 5 per row, of which 3.00" in here("join", "--resume", host_id, "--dry-run", "--max-epsilon", "5")
-    assert '"ward" is epsilon 3 per row, of which 3.00' in here("join", "--resume", host_id, "--dry-run", "--dataset", "ward")
+    assert '"ward" is epsilon 3 per row, of which 3.00' in here(
+        "join", "--resume", host_id, "--dry-run", "--dataset", "ward"
+    )

@@ -7,6 +7,12 @@ from dataclasses import replace
 
 import pytest
 import torch
+from forked import Forked
+from sites import set_tuning_harm, settings_with
+from support.site import FED, NO_MODEL, clinic, idle, journalled, sites  # noqa: F401 - fixtures
+from support.waiting import has_ended
+from test_recital import ADDRESS, CONFIG, PLANTED, STREET, USUAL, base  # noqa: F401 - a fixture
+
 from federated import FederatedError
 from federated._client.invitations import create_invitation
 from federated._site.folder import read_json
@@ -14,11 +20,6 @@ from federated._site.gate import Gate
 from federated._site.model.compare import pending_comparisons
 from federated._site.options import apply_options
 from federated._site.site import folder_of
-from forked import Forked
-from sites import set_tuning_harm, settings_with
-from support.site import FED, NO_MODEL, clinic, idle, journalled, sites  # noqa: F401 - fixtures
-from support.waiting import has_ended
-from test_recital import ADDRESS, CONFIG, PLANTED, STREET, USUAL, base  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 DECLINED = """
@@ -163,7 +164,9 @@ def test_a_site_outlives_declining_and_its_list_a_kill(shop, monkeypatch):
     monkeypatch.setattr("support.site.FED", f"{NO_MODEL}import federated._site.guard as g; g.MAX_REPEATS = 0\n{FED}")
     shop.start(*shop.invitation(), "--yes", "--mask=yes", "--max-epochs=99")
     run = finished(shop)
-    assert shop.sql(DECLINED, run.id) == ["the update did not pass the site's own check; try a lower learning rate or fewer epochs"]
+    assert shop.sql(DECLINED, run.id) == [
+        "the update did not pass the site's own check; try a lower learning rate or fewer epochs"
+    ]
     assert finished(shop, local_epochs=1).status == "completed"
     assert "Quorn" not in shop.log.read_text() + str(run.document) + shop.home.journal.read_text()
 
@@ -183,7 +186,9 @@ def test_tenants_have_their_own_lists(shop, sites):  # noqa: F811
 
     run = finished(shop, 3, secure_aggregation=True, publish="last", make_current="always")
     before, after = run.rounds
-    assert before["token_accuracy"] < after["token_accuracy"] <= 1 and 0 <= before["exact_match"] <= after["exact_match"]
+    assert (
+        before["token_accuracy"] < after["token_accuracy"] <= 1 and 0 <= before["exact_match"] <= after["exact_match"]
+    )
     assert journalled(shop.name, run)["answer_scores"] == "masked" and not sites.received(run) - {"samples"}
     lists = [shop.site.members.folder_of(tenant).memorised for tenant in "abc"]
     assert list(map(read_json, lists)) == [{"masked": [STREET]}, {}, {}]

@@ -16,8 +16,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-import federated
 import pytest
+from sites import saved_site, snapshot
+from support.coordinator import token
+from support.site import FED, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
+from support.waiting import status_of
+
+import federated
 from federated import FederatedError
 from federated._site import service
 from federated._site.consent.changes import differences
@@ -26,10 +31,6 @@ from federated._site.model import evaluate, follow, lookup
 from federated._site.report import progress
 from federated._site.site import Site
 from federated._site.status import State
-from sites import saved_site, snapshot
-from support.coordinator import token
-from support.site import FED, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
-from support.waiting import status_of
 
 
 def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -99,7 +100,9 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     change = f'the workload "{name}" has changed (option columns, ill, values: from ["yes", "no"] to ["no", "yes"])'
     assert change in clinic.log.read_text() and change in clinic.fed("join", "--resume", name, status=1)
     status = clinic.fed("status")
-    assert f'needs new consent for "{name}": {change}' in status and f"This Island is using version {fourth}: " in status
+    assert (
+        f'needs new consent for "{name}": {change}' in status and f"This Island is using version {fourth}: " in status
+    )
     said, same = clinic.ask()
     assert f"is out of date: {change}" in said and same == answers
     clinic.start("--resume", name, "--yes")
@@ -443,7 +446,9 @@ class NoRows(http.server.BaseHTTPRequestHandler):
         self.wfile.write(json.dumps(description if "extension_version" in self.path else []).encode())
 
 
-@pytest.mark.parametrize(("issuer", "is_trusted"), [("private", True), ("public", True), ("proxy", True), ("unknown", False)])
+@pytest.mark.parametrize(
+    ("issuer", "is_trusted"), [("private", True), ("public", True), ("proxy", True), ("unknown", False)]
+)
 def test_certificates(issuer: str, is_trusted: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The coordinator had a private CA when the site joined."""
     for name in ("private", "public", "proxy", "unknown"):

@@ -6,11 +6,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from federated import _program
-from federated._client.invitations import create_invitation
-from federated._site import runner
-from federated._site.settings import Bounds
-from federated._site.site import folder_of, open_site
 from sites import as_agreed, saved_site
 from support.site import COLUMNS, clinic, idle  # noqa: F401 - fixtures
 from support.waiting import has_ended
@@ -18,6 +13,12 @@ from test_costly_guesses import base, owner  # noqa: F401 - fixtures
 from test_field_redaction import STOCK, training_of, write, write_notes
 from test_public_examples import in_own_folder  # noqa: F401 - a fixture
 from test_screens import paragraphs, use_terminal
+
+from federated import _program
+from federated._client.invitations import create_invitation
+from federated._site import runner
+from federated._site.settings import Bounds
+from federated._site.site import folder_of, open_site
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 CHEAP, COSTLY = 6, 20
