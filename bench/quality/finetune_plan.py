@@ -176,6 +176,7 @@ def schedule(arm: Arm, sizes: Sizes, sites: Dialogues) -> tuple[int, dict[str, A
     passes, config = sizes.small_passes if arm.task == "small" else sizes.passes, dict(settings.config)
     if "auto_settings" in config:
         return sizes.auto_rounds, config
+    config["auto_settings"] = False
     if arm.way == "pooled":
         # One step then covers as many rows as a step of all sites together.
         config["batch_size"] = config.get("batch_size", DEFAULT_BATCH_SIZE) * len(SITES[arm.task])

@@ -27,7 +27,7 @@ WAYS = {
     "pooled": "pooled",
 }
 SETTINGS_TITLES = {
-    "defaults": "the recipe's defaults",
+    "defaults": "fixed settings",
     "promised": "3 epochs a round",
     "fedprox": "FedProx",
     "momentum": "server momentum",

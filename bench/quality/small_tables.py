@@ -20,7 +20,7 @@ TEST_ROWS, SAMPLE_ROWS = 3000, 500
 SITES, SITE_ROWS = 8, 100
 # The column by which each table's sites differ.
 SKEWED_BY = {"adult": "age", "gusto": "age", "taiwan": "X1", "houses": "yr_built"}
-CONFIGS: dict[str, dict[str, Any]] = {"defaults": {"auto_settings": False}, "auto_settings": {}}
+CONFIGS: dict[str, dict[str, Any]] = {"fixed settings": {"auto_settings": False}, "auto_settings": {}}
 
 
 def whole_table(name: str, folder: Path) -> Split:

@@ -12,7 +12,7 @@ Rows = Iterator[list[str]]
 
 TITLES = {"heart": "Heart Disease", "adult": "Adult", "concrete": "Concrete", "banking77": "Banking77"}
 HOSPITALS = {"cleveland": "Cleveland", "hungarian": "Hungary", "switzerland": "Switzerland", "va": "Long Beach"}
-CONFIGS = {"defaults": "federated", "`auto_settings`": AUTO, "3 epochs at 0.001": "federated, promised config"}
+CONFIGS = {"fixed settings": "federated", "`auto_settings`": AUTO, "3 epochs at 0.001": "federated, promised config"}
 BASELINES = {"pooled linear": "pooled, linear", "pooled boosting": "pooled, boosting", "best site alone": " alone,"}
 METRICS = {"heart": ["accuracy", "AUC"], "adult": ["accuracy", "AUC"], "concrete": ["R²"], "banking77": ["accuracy"]}
 MODELS, VERDICTS = ("alone", "joint", "tuned"), ('reads "paid"', 'reads "cannot tell"')

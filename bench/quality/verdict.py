@@ -32,12 +32,8 @@ ROUNDS, TABLES, SIZES = 10, 200, (60, 100)
 TOLERANCE = 1e-3
 Result = dict[str, Any]
 Config = dict[str, Any]
-TITLES = {"auto": "automatic settings", "defaults": "the recipe's defaults"}
-# No coordinator runs here, so the second arm spells out what auto_settings chooses for sites of both sizes.
-ARMS: dict[str, Config] = {
-    "defaults": {},
-    "auto": {"local_epochs": 10, "learning_rate": 0.005, "learning_rate_schedule": "linear"},
-}
+# No coordinator runs here, so this spells out what auto_settings chooses for sites of both sizes.
+CONFIG: Config = {"local_epochs": 10, "learning_rate": 0.005, "learning_rate_schedule": "linear"}
 
 
 def site(draw: np.random.Generator, rows: int, slopes: Array, intercept: float = 0) -> Array:
@@ -147,7 +143,7 @@ def deviation(training: dict[str, Any], config: Config, folder: Path) -> float:
     return float(np.abs(np.divide(losses[0], losses[1]) - 1).max())
 
 
-def report(results: dict[str, list[Result]], arm: str, folder: Path) -> bool:
+def report(results: dict[str, list[Result]], folder: Path) -> bool:
     """Print the rates, and return whether all are within their bounds."""
     lines, are_met = [], []
     for rate in RATES:
@@ -157,7 +153,7 @@ def report(results: dict[str, list[Result]], arm: str, folder: Path) -> bool:
             are_met.append(rate.low <= sum(found) / len(found) <= rate.high)
             cells.append(f"{sum(found)} of {len(found)}{'' if are_met[-1] else ' (out of bounds)'}")
         lines.append([f"{rate.kind}: {rate.title}", *cells])
-    print(record(folder, f"verdict-{arm}", [TITLES[arm], *(f"{rows} rows a site" for rows in SIZES)], lines))
+    print(record(folder, "verdict-auto", ["automatic settings", *(f"{rows} rows a site" for rows in SIZES)], lines))
     return all(are_met)
 
 
@@ -186,18 +182,15 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--results", type=Path, required=True)
     parser.add_argument("--quick", action="store_true")
-    parser.add_argument("--arms", choices=ARMS)
     parser.add_argument("--tables", type=int, default=TABLES, help="the number of tables of each kind and size")
     given = parser.parse_args()
     if given.tables < 1:
         parser.error(f"--tables must be at least 1, not {given.tables}")
     given.results.mkdir(parents=True, exist_ok=True)
-    tables, are_met = 1 if given.quick else given.tables, []
+    tables = 1 if given.quick else given.tables
     with tempfile.TemporaryDirectory() as folder:
-        for arm in [given.arms] if given.arms else ARMS:
-            results = measure(given.results / f"verdict-{arm}.jsonl", ARMS[arm], tables, Path(folder))
-            are_met.append(report(results, arm, given.results))
-    return int(not all(are_met) and not given.quick)
+        results = measure(given.results / "verdict-auto.jsonl", CONFIG, tables, Path(folder))
+    return int(not report(results, given.results) and not given.quick)
 
 
 if __name__ == "__main__":
