@@ -12,7 +12,7 @@ import pytest
 from chat_bases import TEMPLATES, write_base
 from psycopg.conninfo import conninfo_to_dict
 from support.coordinator import TREE, free_port, own_home, sql  # noqa: F401 - a fixture
-from support.guides import bash, workspace  # noqa: F401 - a fixture
+from support.guides import bash, watched, workspace  # noqa: F401 - a fixture
 from support.questions import GuideReader
 from support.waiting import until
 
@@ -36,7 +36,7 @@ class Consortium(ExitStack):
         self.base = write_base(Path("base").absolute(), TEMPLATES["turns"][0])
 
     def page(self, name):
-        text = (TREE / "docs" / name).read_text().replace("HuggingFaceTB/SmolLM2-135M-Instruct", str(self.base))
+        text = (TREE / "docs" / name).read_text()
         return re.sub(r"(?<=fed join )(HOST:PORT|fed\.example\.org)", self.trial.address, text)
 
     def blocks(self, name):
@@ -76,8 +76,9 @@ def wait_for_consent(process, log):
 
 
 @pytest.fixture
-def consortium(workspace):  # noqa: F811
+def consortium(workspace, monkeypatch):  # noqa: F811
     with Consortium() as made:
+        monkeypatch.setenv("FEDERATED_BASE", str(made.base))
         yield made
 
 
@@ -107,20 +108,27 @@ def write_files(write, sample, at_site):
         write(path, range(20 * number, 20 * number + (15 if "/" in path else 3)))
 
 
+def test_the_readme_has_the_commands_of_the_guide():
+    (block,) = re.findall(r"test_chat_guides.py -->\n```sh\n(.*?)```", (TREE / "README.md").read_text(), re.DOTALL)
+    guide = (TREE / "docs/tasks.md").read_text().splitlines()
+    commands = [line.partition("#")[0].strip() for line in block.splitlines()]
+    assert commands == [line for line in guide if line.startswith("fed ")][: len(commands)]
+
+
 def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch):
     """North follows tasks.md and improve.md, and south follows join.md. The second session is shortened."""
     tasks, improve, join = readers = [consortium.reader(page) for page in ("tasks.md", "improve.md", "join.md")]
-    prepare, draft, create, invite, join_north, *later = consortium.blocks("tasks.md")
+    prepare, create, invite, join_north, *later = consortium.blocks("tasks.md")
     join_south, keys, status, resume_south, leave = consortium.blocks("join.md")
     # The comparison with training alone would triple the time of this test.
-    join_south = f"{join_south.strip()} --compare no"
+    join_north, join_south = (f"{command.strip()} --compare no" for command in (join_north, join_south))
     bash(prepare)
     monkeypatch.chdir("bookings")
     # Ten test rows are enough, and take far less time to answer.
     Path("test.csv").write_text("".join(Path("test.csv").read_text().splitlines(keepends=True)[:11]))
 
-    assert 'room ("double", "family", "single", "twin"; optional)' in " ".join(tasks.run(draft).split())
-    assert "Answers must follow a schema: guest (string; copied from the input)" in " ".join(tasks.run(create).split())
+    draft = " ".join(tasks.run(create).split())
+    assert "Recipe: chat" in draft and '"format": "verbatim"' in draft
     north, south = re.findall(r"(?m)^(?:\w{4}-){3}\w{4}$", tasks.run(invite))
     sites = [tasks.start(join_north, "north", north), join.start(join_south, "south", south)]
     for site in sites:
@@ -152,10 +160,10 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
 
 
 def train_and_test(consortium, start, test, ask_and_export, predict):
-    bash(start)
+    bash(watched(start))
     consortium.assert_trained()
     assert consortium.current_version() == 11
-    scores = bash(test)
+    scores = bash(f"{test.strip()} --compare --record")
     # The tiny model may give no valid field, and then has no precision.
     assert all(words in scores for words in ("minus base", "valid JSON", "The worst fields", "Next: ")), scores
     assert len(read_rows("test-answers.csv")) == 10
@@ -165,7 +173,7 @@ def train_and_test(consortium, start, test, ask_and_export, predict):
 
 
 def retrain_and_compare(consortium, start, compare, roll_back, export, predict):
-    bash(f"{start.strip()} --config local_steps=1")
+    bash(f"{watched(start).strip()} --config local_steps=1")
     assert "version 21 minus 11" in bash(compare)
     # The sites' random held-out rows decide whether the result becomes current by itself.
     if consortium.current_version() != 21:
@@ -225,7 +233,7 @@ def test_a_chat_model_is_trained_and_asked(consortium):
 
     bash(create)
     consortium.join("fed workload invite support north", "fed join ADDRESS tickets.csv --compare no")
-    bash(start)
+    bash(watched(start))
     consortium.assert_trained()
     assert "base" in bash(ask)
 
@@ -237,6 +245,6 @@ def test_a_private_chat_model_starts_from_public_examples(consortium):
 
     assert "Scores on 6 examples" in bash("\n".join(create).replace("--epsilon", "--yes --epsilon"))
     consortium.join(invite, 'fed join ADDRESS tickets.csv --compare no --dataset "${PWD/*\\//}"')
-    assert "minus version 1" in bash(train)
+    assert "minus version 1" in bash(watched(train))
     consortium.assert_trained()
     assert re.search(r"epsilon\D+8\b", Path("north.log").read_text())

@@ -56,7 +56,8 @@ def test_four_hospitals(cluster, url, tmp_path, capsys):  # noqa: F811
     )
     admin = federated.connect(url=url, token=token(cluster, "root", "admin"))
     files = {name: HEART / f"processed.{name}.data" for name in ROWS}
-    options = {name: ["--yes"] if name == "switzerland" else ["--yes", "--compare", "no"] for name in ROWS}
+    unattended = ["--yes", "--answer=column-order=yes"]
+    options = {name: unattended if name == "switzerland" else [*unattended, "--compare", "no"] for name in ROWS}
     sites = [fed(tmp_path, "join", url, files[name], *options[name], code=admin.invite("heart", name)) for name in ROWS]
     try:
         while_running(sites, lambda: sum(row["ready"] for row in admin.islands("heart")) == 4)
@@ -151,7 +152,7 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
             monkeypatch.setenv("XDG_DATA_HOME", str(folder))
             keys = as_site("keys", host_id)
             here(*keys, "--words", here(*keys).splitlines()[1])
-        start = [_program.path(), *command_in(page, f"session start --workload {name}"), *connection]
+        start = [_program.path(), *command_in(page, f"session start --workload {name}"), "--watch", *connection]
         started = subprocess.run(start, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
         assert "0 of the workload's 3 will be left" in started and "Record-level (epsilon = 3," in started, started
         run = admin.run(next(row["id"] for row in admin.runs() if row["workload"] == name))

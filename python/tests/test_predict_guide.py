@@ -59,21 +59,21 @@ def test_a_view_follows_sessions_and_a_rollback(cluster, server, url, practice, 
     server.create("cardio", "table", columns=COLUMNS, target="num")
     code = federated.connect(url=url, token=token(cluster, "root", "admin")).invite("cardio", "practice")
     creator = f"--dsn {shlex.quote(cluster.dsn('alice'))}"
-    train = f"""{TRAIN} --config '{{"min_participants": 1, "make_current": "always"}}' {creator}"""
+    train = f"{TRAIN} --watch --config min_participants=1 --config make_current=always --config publish=last {creator}"
     sh(PREPARE)
     arguments = shlex.split(JOIN.replace("fed.example.org", url))[2:]
     assert "--on-version" in arguments
     site = fed(tmp_path, *arguments, "--yes", "--compare=no", "--map=sex:W=f", code=code, PGDATABASE="practice")
     try:
         sh(train)
-        wait_for(6)
+        wait_for(11)
         practice.execute(VIEW)
         first = risks()
         sh(train)
-        wait_for(11)
+        wait_for(21)
         assert risks() != first
         sh(f"{ROLL_BACK} {creator}")
-        wait_for(6)
+        wait_for(11)
         assert risks() == first and first[1] == (round(json.loads(sh(PIPE))["p(yes)"], 3), None)
     finally:
         site.terminate()
@@ -87,8 +87,8 @@ def test_a_view_follows_sessions_and_a_rollback(cluster, server, url, practice, 
 
     # A folder of the workload's name is harmless only while it has the model in use.
     sh("fed model export cardio cardio --as merged && fed model export cardio same.sql --as sql")
-    sh(f"fed model export cardio cardio --as merged --version 11 {creator}")
-    assert "also a folder with version 11" in sh("! fed model export cardio other.sql --as sql 2>&1")
-    assert "version 11" in sh("fed model export ./cardio - --as sql") and not (tmp_path / "other.sql").exists()
+    sh(f"fed model export cardio cardio --as merged --version 21 {creator}")
+    assert "also a folder with version 21" in sh("! fed model export cardio other.sql --as sql 2>&1")
+    assert "version 21" in sh("fed model export ./cardio - --as sql") and not (tmp_path / "other.sql").exists()
     with pytest.warns(UserWarning, match="is not the model in use"):
         assert federated.load("cardio").predict("new.csv") != expected

@@ -316,7 +316,9 @@ def test_two_islands_of_one_workload_are_told_that_they_share_the_cap():
 def test_neither_the_weekly_job_nor_a_start_without_a_share_spends_all_epsilon(server, cluster):
     columns = [{"name": "age", "range": [0, 100]}, {"name": "ill", "values": ["no", "yes"]}]
     server.create("deliberate", "table", columns=columns, target="ill", epsilon=8)
-    job = (TREE / "docs/sessions.md").read_text().split("$$")[1].replace("mortality", "deliberate")
+    _, job, advice = (TREE / "docs/sessions.md").read_text().split("$$")
+    keys = ", ".join(re.findall(r'`("\w+": [^`]+)`', advice))
+    job = job.replace("mortality", "deliberate").replace("'{", f"'{{{keys}, ")
     with psycopg.connect(cluster.dsn("alice"), autocommit=True) as owner:
         (session,) = owner.execute(job).fetchone()
         (document,) = owner.execute("SELECT federated_session(%s)", [session]).fetchone()

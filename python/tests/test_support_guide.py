@@ -61,8 +61,9 @@ def test_three_companies_get_tuned_models_and_the_address_stays_at_the_bank(tria
 
     page = (TREE / "docs/examples/support.md").read_text()
     page = re.sub(r":(743[23])\b", lambda port: f":{int(port[1]) - 7432 + trial.port}", page)
-    base = write_base(Path("base").absolute(), TEMPLATES["turns"][0])
-    page = page.replace("HuggingFaceTB/SmolLM2-135M-Instruct", str(base))
+    monkeypatch.setenv("FEDERATED_BASE", str(write_base(Path("base").absolute(), TEMPLATES["turns"][0])))
+    # The comparison with training alone would triple the time of this test.
+    page = page.replace("--use tuned >", "--use tuned --compare no >")
     data, join, post, ask, export = re.findall(r"test_support_guide.py -->\n```sh\n(.*?)```", page, re.DOTALL)
     write_dialogues()
     bash(data)

@@ -72,6 +72,8 @@ class Page:
         self.database = {"PGHOST": str(self.trial.socket), "PGPORT": str(self.trial.port)}
         self.database["PGUSER"] = sql(self.trial, "SELECT current_user")
         text = (TREE / "docs/examples/tenants.md").read_text().replace("localhost:7432", self.trial.address)
+        # Without a terminal, a start does not wait for the session's end by itself.
+        text = text.replace("fed session start", "fed session start --watch")
         self.blocks = re.findall(r"test_tenants.py -->\n```sh\n(.*?)```", text, re.DOTALL)
         self.site: subprocess.Popen[bytes] | None = None
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from support.coordinator import TREE, free_port, own_home  # noqa: F401 - a fixture
-from support.guides import bash, workspace  # noqa: F401 - a fixture
+from support.guides import bash, watched, workspace  # noqa: F401 - a fixture
 from test_serve import manual
 
 from federated._data.text_files import CONTENT, read_texts
@@ -32,7 +32,9 @@ def test_lenders_score_in_sql_as_well_as_a_pooled_model() -> None:
 
     Path("data.csv").write_bytes(gzip.decompress(TAIWAN.read_bytes()))
     connect = manual("export PGHOST", "examples/README.md").splitlines()[1]
-    page = blocks("docs/examples/finance.md").replace("--rounds 10", "--rounds 2")
+    page = watched(blocks("docs/examples/finance.md")).replace("--watch", "--watch --rounds 2")
+    # The comparison with training alone would take longer than the session.
+    page = page.replace("$site.code --yes", "$site.code --yes --compare no")
     export = "psql lender --csv -c 'SELECT * FROM customers NATURAL JOIN scores' >scores.csv"
     with closing(TrialCoordinator(Path("trial"), "127.0.0.1", free_port(), "127.0.0.1")) as trial:
         # A long temporary path moves the socket out of the trial's folder.

@@ -42,9 +42,13 @@ def tables(page: str) -> Iterator[tuple[str, list[str], list[list[str]]]]:
         yield name or header[0], header, rows
 
 
-def simulated(*rows: str) -> list[Figure]:
+def shortest(row: str) -> list[Figure]:
     """Return the exact match and the ends of its interval."""
-    return [Figure("tasks.md", "joining-pays", rows, "exact match", position) for position in range(3)]
+    return [Figure("tasks.md", "three sites, %", (row,), "exact match", position) for position in range(3)]
+
+
+def simulated(*rows: str) -> Figure:
+    return Figure("tasks.md", "joining-pays", rows, "exact match", 0)
 
 
 def intents(row: str) -> Figure:
@@ -75,11 +79,14 @@ ALONE = ("north alone", "south alone", "west alone")
 # Each page has these passages, with a figure in place of each {}.
 QUOTES: dict[str, dict[str, list[Figure]]] = {
     "README.md": {
-        "| best site alone | {}% | {} to {} |": simulated(*ALONE),
-        "| **federated** | **{}%** | {} to {} |": simulated("federated"),
-        "| all data in one place | {}% | {} to {} |": simulated("all data pooled"),
-        "#redact) | {}% | {} to {} |": simulated("federated with redaction, by `fed ask`"),
-        "[{} times as fast as Flower]": [Figure("speed.md", "name", ("`fedavg-live`",), "ratio", 0)],
+        "| **the defaults** | **{}%** | {} to {} |": shortest("the defaults"),
+        "#2-declare-the-task) | {}% | {} to {} |": shortest("with a complete schema"),
+        "answered {}% exactly, the best site alone {}%, and a model of all data in one place {}%": [
+            simulated("federated"),
+            simulated(*ALONE),
+            simulated("all data pooled"),
+        ],
+        "[{} times as fast as Flower]": [Figure("speed.md", "name", ("`fedavg-live`",), "ratio", 1)],
     },
     "docs/protect.md": {
         "#redact) | [{}% exact](../bench/quality.md#triage) | {}% |": [
@@ -108,7 +115,7 @@ QUOTES: dict[str, dict[str, list[Figure]]] = {
         "% sure": [],
     },
     "docs/improve.md": {
-        "it answered {}% exactly, against {}%": both_bases("exact match, %"),
+        "the default answered {}% exactly, against {}%": both_bases("exact match, %"),
         "It took {} CPU minutes instead of {},": both_bases("CPU minutes of all sites"),
         "{} GB at a site instead of {}.": both_bases("GB at a site"),
     },

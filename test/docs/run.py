@@ -7,6 +7,7 @@ takes as given. A line before a block says what is different about it:
     <!-- tested by: TEST -->    another test runs it
     <!-- not run: REASON -->    no test runs it as it is printed
     <!-- runs until stopped --> it is stopped after ten seconds, once the server has heard from it
+    <!-- at a terminal -->      fed session start waits for the session's end, as it does at a terminal
 
 Each block is a test in TAP's form.
 """
@@ -50,6 +51,8 @@ class Block:
         if self.language in ("python", "js"):
             name = text.split()[1]
             return f"cat >{name} <<'END OF BLOCK'\n{text}END OF BLOCK\n"
+        if self.note == "at a terminal":
+            text = text.replace("fed session start", "fed session start --watch")
         if self.note == "runs until stopped":
             text = f"run_for_a_while <<'END OF BLOCK'\n{text}END OF BLOCK\n"
         return f"{text}settle\n"

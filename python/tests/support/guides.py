@@ -25,6 +25,11 @@ def workspace(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         yield
 
 
+def watched(commands: str) -> str:
+    """Make a guide's start of a session wait for its end, which it does by itself only at a terminal."""
+    return commands.replace("fed session start", "fed session start --watch")
+
+
 def bash(script: str, seconds: int = 600) -> str:
     """Run a script and stop its background jobs. The timeout ends a session that waits for a failed site."""
     command = ["timeout", str(seconds), "bash", "-ec", f"trap 'jobs -p | xargs -r kill; wait' EXIT\n{script}"]

@@ -15,7 +15,9 @@ const machines = new Map<string, Machine>();
 function block(words: string): string {
   const found = [...unplayed].find((text) => text.includes(words))!;
   expect(unplayed.delete(found), words).toBe(true);
-  return found.replace('alice', 'demo_creator').replace(/ 10\b/, ' 1').replace(/ 11\b/, ' 2');
+  const shortened = found.replace('alice', 'demo_creator').replace(/ 10\b/, ' 1').replace(/ 11\b/, ' 2');
+  // Without a terminal, a start does not wait for the session's end by itself.
+  return shortened.replace('fed session start', '$& --rounds 1 --watch');
 }
 
 function machine(name: string): Machine {
@@ -77,7 +79,7 @@ test('a model is kept up to date as the guide says', async ({ page }) => {
       fed workload invite mortality north
       fed workload invite mortality south`);
     await Promise.all(['north', 'south'].map((name) => join('mortality', name, TWO_LABELS)));
-    await ownerShell(block('fed session watch').replace('--config', '--config make_current=always $&'));
+    await ownerShell(block('start "First week"').replace('--watch', '$& --config make_current=always'));
     expect(await ownerShell(block('fed session show'))).toContain('published: version 2');
     expect(ownerSql(block('federated.round_metrics'))).toMatch(/First week.*completed/);
     await ownerShell(block('invite mortality lakeside'));
