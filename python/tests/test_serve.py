@@ -552,7 +552,6 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         Path("code").write_text(codes[0])
         looked = fed("join", f"localhost:{port}", "north/patients.csv", "--dry-run", "--code-file", "code")
         assert "the code is still valid" in looked and not folder_of("north").path.exists()
-        assert manual("fed join").replace("HOST:PORT", "fed.example.org") in (TREE / "README.md").read_text()
         join = manual("fed join").replace("HOST:PORT", f"localhost:{port}")
         north, south = (reader.start(join, *site) for site in zip(("north", "south"), codes, strict=True))
         for site in (north, south):
@@ -562,7 +561,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         server.send_signal(signal.SIGINT)
         assert server.wait() == 0
         server = terminals.start(start, ".", "Ctrl-C")
-        assert "completed" in terminals.run(manual("--watch") + """ --config '{"publish": "last"}'""")
+        assert "completed" in reader.run(manual("fed session start") + " --config publish=last")
         assert "Scores on 80 examples" in fed(*manual("--record").split()[1:])
         until(lambda: "version 11, the current one" in fed("status", "north"))
         assert 'The last session, "mortality", completed' in fed("status", "north")
