@@ -30,7 +30,7 @@ from quality.site import cost_of
 from quality.stored import log
 from quality.tasks.drugs import read_reports, terms_of
 
-SIZES, QUICK_SIZE = (1_000, 10_000, 100_000), 100
+SIZES, QUICK_SIZES = [1_000, 10_000, 100_000], [100]
 STEPS = ("create", "dry run", "dry run without redaction", "score")
 HEAD = ["rows", *STEPS]
 FED = [sys.executable, "-m", "federated.commands"]
@@ -150,12 +150,15 @@ def main() -> None:
     parser = common_parser(__doc__)
     parser.add_argument("--arms", help="the numbers of rows, separated by commas")
     given = start_run(parser)
-    sizes = list(map(int, given.arms.split(","))) if given.arms else [QUICK_SIZE] if given.quick else SIZES
+    sizes = QUICK_SIZES if given.quick else SIZES
+    if given.arms:
+        sizes = list(map(int, given.arms.split(",")))
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     with tempfile.TemporaryDirectory() as name:
         (folder := Path(name)).chmod(0o755)
-        base, environment, table = write_base(folder / "base"), {**os.environ, "XDG_DATA_HOME": name}, []
+        base, environment = write_base(folder / "base"), {**os.environ, "XDG_DATA_HOME": name}
+        table: list[list[str]] = []
         with contextlib.closing(TrialCoordinator(folder / "trial", "127.0.0.1", port, "127.0.0.1")) as trial:
             for size in sizes:
                 cells, rows = [f"{size:,}"], list(islice(endless_rows(given.data), size))
