@@ -152,7 +152,7 @@ AS $$
 	SELECT m.host_id, m.why ->> 'text', m.why ->> 'code'
 	FROM (SELECT e.host_id, coalesce(federated.message(e.code, e.reason),
 					federated.message('outdated', federated.outdated_fed(session, e.island_id)),
-					federated.message('not_agreed', federated.missing_consent(session, e.island_id)),
+					federated.message('not_agreed', federated.unmet_condition(session, e.island_id)),
 					federated.message('unfit_device', federated.unfit_device(session, e.island_id)),
 					CASE WHEN NOT federated.accepts_island(session, e.island_id) THEN federated.message('no_identity',
 						'has no identity key, which secure aggregation requires in mode active') END)
@@ -183,7 +183,7 @@ BEGIN
 	unready := federated.unready_islands(session);
 	RETURN json_build_object(
 		'needed', (session.config -> 'min_participants')::integer,
-		'ready', cardinality(federated.ready_participants(session)),
+		'ready', cardinality(federated.willing_islands(session, federated.ready_participants(session))),
 		'missing', (SELECT coalesce(json_agg(row_to_json(a) ORDER BY a.host_id COLLATE "C"), '[]')
 					FROM federated.absent_islands(session, coalesce(unready[: most], unready)) a),
 		'unlisted', (SELECT count(*) FROM federated.islands i

@@ -109,6 +109,8 @@ BEGIN
 		SELECT federated.message('unverified_keys', n, federated.unverified_islands(session))
 		FROM federated.unverified_notice(session) n
 		UNION ALL SELECT federated.record_notices(session) WHERE federated.protects_records(session.config)
+		UNION ALL SELECT federated.awaited_notice(session)
+		UNION ALL SELECT federated.refusal_notices(session)
 		UNION ALL SELECT federated.consent_notice(session);
 		-- After the first round, left_out() names the actual stragglers. A fleet is too large to scan for each watcher.
 		IF session.id IS NULL OR session.current_round <= 1 AND NOT federated.is_intermittent(session.config) THEN
