@@ -102,7 +102,7 @@ WHERE p.prorettype = 'federated.measurement'::regtype ORDER BY 1"""
 LOGGED = r"""
 SELECT DISTINCT word[1] AS word
 FROM pg_proc p, regexp_matches(p.prosrc,
-    '(?:log_events?|log_webhook|purge_chain|log_change\(me)[(,][^,]*,([^,)]*)', 'g') call,
+    '(?:log_events?|log_webhook|purge_chain|store_sharing|log_change\(me)[(,][^,]*,([^,)]*)', 'g') call,
      regexp_matches(call[1], '''([a-z]+_[a-z_]+[a-z])''', 'g') word
 UNION SELECT 'session_' || ending FROM unnest('{completed,failed,cancelled}'::text[]) ending"""
 
