@@ -62,7 +62,7 @@ FROM unnest(ARRAY[
 	'{"recipe": "chat", "config": {"local_epochs": 2, "round_timeout": 3600}}', '{"recipe": "own:Recipe"}',
 	'{"recipe": "chat", "recipe_revision": 2, "config": {"local_epochs": 1, "batch_size": 4, "auto_settings": false}}']) training;
 SELECT test.run_as('regress_a', format('SELECT federated_accept_workload(%s, 100, privacy_unit => ''row'')', :w));
-SELECT test.deadline(:w, 10000, '{"dp_sigma": 1, "dp_mode": "record"}') AS record_level;
+SELECT test.deadline(:w, 10000, '{"dp_sigma": 1, "dp_mode": "record", "min_participants": 1}') AS record_level;
 SELECT federated_plan_session(:w, 4) #>> '{expected_duration,text}';
 SELECT federated_plan_session(:w, 4, '{"auto_settings": true, "local_epochs": 1}') #>> '{settings_note,text}';
 

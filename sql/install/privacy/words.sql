@@ -243,7 +243,7 @@ DECLARE
 BEGIN
 	-- Without a recipe, dp_sigma has only one meaning.
 	PERFORM federated.inform(n ->> 'text') FROM federated.noise_mode_notice(session) n
-	WHERE (federated.get_workload(session.workload_id)).training IS NOT NULL;
+	WHERE EXISTS (SELECT FROM federated.workloads w WHERE w.id = session.workload_id AND w.training IS NOT NULL);
 	FOR notice IN SELECT n ->> 'text' FROM federated.record_notices(session) n
 	LOOP
 		RAISE NOTICE '%', notice;
