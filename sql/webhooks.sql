@@ -69,7 +69,8 @@ CALL test.drive(:'sid');
 SELECT test.queued(:'sid');
 SELECT count(*) AS events_of_nobody FROM federated.webhook_deliveries d WHERE NOT EXISTS (SELECT FROM federated.events e WHERE e.id = d.event_id);
 
--- The workload's owner is told of another creator's session. Only the administrator is told of events outside sessions
+-- Only the administrator is told of another creator's session, and of events outside sessions. A subscription's lock
+-- would otherwise let the workload's owner hold up that session
 SELECT federated_share_workload(:workload, 'regress_other') IS NOT NULL AS shared;
 SELECT test.run_as('regress_other', format('SELECT federated_start_session(''of another'', %s, 1)', :workload)) AS other_sid \gset
 SELECT test.run_as('regress_b', format('SELECT federated_refuse_workload(%s)', :workload));

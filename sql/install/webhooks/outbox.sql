@@ -11,17 +11,16 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	of_workload bigint;
-	owners text[];
+	of_owner text;
 	secret boolean;
 BEGIN
 	IF NOT EXISTS (SELECT FROM federated.webhooks w WHERE w.disabled_at IS NULL) THEN
 		RETURN;
 	END IF;
-	SELECT s.workload_id, ARRAY[s.owner_role, k.owner_role],
+	SELECT s.workload_id, s.owner_role,
 		   federated.is_private(s.config) AND federated.tells_update(event.kind)
 		   OR federated.draws_islands(s.config) AND federated.tells_cohort(event.kind)
-	INTO of_workload, owners, secret
-	FROM federated.sessions s JOIN federated.workloads k ON k.id = s.workload_id WHERE s.id = event.session_id;
+	INTO of_workload, of_owner, secret FROM federated.sessions s WHERE s.id = event.session_id;
 	INSERT INTO federated.webhook_deliveries (webhook_id, event_id)
 	SELECT w.id, event.id
 	FROM federated.webhooks w
@@ -29,7 +28,7 @@ BEGIN
 	  AND (w.covers_all OR secret IS NOT TRUE)
 	  AND (w.session_id = event.session_id
 		   OR w.covers_all AND num_nonnulls(w.session_id, w.workload_id) = 0
-		   OR w.workload_id = of_workload AND (w.covers_all OR w.owner_role = ANY (owners))
+		   OR w.workload_id = of_workload AND (w.covers_all OR w.owner_role = of_owner)
 		   OR event.session_id IS NULL AND w.covers_all AND w.workload_id IN (
 			  SELECT k.id FROM federated.workloads k
 			  WHERE k.id::text = event.detail ->> 'workload_id' OR k.name = event.detail ->> 'workload'))

@@ -174,9 +174,7 @@ BEGIN
 	ELSIF num_nonnulls(session_id, workload_id) = 0 THEN
 		NULL;
 	ELSIF session_id IS NOT NULL THEN
-		PERFORM federated.require_owner(s.owner_role, format('subscribe to session %s', s.id))
-		FROM federated.get_session(session_id) s JOIN federated.workloads w ON w.id = s.workload_id
-		WHERE w.owner_role <> federated.caller_name();
+		PERFORM federated.require_owner((federated.get_session(session_id)).owner_role, format('subscribe to session %s', session_id));
 	ELSE
 		PERFORM federated.require_owner((federated.get_workload(workload_id)).owner_role, format('subscribe to workload %s', workload_id));
 	END IF;
