@@ -94,7 +94,12 @@ def read_rows(path):
 
 
 def write_visits(path, numbers):
-    rows = [(f"{n}{section}", section, text, f"Doctor: {n}?") for n in numbers for section, text in NOTES.items()]
+    """Write sentences with varying answers, from which fed infers the recipe "chat"."""
+    rows = [
+        (f"{n}{section}", section, f"{text} {n}", f"Doctor: Where is {n}?")
+        for n in numbers
+        for section, text in NOTES.items()
+    ]
     write_rows(path, ("ID", "section_header", "section_text", "dialogue"), rows)
 
 
@@ -192,7 +197,8 @@ def test_a_task_with_two_inputs_is_asked_and_exported(consortium):
 
     bash(create)
     assert "minus base" in bash(test)
-    assert [row["section_text"] for row in read_rows("test-answers.csv")] == [*NOTES.values()] * 3
+    expected, answered = ([row["section_text"] for row in read_rows(path)] for path in ("test.csv", "test-answers.csv"))
+    assert answered == expected
     shown = bash(ask_and_export)
     exec(predict, names := {})
     assert names["result"]["section_text"] and shown.startswith(names["result"]["section_text"])

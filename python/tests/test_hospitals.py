@@ -104,7 +104,8 @@ def check_journal(lines, screen, dry_run):
     assert all("attempt" in line and line["num_samples"] == 1 for line in (*updates, evaluation))
     assert not any(any((line["metrics"] or {}).values()) for line in (*updates, evaluation))
     released = {name for line in lines if line["event"] == "released" for name in line["contents"]}
-    assert released == {"weights", "steps", "calibration", "noisy_accuracy", "noisy_evaluated"}
+    assert released == {"weights", "steps", "calibration", "noisy_accuracy", "noisy_evaluated", "conditions"}
+    assert "your limits and required protections" in screen
     local = {"data", "agreed", "keys", "accepted", "released", "installed"}
     assert {line["event"] for line in lines} <= {"sending", "secure_aggregation", *local}
 

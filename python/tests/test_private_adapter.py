@@ -146,11 +146,12 @@ def test_the_draft_recommends_what_suits_the_answers(server, base, capsys):
 def test_the_guides_command_creates_such_a_workload(server, base, monkeypatch):
     page = (Path(os.environ["FEDERATED_TREE"]) / "docs/examples/private-chat.md").read_text()
     (command,) = re.findall(r"test_private_adapter.py -->\n```sh\nfed (.*?)```", page, re.DOTALL)
-    Path("examples.csv").write_text("dialogue,note\n" + "".join(f"Parcel {n},it left {n}\n" for n in range(10)))
+    Path("examples.csv").write_text("dialogue,note\n" + "".join(f"Where is my {n},it left {n}\n" for n in range(10)))
     monkeypatch.setenv("FEDERATED_BASE", base)
     words = shlex.split(command.replace("\\\n", ""))
     assert fed([*words, f"--dsn={server.dsn}", "--yes"]) == 0
-    plan = server._way.call("plan_session", base_workload_id=server._workload("notes"), total_rounds=10, config={})
+    share = {"epsilon_budget": 8}
+    plan = server._way.call("plan_session", base_workload_id=server._workload("notes"), total_rounds=10, config=share)
     assert plan["config"]["dp_record"]["trains"] == "adapter" and "only a small gain" in json.dumps(plan["notices"])
 
 
