@@ -125,11 +125,8 @@ def answers_of(args: argparse.Namespace) -> dict[str, str]:
     return {**dict(answer.partition("=")[::2] for answer in args.answer), **as_answers(parse_maps(args.map))}
 
 
-def settle(question: Question, answers: dict[str, str], confirms: bool = False) -> None:
-    """Ask the user and add the answer to `answers`. With `confirms`, accept a question's default without asking."""
-    if confirms and question.default is not None:
-        answers[question.key] = question.default
-        return
+def settle(question: Question, answers: dict[str, str]) -> None:
+    """Ask the user and add the answer to `answers`."""
     if not sys.stdin.isatty() or not question.choices:
         raise FederatedError(f"{question}, using --answer") from None
     print_wrapped(one_line(question.text))

@@ -42,7 +42,7 @@ def described(args: argparse.Namespace, read: Reader, shares_answers: bool = Tru
             if question.key in given.keys() - answers.keys():
                 answers[question.key] = given[question.key]
             else:
-                settle(question, answers, confirms=args.yes)
+                settle(question, answers)
     sheet, examples = public.sheet, public.examples
     sheet.refuse_unused_answers(answers)
     say(f"Public examples in {public.file}: {len(examples):,}, and {len(examples.left_out):,} left out.")

@@ -428,7 +428,7 @@ def prepare_study(
         draft_schema(args, whole, consortium.folder)
     context = site_context(args, sites, first.training, redacts(args, config))
     recipe = recipe_in(context, {key: value for key, value in first.training.items() if key != "privacy"})
-    study = Study(WORKLOAD, recipe, consortium.folder, partial(settle, confirms=True), args.notes)
+    study = Study(WORKLOAD, recipe, consortium.folder, settle, args.notes)
     study.answers, study.has_epsilon = args.site_answers, args.epsilon is not None
     if args.public:
         # A classifier has other layers without noise, and its start is quick to compute again.

@@ -51,13 +51,10 @@ ALSO_TRAINED = "held out, but not evaluated, because other rows of its conversat
 
 
 class Question(FederatedError):
-    """An ambiguity in the data that the user must resolve. The next read looks up the answer under `key`.
+    """An ambiguity in the data that the user must resolve. The next read looks up the answer under `key`."""
 
-    A question that only asks for confirmation has a `default`, which --yes accepts.
-    """
-
-    def __init__(self, key: str, text: str, choices: Iterable[str], default: str | None = None) -> None:
-        self.key, self.text, self.choices, self.default = key, text, list(choices), default
+    def __init__(self, key: str, text: str, choices: Iterable[str]) -> None:
+        self.key, self.text, self.choices = key, text, list(choices)
         options = short_list([shell_words(f"{key}={choice}") for choice in self.choices], " or ")
         super().__init__(f"{text} Answer with {options}")
 

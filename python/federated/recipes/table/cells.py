@@ -71,7 +71,7 @@ def name_columns(sheet: Sheet, orders: Sequence[Sequence[str]]) -> None:
     first = ", ".join(f"{name} {text_of_cell(cell)[:40]}" for name, cell in zip(order, values.values(), strict=True))
     note = f"The file has no header. Read in the workload's column order, line {line} is: {first}."
     if not is_confirmed and "header" not in sheet.answers:
-        raise Question("column-order", f"{note} Is that right?", ["yes", "no"], default="yes")
+        raise Question("column-order", f"{note} Is that right?", ["yes", "no"])
     sheet.name_columns(order)
     sheet.notes.append(note)
 
