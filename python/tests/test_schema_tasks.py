@@ -86,7 +86,14 @@ def test_a_frequent_key_that_the_workload_lacks_is_reported(load, options, count
     # A schema knows that the rows lack a similar key.
     is_reported = count > 4 or "schema" in options
     assert [f"{count} rows" in note and "room_count" in note for note in sheet.warnings] == [True] * is_reported
-    assert all("the nearest allowed key is rooms" in note for note in sheet.warnings)
+    assert all(" rooms" in note for note in sheet.warnings)
+
+
+def test_a_further_key_that_renames_none_is_only_noted(load):
+    rows = with_answers(lambda n: {"pickup_time": "9", "check_out_date": "May", "location": "A"}, 20)
+    sheet, _ = load(rows, keys=["pickup_time", "pickup_date", "account_type", "destination"])
+    assert not sheet.warnings
+    assert "These further keys are learned too: check_out_date in 20 rows, location in 20 rows." in sheet.notes
 
 
 def test_a_rare_key_that_resembles_none_is_not_reported(load):

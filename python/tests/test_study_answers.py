@@ -143,11 +143,11 @@ def without_training(monkeypatch):
 
 @pytest.mark.parametrize(("option", "is_reported"), [("", False), ("--like south.csv", True)])
 def test_only_a_key_that_the_draft_has_not_seen_is_reported(option, is_reported, rows, without_training, capsys):
-    rows.loc[:6, "answer"] = json.dumps({"state": "left", "door": "No"})
+    rows.loc[rows.site == "north", "answer"] = json.dumps({"states": "left"})
     rows.to_csv("rows.csv", index=False)
     rows[rows.site == "south"].to_csv("south.csv", index=False)
     assert fed(f"{COMMAND} --compare no --option max_length=48 {option}") == 130
-    assert ("keys that the workload lacks: door" in capsys.readouterr().out) == is_reported
+    assert ("but the workload has state." in capsys.readouterr().out) == is_reported
 
 
 def test_warnings_name_the_lines_of_the_users_file(rows, without_training, capsys):

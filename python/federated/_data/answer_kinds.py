@@ -7,6 +7,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from difflib import SequenceMatcher
 from typing import Any
 
 import numpy as np
@@ -17,7 +18,7 @@ from .._text import short_list
 from .classes import plain_class
 from .declared import columns_found, declared_prompts, key_text, written_cells
 from .decoding import has_half_pair
-from .field_paths import is_frequent_key, nearest_key, path_of
+from .field_paths import is_frequent_key, path_of
 from .schema import parsed_schema, schema_summary
 from .sheet import Row, Sheet
 from .summary import lines_of
@@ -30,6 +31,8 @@ MAX_LABEL_WORDS, MAX_LABEL_LENGTH = 8, 80
 MAX_SINGLE_SHARE = 1 / 3
 # Fewer rows do not show whether answers repeat.
 MIN_COMPARED_ROWS = 50
+# Less similar keys, such as pickup_date and pickup_time, are usually different fields.
+MIN_KEY_SIMILARITY = 0.85
 NUMBER = re.compile(r"-?(0|[1-9]\d*)(\.\d+)?")
 
 
@@ -131,7 +134,7 @@ def warn_of_spelling(sheet: Sheet, task: Declaration, lines: Collection[int]) ->
     *inputs, target = columns = columns_found(sheet, task)
     if not task.schema:
         sheet.warn(other_kind(task, target, rows))
-        sheet.warn(unknown_keys(task, target, rows))
+        report_unknown_keys(sheet, task, target, rows)
     for name, column in zip(task.inputs, inputs, strict=True):
         sheet.warn(not_json(column, rows) if name in task.json_inputs else None)
     sheet.notes += [note for note in padded_numbers(columns, rows) if note not in sheet.notes]
@@ -201,22 +204,28 @@ def other_keys(task: Declaration, column: str, cells: Sequence[Any]) -> str | No
     return f'no answer in "{column}" has any of the workload\'s keys ({short_list(task.keys)}); check their names.'
 
 
-def unknown_keys(task: Declaration, column: str, rows: Sequence[Row]) -> str | None:
-    """Name the frequent keys that the workload lacks, such as a field that only this site calls by another name."""
+def report_unknown_keys(sheet: Sheet, task: Declaration, column: str, rows: Sequence[Row]) -> None:
+    """Name the frequent keys that the workload's sample lacked, and warn of those that look like a renamed one."""
     values = [json.loads(cell_text(cell, True) or "null") for cell in cells_of(rows, column)] if task.keys else []
     counts = Counter(key for value in values if isinstance(value, Mapping) for key in value)
     own = [key for key, count in counts.most_common() if is_frequent_key(count, len(values))]
-    found = []
+    further = []
     for key in (key for key in own if key not in task.keys):
-        hint = nearest_key(key, task.keys, own)
-        found.append(f"{path_of([key])} in {counts[key]:,} rows" + (f" ({hint})" if hint else ""))
-    if not found:
-        return None
-    return coded(
-        NoteCode.UNKNOWN_KEYS,
-        f'the answers in "{column}" have frequent keys that the workload lacks: {short_list(found, limit=10)}. They are'
-        " learned, so rename or remove them if other sites do not have them.",
-    )
+        fact = f"{path_of([key])} in {counts[key]:,} rows"
+        if similar := next((name for name in task.keys if name not in own and is_variant(key, name)), None):
+            problem = f'the answers in "{column}" have the key {fact}, but the workload has {path_of([similar])}.'
+            sheet.warn(coded(NoteCode.UNKNOWN_KEYS, f"{problem} If both mean the same, rename yours."))
+        else:
+            further.append(fact)
+    note = f"These further keys are learned too: {short_list(further, limit=10)}."
+    if further and note not in sheet.notes:
+        sheet.notes.append(note)
+
+
+def is_variant(key: str, other: str) -> bool:
+    """Return whether one key only extends or respells the other, as room_count does rooms."""
+    shorter, longer = sorted((re.sub(r"[\W_]|s$", "", name.casefold()) for name in (key, other)), key=len)
+    return longer.startswith(shorter) or SequenceMatcher(None, shorter, longer).ratio() >= MIN_KEY_SIMILARITY
 
 
 def padded_numbers(columns: Sequence[str], rows: Sequence[Row]) -> Iterator[str]:
