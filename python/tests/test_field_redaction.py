@@ -122,7 +122,7 @@ def test_the_screen_names_each_field_by_its_path(read):
 def test_the_screen_shows_no_path_with_a_rare_key(read):
     random = Random(0)
     note = read([{**row, "out": {word(random): {"room": "twin"}}} for row in visits(None)]).note
-    assert "is learned: other fields 0%." in note and "other fields. Their keys are not learned" in note
+    assert "is learned: other fields 0%." in note and "training: those with a rare key. Their keys are not" in note
 
 
 def test_a_memorised_code_loses_its_loss(read):

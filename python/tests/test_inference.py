@@ -113,6 +113,7 @@ def test_the_shortest_command_declares_a_task(creator, hub, tmp_path):
     file = sample(tmp_path, "customer_id", "request", "booking")
     said = creator.create("shortest", "--like", file, "--target", "booking", "--yes")
     assert 'Recipe: chat, because "booking" has JSON.' in said and "Complete the task." in said and "Acme" not in said
+    assert "Columns not used: none." in said
     training = creator.training("shortest")
     assert training["base"]["name"] == GRANITE and creator.base_status("shortest") == "stored"
     assert training["options"] == {

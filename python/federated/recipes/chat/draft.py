@@ -129,13 +129,15 @@ def draft(
     sheet, task, recipe, lengths = read.sheet, read.task, read.recipe, read.lengths
     lines, limit = sorted(lengths, key=lengths.__getitem__), recipe.given["max_length"]
     fitting = sum(length <= min(limit, recipe.context_length) for length in lengths.values())
+    group = read.options.get("group")
+    used = {*task.columns, *(sheet.matches(group) if group else ())}
     notes = [
         f"Inputs: {', '.join(task.inputs)}. Answer: {task.target}.",
         *kind_description(task),
         *schema_caveats(task.schema),
         *null_notes(sheet, task, lines),
         *read.loop_notes,
-        f"Columns not used: {short_list([name for name in sheet.columns if name not in task.columns]) or 'none'}.",
+        f"Columns not used: {short_list([name for name in sheet.columns if name not in used]) or 'none'}.",
         f"max_length {limit} fits {fitting:,} of {len(lines):,} rows. The longest has {lengths[lines[-1]]:,} tokens.",
         *read.left_out_notes,
         *sheet.notes,

@@ -121,7 +121,8 @@ class FieldShares:
             beside = fields.get(EMPTY + name.rpartition("[]")[0], Counter())[Fate.ONLY]
             total, causes = fates.total() + beside, [fate for fate, _ in fates.most_common() if fate in CAUSES]
             if causes and total >= MIN_SOURCES and fates[Fate.REAL] + fates[Fate.MADE_UP] < LOW_SHARE * total:
-                lost[causes[0], bool(fates[Fate.ONLY] or beside)].append(shortened(name, MAX_LENGTH))
+                shown = "those with a rare key" if name == RARE_KEYS else shortened(name, MAX_LENGTH)
+                lost[causes[0], bool(fates[Fate.ONLY] or beside)].append(shown)
         for (cause, has_one_answer), names in lost.items():
             start = UNCERTAIN if cause is Fate.UNCERTAIN else LOST
             effect = " The model would always give their empty or commonest answer." if has_one_answer else ""
