@@ -32,10 +32,10 @@ def pip_command(*libraries: str) -> str:
 
 
 class WarningFilter:
-    """Keeps a terminal from showing a warning twice, from the start of fed join until the site runs."""
+    """Keeps a warning from being shown twice, from the start of fed join until the site runs."""
 
     def __init__(self) -> None:
-        # With None, warnings may repeat: in a list of sites or in a log, each belongs to its place.
+        # With None, warnings may repeat: in a list of sites or in a running site's log, each belongs to its place.
         self.shown: set[str] | None = None
 
     def __enter__(self) -> None:
@@ -74,9 +74,9 @@ def fitted(texts: Iterable[str], width: int) -> Iterator[str]:
 
 
 def print_wrapped(*texts: str, file: TextIO | None = None, flush: bool = False) -> None:
-    """Print each text and a line feed. A terminal gets them fitted to its width, and a pipe gets them unchanged."""
-    size = terminal_size(file or sys.stdout)
-    for line in fitted(filter(WARNING_FILTER.admit, texts), size.columns) if size else texts:
+    """Print each text and a line feed. A terminal gets them fitted to its width, and a pipe gets them unwrapped."""
+    size, shown = terminal_size(file or sys.stdout), filter(WARNING_FILTER.admit, texts)
+    for line in fitted(shown, size.columns) if size else shown:
         print(line, file=file, flush=flush)
 
 
