@@ -58,7 +58,7 @@ def unwrapped(text):
         ({}, {"--keep": ("a",), "--redact": False}, "--keep needs redaction"),
         ({}, {"--mask-pattern": ("a",), "--mask": False}, "--redact-pattern needs redaction"),
         ({"mask": True}, {"--mask": False}, "the workload requires masking"),
-        ({"mask": True}, {"--redact-tuning": False}, "--redact-tuning needs redaction"),
+        ({"mask": True}, {"--redact-tuning": False, "--redact": False}, "--redact-tuning needs redaction"),
         ({"redact": True}, {"--redact": False}, "the workload requires redaction"),
         ({}, {"--redact": True, "--mask": False}, "redaction includes it"),
     ],

@@ -4,9 +4,10 @@
 import random
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
-from sites import as_agreed, saved_site
+from sites import as_agreed, proposal_of, saved_site, settings_with
 from support.site import COLUMNS, clinic, idle  # noqa: F401 - fixtures
 from support.waiting import has_ended
 from test_costly_guesses import base, owner  # noqa: F401 - fixtures
@@ -16,9 +17,12 @@ from test_screens import paragraphs, use_terminal
 
 from federated import _program
 from federated._client.invitations import create_invitation
+from federated._data.sheet import GROUP
 from federated._site import runner
+from federated._site.data import SiteData
 from federated._site.settings import Bounds
-from federated._site.site import folder_of, open_site
+from federated._site.site import Site, folder_of, open_site
+from federated.recipes import new_training
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 CHEAP, COSTLY = 6, 20
@@ -72,6 +76,22 @@ def test_a_service_waits_for_the_choice_without_failing(owner, base, monkeypatch
 def test_a_site_with_noise_or_a_choice_stays_as_it_is(owner, base, values):
     undecided_site(base, COSTLY, **values)
     assert "has read" in owner.fed(*RESUME) and not open_site("north").settings.redacts
+
+
+def test_a_workload_that_requires_masking_does_not_turn_redaction_off(owner, base):
+    undecided_site(base, CHEAP)
+    site = open_site("north")
+    site.save(as_agreed(replace(site.settings, training=training_of(base, "text", mask=True))))
+    assert "pass --redact no" in owner.fed(*RESUME) and open_site("north").settings.redacts
+
+
+@pytest.mark.parametrize("is_asked_for", [None, True])
+def test_a_new_site_with_conversations_skips_a_long_comparison(owner, base, monkeypatch, is_asked_for):
+    monkeypatch.setattr(SiteData, "dry_run", lambda _: SimpleNamespace(seconds=600))
+    file = write(Path("tickets.jsonl"), [{"question": f"Visit {n}", "answer": STOCK} for n in range(20)])
+    settings = settings_with(training={**new_training("chat"), "base": {"name": str(base)}}, file=str(file))
+    proposal = proposal_of(Site(folder_of("north"), settings), options={"--compare": is_asked_for})
+    assert proposal.skips_comparison == (not is_asked_for)
 
 
 def test_a_new_chat_site_redacts_and_its_terms_count_the_tensors(idle, base):
@@ -146,10 +166,32 @@ def test_a_new_split_needs_more_than_yes(idle):
     assert 'split by the column "patient_id"' in idle.fed("status", "--check", status=1)
     assert "when your split changed" in idle.fed(*resume, "--accept-changes")
     agreed = idle.site.settings
-    assert agreed.split_changed_at and agreed.group_column == "patient_id"
+    assert agreed.split_changed_at and agreed.answers[GROUP] == "patient_id"
+    # The Island has not started, and its first task must already be marked.
+    (island,) = idle.admin._way.rows("islands", host_id=idle.name)
+    assert island["capabilities"]["data"][idle.name]["terms"]["split_changed_at"] == agreed.split_changed_at
     assert "--group none, or add --accept-changes" in idle.fed(*resume, "--group=none", "--yes", status=1)
     idle.site.save(before)
     assert "consent" not in idle.fed(*resume, "--group=none") and idle.site.settings.split_changed_at is None
+
+
+def test_the_group_of_the_workload_counts_as_the_split_of_a_site(idle):
+    idle.name = "unattended-group"
+    idle.home = folder_of(idle.name)
+    idle.creator.create(idle.name, "table", columns=COLUMNS, target="ill", group="patient_id")
+    write_visits(idle.file, patient_id=lambda row: f"P{row // 3}")
+    idle.fed("join", *idle.invitation(), "--yes")
+    resume = ("join", "--resume", idle.name, "--yes")
+    assert "would be split by row" in idle.fed(*resume, "--group=none", status=1)
+    assert "consent" not in idle.fed(*resume, "--group=Patient_ID") and idle.site.settings.split_changed_at is None
+    said = paragraphs([idle.fed("join", *idle.invitation(), "--yes", "--group=none", status=1)])
+    assert "would be split by row" in said and "use the invitation in a terminal" in said
+
+
+def test_a_log_gets_each_warning_of_a_join_once(idle, monkeypatch):
+    monkeypatch.setattr(runner, "run", lambda data: data.record())
+    write_visits(idle.file, id=lambda row: f"P{row // 3}")
+    assert idle.fed("join", *idle.invitation(), "--yes").count('Warning: "id" repeats') == 1
 
 
 def test_a_site_requires_the_secure_aggregation_that_its_workload_promises(idle):

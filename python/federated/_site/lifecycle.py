@@ -106,10 +106,13 @@ def restart(site: Site, request: Request) -> None:
     review = negotiate(following_workload(site, workload) if workload else site, stored, workload, request)
     if review is None:
         return say(NOT_CHANGED)
+    proposal, settings = review.proposal, review.proposal.terms
+    if proposal.has_new_split:
+        # The coordinator marks the tasks that this site must not evaluate, so it has to know before the first one.
+        Gate(proposal.site.settings).send_summary(site.connection.open(request.ca), site.folder, evaluations_used=0)
     ensure_not_running(site, request)
     if request.ca:
         write_file(site.folder.ca, request.ca)
-    proposal, settings = review.proposal, review.proposal.terms
     if review.changes:
         settings = save_consent(proposal.site, review.changes)
         proposal.data.accept()

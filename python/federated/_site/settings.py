@@ -17,7 +17,6 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 from .._comparison.protection import Protection
 from .._data.schema import parsed_schema
-from .._data.sheet import GROUP, NO_GROUP
 from .._results.unmerged import can_stay_unmerged
 from .._training import TrainingSpec
 from ..errors import FederatedError
@@ -204,12 +203,6 @@ class Settings(Baseline):
         return bool(self.training.get("config", {}).get("secure_aggregation"))
 
     @property
-    def group_column(self) -> str | None:
-        """The column by which the site has chosen to split its rows."""
-        column = self.answers.get(GROUP, NO_GROUP)
-        return None if column == NO_GROUP else column
-
-    @property
     def reads_conversations(self) -> bool:
         """Return whether the recipe is chat, or a subclass that reads as it does. Only their reader makes decisions."""
         return self.spec.descriptor.generates_text or bool(self.decisions)
@@ -220,8 +213,8 @@ class Settings(Baseline):
 
     @property
     def is_redaction_undecided(self) -> bool:
-        """Return whether neither the site nor its workload has chosen how to treat identifiers and rare phrases."""
-        return self.spec.descriptor.generates_text and self.redact is None and self.mask is None and not self.masks
+        """Return whether the site has yet to choose. A workload's option `mask` is a minimum, and chooses nothing."""
+        return self.spec.descriptor.generates_text and self.redact is None and self.mask is None and not self.redacts
 
     @property
     def redacts_by_default(self) -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from ..._data.conversations.layout import NONE
+from ..._data.sheet import GROUP, NO_GROUP
 from ..._text import epsilon_text
 from ..members import Member
 from ..settings import Settings
@@ -73,7 +74,7 @@ def warnings(settings: Settings, epsilon: float, demands_noise: bool = False) ->
     if lost := given_up(settings, demands_noise):
         kept = " Identifiers such as e-mail addresses are still replaced." if settings.masks else ""
         yield f"Warning: record-level noise replaces {lost}. It does not hide what many {unit}s have in common.{kept}"
-    if unit == "row" and settings.group_column:
+    if unit == "row" and settings.answers.get(GROUP, NO_GROUP) != NO_GROUP:
         yield (
             "Your --group option does not make epsilon protect persons. To protect all rows of one person, the workload"
             " must be created with --group."

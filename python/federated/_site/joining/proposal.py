@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import secrets
 import time
 from dataclasses import dataclass, replace
@@ -41,8 +42,21 @@ class Proposal:
     tenant: Member | None = None
 
     @property
+    def group_column(self) -> str | None:
+        return self.data.largest.reading.sheet.found.get(GROUP) or None
+
+    @cached_property
     def has_new_split(self) -> bool:
-        return self.stored is not None and self.stored.group_column != self.terms.group_column
+        """Whether the stored answer would group the rows by another column. Without one, the recipe chooses."""
+        if self.stored is None or self.stored.answers.get(GROUP) == self.terms.answers.get(GROUP):
+            return False
+        before = copy.copy(self.data.largest.reading.sheet)
+        before.answers, before.found, before.notes = self.stored.answers, {}, []
+        try:
+            return self.data.largest.recipe.group_column(before) != self.group_column
+        except FederatedError:
+            # The file no longer has that column.
+            return True
 
     @cached_property
     def trial(self) -> DryRun:
@@ -74,9 +88,9 @@ class Proposal:
 
     @property
     def skips_comparison(self) -> bool:
-        """Return whether a new site of a declared task goes without a long comparison that it has not asked for."""
+        """Return whether a new chat site goes without a long comparison that it has not asked for."""
         is_open = self.stored is None and self.request.options.get("--compare") is None
-        return is_open and self.terms.spec.declaration is not None and is_long_comparison(self.trial.seconds)
+        return is_open and self.terms.spec.descriptor.generates_text and is_long_comparison(self.trial.seconds)
 
     def with_baseline(self, round_time: float, startup_time: float) -> Settings:
         """Return the terms with this reading as the one that later ones are compared with."""

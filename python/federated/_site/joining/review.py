@@ -22,6 +22,8 @@ from ..status import State
 from .proposal import Proposal
 from .request import Approver, Request
 
+OR_WITH_INVITATION = ", or use the invitation in a terminal without --yes; the code is still valid"
+
 
 @dataclass(frozen=True)
 class Change:
@@ -101,7 +103,7 @@ class Review:
             evidence = f"With that encoding, {sample}." if sample else None
             yield Change(text, needs_deliberation=True, options=options, evidence=evidence)
         if self.proposal.has_new_split:
-            key = f'the column "{terms.group_column}"' if terms.group_column else "row"
+            key = f'the column "{column}"' if (column := self.proposal.group_column) else "row"
             text = (
                 f"its data would be split by {key}, and it will not evaluate the versions that were trained before, or"
                 " that descend from them"
@@ -146,17 +148,19 @@ def require_approver(changes: Sequence[Change], site: Site, stored: Settings | N
         return
     if not any(change.needs_deliberation or request.approver is Approver.NOBODY for change in changes):
         return
+    other_way = OR_WITH_INVITATION if request.is_invited else ""
     if stored.pending_changes:
-        other_way = (
-            ", or use the invitation in a terminal without --yes; the code is still valid" if request.is_invited else ""
-        )
         raise runner.NeedsOwner(waiting_notice(Site(site.folder, stored)) + other_way)
     reason = ", and ".join(change.text for change in changes)
     options = [word for change in changes for word in change.options]
+    if request.is_invited:
+        # The invitation may be for a new workload of the same name, which --resume refuses.
+        file = [] if site.settings.file == stored.file else [site.settings.file]
+        raise runner.NeedsOwner(f"{runner.NeedsConsent(site, reason, *file, *options)}{other_way}")
     # A change that only this command's options bring is not the state of the saved site.
     is_same_source = (site.settings.file, site.settings.tenants) == (stored.file, stored.tenants)
     is_stored_site = is_same_source and not options and not sharing_changes(stored, site.settings)
-    if is_stored_site and not request.is_invited and site.status.state is not State.LEFT:
+    if is_stored_site and site.status.state is not State.LEFT:
         workload_changed = any(change.is_of_workload for change in changes)
         with contextlib.suppress(OSError):
             site.update_status(state=State.NEEDS_CONSENT, reason=reason, workload_changed=workload_changed)
