@@ -182,6 +182,14 @@ def test_coarse_bins_give_the_labelled_mean_of_the_aucs(db: Any, found: Predicti
     assert "is_mean" not in figures(db, [sums_of(part, (), False) for part in parts])["metrics"]["auc"]
 
 
+def test_a_mean_auc_names_only_the_rows_of_sites_with_both_outcomes(db):
+    found = CLASSIFIERS["two classes"]
+    parts = [take(found, slice(site, None, 75)) for site in range(75)]
+    healthy = take(found, np.flatnonzero(found.actual == 0)[:10].tolist())
+    auc = figures(db, [sums_of(part, (), True) for part in [*parts, healthy]])["metrics"]["auc"]
+    assert auc["is_mean"] and auc["rows"] == len(found.losses)
+
+
 @pytest.mark.parametrize("visits", [1, 7])
 def test_a_merged_bin_has_five_persons(visits: int) -> None:
     random = np.random.default_rng(1)

@@ -89,7 +89,10 @@ BEGIN
 	exact := CASE WHEN exact BETWEEN 0 AND 1 THEN exact WHEN federated.slot(sums, 100) = 1 THEN mean END;
 	-- Merged bins lose ranks, a bias that more sites do not reduce. A small loss only widens the interval.
 	IF exact IS NULL AND abs(lost) > 0.01 THEN
-		RETURN federated.auc_interval(sums, mean, greatest(variance, influence / ranked_rows ^ 2), cases) || '{"is_mean": true}';
+		-- A site with one outcome has no AUC, so its rows are not in the mean.
+		RETURN federated.auc_interval(sums, mean, greatest(variance, influence / ranked_rows ^ 2), cases)
+			|| jsonb_strip_nulls(jsonb_build_object(
+				'is_mean', true, 'rows', nullif(round(ranked_rows), round(federated.slot(sums, 1)))));
 	END IF;
 	result := federated.auc_interval(sums, coalesce(exact, area), variance, cases);
 	IF exact IS NOT NULL OR result ->> 'low' IS NULL THEN
