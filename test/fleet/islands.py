@@ -123,7 +123,7 @@ class Sites(Workload):
             self.players[name] = MaskingSite(number, self.connections[name])
             site = self.islands[name] = Island(name, self.clock.now, self.clock.now)
             self.call(site, "heartbeat", {"data": {"sites": {"terms": {"share": ["validation", "site-results"]}}}})
-            self.call(site, "accept_workload", self.id, 10)
+            self.call(site, "accept_workload", self.id, self.players[name].samples)
 
     def call(self, site, function, *arguments):
         return self.connections[site.name].call(function, *arguments)

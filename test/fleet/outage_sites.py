@@ -64,7 +64,7 @@ class Site:
     def start(self) -> None:
         """Make the calls with which every release of fed begins."""
         self.connection.call("heartbeat")
-        self.connection.call("accept_workload", self.workload_id, 10)
+        self.connection.call("accept_workload", self.workload_id, self.player.samples)
         for part in self.parts.values():
             part.has_restarted = True
 

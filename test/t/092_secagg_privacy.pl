@@ -75,7 +75,8 @@ sub end
 sub start
 {
 	my ($rounds, %config) = @_;
-	return $fed->start_session($workload, $rounds, secure_aggregation => \1, min_updates => 3, keep_versions => 'all', %config);
+	return $fed->start_session($workload, $rounds, secure_aggregation => \1, min_updates => 3,
+		keep_versions => 'all', make_current => 'always', %config);
 }
 
 # The variance of a value of the mean over so many updates, when three honest ones would have
@@ -153,7 +154,8 @@ like($watched, qr/noise added by the Islands together/, 'fed session watch says 
 
 # What somebody who starts a session is warned of is not lost on the way; standard output has the id alone
 my ($started, $said) = run_command([ 'fed', 'session', 'start', 'Warned', '--workload', $name, '--rounds', '1', '--config',
-	'{"secure_aggregation": true, "dp_sigma": 0.25, "min_participants": 20}', '--dsn', $node->connstr('postgres') ]);
+	'{"secure_aggregation": true, "dp_sigma": 0.25, "min_participants": 20, "make_current": "never"}',
+	'--dsn', $node->connstr('postgres') ]);
 like($started, qr/\A[0-9a-f-]{36}\n?\z/, 'fed session start prints an id');
 like($said, qr/^WARNING:  differential privacy of this session: no meaningful guarantee\nDETAIL:  Its 1 rounds spend .*\nHINT:  Raise dp_sigma/m,
 	'and on standard error what the server warns of');
