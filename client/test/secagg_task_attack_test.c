@@ -144,8 +144,8 @@ test_other_task_lies(void)
 	check(refuses_lie(server, raise_both_rounds, 4), "18: a round after the last");
 	server->tamper = NULL;
 	server->evaluation = true;
-	server->round = server->total_rounds + 2;
-	check(refuses(&server->hosts[0], 4), "18: nor is anything evaluated two rounds after the last");
+	server->round = server->total_rounds + 17;
+	check(refuses(&server->hosts[0], 4), "18: nor a 17th evaluation after the last round");
 	server->evaluation = false;
 	server->round = 1;
 	server->hosts[0].member.identity = NULL;

@@ -116,7 +116,7 @@ test_metrics(void)
 				"[after round 0: 1 example, accuracy 86]"), "a percentage has no interval");
 	check(shows(", \"privacy\": {\"mode\": \"record\"},"
 				" \"rounds\": [{\"round\": 3, \"kind\": \"evaluate\", \"evaluation\": {\"accuracy\": 0.5, \"num_examples\": 44}}]",
-				"[after round 3: about 44 rows or persons, accuracy 0.5 (both noisy)]"), "nor has a noisy accuracy");
+				""), "a noisy accuracy is left to the judgement, which has its interval");
 }
 
 /* SQL, the Python package and the dashboard are tested against the same vectors. */
