@@ -1,6 +1,7 @@
 """Measures which settings help sites that lack whole classes, which fed simulate's advice rests on."""
 
 from contextlib import ExitStack
+from pathlib import Path
 
 import numpy as np
 import pytest
@@ -10,6 +11,7 @@ from test_study import workspace  # noqa: F401 - a fixture
 from federated._commands import simulate
 from federated._study.baselines import Baselines, concatenated
 from federated._study.consortium import Consortium
+from federated._study.saving import ResultFolder
 
 pytestmark = pytest.mark.slow
 SESSIONS = {
@@ -29,7 +31,8 @@ def test_the_remedy_for_missing_classes(name):
     args, losses = simulate.parse(simulate.parser(), ["rows.csv", "--by=site", "--target=target"]), {}
     with ExitStack() as stack:
         consortium = Consortium(stack, simulate.WORKLOAD)
-        study = simulate.start_sites(args, simulate.read_sites(args), consortium)
+        study = simulate.prepare_study(args, simulate.read_sites(args), {}, ResultFolder(Path.cwd()), consortium)
+        simulate.start_sites(args, study, consortium)
         baselines, test = Baselines(study.recipe, 10, {}, study.folder), concatenated([*study.tests.values()]).held_out
         found = {"pooled": baselines.train_and_test(concatenated([one.examples for one in study.sites.values()]), test)}
         for title, (rounds, config) in SESSIONS.items():
