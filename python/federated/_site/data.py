@@ -179,7 +179,7 @@ class SiteData:
 
     @cached_property
     def has_epsilon(self) -> bool:
-        """Whether the site expects record-level privacy, for which it has to know who its persons are."""
+        """Return whether the site expects record-level privacy, for which it must know who its persons are."""
         return readiness.has_opted_in(Gate(self.site.settings, is_proposal=True))
 
     @cached_property

@@ -68,7 +68,7 @@ class AnswerSchema:
 
     @property
     def needs_unnamed_nulls(self) -> bool:
-        """Whether an answer can need a null outside a property: as a whole, or as a required entry of a map."""
+        """Return whether an answer can need a null outside a property: as a whole, or as a required entry of a map."""
         branches = (branch for subschema in marks.reachable(self.root) for branch in subschema.branches)
         maps = (branch for branch in branches if branch.required - branch.properties.keys())
         return self.takes_null or any(branch.other_fields.candidates(None) for branch in maps)

@@ -47,7 +47,7 @@ class Proposal:
 
     @cached_property
     def has_new_split(self) -> bool:
-        """Whether the stored answer would group the rows by another column. Without one, the recipe chooses."""
+        """Return whether the stored answer would group the rows by another column. Without one, the recipe chooses."""
         if self.stored is None or self.stored.answers.get(GROUP) == self.terms.answers.get(GROUP):
             return False
         before = copy.copy(self.data.largest.reading.sheet)
