@@ -62,6 +62,15 @@ SELECT config, test.plan_after(:'first', 2, config, '{config,dp_record,rounds}')
 FROM jsonb_array_elements('[{"dp_sigma": 4}, {"dp_sigma": 3}, {"dp_sigma": 9}, {"epsilon_budget": 2.5},
 	{"epsilon_budget": 1.994}, {"epsilon_budget": 0.64}, {"epsilon_budget": 0.4}]') config;
 
+-- After a restore, an administrator must first say how many rounds were lost
+BEGIN;
+UPDATE federated.sessions SET timeline = timeline + 1 WHERE id = :'first';
+SELECT test.plan_after(:'first', 3, '{}', '{config,dp_record,rounds}') ~ 'may have spent more' AS refused;
+SELECT test.run_as('regress_admin', format('SELECT federated_charge_lost_rounds(%L, 1, ''restored'')', :'first'))
+	IS NOT NULL AS charged;
+SELECT test.plan_after(:'first', 3, '{}', '{config,dp_record,rounds}') AS rounds;
+ROLLBACK;
+
 -- Another session may take the rest of the share while no part is active
 BEGIN;
 SELECT test.start('other', :workload, 1, '{"epsilon_budget": 1.25}') IS NOT NULL AS started;

@@ -85,6 +85,8 @@ BEGIN
 	PERFORM federated.require_may_train(workload);
 	PERFORM federated.refuse_closed(workload);
 	earlier := federated.earlier_part(workload.id, total_rounds, config);
+	-- A continuation takes over what its earlier parts have not spent, which a restored server may not know.
+	PERFORM federated.require_books(earlier) WHERE earlier.id IS NOT NULL;
 	config := federated.continued_config(earlier, config);
 	PERFORM federated.refuse_scaffold(workload, config);
 	planned.workload_id := workload.id;
