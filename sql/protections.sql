@@ -121,3 +121,10 @@ FROM (VALUES
 ) v (bound, givens), jsonb_array_elements(givens::jsonb) given;
 SELECT test.under('{"secure_aggregation": true}', '{"secure_aggregation": false}', 0) AS evaluation;
 SELECT test.under('{"dp_sigma": 5}', '{}'), test.planned('{"local_steps": 2}', '{config}');
+
+-- Neither a larger delta nor a continuation gets around the workload's config
+SELECT test.under('{"dp_sigma": 5, "dp_mode": "central", "epsilon_budget": 3}', jsonb_build_object('dp_delta', delta))
+FROM unnest('{0.00001, 0.01}'::numeric[]) delta;
+UPDATE federated.sessions SET config = config || '{"secagg_mode": "active"}' WHERE id = :'masked';
+SELECT test.under('{"secure_aggregation": true}', jsonb_build_object('continues', :'masked', 'secagg_mode', mode))
+FROM unnest('{active,semi_honest}'::text[]) mode;

@@ -83,9 +83,14 @@ BEGIN
 		bound := jsonb_build_object('secagg_max_colluding', federated.secagg_most_colluding(
 			coalesce(bound -> 'min_updates', '3')::integer)) || bound;
 	END IF;
-	IF federated.uses_secagg(bound) AND NOT given ? 'continues' THEN
-		bound := jsonb_strip_nulls(jsonb_build_object('secagg_mode', federated.default_secagg_mode(workload.id)))
-			|| bound;
+	IF federated.uses_secagg(bound) THEN
+		bound := jsonb_strip_nulls(jsonb_build_object('secagg_mode', coalesce(
+			(federated.earlier_part(given, workload)).config ->> 'secagg_mode',
+			federated.default_secagg_mode(workload.id)))) || bound;
+	END IF;
+	-- A larger delta would buy more rounds for the same epsilon.
+	IF bound ? 'epsilon_budget' THEN
+		bound := jsonb_build_object('dp_delta', federated.planned_delta(bound, 1)) || bound;
 	END IF;
 	RETURN bound;
 END
