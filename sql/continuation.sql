@@ -167,7 +167,8 @@ BEGIN
 	PERFORM federated_cancel_session(id);
 	SELECT * INTO session FROM federated.sessions s WHERE s.name = 'terms' ORDER BY s.created_at DESC;
 	next := federated_plan_session(workload, 5, jsonb_build_object('continues', session.id)) -> 'config';
-	RETURN (SELECT jsonb_object_agg(key, value) FROM jsonb_each(next - '{islands,base_version,continues,dp_delta}'::text[])
+	RETURN (SELECT jsonb_object_agg(key, value)
+			FROM jsonb_each(next - '{islands,base_version,continues,dp_delta}'::text[])
 			WHERE value IS DISTINCT FROM session.config -> key);
 END
 $$;

@@ -47,7 +47,8 @@ SELECT test.play(:'second', 0.1, 0.09);
 SELECT test.split_notice(:'second');
 SELECT federated_plan_session(:workload, 0) #>> '{not_agreed,island-c}';
 SELECT step ->> 'text' AS purpose, step ->> 'command' AS command, step ->> 'sql' AS statement
-FROM json_array_elements(federated_session(:'second') #> '{ending,next_steps}') step WHERE step -> 'sql' IS NOT NULL \gset
+FROM json_array_elements(federated_session(:'second') #> '{ending,next_steps}') step
+WHERE step -> 'sql' IS NOT NULL \gset
 \echo :purpose: :command
 
 -- The new result is a first model. It need not reach the old one's flattering loss, but later ones must reach its own.

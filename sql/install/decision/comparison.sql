@@ -9,9 +9,11 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	-- A region begins with the model that it receives first.
-	RETURN federated.first_evaluation(session, CASE WHEN session.upper_session IS NULL THEN federated.baseline_id(session)
-		ELSE (SELECT r.base_version_id FROM federated.rounds r
-			  WHERE r.session_id = session.id AND r.state = 'closed' ORDER BY r.id LIMIT 1) END);
+	IF session.upper_session IS NOT NULL THEN
+		RETURN federated.full_round((SELECT r FROM federated.rounds r
+									 WHERE r.session_id = session.id AND r.state = 'closed' ORDER BY r.id LIMIT 1));
+	END IF;
+	RETURN federated.first_evaluation(session, federated.baseline_id(session));
 END
 $$;
 COMMENT ON FUNCTION federated.base_evaluation(federated.sessions) IS 'The round that evaluated a session''s baseline';
@@ -253,27 +255,25 @@ $$;
 COMMENT ON FUNCTION federated.compare_with_rival(federated.sessions) IS
 	'Compare a session''s result with a current version other than its base; NULL if that is not needed';
 
--- Masks allow no second evaluation of the baseline. A first model need not wait for one, if the means are in its favour.
-CREATE OR REPLACE FUNCTION federated.lacks_baseline(session federated.sessions) RETURNS boolean
+-- Masks allow no second evaluation of the baseline. A first model does without one, unless the means are against it.
+CREATE OR REPLACE FUNCTION federated.lacks_baseline(session federated.sessions, result federated.rounds) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	base CONSTANT federated.rounds := federated.base_evaluation(session);
-	comparison CONSTANT jsonb := federated.compare_with_base(session);
-	gain CONSTANT numeric := (comparison -> 'sign')::integer
-		* ((comparison -> 'after')::numeric - (comparison -> 'before')::numeric);
+	watched CONSTANT record := federated.watched_metric(session, result);
+	before CONSTANT float8 := base.evaluation ->> watched.metric;
 BEGIN
-	IF federated.change_of(comparison) IS NOT NULL OR NOT federated.continues_current(session)
-		OR (federated.watched_metric(session, federated.result_evaluation(session))).value IS NULL
-		OR federated.masks_round(session, 'evaluate') AND federated.is_first_model(session) AND coalesce(gain, 0) >= 0
-	THEN
+	IF watched.value IS NULL OR NOT federated.continues_current(session)
+		OR federated.masks_round(session, 'evaluate') AND federated.is_first_model(session)
+		   AND (watched.sign * watched.value < watched.sign * before) IS NOT TRUE THEN
 		RETURN false;
 	END IF;
-	RETURN base.id IS NULL OR base.compares OR comparison ? 'other_rows';
+	RETURN base.id IS NULL OR base.compares AND before IS NULL OR federated.changed_share(session, result, base) > 0.5;
 END
 $$;
-COMMENT ON FUNCTION federated.lacks_baseline(federated.sessions) IS
+COMMENT ON FUNCTION federated.lacks_baseline(federated.sessions, federated.rounds) IS
 	'Return whether a session has evaluated its result, but could not evaluate its current baseline on the same rows';
 
 CREATE OR REPLACE FUNCTION federated.base_obstacle(session federated.sessions) RETURNS jsonb
@@ -296,7 +296,7 @@ BEGIN
 		WHEN session.config ->> 'secagg_metrics' = 'masked' AND watched.sign < 0
 			 AND least(after, watched.value) >= 0.999 * bound
 			THEN format('its %s was clamped to its limit in secagg_metric_bounds', watched.metric)
-		WHEN federated.lacks_baseline(session)
+		WHEN federated.lacks_baseline(session, result)
 			THEN 'the Islands did not evaluate it and the current version on the same rows' END,
 		ARRAY[watched.metric]);
 END

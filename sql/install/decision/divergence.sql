@@ -23,7 +23,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.loss_curve(federated.sessions, text) IS
-	'List the losses that a session has measured, from "evaluation" or "training", with the versions that they describe';
+	'List a session''s losses, from "evaluation" or "training", with the versions that they describe';
 
 -- Means also differ by their Islands, and one malicious Island can set them.
 CREATE OR REPLACE FUNCTION federated.loss_change(session federated.sessions, part text, later_id bigint,

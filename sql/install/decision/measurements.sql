@@ -70,21 +70,21 @@ COMMENT ON FUNCTION federated.paired_reports(federated.sessions, text, bigint, b
 	'List each Island''s metric in two rounds. The earlier value is NULL if the Island''s rows have changed since';
 
 -- federated_set_training() works during a session. A round has the definition of the newest version when it closes.
-CREATE OR REPLACE FUNCTION federated.round_definition(round federated.rounds) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.round_definition(workload federated.workloads, round federated.rounds)
+RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	version_id CONSTANT bigint := coalesce(round.result_version_id,
+		(SELECT max(r.result_version_id) FROM federated.rounds r WHERE r.session_id = round.session_id),
+		round.base_version_id);
 BEGIN
-	RETURN (SELECT federated.consented_parts(federated.training_of(w, v.version))
-			FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id,
-				 federated.get_version(coalesce(round.result_version_id, (
-					 SELECT max(r.result_version_id) FROM federated.rounds r WHERE r.session_id = s.id),
-					 s.base_version_id)) v
-			WHERE s.id = round.session_id AND w.earlier_trainings <> '[]');
+	RETURN federated.consented_parts(federated.training_of(workload, (federated.get_version(version_id)).version));
 END
 $$;
-COMMENT ON FUNCTION federated.round_definition(federated.rounds) IS
-	'Return the definition of the task in a round; NULL if its workload has had only one';
+COMMENT ON FUNCTION federated.round_definition(federated.workloads, federated.rounds) IS
+	'Return the definition of the task in a round';
 
 -- Masks leave only the totals of a round, so no Island can be left out of a comparison afterwards.
 CREATE OR REPLACE FUNCTION federated.has_other_masked_rows(session federated.sessions, later federated.rounds,
@@ -117,9 +117,14 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	redefined CONSTANT federated.workloads := (
+		SELECT w FROM federated.workloads w WHERE w.id = session.workload_id AND w.earlier_trainings <> '[]');
 	changed bigint;
 BEGIN
-	IF federated.round_definition(later) <> federated.round_definition(earlier) THEN
+	IF later.id IS NULL OR earlier.id IS NULL THEN
+		RETURN 0;
+	ELSIF redefined.id IS NOT NULL
+		AND federated.round_definition(redefined, later) <> federated.round_definition(redefined, earlier) THEN
 		RETURN 1;
 	ELSIF federated.masks_round(session, 'evaluate') THEN
 		RETURN CASE WHEN federated.has_other_masked_rows(session, later, earlier) THEN 1 ELSE 0 END;
@@ -188,7 +193,8 @@ DECLARE
 BEGIN
 	RETURN version.status = 'ready' AND NOT EXISTS (
 		SELECT FROM federated.rounds r JOIN federated.model_versions v ON v.id = r.base_version_id
-		WHERE r.session_id = session.id AND (r.compares AND v.id = version.id OR is_masked AND v.digest = version.digest));
+		WHERE r.session_id = session.id
+		  AND (r.compares AND v.id = version.id OR is_masked AND v.digest = version.digest));
 END
 $$;
 COMMENT ON FUNCTION federated.can_measure(federated.sessions, bigint) IS
@@ -199,7 +205,8 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	comparisons CONSTANT bigint := (SELECT count(*) FROM federated.rounds r WHERE r.session_id = session.id AND r.compares);
+	comparisons CONSTANT bigint := (
+		SELECT count(*) FROM federated.rounds r WHERE r.session_id = session.id AND r.compares);
 	version_id bigint;
 BEGIN
 	-- With record-level privacy, a site has paid only for the evaluation of the result. The limit ends a session whose

@@ -113,10 +113,10 @@ BEGIN
 			MESSAGE = 'config key "make_current" is missing',
 			DETAIL = format('Privacy noise can damage a model, and the sites cannot compare this session''s result with'
 							' the current version, %s.', current),
-			HINT = format(federated.by_interface('Set "make_current" to "never"', fed => 'Add --config make_current=never')
-				|| ' to keep version %1$s in use, test the result against it (fed ask --compare %1$s), and put the result'
-				' into use with a rollback if it is better. With "always", the result replaces version %1$s untested.',
-				current);
+			HINT = federated.by_interface('Set "make_current" to "never"', fed => 'Add --config make_current=never')
+				|| format(' to keep version %1$s in use, test the result against it (fed ask --compare %1$s), and put'
+						  ' the result into use with a rollback if it is better. With "always", the result replaces'
+						  ' version %1$s untested.', current);
 	END IF;
 END
 $$;

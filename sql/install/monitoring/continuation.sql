@@ -152,16 +152,18 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	has_diverged CONSTANT boolean := (federated.divergence(session)).message IS NOT NULL;
-	start CONSTANT federated.model_versions := federated.restart_version(session);
-	-- An unpublished base is the work of an earlier session, which this one was meant to continue.
-	has_work CONSTANT boolean := session.result_version_id IS NULL
-		AND (start.id <> session.base_version_id OR start.published_at IS NULL OR session.config ? 'continues');
+	start federated.model_versions;
 	request jsonb := changes || jsonb_build_object('continues', session.id);
 	done integer;
 	rounds integer := 0;
 BEGIN
-	IF (start.status = 'ready' AND (has_diverged OR has_work)) IS NOT TRUE
-		OR federated.starts_afresh(session.workload_id) THEN
+	IF session.result_version_id IS NOT NULL AND NOT has_diverged OR federated.starts_afresh(session.workload_id) THEN
+		RETURN NULL;
+	END IF;
+	start := federated.restart_version(session);
+	-- An unpublished base is the work of an earlier session, which this one was meant to continue.
+	IF start.status IS DISTINCT FROM 'ready' OR NOT (has_diverged OR start.id <> session.base_version_id
+													 OR start.published_at IS NULL OR session.config ? 'continues') THEN
 		RETURN NULL;
 	END IF;
 	done := federated.rounds_done(session, start);
