@@ -11,6 +11,8 @@ import federation
 
 # A workload with a recipe admits only Islands that state their version.
 STATE_VERSION = "SET application_name = 'test fed/0.11.0'"
+# An Island may report at most ten times the rows that it has declared.
+DECLARED_ROWS = 2000
 PRIVACY = dict(epsilon=100, delta=1e-5, unit="row", sampling_rate=0.5, steps=1, learning_rate=0.1, clip_norm=1)
 TRAINING = {
     "plain": {"recipe": "table", "recipe_revision": 3},
@@ -86,14 +88,16 @@ class Workload:
         self.coordinator, self.kind = coordinator, kind
         self.islands = ["north", "chain.1", "chain.2"] if kind == "group" else ["north", "south", "west"]
         self.id = coordinator.call("owner", "create_workload", name)
+        coordinator.call("owner", "share_workload", self.id, "guest")
         self.import_weights(weights(1))
         if TRAINING[kind]:
             self.set_defaults({})
         capabilities = {"data": {name: {"terms": {"share": ["validation", "site-results"]}}}}
         for island in "chain", *self.islands:
             coordinator.call(island, "heartbeat", capabilities)
+        rows = 1 if kind == "epsilon" else DECLARED_ROWS
         for island in self.islands:
-            coordinator.call(island, "accept_workload", self.id, 1, "row" if kind in ("epsilon", "noisy") else None)
+            coordinator.call(island, "accept_workload", self.id, rows, "row" if kind in ("epsilon", "noisy") else None)
 
     def set_defaults(self, config):
         config = {"heartbeat_timeout": 86400, **config}

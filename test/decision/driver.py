@@ -18,7 +18,13 @@ OFFSETS = {"north": -300, "south": 200, "west": 100}
 TRAINING_ROWS = {"north": 8}
 HELD_OUT_ROWS, FEW_ROWS = 20000, 3
 DIFFERENCES = {"gain": (0.1, 0.3), "loss": (-0.3, -0.1), "unclear": (-0.1, 0.2)}
-NOISE = {"drowning": {"dp_sigma": 100, "min_participants": 2}, "record": {"dp_sigma": 10, "dp_mode": "record"}}
+NOISE = {
+    "slight": {"dp_sigma": 0.5, "min_participants": 2},
+    "drowning": {"dp_sigma": 100, "min_participants": 2},
+    "record": {"dp_sigma": 10, "dp_mode": "record"},
+}
+# These changes of a result's loss cancel out in the mean.
+LOPSIDED = {"north": -6000, "south": 3000, "west": 3000}
 
 
 class Action:
@@ -105,7 +111,7 @@ class Driver:
         base = self.model.find(plan.base)
         config = self.make_config(plan, base)
         call = plan.creator, "start_session", "session", self.workload.id, plan.rounds, config
-        if base.kind == "fold" or plan.kind != "training" and self.model.is_private:
+        if base.kind == "fold" or self.model.needs_choice(plan) or plan.kind != "training" and self.model.is_private:
             return self.expect_refusal(errors.InvalidParameterValue, *call)
         session = self.add_session(self.call(*call), plan, base)
         session.listed = set(config.get("islands", ()))
@@ -182,7 +188,7 @@ class Driver:
             metrics["compared_version"] = rival
         before = self.released_values(version)
         self.call("owner", "set_held_out", self.workload.version_id(version.number), metrics)
-        version.is_evaluated, version.test = True, Test(change, rival, rows)
+        version.test = Test(change, rival, rows)
         assert self.released_values(version) == before, "A test has changed the codes of the sites' evidence."
         self.check([session for session in self.model.sessions if session.result is version])
         self.counts[f"test_{version.test_verdict()}"] += 1
@@ -289,7 +295,8 @@ class Driver:
         else:
             for island in islands:
                 rows = self.reported_rows(session, FEW_ROWS if session.plan.has_few_rows else HELD_OUT_ROWS)
-                self.call(island, "submit_evaluation", round_id, rows, self.evaluate(session, island, number))
+                answer = self.call(island, "submit_evaluation", round_id, rows, self.evaluate(session, island, number))
+                assert answer["status"] == "accepted", answer
         return True
 
     def train(self, session, round_id, number, islands):
@@ -322,9 +329,10 @@ class Driver:
             return {}
         if plan.result == "silent":
             return {}
-        version.is_evaluated = True
         if session.versions and version is session.versions[-1]:
             if plan.has_liar and island == LIAR:
                 loss += -600 if plan.result == "worse" else 600
+            if plan.result == "lopsided":
+                loss += LOPSIDED[island]
             session.reports[island] = loss
         return {"evaluation": {"loss": loss + OFFSETS.get(island, 0)}}

@@ -29,7 +29,6 @@ CURVES = {
 MASKED = {"secure_aggregation": True, "secagg_mode": "semi_honest", "secagg_sample_cap": 1000}
 # With a constant rate, auto_settings leaves publish at "best".
 CONSTANT = {"learning_rate_schedule": "constant"}
-PUBLIC = {"public_examples": {"file": "faq.csv", "examples": 10, "sha256": 64 * "0", "version": 1}}
 # These are the parts of a workload's training and of a session's config that give each kind of privacy.
 NOISES = {
     "epsilon": ({"privacy": PRIVACY}, {"dp_sigma": 10, "epsilon_budget": 3}),

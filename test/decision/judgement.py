@@ -59,26 +59,17 @@ def check_test_words(judgement):
     assert "routine" not in judgement, "A clear change is not routine."
 
 
-def uncompared_number(judgement):
-    """Return the version with which a judgement says that the result has not been compared, or None."""
-    texts = [judgement.get("caveat", {}).get("text", ""), *judgement["details"]]
-    found = re.search(r"has not been compared with version (\d+)", " ".join(texts))
-    return found and int(found[1])
-
-
 def check_ending(ending, judgement, session, model):
     """Check that the first command follows the verdict."""
     result = session.result
     first, *others = (step["command"].split() for step in ending["next_steps"])
-    if "worse" in (judgement["code"], result.test_verdict()):
+    if session.plan.result == "rebounds":
+        assert "--record" not in first and "export" not in first, f"A diverged result is offered: {ending}"
+    elif "worse" in (judgement["code"], result.test_verdict()) or session.code == "worse_at_most_sites":
         assert all("export" not in command for command in (first, *others)), f"A loss is exported: {ending}"
         rollbacks = [int(command[-1]) for command in (first, *others) if "rollback" in command]
         expected = [result.predecessor.number] if result is model.current else []
         assert rollbacks == expected, f"Wrong way back: {ending}"
-    elif model.lacks_comparison(session):
-        number = str(result.predecessor.number)
-        assert first[-3:] == ["--compare", number, "--record"], f"No comparison is offered: {ending}"
-        assert [command[2::2] for command in others] == [["rollback", number]], f"Wrong way back: {ending}"
     elif result.test_verdict() == "better" and result.predecessor is model.current:
         assert first[2::2] == ["rollback", str(result.number)], f"A gain is not put into use: {ending}"
     elif "--record" in first:
@@ -89,8 +80,6 @@ def check_ending(ending, judgement, session, model):
 
 
 def check_caveat(outcome, judgement, session, model):
-    expected = session.result.predecessor.number if model.lacks_comparison(session) else None
-    assert uncompared_number(judgement) == expected, f"The version that lacks a comparison must be {expected}."
     is_refused = judgement.get("caveat", {}).get("code") == outcome["code"]
     if session.result is model.current:
         assert not is_refused, "The caveat denies that the version is current."

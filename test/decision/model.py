@@ -17,13 +17,14 @@ class Plan:
     kind: str = "training"
     base: str = "current"  # or first, newest
     sites: str = "all"  # or list, other_list, limit, sampling, drop_out
-    result: str = "better"  # or much_better, same, worse, unevaluated, skips_current, unconverged, silent
+    # or much_better, same, worse, unevaluated, skips_current, unconverged, silent, lopsided, rebounds
+    result: str = "better"
     make_current: str | None = None
     creator: str = "owner"  # or guest
     aggregation: str = "mean"
     has_liar: bool = False
     rounds: int = 1
-    noise: str | None = None  # or drowning, record
+    noise: str | None = None  # or slight, drowning, record
     has_few_rows: bool = False
 
     def is_blind(self):
@@ -47,7 +48,6 @@ class Version:
     loss: int = FIRST_LOSS
     lineage: tuple = ()  # the sessions whose updates it contains
     converged: bool = True
-    is_evaluated: bool = False
     was_current: bool = False
     predecessor: "Version | None" = None  # the version that was current when this one was published
     test: "Test | None" = None
@@ -137,6 +137,8 @@ class Model:
     def add_round(self, session, number):
         plan, base = session.plan, session.base
         loss = base.loss + {"much_better": -20, "same": 0, "worse": 3}.get(plan.result, -2)
+        if plan.result == "rebounds" and not session.versions:
+            loss = base.loss / 10
         lineage = (session,) if self.is_regression else (*base.lineage, session)
         converged = not self.is_regression or bool(session.versions) and plan.result != "unconverged"
         session.versions.append(Version(number, plan.kind, loss, lineage, converged))
@@ -175,12 +177,15 @@ class Model:
         plan, choice, rollbacks = session.plan, session.choice, session.rollbacks
         # Early stopping may replace the result that the session itself has made current.
         continues = self.current in (session.base, session.result)
-        compares = choice == "unless_worse" or not (choice or self.is_regression or self.is_private)
+        compares = choice == "unless_worse" or not (choice or self.is_regression)
         is_compared = not stopped_early and not plan.is_blind()
         loss = self.reported_loss(session) if compares and is_compared else None
         lacks_base = loss is None and is_compared
-        lacks_current = not continues and (stopped_early or is_compared and plan.result == "skips_current")
-        is_unchecked = plan.is_blind() and not stopped_early
+        skips_current = is_compared and plan.result == "skips_current" and not self.is_private
+        lacks_current = not continues and (stopped_early or skips_current)
+        # With record-level privacy, the sites evaluate no version besides the session's own.
+        has_rival = not continues and not self.is_private
+        has_comparison = loss is not None and (continues or has_rival)
         rules = {
             "fold": plan.kind == "fold",
             "validation": plan.kind != "training",
@@ -191,20 +196,26 @@ class Model:
             "superseded": session.superseded,
             "not_converged": choice != "always" and not version.converged,
             "worse_than_base": loss and loss > session.base.loss,
-            "worse_than_current": loss and not continues and not lacks_current and loss > self.current.loss,
+            "worse_than_current": loss and has_rival and not lacks_current and loss > self.current.loss,
             "not_compared": compares and (lacks_base or lacks_current),
-            "noisy_result": choice != "always" and plan.noise and is_unchecked and self.current.is_evaluated,
+            "worse_at_most_sites": loss and plan.result == "lopsided",
+            "diverged": choice != "always" and plan.result == "rebounds" and not stopped_early,
+            "noisy_result": choice != "always" and not stopped_early
+            and self.has_noisy_result(session, loss, has_comparison),
             "always": choice == "always",
         }
         return next((code for code, holds in rules.items() if holds), "accepted")
 
-    def lacks_comparison(self, session):
-        """Return whether a result with epsilon is in use in place of a trained version, and nothing compares them."""
-        result, replaced, is_stopped = session.result, session.result.predecessor, not session.can_stop
-        if not self.is_private or result is not self.current or session.code not in BECOMES_CURRENT or is_stopped:
-            return False
-        is_tested = result.test and result.test.rival == replaced.number
-        return replaced.number > 1 and not is_tested and not (session.reports and replaced is session.base)
+    def needs_choice(self, plan):
+        """Return whether a session is refused, because its noisy result cannot be compared with a trained version."""
+        protects_records = self.is_private or plan.noise == "record"
+        return protects_records and not (plan.make_current or self.choice) and self.current.number > 1
+
+    def has_noisy_result(self, session, loss, has_comparison):
+        """Return whether a result with noise lacks the comparison that it needs, or is drowned and has not won it."""
+        if session.plan.noise == "drowning":
+            return not has_comparison or loss >= self.current.loss
+        return bool(session.plan.noise or self.is_private) and self.current.number > 1 and not has_comparison
 
     @staticmethod
     def reported_loss(session):

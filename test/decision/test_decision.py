@@ -7,18 +7,19 @@ import os
 import random
 import re
 import unittest
-from itertools import product
 from pathlib import Path
+
+from psycopg import errors
 
 from coordinator import TRAINING, Coordinator
 from driver import Action, Driver
-from endings import CONSTANT, CURVES, ISLANDS, MASKED, NOISES, PUBLIC, ROUNDS, Story, Training, random_story
+from endings import CONSTANT, CURVES, ISLANDS, MASKED, NOISES, ROUNDS, Story, Training, random_story
 from federation import Player
-from judgement import uncompared_number
+from truth import DRIFTS, EVENTS, SITES, Consortium, Plot, Site, random_plot
 
 SEED = int(os.environ.get("FEDERATED_TEST_SEED", 1))
 MANUAL = Path(__file__).resolve().parents[2] / "docs/reference/decision.md"
-RANDOM_SEQUENCES, RANDOM_LENGTH, RANDOM_STORIES = 16, 16, 5
+RANDOM_SEQUENCES, RANDOM_LENGTH, RANDOM_STORIES, RANDOM_PLOTS = 16, 16, 5, 4
 
 RUN, BEGIN, FINISH, CANCEL = Action("run"), Action("begin"), Action("finish"), Action("cancel")
 STOP, STOP_AT_BASE = Action("stop_early"), Action("stop_early", best="base")
@@ -30,6 +31,7 @@ LIMIT = Action("run", base="first", sites="limit", result="much_better")
 DROWNED = Action("run", noise="drowning", result="silent")
 RECORD = Action("run", noise="record")
 TEST = Action("record_test")
+CHOOSE = Action("set_default", make_current="unless_worse")
 GAIN, LOSS = (Action("record_test", of="newest", change=change, rival="predecessor") for change in ("gain", "loss"))
 
 # Examples and short sequences follow this session, so that there is a trained version to protect.
@@ -42,10 +44,10 @@ EXAMPLES = [
     ("plain", "never", [Action("set_default", make_current="never"), RUN]),
     ("plain", "accepted", [BEGIN, Action("set_default", make_current="never"), FINISH]),
     ("plain", "not_owner", [Action("begin", creator="guest", make_current="always"), IMPORT, FINISH]),
-    ("epsilon", "rolled_back", [BEGIN, ROLLBACK, FINISH]),
+    ("epsilon", "rolled_back", [CHOOSE, BEGIN, ROLLBACK, FINISH]),
     ("plain", "accepted", [BEGIN, ROLLBACK, ROLL_FORWARD, FINISH]),
     ("plain", "always", [Action("begin", make_current="always", result="worse"), ROLLBACK, FINISH]),
-    ("epsilon", "experiment", [LIST]),
+    ("epsilon", "experiment", [ROLLBACK, BEGIN, Action("begin", sites="list"), FINISH, FINISH]),
     ("plain", "experiment", [LIMIT]),
     ("plain", "experiment", [DELETE, LIMIT]),
     ("group", "experiment", [DELETE, LIST]),
@@ -69,15 +71,22 @@ EXAMPLES = [
     ("plain", "not_compared", [Action("run", result="unevaluated")]),
     ("plain", "not_compared", [Action("run", base="first", result="skips_current")]),
     ("plain", "not_compared", [BEGIN, IMPORT, STOP]),
+    ("plain", "worse_at_most_sites", [Action("run", result="lopsided")]),
+    ("plain", "diverged", [Action("run", result="rebounds", rounds=2)]),
+    ("plain", "always", [Action("run", result="lopsided", make_current="always")]),
     ("noisy", "noisy_result", [DROWNED]),
     ("noisy", "noisy_result", [Action("run", noise="record", base="first", make_current="unless_worse")]),
     ("noisy", "always", [RECORD, Action("run", noise="record", make_current="always")]),
-    ("noisy", "accepted", [IMPORT, RECORD]),
-    ("noisy", "noisy_result", [IMPORT, TEST, RECORD]),
+    ("noisy", "accepted", [ROLLBACK, RECORD]),
+    ("noisy", "noisy_result", [ROLLBACK, DROWNED]),
+    ("noisy", "noisy_result", [Action("run", noise="drowning", result="same")]),
+    ("noisy", "accepted", [Action("run", noise="slight", result="same")]),
+    ("noisy", "noisy_result", [Action("run", noise="slight", result="silent")]),
+    ("noisy", "never", [IMPORT, RECORD, Action("run", noise="record", make_current="never")]),
     ("noisy", "accepted", [Action("run", result="silent"), TEST]),
-    ("epsilon", "accepted", [IMPORT, TEST, RUN]),
-    ("epsilon", "accepted", [Action("run", result="silent"), TEST, ROLLBACK, ROLL_FORWARD, Action("review"), GAIN]),
-    ("epsilon", "accepted", [Action("run", base="first"), STOP]),
+    ("epsilon", "always", [IMPORT, TEST, RUN, Action("run", make_current="always")]),
+    ("epsilon", "never", [Action("run", make_current="never"), GAIN, ROLL_FORWARD, Action("review")]),
+    ("epsilon", "accepted", [ROLLBACK, RUN, STOP]),
     ("noisy", "accepted", [Action("run", noise="drowning", base="first", result="much_better")]),
     ("noisy", "accepted", [Action("run", result="silent")]),
     ("noisy", "accepted", [DROWNED, STOP]),
@@ -97,11 +106,8 @@ EXAMPLES = [
 # All sequences up to the given length are enumerated. Whole sessions cost the most, so theirs are shorter.
 INTERLEAVED = [BEGIN, FINISH, CANCEL, STOP, STOP_AT_BASE, ROLLBACK, ROLL_FORWARD, IMPORT]
 WHOLE = [RUN, LIST, LIMIT, FOLD, STOP, ROLLBACK, ROLL_FORWARD, IMPORT, DEPART, DELETE]
-ENUMERATIONS = [("plain", INTERLEAVED, 3), ("group", WHOLE, 2), ("epsilon", WHOLE, 2), ("regression", WHOLE, 2)]
-
-
-def make_current_values(workload):
-    return [None, "always", "never"] + ([] if workload == "epsilon" else ["unless_worse"])
+ENUMERATIONS = [("plain", INTERLEAVED, 3), ("group", WHOLE, 2), ("regression", WHOLE, 2)]
+MAKE_CURRENT = [None, "always", "never", "unless_worse"]
 
 
 def random_plan(rng, workload):
@@ -114,7 +120,7 @@ def random_plan(rng, workload):
         "base": ["first", "first", "newest"],
         "sites": ["list", "other_list", "limit", "drop_out"],
         "result": ["much_better", "same", "worse", "unevaluated", "skips_current"],
-        "make_current": make_current_values(workload),
+        "make_current": MAKE_CURRENT,
         "creator": ["owner", "owner", "guest"],
         "has_few_rows": [True, False, False],
     }
@@ -131,10 +137,10 @@ def random_plan(rng, workload):
 
 def random_noisy_plan(rng):
     choices = {
-        "noise": ["drowning", "record", None],
+        "noise": ["drowning", "slight", "record", None],
         "base": ["current", "current", "first", "newest"],
         "result": ["silent", "silent", "much_better", "worse", "unevaluated", "skips_current"],
-        "make_current": [None, None, *make_current_values("noisy")],
+        "make_current": [None, None, *MAKE_CURRENT],
         "creator": ["owner", "owner", "owner", "guest"],
     }
     return {key: rng.choice(values) for key, values in choices.items()}
@@ -159,7 +165,7 @@ def random_action(rng, workload):
         Action("rollback", to=rng.choice(["first", "newest", "training", "import", "fold", "left_out"])): 6,
         Action("import_model", copy=rng.random() < 0.5): 2,
         Action("validate", method=rng.choice(["folds", "folds", "leave_one_site_out"])): 1,
-        Action("set_default", make_current=rng.choice(make_current_values(workload))): 0.5,
+        Action("set_default", make_current=rng.choice(MAKE_CURRENT)): 0.5,
         CANCEL: 1,
         DEPART: 1,
         random_test(rng): 4,
@@ -179,6 +185,7 @@ class DecisionTest(unittest.TestCase):
         cls.coordinator = Coordinator()
         cls.addClassCleanup(cls.coordinator.db.close)
         cls.coordinator.admit(ISLANDS, Player)
+        cls.coordinator.admit(SITES, Site)
 
     def setUp(self):
         Driver.counts.clear()
@@ -229,7 +236,9 @@ class DecisionTest(unittest.TestCase):
         for name, losses in CURVES.items():
             with self.subTest(name):
                 self.assertEqual(Training(self.coordinator, Story(losses)).finish(), expected.get(name, 0))
-        self.assertEqual(Training(self.coordinator, Story(CURVES["wrecked"], {"publish": "last"})).finish(), ROUNDS)
+        for config, rounds in ({}, 0), ({"make_current": "always"}, ROUNDS):
+            story = Story(CURVES["wrecked"], {"publish": "last"} | config)
+            self.assertEqual(Training(self.coordinator, story).finish(), rounds)
 
     def test_continued_session_ends_as_an_undisturbed_one(self):
         rng = random.Random(SEED)
@@ -271,42 +280,34 @@ class DecisionTest(unittest.TestCase):
                     self.coordinator.call("owner", "cancel_session", training.session)
         self.assertLessEqual({"session start", "model rollback", "model export"}, set(Driver.counts))
 
-    def assert_uncompared(self, training, replaced):
-        """Check that the ending names this version as lacking a comparison, or with None that it names none."""
-        self.coordinator.run("SELECT federated.store_judgements('infinity')")
-        document = training.document()
-        judgement, steps = document["outcome"]["judgement"], document["ending"]["next_steps"]
-        self.assertEqual(uncompared_number(judgement), replaced)
-        self.assertEqual(set(map(uncompared_number, self.coordinator.shown_judgements(training.session))), {replaced})
-        if replaced:
-            self.assertEqual((judgement["caveat"]["code"], judgement["tone"]), ("unchecked_result", "warn"))
-            self.assertEqual([step["command"].split()[1] for step in steps], ["ask", "model"])
-            self.assertEqual(steps[1]["command"].split()[2::2], ["rollback", str(replaced)])
+    def test_version_in_use_follows_the_true_losses(self):
+        rng = random.Random(SEED)
+        drifts = list(DRIFTS)
+        plots = [Plot(frozenset({event}), drift, publishes_best=rng.random() < 0.5)
+                 for event in EVENTS[:4] for drift in drifts[:2]]
+        plots += [Plot(frozenset({event}), drifts[0]) for event in EVENTS[4:]]
+        plots += [Plot(frozenset({EVENTS[0], other}), drift) for other, drift in zip(
+            ["deleted part", "repeated command", "unequal sites under masks"], [drifts[2], drifts[3], drifts[2]])]
+        plots += [random_plot(rng) for _ in range(RANDOM_PLOTS)]
+        for plot in plots:
+            with self.subTest(f"FEDERATED_TEST_SEED={SEED}: {plot}"):
+                Consortium(self.coordinator, plot).check()
+        Driver.counts.update(Consortium.counts)
+        self.assertEqual(set(+Consortium.counts), {*EVENTS, "replaced", "kept"})
 
-    def test_private_chat_result_is_called_uncompared_until_it_is_tested(self):
-        for (noise, (privacy, config)), public in product(NOISES.items(), ({}, PUBLIC)):
-            with self.subTest(noise=noise, has_public_examples=bool(public)):
-                training, replaced = Training(self.coordinator, Story(None, config, training=privacy | public)), 1
-                for is_last in False, True:
-                    test, go_back = (step["command"] for step in training.play())
-                    result = training.document()["result_version"]
-                    self.assert_uncompared(training, replaced)
-                    training.run(go_back)
-                    self.assert_uncompared(training, None)
-                    training.run(f"{go_back.rpartition(' ')[0]} {result}")
-                    # Scores alone are no comparison.
-                    training.run(re.sub(r"--compare( \d+)?", "", test))
-                    self.assert_uncompared(training, replaced)
-                    training.run(test)
-                    self.assert_uncompared(training, None)
-                    if not is_last:
-                        training.start(config | {"make_current": "always"}, rounds=1)
-                        replaced = result
-
-    def test_other_chat_results_are_not_called_uncompared(self):
-        (privacy, config), (_, noise) = NOISES["epsilon"], NOISES["participant"]
-        kept = Story(None, config | {"make_current": "never"}, training=privacy)
-        for story in kept, Story(CURVES["falling"], noise), Story(None):
-            with self.subTest(story):
-                (training := Training(self.coordinator, story)).play()
-                self.assert_uncompared(training, None)
+    def test_private_chat_result_replaces_a_trained_version_only_by_choice(self):
+        for noise, (privacy, config) in NOISES.items():
+            with self.subTest(noise):
+                training = Training(self.coordinator, Story(None, config, training=privacy))
+                training.play()
+                self.assertEqual(training.rounds_in_use(), ROUNDS)
+                if noise != "participant":
+                    self.assertRaisesRegex(errors.InvalidParameterValue, "make_current", training.start, config)
+                    config = config | {"make_current": "never"}
+                training.start(config, rounds=1)
+                test, promote = (step["command"] for step in training.play())
+                self.assertEqual(training.rounds_in_use(), ROUNDS)
+                self.assertIn("--compare", test)
+                training.run(test)
+                training.run(promote)
+                self.assertEqual(training.rounds_in_use(), ROUNDS + 1)
