@@ -17,8 +17,8 @@ from .._client.versions import Version
 from .._comparison.training import weights_of
 from .._data import Question, Row, Sheet
 from .._data.dates import first_part
-from .._data.numbers import decimal_sign
-from .._data.sheet import GROUP, WARNING
+from .._data.numbers import decimal_sign, is_missing
+from .._data.sheet import GROUP, NO_GROUP, WARNING
 from .._declaration import JSON, LABEL
 from .._notes import NoteCode, has_code, split_notes
 from .._results.forms import BASE_FILE
@@ -40,7 +40,7 @@ from .forks import can_fork
 from .notes import Notes
 from .partition import LINES, with_source_lines, write_part
 from .plots import Plot, model_plots
-from .reading import IDENTITY
+from .reading import IDENTITY, group_column
 
 ROW_GROUP = "group of the test row"
 # The answers that name the columns of a chat model's prompts and answers.
@@ -134,6 +134,10 @@ class Study:
     def add_site(self, name: str, sheet: Sheet) -> None:
         """Read a site's rows before its process does, so that questions and errors reach the user."""
         self.recipe.split_salt = self.salt_of(name)
+        column = None if self.has_epsilon else group_column(sheet, self.recipe.given.get("group"))
+        if column and all(is_missing(row.get(column)) for _, row in sheet.rows):
+            # A real site without IDs answers so. Otherwise redaction would count all its rows as one person's.
+            sheet = replace(sheet, answers={**sheet.answers, GROUP: NO_GROUP})
         try:
             self.sites[name] = reading = self.read(sheet, f"site {name}")
         except FederatedError as error:
