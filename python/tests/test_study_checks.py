@@ -9,6 +9,7 @@ from test_study import cells
 
 from federated._commands import simulate
 from federated._data.dates import reading
+from federated._data.sheet import GROUP
 from federated._notes import NoteCode, coded
 from federated._study import partition
 from federated._study.notes import Notes
@@ -167,3 +168,38 @@ def test_advice_is_given_once(capsys):
     said = capsys.readouterr().out
     assert said.count("--group") == said.count("--map") == 1 and said.count("z is odd") == 2
     assert notes.warnings[1].startswith("Warning: at north, x is odd") and len(notes.warnings) == 4
+
+
+@pytest.mark.parametrize("recipe", [["table", "--target=label"], ["text"], ["chat", "--target=label"]])
+@pytest.mark.parametrize("names", [("patient_id", "mrn"), ("patient_id", None), (None, "mrn")])
+def test_each_file_is_grouped_by_its_own_column_of_persons(tmp_path, recipe, names):
+    for site, name in enumerate(names):
+        rows = pd.DataFrame(
+            {"text": [f"visit {row} of P{site}{row // 3}" for row in range(45)], "label": [*"aab"] * 15}
+        )
+        if name:
+            rows[name] = rows.text.str.split().str[-1]
+        rows.to_csv(tmp_path / f"{site}.csv", index=False)
+    args = simulate.parse(simulate.parser(), [f"{tmp_path}/0.csv", f"{tmp_path}/1.csv", "--recipe", *recipe])
+    sides = partition.set_aside(simulate.read_sites(args), args.options.get("group"))
+    for site, name in enumerate(names):
+        trained, tested = ({text.split()[-1] for text in cells([side[str(site)]], "text")} for side in sides)
+        assert tested and trained.isdisjoint(tested) == bool(name)
+
+
+def test_a_site_without_a_column_of_persons_is_read_without_a_group(tmp_path):
+    from federated._study.study import Study
+    from federated.recipes import new_training, recipe_of
+
+    people(60).to_csv(tmp_path / "a.csv", index=False)
+    people(120)[60:].assign(mrn=np.arange(60) // 3).to_csv(tmp_path / "b.csv", index=False)
+    args = simulate.parse(simulate.parser(), [f"{tmp_path}/a.csv", f"{tmp_path}/b.csv", "--target=y"])
+    sites, tests = partition.set_aside(simulate.read_sites(args), args.options["group"])
+    columns = [{"name": "x1", "range": [0, 100]}, {"name": "y", "values": ["no", "yes"]}]
+    training = new_training("table", columns=columns, target="y", group=args.options["group"])
+    study = Study("study", recipe_of(training), tmp_path, None, Notes())
+    for name, sheet in sites.items():
+        study.add_site(name, sheet)
+    study.add_tests(tests)
+    assert [one.sheet.found[GROUP] for one in study.sites.values()] == ["", "mrn"]
+    assert len(set(study.tests["b"].held_out_groups)) == 4

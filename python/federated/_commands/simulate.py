@@ -237,7 +237,8 @@ def read_sites(args: argparse.Namespace) -> partition.Sites:
         notation.unify_notation(sheets)
     used = [*wanted, *input_names(options["inputs"])] if "inputs" in options and args.declares else wanted
     used = [column for name in (*used, options.get("target", "")) for column in sheets[0].matches(name)]
-    if "group" not in options and args.descriptor.trainer and (person := reading.repeated_person(sheets, used)):
+    if "group" not in options and args.descriptor.trainer and (person := reading.person_column(sheets, used)):
+        sheets = [reading.with_person_column(sheet, person, used) for sheet in sheets]
         use_as_group(args, person)
     sites = partition.by_column(partition.pooled(sheets), args.by) if args.by else partition.by_file(args.data, sheets)
     if args.declares:

@@ -146,13 +146,27 @@ def group_column(sheet: Sheet, group: str | None) -> str | None:
     return replace(sheet, answers={GROUP: group}).answered(GROUP) if group else None
 
 
-def repeated_person(sheets: Sequence[Sheet], used: Collection[str]) -> str | None:
-    """Return a column of all sheets whose name and repeated values say that it identifies people."""
+def repeated_persons(sheet: Sheet, used: Collection[str]) -> list[str]:
+    """Return the unused columns whose names and repeated values say that they identify people."""
     from ..recipes.person_columns import names_persons, repeating_columns
 
-    first = sheets[0]
-    names = [*filter(None, [first.found.get(GROUP)]), *filter(names_persons, first.columns)]
-    shared = [name for name in names if name not in used and all(sheet.matches(name) for sheet in sheets)]
+    names = [*filter(None, [sheet.found.get(GROUP)]), *filter(names_persons, sheet.columns)]
+    taken = {column for name in used for column in sheet.matches(name)}
+    return [name for name in names if name not in taken and repeating_columns(sheet, [name])]
+
+
+def person_column(sheets: Sequence[Sheet], used: Collection[str]) -> str | None:
+    """Return a column that identifies people in any sheet, and prefer one that all sheets have."""
     # Each file is judged alone, because two sites may number their people alike.
-    found = (column for sheet in sheets for name in shared for column in repeating_columns(sheet, sheet.matches(name)))
-    return next((column.name for column in found), None)
+    names = [name for sheet in sheets for name in repeated_persons(sheet, used)]
+    shared = [name for name in names if all(sheet.matches(name) for sheet in sheets)]
+    return next(iter(shared or names), None)
+
+
+def with_person_column(sheet: Sheet, name: str, used: Collection[str]) -> Sheet:
+    """Give the sheet's own column of persons this name, or add an empty column if it has none."""
+    if sheet.matches(name):
+        return sheet
+    own = next(iter(repeated_persons(sheet, used)), None)
+    rows = [Row(line, {**row, name: row.get(own) if own else ""}) for line, row in sheet.rows]
+    return replace(sheet, columns=[*(column for column in sheet.columns if column != own), name], rows=rows)
