@@ -18,7 +18,7 @@ from test_screens import paragraphs, use_terminal
 from federated import _program
 from federated._client.invitations import create_invitation
 from federated._data.sheet import GROUP
-from federated._site import runner
+from federated._site import doubts, runner, service
 from federated._site.data import SiteData
 from federated._site.settings import Bounds
 from federated._site.site import Site, folder_of, open_site
@@ -219,3 +219,38 @@ def test_a_plain_join_asks_the_gate_once_and_names_no_unused_feature(idle, monke
     said = idle.fed("join", *idle.invitation(), "--yes") + idle.fed("status")
     assert len(requests) == 1
     assert not [word for word in ("ecure aggregation", "Noise", "dp_mode", "fed keys", "redact") if word in said]
+
+
+@pytest.mark.parametrize("cause", ["doubt", "question"])
+def test_a_service_waits_for_an_answer_about_its_data_without_failing(idle, monkeypatch, tmp_path, cause):
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    write_visits(idle.file)
+    idle.fed("join", *idle.invitation(), "--yes")
+    (unit := service.unit_of(idle.site)).parent.mkdir(parents=True)
+    unit.touch()
+    if cause == "doubt":
+        write_visits(idle.file, [1.6])
+        # Doubts about many columns make a long message, which ends with the command.
+        monkeypatch.setattr(doubts, "one_line", lambda problem: problem * 20)
+    else:
+        idle.file.write_text(idle.file.read_text().replace("dose", "amount"))
+    with monkeypatch.context() as patch:
+        patch.setenv("FEDERATED_SERVICE", "1")
+        said = idle.fed("join", "--resume", idle.name)
+    assert not (idle.home.path / "failures").exists()
+    for text in (said, idle.fed("status", "--check", status=1)):
+        assert f"fed join --resume {idle.name} --background" in paragraphs([text])
+
+
+def test_an_invitation_to_a_new_workload_of_the_same_name_can_accept_a_new_split(idle):
+    write_visits(idle.file)
+    invitation = idle.invitation()
+    assert "use --yes" in paragraphs([idle.fed("join", *invitation, "--accept-changes", status=1)])
+    idle.fed("join", *invitation, "--yes")
+    idle.site.save(replace(idle.site.settings, workload_id=-1))
+    write_visits(idle.file, patient_id=lambda row: f"P{row // 3}")
+    assert "a new one has its name" in paragraphs([idle.fed("join", "--resume", idle.name, status=1)])
+    invitation = idle.invitation()
+    assert "or with --accept-changes" in paragraphs([idle.fed("join", *invitation, "--yes", status=1)])
+    assert 'split by the column "patient_id"' in paragraphs([idle.fed("join", *invitation, "--accept-changes")])
+    assert idle.site.settings.split_changed_at and idle.site.settings.answers[GROUP] == "patient_id"

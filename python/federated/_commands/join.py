@@ -51,7 +51,7 @@ def make_parser() -> Parser:
     )
     add("--dry-run", "--rehearse", action="store_true", help="show what would be trained and sent, and exit")
     add("--yes", action="store_true", help="consent without being asked; this answers no other question")
-    add("--accept-changes", action="store_true", help="with --resume: consent to any change without being asked")
+    add("--accept-changes", action="store_true", help="after joining: consent to any change without being asked")
     add("--background", action="store_true", help="run as a service that restarts after a reboot")
     add_answers(parser)
     add_maps(parser, "replace values in your file, such as ill:WAHR=yes")
@@ -177,8 +177,6 @@ def parse(parser: Parser, arguments: list[str]) -> argparse.Namespace:
     args: argparse.Namespace = parser.parse_args(arguments)
     if args.dry_run:
         warn_ignored(args, "in a dry run", "--background", "--yes", "--accept-changes")
-    elif args.resume is None and args.accept_changes:
-        parser.error("--accept-changes needs --resume; to join without being asked, use --yes")
     if args.resume is not None:
         if args.file is not None or args.code_file is not None:
             parser.error(

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 from .._data.sheet import Doubt, Question
 from .._text import one_line
 from ..errors import FederatedError
-from . import new_rows
+from . import new_rows, service
 from .consent import gaps
 from .dataset import Reading
 from .folder import Folder
+from .site import Site
 
 if TYPE_CHECKING:
     from ..recipes import Recipe
@@ -35,9 +36,9 @@ def refuse_doubtful(recipe: Recipe, reading: Reading, folder: Folder, has_epsilo
         raise InDoubt(blocking)
 
 
-def with_remedy(error: Exception, name: str) -> str:
+def with_remedy(error: Exception, site: Site) -> str:
     """Return the message of a failed reading, with the command that lets a site that has joined answer it."""
-    resume = f"fed join --resume {name}"
+    resume = service.resume_command(site)
     if isinstance(error, Question):
         return f"{error}, using {resume} --answer"
     if not isinstance(error, InDoubt):

@@ -19,7 +19,7 @@ from .folder import write_file
 from .gate import Gate
 from .invitation import fetch_ca, normalize_address
 from .joining.negotiation import negotiate
-from .joining.request import Request
+from .joining.request import Approver, Request
 from .joining.review import Change
 from .joining.terms import following_workload
 from .leaving import finish_leaving
@@ -69,6 +69,8 @@ def check_invited(site: Site, stored: Settings | None, request: Request) -> None
     """Refuse a site that could not use its invitation, and say what is special about one that can."""
     if site.settings.closed_reason:
         raise FederatedError(f"{runner.Closed(site)}. {NOT_JOINED}")
+    if stored is None and request.approver is Approver.ACCEPT_CHANGES:
+        raise FederatedError("--accept-changes needs an Island that has joined; to join without being asked, use --yes")
     if not request.is_dry_run:
         site.folder.check_usable()
     refuse_running(site, request)

@@ -126,7 +126,9 @@ def noting_failure(site: Site) -> Iterator[None]:
             # fed status derives these reasons itself.
             is_known = site.status.state is State.NEEDS_CONSENT or site.settings.pending_changes
             if not is_known and not isinstance(error, Closed) and not site.folder.is_running():
-                problem = one_line(str(error) or type(error).__name__)[:1000]
+                # A message for the owner ends with the command to run, which must not be cut off.
+                limit = None if isinstance(error, NeedsOwner) else 1000
+                problem = one_line(str(error) or type(error).__name__)[:limit]
                 site.update_status(state=State.JOINED, problem=problem, file_missing=isinstance(error, MissingFile))
         raise
 
@@ -393,7 +395,7 @@ class CheckedTasks(Conversation):
             self.data.record(in_session)
             self.data.journal(session_id, self.data.members.values() if session_id else ())
         except (FederatedError, OSError) as error:
-            cause = one_line(with_remedy(error, self.site.name))
+            cause = one_line(with_remedy(error, self.site))
             self.update_status(
                 state=State.JOINED, problem=f"tasks are declined: {cause}", file_missing=isinstance(error, MissingFile)
             )

@@ -61,6 +61,11 @@ def unit_of(site: Site, prefix: str = "federated") -> Path:
     return folder / f"{prefix}-{site.name.replace('@', ':')}.service"
 
 
+def resume_command(site: Site) -> str:
+    """Return the command that restarts a site in the way in which it has been running."""
+    return f"fed join --resume {site.name}{' --background' if unit_of(site).exists() else ''}"
+
+
 def systemctl(*arguments: str) -> bool:
     return subprocess.run(["systemctl", "--user", *arguments]).returncode == 0
 

@@ -15,7 +15,8 @@ from ..._data import Question
 from ..._text import say
 from ...errors import FederatedError
 from ..consent import policy, screen
-from ..doubts import InDoubt
+from ..doubts import InDoubt, with_remedy
+from ..runner import NeedsOwner
 from ..settings import Settings
 from ..site import Site
 from . import questions
@@ -54,10 +55,12 @@ def settled_review(site: Site, stored: Settings | None, changes: Sequence[Change
         try:
             review = Review(propose(Site(site.folder, terms), stored, request), site.settings, changes)
         except Question as question:
+            if request.approver is Approver.NOBODY and not request.is_invited:
+                raise NeedsOwner(with_remedy(question, site)) from None
             terms = questions.with_answers(terms, [question], request)
         except InDoubt as error:
             if (answered := questions.about_doubts(terms, error.doubts, request)) is None:
-                raise
+                raise NeedsOwner(str(error) if request.is_invited else with_remedy(error, site)) from None
             terms = answered
         else:
             if (answered := questions.next_terms(review)) is None:

@@ -11,6 +11,7 @@ from dataclasses import replace
 from ..._data import Question
 from ..._data.sheet import Doubt
 from ..._text import say
+from .. import service
 from ..consent import fields, redaction, units
 from ..options import check_conversations
 from ..runner import NeedsOwner
@@ -77,7 +78,7 @@ def with_default_redaction(proposal: Proposal) -> Settings | None:
         return None
     name = proposal.data.site.name
     if refusal := redaction.refusal(proposal.data):
-        command = "the command again" if proposal.request.is_invited else f"fed join --resume {name}"
+        command = "the command again" if proposal.request.is_invited else service.resume_command(proposal.data.site)
         raise NeedsOwner(f"{refusal} To choose, run {command} with --redact yes or --redact no")
     say(f"{name} keeps identifiers and rare phrases out of training. To learn them too, pass --redact no.")
     return replace(proposal.terms, redact=True)

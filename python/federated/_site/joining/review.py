@@ -22,7 +22,9 @@ from ..status import State
 from .proposal import Proposal
 from .request import Approver, Request
 
-OR_WITH_INVITATION = ", or use the invitation in a terminal without --yes; the code is still valid"
+OR_WITH_INVITATION = (
+    ", or use the invitation in a terminal without --yes, or with --accept-changes; the code is still valid"
+)
 
 
 @dataclass(frozen=True)

@@ -261,7 +261,7 @@ class TenantData(SiteData):
         """Record the tenants that were skipped, and those that have been deleted."""
         for tenant, error in self.errors.items():
             (tenants.forget_data if isinstance(error, NoRows) else tenants.save)(member := tenants.get(tenant))
-            skipped = one_line(with_remedy(error, self.site.name) or type(error).__name__)[:1000]
+            skipped = one_line(with_remedy(error, self.site) or type(error).__name__)[:1000]
             in_doubt = isinstance(error, InDoubt) or None
             update_status(member.folder, state=State.JOINED, skipped=skipped, in_doubt=in_doubt, examples=None)
         found = set(self.found)
