@@ -1052,8 +1052,11 @@ sub additions
 		'epsilons of lineages' => "SELECT id, epsilon FROM federated.sessions,
 			json_extract_path_text(federated_session(id), 'privacy', 'lineage_epsilon') epsilon
 			WHERE epsilon IS NOT NULL",
+		# A noisy accuracy is shown only with its interval, which needs a count that these Islands do not report.
 		judgements => "SELECT version_id, judgement -> 'code', judgement -> 'evidence' FROM federated.versions
-			WHERE judgement ? 'evidence' AND published_at IS NOT NULL") if $self->has('0.7.0');
+			WHERE judgement ? 'evidence' AND published_at IS NOT NULL
+			  AND NOT (judgement ->> 'code' = 'inconclusive' AND judgement ->> 'evidence' = 'held_out' AND workload_id IN
+				(SELECT workload_id FROM federated.sessions WHERE config ->> 'dp_mode' = 'record'))") if $self->has('0.7.0');
 	%query = (
 		%query,
 		'public examples' => 'SELECT version_id, public_examples, answers FROM federated.lineage
