@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from .._data.sheet import MAP
+from .._data.sheet import MAP, VALUES
 from .._data.tenants import PLACEHOLDER
 from .._text import shell_words
 from ..errors import FederatedError
@@ -22,7 +22,7 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
     """Return the settings with the given options and answers. An empty answer removes a saved one."""
     # The answers about fields wait for the workload's present schema.
     about_file = {key: text for key, text in answers.items() if not is_about_field(key, settings.spec.declaration)}
-    merged = {**settings.answers, **about_file}
+    merged = {**answers_for(settings, options.get("FILE") or settings.file), **about_file}
     merged = {key: text for key, text in merged.items() if text or key not in settings.answers or key.startswith(MAP)}
     new: Settings = replace(with_options(settings, options), answers=merged)
     new = replace(new, chose_share=new.chose_share or options.get("--share") is not None)
@@ -49,6 +49,13 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
     if new.requires_record_noise:
         check_record_noise(new)
     return new
+
+
+def answers_for(settings: Settings, file: str) -> Mapping[str, str]:
+    """Return the saved answers that apply to a file. Values that were confirmed in another file are checked again."""
+    if file == settings.file:
+        return settings.answers
+    return {key: text for key, text in settings.answers.items() if not key.startswith(VALUES)}
 
 
 def with_own_epsilon(settings: Settings, saved: Budget) -> Settings:
