@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from safetensors.torch import load_file, save_file
-from sites import saved_site
+from sites import saved_site, settings_with
 from support.site import clinic, idle  # noqa: F401 - fixtures
 from table_models import saved_model
 
@@ -17,8 +17,9 @@ from federated import FederatedError
 from federated import _commands as commands
 from federated._data import read
 from federated._site import dataset, new_rows
-from federated._site.doubts import InDoubt
+from federated._site.doubts import InDoubt, with_remedy
 from federated._site.folder import Folder
+from federated._site.options import apply_options
 from federated._site.settings import Tenancy
 from federated._site.site import folder_of
 from federated._site.tenants.data import data_of
@@ -83,6 +84,24 @@ def test_an_answer_settles_only_its_own_column_and_outlasts_the_doubt():
     reading_of(patients(40), {"values:weight": "right"}).sheet.refuse_unused_answers()
     with pytest.raises(FederatedError, match='must be right or wrong, but is "yes"'):
         reading_of(rows, {"values:weight": "yes"})
+
+
+def test_an_answer_holds_only_for_its_file():
+    right, other = {"values:weight": "right"}, {"decimal": ","}
+    saved = settings_with(training=TABLE, file="a.csv", answers=right | other)
+    for file in (None, "a.csv"):
+        assert apply_options(saved, {"FILE": file}, {}).answers == saved.answers
+    assert apply_options(saved, {"FILE": "b.csv"}, {}).answers == other
+    assert apply_options(saved, {"FILE": "b.csv"}, right).answers == saved.answers
+
+
+def test_a_running_site_gets_advice_that_it_can_follow():
+    old, folder = patients(1000), Folder(Path.cwd())
+    new_rows.accept(folder, reading_of(old))
+    new_rows.doubt_values(folder, reading := reading_of([*old, *patients(30, factor=10, seed=1)]))
+    advice = with_remedy(InDoubt(reading.sheet.doubts), "north")
+    assert advice.count("If the values are right") == 1 and "a new workload" in advice
+    assert advice.endswith("stop north and give that option to fed join --resume north")
 
 
 def test_the_answer_also_settles_a_column_that_is_mostly_out_of_range():

@@ -109,6 +109,7 @@ def test_only_common_codes_are_kept(drafted: Drafter) -> None:
     codes = [*["A00"] * 60, *["B00"] * 40, *["C00"] * 20, *(f"Z{n}" for n in range(120))]
     columns, notes = drafted({"icd10": codes})
     assert columns["icd10"]["values"] == ["A00", "B00", "C00"] and "keeps 3 of its 123 values" in notes
+    assert 'list all its "values"' in notes and "--draft FILE" in notes
     # The rows of C00 are those of five patients.
     patients = {"icd10": codes, "patient_id": [row // 4 for row in range(ROWS)]}
     for wishes in ({}, {"group": "patient_id"}):

@@ -111,7 +111,12 @@ def test_the_screen_warns_of_a_weak_or_void_guarantee():
     saved_site("other", training=TABLE, file="b.csv")
     for site in (plain, private):
         (warning,) = gaps.voided_guarantees(site, reading_of("a.csv"))
-        assert "same data, so it voids" in warning
+        assert "allows sessions without an epsilon. It uses the same data, so any such session voids" in warning
+
+
+def test_the_warning_about_persons_names_the_column_and_no_option_of_the_site():
+    site = saved_site("north", training=PRIVATE, answers={"group-column": "patient_id"})
+    assert 'Splitting your data by "patient_id" does not' in "".join(describe.describe(site.settings, ""))
 
 
 @pytest.mark.parametrize(

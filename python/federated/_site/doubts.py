@@ -44,5 +44,5 @@ def with_remedy(error: Exception, site: Site) -> str:
     if not isinstance(error, InDoubt):
         return str(error)
     if any(doubt.stops for doubt in error.doubts):
-        return f"{error} Correct the data, or give that option to {resume}"
-    return f"{error} To agree to the new split, run {resume} --accept-changes"
+        return f"{error} Correct the data, or stop {name} and give that option to {resume}"
+    return f"{error} To agree to the new split, stop {name} and run {resume} --accept-changes"

@@ -37,7 +37,7 @@ MAX_LOSSES, MAX_CAUSES = 10, 3
 REMEDIES = {
     Kind.LEFT_OUT: "Correct these rows.",
     Kind.UNKNOWN: "Correct these values, or translate them with --map COLUMN:VALUE=KNOWN.",
-    Kind.OUTSIDE: "Check the column's unit. If the values are right, ask the workload's creator for a wider range.",
+    Kind.OUTSIDE: "Check the column's unit. For a wider range, ask the creator for a new workload.",
     Kind.MISSING: "Check that your export still fills this column.",
 }
 # Recipes give the reason for leaving out a row only as text.

@@ -119,8 +119,11 @@ def voided_guarantees(site: Site, reading: Reading) -> Iterator[str]:
             pair = sorted((site.settings, other.settings), key=lambda one: one.is_always_noisy)
             shares_data[pair[0].workload, pair[1].workload] |= has_same_data(other, reading)
     for (plain, private), is_same in shares_data.items():
-        overlap = "It uses the same data, so it" if is_same else "For anybody in both, it"
-        yield f'Warning: "{plain}" has no epsilon. {overlap} voids the guarantee of "{private}".'
+        overlap = "It uses the same data, so" if is_same else "For anybody in both,"
+        yield (
+            f'Warning: "{plain}" allows sessions without an epsilon. {overlap} any such session voids the guarantee of'
+            f' "{private}".'
+        )
 
 
 def shared_budget(site: Site) -> Iterator[str]:

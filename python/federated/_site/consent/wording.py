@@ -74,10 +74,10 @@ def warnings(settings: Settings, epsilon: float, demands_noise: bool = False) ->
     if lost := given_up(settings, demands_noise):
         kept = " Identifiers such as e-mail addresses are still replaced." if settings.masks else ""
         yield f"Warning: record-level noise replaces {lost}. It does not hide what many {unit}s have in common.{kept}"
-    if unit == "row" and settings.answers.get(GROUP, NO_GROUP) != NO_GROUP:
+    if unit == "row" and (group := settings.answers.get(GROUP, NO_GROUP)) != NO_GROUP:
         yield (
-            "Your --group option does not make epsilon protect persons. To protect all rows of one person, the workload"
-            " must be created with --group."
+            f'Splitting your data by "{group}" does not make epsilon protect persons. To protect all rows of one'
+            " person, the workload must be created with --group."
         )
 
 

@@ -355,7 +355,7 @@ class ColumnReader:
                 raise FederatedError(
                     f"{problem}{' Most rows would be clamped or left out.' * self.clamps}"
                     f' If a special value means "not measured", add {option}. If the values are'
-                    " right, the workload needs a wider range."
+                    " right, ask the creator for a new workload with a wider range in its --option columns."
                     f" To go on without one, add {confirming_option(column.name)}"
                 )
             self.signs.append(problem)

@@ -233,7 +233,8 @@ class SampleColumn:
         if len(names) < total:
             self.notes.append(
                 f'"{self.name}" keeps {len(names):,} of its {total:,} values, which at least {ENOUGH_PEOPLE} people of'
-                f" the sample have. {others}."
+                f' the sample have. {others}. To keep them, list all its "values" in the file that'
+                " fed workload create --draft FILE writes."
             )
         return {"values": in_order(names)}
 
