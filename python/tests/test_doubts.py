@@ -99,7 +99,10 @@ def test_a_running_site_gets_advice_that_it_can_follow():
     old, folder = patients(1000), Folder(Path.cwd())
     new_rows.accept(folder, reading_of(old))
     new_rows.doubt_values(folder, reading := reading_of([*old, *patients(30, factor=10, seed=1)]))
-    advice = with_remedy(InDoubt(reading.sheet.doubts), "north")
+    error, site = InDoubt(reading.sheet.doubts), saved_site("north")
+    assert "stop north" not in with_remedy(error, site)
+    with site.folder.lock():
+        advice = with_remedy(error, site)
     assert advice.count("If the values are right") == 1 and "a new workload" in advice
     assert advice.endswith("stop north and give that option to fed join --resume north")
 

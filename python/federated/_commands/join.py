@@ -21,6 +21,7 @@ from .._site import lifecycle
 from .._site.consent import policy
 from .._site.invitation import locate
 from .._site.joining.request import Approver, Request
+from .._site.runner import AlreadyShown
 from .._site.settings import RECORD_NOISE, SHARES
 from .._site.site import open_site
 from .._site.tenants.lifecycle import take_back
@@ -162,15 +163,22 @@ def command(arguments: list[str]) -> int:
         is_address = args.resume is not None and ":" in str(args.file)
         advice = ". To give the coordinator's new address, use --address" * is_address
         raise FederatedError(f'there is no file "{args.file}"{advice}')
-    with WARNING_FILTER:
-        if args.resume is None:
-            code, url = read_code(args.code_file), locate(args.coordinator)
-            lifecycle.join(url, code, request_of(args, url))
-        elif args.tenant is None:
-            lifecycle.resume(site := open_site(args.resume), request_of(args, site.settings.url))
-        else:
-            take_back(site := open_site(args.resume), args.tenant, request_of(args, site.settings.url))
+    try:
+        with WARNING_FILTER:
+            take_part(args)
+    except AlreadyShown as error:
+        return error.exit_code
     return 0
+
+
+def take_part(args: argparse.Namespace) -> None:
+    if args.resume is None:
+        code, url = read_code(args.code_file), locate(args.coordinator)
+        lifecycle.join(url, code, request_of(args, url))
+    elif args.tenant is None:
+        lifecycle.resume(site := open_site(args.resume), request_of(args, site.settings.url))
+    else:
+        take_back(site := open_site(args.resume), args.tenant, request_of(args, site.settings.url))
 
 
 def parse(parser: Parser, arguments: list[str]) -> argparse.Namespace:

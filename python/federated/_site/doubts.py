@@ -43,6 +43,8 @@ def with_remedy(error: Exception, site: Site) -> str:
         return f"{error}, using {resume} --answer"
     if not isinstance(error, InDoubt):
         return str(error)
+    # The command restarts a service by itself.
+    stop = f"stop {site.name} and " if site.folder.is_running() and not service.unit_of(site).exists() else ""
     if any(doubt.stops for doubt in error.doubts):
-        return f"{error} Correct the data, or stop {name} and give that option to {resume}"
-    return f"{error} To agree to the new split, stop {name} and run {resume} --accept-changes"
+        return f"{error} Correct the data, or {stop}give that option to {resume}"
+    return f"{error} To agree to the new split, {stop}run {resume} --accept-changes"

@@ -13,7 +13,7 @@ from .._client.display import basis_words, lost, metric_words
 from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
-from . import guesses, keys, leaving, lifecycle, memorised, new_rows, runner
+from . import guesses, keys, leaving, lifecycle, memorised, new_rows, runner, service
 from .budget import accounts, describe, readiness, repair
 from .consent import fields, gaps, guarantees, wording
 from .consent.changes import workload_change
@@ -48,6 +48,9 @@ class SiteReport:
         self.current_state = State.LEFT if site.status.state is State.LEFT else State.JOINED
         self.site, self.status, self.is_running = site, site.status, site.folder.is_running()
         self.model = installed(site.folder.models)
+        # The error with which the site last ended. A missing file may be back, so find_problems() checks that.
+        has_failed = self.status.has_failed and not self.is_running and not self.status.file_missing
+        self.failure = self.status.problem if has_failed else None
         self.problems = self.find_problems()
         # The coordinator's statements on the newest session and on that of the model in use.
         self.guarantees: list[dict[str, Any]] = []
@@ -60,7 +63,9 @@ class SiteReport:
             self.alerts, cause = [], f"The coordinator refuses this Island: {error}."
             if error.exit_code == NO_CONNECTION:
                 cause = f"The coordinator is unreachable: {error}. {lifecycle.moving_advice(site)}."
-            self.activity = [f"{self.state(self.status.reason)} {self.alert(cause)}"]
+            state = self.state(self.status.reason)
+            is_repeated = error.exit_code != NO_CONNECTION and one_line(str(error)) in state
+            self.activity = [state if is_repeated else f"{state} {self.alert(cause)}"]
         if self.current_state is not State.LEFT:
             self.alerts += map(one_line, [*self.problems, *tenant_report.alerts(site)])
             # Any other alert already names the cause.
@@ -81,7 +86,7 @@ class SiteReport:
         return line
 
     def find_problems(self) -> list[str]:
-        problem, file = self.status.problem, self.site.settings.file
+        problem, file = None if self.failure else self.status.problem, self.site.settings.file
         # The Island itself notices only at its next session that the file is gone, or is back.
         if self.status.state is not State.LEFT and not os.access(file, os.R_OK):
             problem = problem or f'the file "{file}" cannot be read'
@@ -201,6 +206,10 @@ class SiteReport:
         if change:
             self.current_state = State.NEEDS_CONSENT
             return self.alert(f'{name} needs new consent for "{workload}": {change}. Review it with {resume}.')
+        if self.failure:
+            line = f'{name} is stopped, because its last run for "{workload}" failed: {self.failure.rstrip(".")}.'
+            advice = f"Once that is resolved, start it with {service.resume_command(self.site)}."
+            return self.alert(line if resume in line else f"{line} {advice}")
         if not self.is_running:
             return self.alert(f'{name} takes part in "{workload}" and is stopped; start it with {resume}.')
         if self.status.state is State.TRAINING:

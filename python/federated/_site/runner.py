@@ -68,6 +68,10 @@ class Closed(NeedsOwner):
         super().__init__(f'{site.name} cannot train "{workload}": {site.settings.closed_reason}')
 
 
+class AlreadyShown(FederatedError):
+    """Reports that fed has ended with an error that the owner has already seen among its events."""
+
+
 class Terminated(BaseException):
     """SIGTERM has arrived, for example from systemd."""
 
@@ -94,7 +98,7 @@ def run(data: SiteData) -> None:
         WARNING_FILTER.stop()
         tasks = CheckedTasks(data)
         say(f"{site.name} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.")
-        tasks.worker.serve(tasks)
+        tasks.serve()
 
 
 def follow_once(site: Site) -> None:
@@ -129,7 +133,8 @@ def noting_failure(site: Site) -> Iterator[None]:
                 # A message for the owner ends with the command to run, which must not be cut off.
                 limit = None if isinstance(error, NeedsOwner) else 1000
                 problem = one_line(str(error) or type(error).__name__)[:limit]
-                site.update_status(state=State.JOINED, problem=problem, file_missing=isinstance(error, MissingFile))
+                is_missing = isinstance(error, MissingFile)
+                site.update_status(state=State.JOINED, problem=problem, has_failed=True, file_missing=is_missing)
         raise
 
 
@@ -203,13 +208,27 @@ class CheckedTasks(Conversation):
         self.current_task: dict[str, str] | None = None
         self.reported_evaluations: int | None = None
         self.has_declared = False
+        self.last_error: str | None = None
         self.device_turn = DeviceTurn()
         self.lateness = Lateness(site.status.deadline_problem)
         self.poll_at = self.polled_at = self.last_task_at = 0.0
         arguments = self.island._arguments(site.settings.workload, data.declared_samples)
         super().__init__(arguments, self.island._env, self.on_fed_event)
 
+    def serve(self) -> None:
+        try:
+            self.worker.serve(self)
+        except FederatedError as error:
+            if one_line(str(error)) == self.last_error:
+                raise AlreadyShown(str(error)) from None
+            raise
+
     def on_fed_event(self, event: dict[str, Any]) -> None:
+        if event.get("level") == "error":
+            # fed does not say whether it will go on, so this may be the error with which the command ends.
+            self.last_error = one_line(event["message"])
+            print_wrapped(f"fed: {event['message']}", file=sys.stderr, flush=True)
+            return
         if event.get("event") == "accepted":
             service.reset_back_off(self.site)
             if sender := self.data.members.get(event.get("host_id", self.site.host_id)):
@@ -403,7 +422,7 @@ class CheckedTasks(Conversation):
             self.update_status(state=State.NEEDS_CONSENT if change else State.JOINED, reason=change, problem=None)
             if change is None:
                 return True
-            cause = f"{change}. Correct the data, or agree with fed join --resume {self.site.name}"
+            cause = f"{change}. Correct the data, or stop the Island and agree with fed join --resume {self.site.name}"
         # Sessions that have begun must not go on with rows that may have been deleted.
         self.checked_sessions.clear()
         if self.site.status != before:

@@ -50,6 +50,8 @@ class Status:
     # The change that needs consent.
     reason: str | None = None
     problem: str | None = None
+    # That problem has ended the site's process.
+    has_failed: bool | None = None
     # These two causes can go away while the Island is stopped or idle, so fed status checks them again.
     workload_changed: bool | None = None
     file_missing: bool | None = None
@@ -93,5 +95,6 @@ def update_status(folder: Folder, **changes: Any) -> None:
         changes.setdefault("in_doubt", None)
     if "problem" in changes:
         changes.setdefault("file_missing", None)
+        changes.setdefault("has_failed", None)
     status = replace(read_status(folder), **changes)
     write_json(folder.status, {name: value for name, value in asdict(status).items() if value is not None})
