@@ -82,6 +82,14 @@ SELECT test.continued(:workload, 5, 2, config) FROM jsonb_array_elements('[
 	{"warmup_rounds": 3, "learning_rate_schedule": "cosine"}, {"allow_join": true}, {"auto_settings": true},
 	{"islands": ["island-a", "island-b", "island-c", "absent"], "hyperparameters": {"note": "it''s"}}]') config;
 
+-- A schedule that has ended begins again.
+BEGIN;
+SELECT test.stopped(:workload, 3, 2, '{"learning_rate": 0.1, "learning_rate_schedule": "linear"}') AS ended \gset
+UPDATE federated.sessions SET total_rounds = 2 WHERE id = :'ended';
+SELECT test.try('regress_creator', format('SELECT federated_plan_session(%s, 2, %L) #> %L', :workload,
+										  jsonb_build_object('continues', :'ended'), '{config,learning_rate}'));
+ROLLBACK;
+
 -- A continuation gets the rest of the credits, also if the request repeats the whole budget.
 SELECT test.stopped(:workload, 5, 2, '{"price": {"per_round": 1}, "budget": 13}') AS priced \gset
 SELECT test.try('regress_creator', format('SELECT federated_plan_session(%s, 3, %L) #> %L', :workload,
@@ -154,6 +162,20 @@ ROLLBACK;
 BEGIN;
 SELECT FROM federated_suspend_island('island-c', 'audit');
 SELECT test.starts_with(:'outage');
+ROLLBACK;
+
+-- Nor does it wait for one whose conditions it no longer meets.
+BEGIN;
+SELECT FROM test.run_as('regress_c', format('SELECT federated_accept_workload(%s, 1, NULL, %L)', :waits,
+											'{"require": ["secure_aggregation"]}'));
+SELECT split_part(test.starts_with(:'outage'), ' ', 1);
+ROLLBACK;
+
+-- A third part does not wait for a site that was removed during the second.
+BEGIN;
+SELECT test.stop_after(test.continue(:'outage'), 1) AS middle \gset
+SELECT FROM federated_remove_site(:waits, 'island-c');
+SELECT split_part(test.starts_with(:'middle'), ' ', 1);
 ROLLBACK;
 
 -- Waiting for more Islands changes neither the size of a buffer nor the terms of distributed noise.

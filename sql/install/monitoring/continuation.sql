@@ -9,6 +9,9 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET jit = off
 AS $$
 DECLARE
+	-- A later part has raised its minimum to wait for Islands that may have left since.
+	minimum CONSTANT integer := (SELECT min((s.config -> 'min_participants')::integer) FROM federated.sessions s
+								 WHERE s.id = ANY (federated.session_parts(session)));
 	sites jsonb;
 	awaited bigint[];
 BEGIN
@@ -26,9 +29,12 @@ BEGIN
 	END IF;
 	awaited := federated.available_islands(session.workload_id, ARRAY(
 		SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL));
+	awaited := federated.ids_except(awaited, ARRAY(
+		SELECT c.island_id FROM federated.conditional_consents(session.workload_id, awaited) c
+		WHERE federated.unmet_stated_condition(session, c) IS NOT NULL));
 	-- The default of buffer_size grows with min_participants.
 	RETURN jsonb_strip_nulls(jsonb_build_object('islands', sites, 'buffer_size', session.config -> 'buffer_size',
-		'min_participants', greatest(cardinality(awaited), (session.config -> 'min_participants')::integer)));
+		'min_participants', greatest(cardinality(awaited), minimum)));
 END
 $$;
 COMMENT ON FUNCTION federated.continued_participants(federated.sessions) IS
@@ -42,6 +48,10 @@ DECLARE
 	warmup CONSTANT integer := coalesce(session.config -> 'warmup_rounds', '0');
 	changes jsonb := '{}';
 BEGIN
+	-- A schedule that has run its course would leave a rate of zero, so it begins again.
+	IF done >= session.total_rounds THEN
+		RETURN changes;
+	END IF;
 	IF warmup > 0 THEN
 		changes := jsonb_build_object('warmup_rounds', greatest(0, warmup - done));
 	END IF;
