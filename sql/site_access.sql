@@ -41,6 +41,14 @@ SELECT d - '{id,created_at,current_version,sites,sessions}'::text[], d #> '{curr
 FROM CAST(test.run_as('regress_creator', $$SELECT federated_workload('ward')$$) AS jsonb) d;
 SELECT who, test.outcome(who, $$SELECT federated_workload('ward')$$)
 FROM unnest('{regress_viewer,regress_other,regress_a}'::name[]) who;
+-- It omits the defaults of a recipe that auto_settings replaces.
+BEGIN;
+UPDATE federated.workloads SET training = '{"recipe": "table", "recipe_revision": 3, "given_keys": ["local_epochs"],
+	"config": {"local_epochs": 5, "learning_rate": 0.002, "batch_size": 8}}' WHERE name = 'ward';
+SELECT federated_workload('ward') -> 'config';
+UPDATE federated.workloads SET training = jsonb_set(training, '{config,auto_settings}', 'false') WHERE name = 'ward';
+SELECT federated_workload('ward') -> 'config';
+ROLLBACK;
 
 -- A removal outlasts the trash, and only the owner ends it.
 SET federated.trash_retention = 3600;

@@ -19,6 +19,23 @@ $$;
 COMMENT ON FUNCTION federated.workload_protections(federated.workloads) IS
 	'Return the protections that a workload requires, and what is left of its privacy budget';
 
+CREATE OR REPLACE FUNCTION federated.workload_config(workload federated.workloads) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	config CONSTANT jsonb := coalesce(workload.training -> 'config', '{}');
+	given CONSTANT text[] := federated.given_settings(NULL, workload);
+BEGIN
+	IF config @> '{"auto_settings": false}' THEN
+		RETURN config;
+	END IF;
+	RETURN config - ARRAY(SELECT key FROM jsonb_object_keys(config) key WHERE key <> ALL (given));
+END
+$$;
+COMMENT ON FUNCTION federated.workload_config(federated.workloads) IS
+	'Return a workload''s config without the defaults of its recipe that sessions replace';
+
 CREATE OR REPLACE FUNCTION federated.workload_sites(workload_id bigint)
 RETURNS TABLE (host_id text, state text, reason text, samples bigint, members bigint)
 LANGUAGE plpgsql STABLE
@@ -89,7 +106,7 @@ BEGIN
 		'current_version', CASE WHEN current.id IS NOT NULL THEN json_build_object(
 			'version', current.version, 'kind', current.kind, 'published_at', current.published_at,
 			'judgement', federated.read_judgement(current.id)) END,
-		'config', coalesce(workload.training -> 'config', '{}'), 'requirements', workload.requirements,
+		'config', federated.workload_config(workload), 'requirements', workload.requirements,
 		'protections', federated.workload_protections(workload), 'price', workload.price,
 		'sites', ARRAY(SELECT s FROM federated.workload_sites(workload.id) s ORDER BY s.host_id COLLATE "C"),
 		'invitations', CASE WHEN is_owner THEN ARRAY(
