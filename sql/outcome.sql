@@ -71,6 +71,8 @@ SELECT test.brief(test.run('[[1, 1]]')), test.brief(test.run('[[1, 1], [2, 2]]',
 SELECT test.box(test.run(format('[[{"accuracy": 0.9, "samples": %s}, {"accuracy": 0.6, "samples": %s}],
 								  [{"accuracy": %s}, {"accuracy": %s}]]', a, 1000 - a, x, y)::jsonb))
 FROM (VALUES (900, 0.9, 0.6), (900, 0.98, 0.72), (100, 0.8, 0.5)) c (a, x, y);
+-- The figure shows every change that the headline names
+SELECT test.box(test.run('[[0.0564, 0.0564], [0.0558, 0.0558]]'));
 SELECT test.box(test.run('[[1, 5, null], [null, 5, 9]]')), test.box(test.run('[[1, null], [null, 2]]'));
 -- So the last version is not the best merely because its weights differ
 SELECT test.brief(test.run('[[9, 9], [1, 3], [{"loss": 1.1, "samples": 900}, 3.1]]', '{"publish": "best"}'));

@@ -66,12 +66,19 @@ CREATE OR REPLACE FUNCTION federated.change_text(before jsonb, after jsonb) RETU
 LANGUAGE plpgsql IMMUTABLE STRICT
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	change CONSTANT numeric := after::numeric - before::numeric;
+	direction CONSTANT text := CASE WHEN change > 0 THEN 'rose' ELSE 'fell' END;
+	decimals integer;
 BEGIN
-	IF federated.score_text(before) = federated.score_text(after) THEN
+	IF federated.score_text(before) <> federated.score_text(after) THEN
+		RETURN format('%s from %s to %s', direction, federated.score_text(before), federated.score_text(after));
+	ELSIF federated.is_negligible(change, before::numeric) THEN
 		RETURN 'stayed at ' || federated.score_text(after);
 	END IF;
-	RETURN format('%s from %s to %s', CASE WHEN after > before THEN 'rose' ELSE 'fell' END,
-				  federated.score_text(before), federated.score_text(after));
+	-- The verdict counts this change, so the figures need enough decimals to show it.
+	decimals := ceil(-log(abs(change)));
+	RETURN format('%s from %s to %s', direction, round(before::numeric, decimals), round(after::numeric, decimals));
 END
 $$;
 COMMENT ON FUNCTION federated.change_text(jsonb, jsonb) IS 'Say how a metric has changed';
