@@ -54,6 +54,11 @@ SELECT FROM federated_share_workload(:workload, 'regress_other');
 -- The key names an ended session of the workload that has no continuation, and the base is one of its versions.
 SELECT test.without_id(test.try('regress_creator', format('SELECT federated_plan_session(%s, 1, %L)', :workload,
 														  jsonb_build_object('continues', :'first'))));
+BEGIN;
+UPDATE federated.sessions SET status = 'completed' WHERE id = :'second';
+SELECT test.without_id(test.try('regress_creator', format('SELECT federated_plan_session(%s, 1, %L)', :workload,
+														  jsonb_build_object('continues', :'first'))));
+ROLLBACK;
 SELECT test.without_id(test.try('regress_' || creator, format('SELECT federated_plan_session(%s, %s, %L) IS NULL',
 	:workload, rounds, jsonb_build_object('continues', :'third', 'base_version', '3') || config::jsonb)))
 FROM (VALUES ('creator', 1, '{}'), ('creator', 1, '{"continues": "first"}'), ('other', 1, '{}'), ('creator', 0, '{}'),

@@ -56,7 +56,7 @@ AS $$
 DECLARE
 	named CONSTANT text := config ->> 'continues';
 	earlier federated.sessions;
-	later uuid;
+	later federated.sessions;
 	allowed text;
 BEGIN
 	IF jsonb_typeof(config -> 'continues') IS DISTINCT FROM 'string' OR config ? 'validation' THEN
@@ -72,13 +72,16 @@ BEGIN
 			OR federated.starts_afresh(earlier.workload_id)
 			THEN 'a training session that has ended, but not a regression or that of a region' END;
 	PERFORM federated.refuse_config('continues', to_jsonb(named), allowed) WHERE allowed IS NOT NULL;
-	later := (SELECT s.id FROM federated.continuations(earlier) s LIMIT 1);
-	IF later IS NOT NULL THEN
+	SELECT * INTO later FROM federated.continuations(earlier) LIMIT 1;
+	IF FOUND THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('session %s has already been continued', earlier.id),
-			DETAIL = format('Its next part is session %s.', later),
-			HINT = 'Wait for that session, or continue it once it has ended.';
+			DETAIL = format('Its next part is session %s.', later.id),
+			HINT = CASE WHEN later.finished_at IS NULL THEN 'Wait for that session, or continue it once it has ended.'
+						WHEN later.status = 'completed'
+							THEN 'That session has completed. To train further, start a session without "continues".'
+						ELSE 'That session has ended. Continue it instead.' END;
 	END IF;
 	RETURN earlier;
 END
