@@ -92,8 +92,8 @@ BEGIN
 	LOOP
 		PERFORM federated.warn(
 			notice,
-			detail => 'These Islands decline their tasks until they have verified the keys of the other Islands.'
-				' They need no restart.');
+			detail => 'These Islands decline their tasks, so a session that needs them fails unless they verify the'
+				' keys first. If it fails, verify the keys and start it again.');
 	END LOOP;
 END
 $$;
