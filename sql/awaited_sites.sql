@@ -59,3 +59,25 @@ FROM json_array_elements(federated_session(:'s') -> 'notice_details') n;
 SELECT test.wake('c');
 SELECT test.until_null(:'s'), test.participants(:'s'), federated_session(:'s') -> 'notices';
 ROLLBACK;
+
+-- A session that spends the epsilon of its workload also waits for a site that is still joining.
+BEGIN;
+SET LOCAL application_name = 'regress fed/0.12.0';
+SET LOCAL client_min_messages = error;
+SELECT test.workload('spends', 0) AS w \gset
+SELECT FROM federated_set_training(:w, '{"recipe": "own:Recipe", "privacy": {"epsilon": 3, "delta": 1e-5, "unit": "row",
+	"sampling_rate": 1, "steps": 1, "clip_norm": 1, "learning_rate": 0.1}}');
+SELECT count(test.run_as('regress_' || i, format('SELECT federated_accept_workload(%s, 1, ''row'')', :w)))
+FROM string_to_table('ab', NULL) i;
+SELECT FROM test.wake('ab'), federated_invite_site(:w, 'late');
+\set share '{"epsilon_budget": 1}'
+SELECT n ->> 'text' FROM json_array_elements(federated_plan_session(:w, 1, :'share') -> 'notice_details') n
+WHERE n ->> 'code' = 'sites_awaited';
+SELECT test.reaches(:w, :'share'), test.reaches(:w, :'share'::jsonb || '{"min_participants": 2}'),
+	   test.reaches(:w, :'share'::jsonb || '{"islands": ["island-a", "island-b"]}');
+SELECT c.name, test.reaches(:w, :'share', 'UPDATE federated.tokens SET ' || c.change || $$ WHERE host_id = 'late'$$)
+FROM (VALUES ('revoked', 'revoked_at = now()'), ('expired', 'expires_at = now()'),
+			 ('just redeemed', $$role = 'federated_island'$$),
+			 ('redeemed yesterday', $$role = 'federated_island', issued_at = now() - '1 day'::interval$$)
+) c (name, change);
+ROLLBACK;

@@ -1,4 +1,5 @@
--- The wait for sites that have joined a workload, but are offline when one of its sessions starts.
+-- The wait for sites that have joined a workload, but are offline when one of its sessions starts, and for
+-- sites that are still joining a workload with an epsilon.
 --
 -- A site that returns a minute after the start would miss the whole session. A creator who sets min_participants has
 -- said how many Islands are enough, and sessions that admit newcomers lose nothing by starting.
@@ -48,6 +49,28 @@ $$;
 COMMENT ON FUNCTION federated.is_expected_back(federated.sessions, federated.islands) IS
 	'Return whether an Island was seen in the last week, and could join a session if it were online';
 
+-- A workload's epsilon never renews, so a later session cannot make up for a site that this one has missed.
+-- A site redeems its code before it accepts the workload, so a token that was issued recently counts too.
+CREATE OR REPLACE FUNCTION federated.joining_sites(session federated.sessions) RETURNS text[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT EXISTS (SELECT FROM federated.workloads w WHERE w.id = session.workload_id AND w.training ? 'privacy') THEN
+		RETURN '{}';
+	END IF;
+	RETURN ARRAY(
+		SELECT DISTINCT i.host_id FROM federated.tokens t JOIN federated.islands i ON i.host_id = t.host_id
+		WHERE t.workload_id = session.workload_id AND t.revoked_at IS NULL AND t.expires_at > statement_timestamp()
+		  AND (t.role = 'federated_invited' OR t.issued_at > statement_timestamp() - interval '1 hour')
+		  AND i.suspended_at IS NULL AND i.max_islands IS NULL AND i.group_name IS NULL
+		  AND federated.is_wanted(session.config, i.host_id)
+		  AND NOT EXISTS (SELECT FROM federated.consents c WHERE c.island_id = i.id AND c.workload_id = t.workload_id));
+END
+$$;
+COMMENT ON FUNCTION federated.joining_sites(federated.sessions) IS
+	'List the invited sites that have not yet accepted a session''s workload, if that workload has an epsilon';
+
 CREATE OR REPLACE FUNCTION federated.awaited_sites(session federated.sessions, ready bigint[]) RETURNS text[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -67,7 +90,9 @@ BEGIN
 	IF absent <> '{}' THEN
 		absent := federated.ids_except(federated.willing_islands(session, ready || absent), ready);
 	END IF;
-	RETURN ARRAY(SELECT i.host_id FROM federated.islands i WHERE i.id = ANY (absent) ORDER BY i.host_id COLLATE "C");
+	RETURN ARRAY(SELECT site FROM unnest(ARRAY(SELECT i.host_id FROM federated.islands i WHERE i.id = ANY (absent))
+										 || federated.joining_sites(session)) site
+				 ORDER BY site COLLATE "C");
 END
 $$;
 COMMENT ON FUNCTION federated.awaited_sites(federated.sessions, bigint[]) IS
@@ -81,6 +106,8 @@ DECLARE
 	until CONSTANT timestamptz := federated.awaits_sites_until(session);
 	ready bigint[];
 	sites text[];
+	joining text[];
+	action text;
 BEGIN
 	IF session.status <> 'recruiting' OR (until > statement_timestamp()) IS NOT TRUE THEN
 		RETURN;
@@ -93,16 +120,20 @@ BEGIN
 	sites := federated.awaited_sites(session, ready);
 	IF sites = '{}' THEN
 		RETURN;
-	ELSIF session.id IS NULL THEN
+	END IF;
+	joining := federated.joining_sites(session);
+	action := CASE WHEN joining = '{}' THEN 'come online' WHEN joining @> sites THEN 'join'
+				   ELSE 'join or come online' END;
+	IF session.id IS NULL THEN
 		RETURN NEXT federated.message('sites_awaited', format(
-			'the session would wait up to five minutes for %s to come online', federated.first_names(sites)), sites)
+			'the session would wait up to five minutes for %s to %s', federated.first_names(sites), action), sites)
 			|| '{"hint": "To start at once, set min_participants"}';
 	ELSE
 		RETURN NEXT federated.message('sites_awaited', format(
-			'waiting for %s to come online; training begins at %s UTC at the latest', federated.first_names(sites),
+			'waiting for %s to %s; training begins at %s UTC at the latest', federated.first_names(sites), action,
 			to_char(until AT TIME ZONE 'UTC', 'HH24:MI:SS')), sites) || jsonb_build_object('until', until);
 	END IF;
 END
 $$;
 COMMENT ON FUNCTION federated.awaited_notice(federated.sessions) IS
-	'Say for which offline sites a session with enough Islands waits, and until when';
+	'Say for which sites a session with enough Islands waits, and until when';

@@ -207,6 +207,13 @@ BEGIN
 	PERFORM federated.announce_missing_islands(session);
 	PERFORM federated.warn(n ->> 'text', hint => (n ->> 'hint') || '.') FROM federated.consent_notice(session) n;
 	PERFORM federated.warn(n ->> 'text', hint => (n ->> 'hint') || '.') FROM federated.deadline_notice(session) n;
+	IF federated.joining_sites(session) <> '{}' THEN
+		PERFORM federated.warn(
+			n ->> 'text', as_notice => true,
+			detail => 'The epsilon that this session spends never renews.',
+			hint => 'To start sessions at once, set min_participants or revoke the unused invitations.')
+		FROM federated.awaited_notice(session) n;
+	END IF;
 	FOR change IN SELECT federated.retraining_notices(session) LOOP
 		RAISE NOTICE USING MESSAGE = concat_ws('. ', change ->> 'text', change ->> 'hint');
 	END LOOP;
