@@ -79,7 +79,7 @@ CREATE OR REPLACE FUNCTION federated.invited_counts(config jsonb, workload_id bi
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT ARRAY(SELECT c.num_samples FROM federated.invited_consents(config, workload_id) c)
+	SELECT ARRAY(SELECT federated.known_count(c.num_samples) FROM federated.invited_consents(config, workload_id) c)
 $$;
 COMMENT ON FUNCTION federated.invited_counts(jsonb, bigint) IS
 	'List the declared sample counts of the Islands that a session with this config may invite';
@@ -127,7 +127,8 @@ BEGIN
 	ELSIF session.config @> '{"allow_join": true}' OR federated.is_intermittent(session.config) THEN
 		counts := federated.invited_counts(session.config, session.workload_id);
 	ELSE
-		counts := ARRAY(SELECT c.num_samples FROM federated.participants p LEFT JOIN federated.consents c
+		counts := ARRAY(SELECT federated.known_count(c.num_samples)
+						FROM federated.participants p LEFT JOIN federated.consents c
 							ON c.island_id = p.island_id AND c.workload_id = session.workload_id
 						WHERE p.session_id = session.id AND p.left_at IS NULL);
 	END IF;
