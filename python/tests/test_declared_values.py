@@ -436,7 +436,8 @@ def test_a_simulation_drafts_the_kind_from_all_sites(base, tmp_path, monkeypatch
     monkeypatch.chdir(tmp_path)
     rows = [{"text": row["text"], "out": {**row["out"], "at": NOON, "sum": Decimal("3.50")}} for row in ROWS]
     files = [str(write(tmp_path / name, part)) for name, part in [("a.csv", rows[:30]), ("b.parquet", rows[30:])]]
-    options = ["--recipe=chat", f"--base={base}", "--target=out", "--rounds=1", "--compare=no", "--redact=no", "--out=result"]
+    options = ["--recipe=chat", f"--base={base}", "--target=out", "--rounds=1", "--compare=no", "--out=result"]
+    options.append("--redact=no")
     (tmp_path / "b.parquet").chmod(0o600)
     assert fed(["simulate", *files, *options]) == 0
     assert (tmp_path / "result").stat().st_mode & 0o777 == 0o700
