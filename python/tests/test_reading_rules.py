@@ -1,19 +1,24 @@
 """Checks how a chat site reads and splits its conversations."""
 
+import json
 import re
 from collections import Counter
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from chat_bases import TOOLS, write_base
 from sites import saved_site
-from tickets import read, site_recipe, write_tickets
+from tickets import exchange, read, site_recipe, write_tickets
 
+from federated._data.conversations.thread_ids import MIN_THREADS
 from federated._data.sheet import GROUP
+from federated._site.doubts import InDoubt
 from federated._site.enrollment import invited_site
-from federated._site.settings import Tenancy
+from federated._site.settings import Budget, Tenancy
 from federated._site.site import Site
 from federated._site.tenants.data import data_of
+from federated.recipes import recipe_of
 from federated.recipes.chat import Chat
 from federated.recipes.context import rebind
 from federated.recipes.recipe import copy_of
@@ -128,30 +133,96 @@ def private_examples(data):
     )
 
 
+OPTED_IN = {"budget": Budget(session_epsilon=3)}
+UNKNOWN_SCALE, UNRATED = "question,answer,rating|Q§,Yes,3|R§,No,1|T§,Yes,", "question,answer,rating|Q§,Yes,|R§,No,"
+DATED = "id,role,text,When|§,agent,Yes,03/21/2026 10:05|§,user,Q§,03/21/2026 10:00|§,agent,No,03/21/2026 10:09"
+DAY_FIRST = "x,user,S,21/03/2026 10:00"
+
+
+@pytest.fixture
+def shop(chat, tmp_path, monkeypatch):
+    """Return a function that saves a site with one shop's tickets."""
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+
+    def save(layout, **values):
+        file = write_tickets(tmp_path, "shop," + layout.replace("|", "|a,"), 40)
+        values = {"summary": {"examples": 80, "left_out": 40}, **values}
+        return saved_site("north", training=chat.training, file=str(file), split_salt="a", **values)
+
+    return save
+
+
+def restarted_with(site, row):
+    with open(site.settings.file, "a") as file:
+        file.write(f"a,{row}\n")
+    return data_of(Site(site.folder))
+
+
 @pytest.mark.parametrize("tenants", [None, Tenancy("00", 5, "shop")], ids=["site", "tenant"])
 @pytest.mark.parametrize(
-    ("layout", "row"),
+    ("layout", "answers", "row"),
     [
-        ("question,answer,rating|Q§,Yes,5|R§,No,1", "S,No,4.5"),
-        ("question,answer,rating|Q§,Yes,1|R§,No,0|T§,Yes,", "S,No,5"),
-        ("question,answer,rating|Q§,Yes,3|R§,No,1|T§,Yes,", "S,No,5"),
-        ('question,answer,history|Q§,Yes,"[[""A"", ""B""]]"|R§,No,x', "S,No,x"),
-        (
-            "id,role,text,When|§,agent,Yes,03/21/2026 10:05|§,user,Q§,03/21/2026 10:00|§,agent,No,03/21/2026 10:09",
-            "x,user,S,21/03/2026 10:00",
-        ),
+        ("question,answer,rating|Q§,Yes,5|R§,No,1", {}, "S,No,4.5"),
+        ("question,answer,rating|Q§,Yes,1|R§,No,0|T§,Yes,", {}, "S,No,5"),
+        (UNKNOWN_SCALE, {"good": "3"}, "S,No,5"),
+        (UNRATED, {}, "S,No,3"),
+        ('question,answer,history|Q§,Yes,"[[""A"", ""B""]]"|R§,No,x', {}, "S,No,x"),
+        (DATED, {"order": "When"}, DAY_FIRST),
+        (DATED.replace("When", "created_at"), {}, DAY_FIRST),
     ],
 )
-def test_a_new_row_changes_only_its_own_unit_also_after_a_restart(chat, tmp_path, monkeypatch, tenants, layout, row):
-    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    file = write_tickets(tmp_path, "shop," + layout.replace("|", "|a,"), 40)
-    values = {"answers": {"order": "When"} if "When" in layout else {}, "tenants": tenants}
-    values["summary"] = {"examples": 80, "left_out": 40}
-    site = saved_site("north", training=chat.training, file=str(file), split_salt="a", **values)
+def test_a_new_row_changes_only_its_own_unit_also_after_a_restart(shop, tenants, layout, answers, row):
+    site = shop(layout, answers=answers, tenants=tenants, **OPTED_IN)
     before = private_examples(data_of(site))
-    file.write_text(f"{file.read_text()}a,{row}\n")
-    after = private_examples(data_of(Site(site.folder)))
-    assert before <= after and (after - before).total() <= 1
+    after = private_examples(restarted_with(site, row))
+    assert before and before <= after and (after - before).total() <= 1
+
+
+def test_an_unknown_scale_is_not_stored_as_a_decision(shop):
+    site = shop(UNKNOWN_SCALE, **OPTED_IN)
+    with pytest.raises(InDoubt, match="its scale is unknown"):
+        private_examples(data_of(site))
+    assert not Site(site.folder).settings.decisions
+
+
+@pytest.mark.parametrize(
+    ("layout", "answers", "row", "remedy"),
+    [(UNRATED, {}, "S,No,3", "good=VALUES"), (DATED, {"order": "When"}, DAY_FIRST, "date-order=day")],
+)
+def test_a_new_row_stops_only_a_site_that_expects_no_noise(shop, layout, answers, row, remedy):
+    private_examples(data_of(site := shop(layout, answers=answers)))
+    with pytest.raises(InDoubt, match=remedy):
+        restarted_with(site, row).read()
+    site = Site(site.folder)
+    (data := data_of(Site(site.folder, replace(site.settings, **OPTED_IN)))).read()
+    assert remedy in str(data.largest.reading.sheet.warnings)
+
+
+def test_a_later_overlap_does_not_stop_a_workload_with_epsilon(chat, tmp_path):
+    private = recipe_of({**chat.training, "privacy": {"epsilon": 3, "delta": 1e-5, "unit": "row"}}, "salt")
+    file = write_tickets(tmp_path, {"messages": exchange("Where is parcel §?", "Parcel § is late.")}, 60)
+    rebind(private, layout=read(private, file).sheet.layout)
+    longer = [*exchange("Where is parcel 3?", "Parcel 3 is late."), *exchange("Why?", "It snows.")]
+    file.write_text(f"{file.read_text()}{json.dumps({'messages': longer})}\n")
+    (doubt,) = read(private, file).sheet.doubts
+    assert doubt.key == "conversation" and not doubt.stops
+    rebind(private, layout={})
+    assert [doubt.stops for doubt in read(private, file).sheet.doubts] == [True]
+
+
+def test_documents_stay_documents_if_a_new_row_makes_them_resemble_a_log(shop):
+    layout = "ticket,who,text|T§,Kunde§,Where is parcel §?|T§,Anna,Parcel § is late.|T§,Anna,Sorry for parcel §."
+    # The last ticket that a log needs has only its first row.
+    count = 3 * MIN_THREADS - 2
+    site = shop(layout, summary={"examples": count, "left_out": 0}, **OPTED_IN)
+    file, lines = Path(site.settings.file), Path(site.settings.file).read_text().splitlines(keepends=True)
+    file.write_text("".join(lines[: 1 + count]))
+    (data := data_of(site)).read()
+    data.record()
+    assert "role" not in [doubt.key for doubt in data.doubts]
+    file.write_text("".join(lines[: 2 + count]))
+    (data := data_of(Site(site.folder))).read()
+    assert "role" in [doubt.key for doubt in data.doubts]
 
 
 def test_a_stray_rating_does_not_bring_in_the_bad_answers(chat, tmp_path):

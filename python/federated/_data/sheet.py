@@ -151,6 +151,8 @@ class Sheet:
     orders: dict[str, list[Any]] = field(default_factory=dict)
     # How a message log was read, in the form of answers. A site stores this when it agrees.
     layout: dict[str, str] = field(default_factory=dict)
+    # The stored decisions that settle any doubt which later rows raise about the same matter.
+    standing: Mapping[str, str] = field(default_factory=dict, kw_only=True, compare=False)
     # Why an answer does not fit these rows, by its key.
     refusals: dict[str, str] = field(default_factory=dict)
     # The columns in which the reader has trimmed the indentation of a cell.

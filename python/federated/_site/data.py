@@ -168,7 +168,8 @@ class SiteData:
         """The recipe, on the site's device."""
         choose_device(self.site.settings.device)
         settings = self.site.settings
-        recipe = recipe_in(context_of(settings, self.site.folder.cache), settings.training)
+        context = replace(context_of(settings, self.site.folder.cache), expects_noise=self.has_epsilon)
+        recipe = recipe_in(context, settings.training)
         freeze_imports()
         return recipe
 

@@ -17,6 +17,8 @@ class SiteContext:
     # Reading
     # The stored layout of conversations, with its decisions. With None, it is inferred from the file.
     layout: Mapping[str, str] | None = None
+    # Whether the site expects record-level privacy. Its stored decisions then settle the doubts of later rows.
+    expects_noise: bool = False
     system: str | None = None
     cache_file: Path | None = None
 

@@ -1,7 +1,8 @@
 """Records what was inferred from all rows together, such as the scale of the ratings.
 
 A site stores these decisions for each member. Under record-level privacy they replace the inference, so that a new
-row changes only its own unit. They are the entries of a layout whose keys have a prefix.
+row changes only its own unit. A site that expects such sessions also falls back on them in its ordinary reading,
+because a stop there would withhold all of its units. They are the entries of a layout whose keys have a prefix.
 """
 
 from __future__ import annotations
@@ -31,12 +32,19 @@ def completed(stored: Mapping[str, str], layout: Mapping[str, str]) -> dict[str,
     return {**decisions_in(layout), **(stored if stored.get(BASIS) == layout.get(BASIS) else {})}
 
 
-def with_decisions(sheet: Sheet, stored: Mapping[str, str], is_private: bool) -> Sheet:
-    """Return a view that has the binding decisions among its answers."""
+def with_decisions(sheet: Sheet, stored: Mapping[str, str], is_private: bool, expects_noise: bool) -> Sheet:
+    """Return a view with the decisions that stand. Under record-level privacy they are also among its answers."""
     sheet.layout[BASIS] = hashlib.sha256(json.dumps(sorted(sheet.answers.items())).encode()).hexdigest()[:16]
-    if is_private and stored.get(BASIS) == sheet.layout[BASIS]:
-        return replace(sheet, answers={**stored, **sheet.answers})
-    return sheet
+    if stored.get(BASIS) != sheet.layout[BASIS]:
+        return sheet
+    if is_private:
+        return replace(sheet, standing=stored, answers={**stored, **sheet.answers})
+    return replace(sheet, standing=stored) if expects_noise else sheet
+
+
+def standing_decision(sheet: Sheet, name: str) -> str | None:
+    """Return the stored decision that settles a doubt, or None if the doubt needs an answer."""
+    return sheet.standing.get(DECIDED + name)
 
 
 def decide(sheet: Sheet, name: str, infer: Callable[[], str]) -> str:

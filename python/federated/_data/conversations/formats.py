@@ -14,7 +14,7 @@ from ..lists import parsed
 from ..sheet import ONLY_NOTES, plain_name
 from . import missing_ids
 from .cleaning import OVERSIZED, Cleaner, is_event
-from .decisions import decide, decide_whether
+from .decisions import decide, decide_whether, standing_decision
 from .grouping import Grouping, texts_of
 from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, note_fields, with_roles
 from .layout import NONE, Layout, helpdesk_role_column, prose_columns, with_layout
@@ -74,13 +74,14 @@ def conversations(
     is_private: bool = False,
     stored: Mapping[str, str] | None = None,
     needs_replies: bool = True,
+    expects_noise: bool = False,
 ) -> tuple[dict[int, Talk], dict[int, str]]:
     """Return each conversation by its first line, and the reasons for those that cannot be read.
 
     Under differential privacy, a conversation must not depend on the rows of another conversation or `person`.
     `stored` is the layout of a site that has joined.
     """
-    sheet, layout = with_layout(sheet, stored, is_private)
+    sheet, layout = with_layout(sheet, stored, is_private, expects_noise)
     original, sheet = sheet, with_speakers(sheet, may_infer=layout.is_open)
     cleaner = Cleaner(sheet)
     if has_row_for_each_message(sheet):
@@ -203,7 +204,8 @@ def main_reader(sheet: Sheet) -> Reader:
             problem = "each row would be learned as a document, but may be a message of a conversation."
             remedies = f'If "{speakers[0]}" says who wrote it, add {role}. If not, add {document}.'
             asked = f"Each row seems to be one message. (If it is a document, add {document}.) Who wrote it?"
-            sheet.doubt(Question("role", asked, speakers), f"{problem} {remedies}", stops=True)
+            is_settled = standing_decision(sheet, "log") == "no"
+            sheet.doubt(Question("role", asked, speakers), f"{problem} {remedies}", stops=not is_settled)
         return lambda row: spoken(row.get(text), "text")
     try:
         return pair_reader(sheet)
@@ -464,10 +466,15 @@ def date_order(sheet: Sheet, position: str | None) -> str:
     try:
         return first_part(sheet, [position]) if position else "day"
     except Question as question:
+        remedy = "Add --answer date-order=day or date-order=month."
+        if stored := standing_decision(sheet, f"date-order:{position}"):
+            problem = f'the dates in "{position}" no longer show their order, so the {stored} still comes first.'
+            sheet.doubt(question, f"{problem} {remedy}")
+            return stored
         if plain_name(str(position)) in (*POSITIONS, *TIMES):
             raise
         problem = f'the dates in "{position}" order the messages, but may begin with the day or the month.'
-        sheet.doubt(question, f"{problem} Add --answer date-order=day or date-order=month.", stops=True)
+        sheet.doubt(question, f"{problem} {remedy}", stops=True)
         return "day"
 
 

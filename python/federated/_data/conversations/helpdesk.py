@@ -189,9 +189,10 @@ def decided_scale(sheet: Sheet, column: str, is_vague: bool, decisions: Mapping[
         return None
     trial = replace(sheet, notes=[], doubts=[])
     good = inferred = scale_of(trial, column, is_vague)
-    if key in sheet.answers and stored == NO_RATINGS:
+    is_binding = key in sheet.answers or (bool(trial.doubts) and key in sheet.standing)
+    if is_binding and stored == NO_RATINGS:
         good = set(map(rating_of, given.split(","))) if given else GOOD | {"4", "5"}
-    elif key in sheet.answers or (inferred is None and stored != NO_RATINGS):
+    elif is_binding or (inferred is None and stored != NO_RATINGS):
         good = None if stored == ALL_GOOD else set(stored.split(","))
     sheet.layout[key] = ALL_GOOD if good is None else ",".join(sorted(good))
     if good == inferred:

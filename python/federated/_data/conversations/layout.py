@@ -37,10 +37,12 @@ class Layout:
         return self.is_open and not self.is_private
 
 
-def with_layout(sheet: Sheet, stored: Mapping[str, str] | None, is_private: bool) -> tuple[Sheet, Layout]:
+def with_layout(
+    sheet: Sheet, stored: Mapping[str, str] | None, is_private: bool, expects_noise: bool = False
+) -> tuple[Sheet, Layout]:
     """Return a view that has the stored columns as answers. The layout of a file with other columns is open again."""
     decisions = decisions_in(stored or {})
-    sheet = with_decisions(sheet, decisions, is_private)
+    sheet = with_decisions(sheet, decisions, is_private, expects_noise)
     columns = {key: name for key, name in (stored or {}).items() if key in COLUMN_KEYS and name != NONE}
     has_other_format = columns and sheet.answers.keys() & {"messages", "prompt", "completion"}
     if stored is None or has_other_format or not all(map(sheet.matches, columns.values())):

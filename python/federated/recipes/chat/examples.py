@@ -125,7 +125,9 @@ class ExampleMaker:
             # A sheet is read again for a session with privacy, and a column that seems taken would be passed over.
             sheet.found.clear()
         person = recipe.group_column(sheet) if recipe.protects_persons else None
-        read, left_out = conversations(sheet, person, bool(recipe.privacy), layout)
+        read, left_out = conversations(
+            sheet, person, bool(recipe.privacy), layout, expects_noise=self.context.expects_noise
+        )
         if layout is None:
             sheet.refuse_unused_answers(sheet.refusals)
         return read, left_out

@@ -196,7 +196,9 @@ class ConversationFinder:
             opening = f", or {OPENING} for the first question and answer" if OPENING in choices else ""
             text = f"{evidence}. Which column identifies a conversation? Choose {NONE} if each row is one{opening}."
             warning = coded(NoteCode.PRIVACY_UNIT, f"{problem} {EACH_ROW}")
-            self.sheet.doubt(Question("conversation", text, [*choices, NONE]), warning, stops=self.has_epsilon)
+            # A settled unit stands, or one new row would withhold all other units.
+            stops = self.has_epsilon and not was_settled
+            self.sheet.doubt(Question("conversation", text, [*choices, NONE]), warning, stops)
 
     def record(self, unit: str, is_settled: bool) -> None:
         sheet = self.sheet
