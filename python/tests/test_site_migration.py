@@ -286,7 +286,8 @@ def test_a_site_that_relied_on_a_guessed_encoding_stops_until_it_answers(clinic,
     rows[:accented] = [f"{row.rpartition(',')[0]},sí" for row in rows[:accented]]
     clinic.file.write_bytes("\n".join([header, *rows]).encode("cp1252"))
     clinic.fed("join", *clinic.invitation(), "--yes", "--map", "ill:sí=yes", "--answer", "encoding=cp1252")
-    write_format_3(clinic.home, answers={"map:ill:sí": "yes"})
+    # Without the second answer, a doubt about the misread target would stop the site before the encoding does.
+    write_format_3(clinic.home, answers={"map:ill:sí": "yes", "values:ill": "right"})
     resume = ("join", "--resume", clinic.name, "--yes")
 
     said = said_by(clinic, *resume, status=1)

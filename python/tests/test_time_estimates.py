@@ -62,10 +62,10 @@ def test_the_time_of_a_first_round_is_sent_only_with_the_row_count(
         (True, 9000, True, True, True),
         (True, 9000, None, False, True),
         (True, 10, None, True, True),
-        (False, 9000, None, True, True),
+        (False, 9000, None, True, False),
     ],
 )
-def test_only_a_declared_task_skips_a_long_comparison(
+def test_only_a_new_chat_site_skips_a_long_comparison_unasked(
     is_declared, seconds, option, is_new, compares, workload, tmp_path, monkeypatch, capsys
 ):
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
