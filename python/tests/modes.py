@@ -472,7 +472,7 @@ MODES = [
         "weekly --workload toy --rounds 2",
         {
             """--config '{"min_participants": 7}'""": ", 7]",
-            "--watch": "python/tests/test_serve.py",
+            "--watch": "python/tests/test_consent.py",
             "--no-watch": TERMINAL,
             "--dry-run": "no session was started",
             "--json": JSON,

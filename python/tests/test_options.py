@@ -455,7 +455,8 @@ def test_login(
         patch.setattr("federated._connections.coordinator.Database.extension_version", lambda self: VERSION)
         federated.Island("north")._fetch("toy", tmp_path / "toy.safetensors")
         federated.connect()._fed("session", "list")
-    assert [words[-2:] for words in calls] == [("--dsn", "")] * 2
+    assert [words[0] for words in calls] == ["model", "connection", "session"]
+    assert [words[-2:] for words in calls] == [("--dsn", "")] * 3
 
     (folder / "login.json").write_text("{")
     assert "could not read the saved login" in fed("workload", "list").err
