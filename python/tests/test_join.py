@@ -270,7 +270,9 @@ def test_a_start_says_how_long_the_session_should_take(
     (token_file := tmp_path / "token").touch(0o600)
     token_file.write_text(token(cluster, "carol", "creator"))
     where = ["--url", clinics.url, "--token-file", str(token_file)] if is_https else ["--dsn", cluster.dsn()]
-    start = [_program.path(), "session", "start", "--workload=risk", "--rounds=7", '--config={"min_participants": 9}']
+    # Without auto_settings, a round is as long as the one that the sites have timed.
+    config = '--config={"min_participants": 9, "auto_settings": false}'
+    start = [_program.path(), "session", "start", "--workload=risk", "--rounds=7", config]
     done = subprocess.run([*start, *where], capture_output=True, text=True, check=True)
     run = clinics.admin.run(done.stdout.strip())
     document, seconds = run.document, run.expected_seconds
@@ -284,8 +286,9 @@ def test_a_start_says_how_long_the_session_should_take(
     clinics.admin._way.call("delete_session", id=run.id)
 
 
-def test_a_session_trains_with_the_recipes_defaults(session: federated.Run) -> None:
-    assert session.status == "completed" and session.document["config"]["local_epochs"] == 5
+def test_a_session_trains_with_automatic_settings(session: federated.Run) -> None:
+    assert session.status == "completed" and session.document["config"]["local_epochs"] == 10
+    assert session.document["settings_note"]["chosen"]["local_epochs"] == 10
     assert session.rounds[-1]["loss"] < session.rounds[0]["loss"]
 
 

@@ -329,7 +329,7 @@ def test_a_wrong_scale_is_refused(change, target, message):
 
 
 def site_data(path):
-    recipe, member = table(), SimpleNamespace(host_id="north", baseline=None)
+    recipe, member = table(), SimpleNamespace(host_id="north", baseline=None, folder=Folder(path.parent / "north"))
     settings = settings_with(file=path, training=recipe.training)
     data = SiteData(SimpleNamespace(name="north", settings=settings, members=SimpleNamespace(known=lambda: [member])))
     data.recipe = recipe

@@ -326,7 +326,7 @@ def test_tenants_train_the_correction_under_secure_aggregation(sites, tmp_path):
         mean_loss(recipe, version.load(recipe.build()), talks)
         < mean_loss(recipe, first.load(recipe.build()), talks) / 2
     )
-    for config in ({"secure_aggregation": True}, {"algorithm": "scaffold"}, {"algorithm": "fed_buff"}):
+    for config in ({"secure_aggregation": True}, {"algorithm": "fed_prox"}, {"algorithm": "fed_buff"}):
         plain = sites.train(3, base_version=str(version.number), publish="last", **config).last()
         assert changed(weights_in(version), weights_in(plain)) == {"adapter"}
 

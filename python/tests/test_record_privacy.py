@@ -4,6 +4,7 @@ import json
 import math
 import os
 import random
+import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -309,7 +310,7 @@ def test_only_noisy_values_leave_and_both_ledgers_agree(cluster, server, tmp_pat
     (session,) = (line for line in sessions if line.startswith(study.last.id[:8]))
     versions = ("model", "list", "record-a", "--dsn", cluster.dsn())
     for line in (session, on_a_terminal(*versions)[1], _program.run(*versions).splitlines()[0]):
-        assert "accuracy" in line and "noisy)" in line and "95% CI" not in line
+        assert re.search(r"accuracy [\d.]+ \(noisy, [\d.]+ to [\d.]+\)", line) and "95% CI" not in line
 
 
 def test_a_site_has_one_budget_for_each_dataset_and_unit(cluster, server, tmp_path):
@@ -469,7 +470,7 @@ def test_a_trainer_that_declares_dp_sgd_is_charged_first_and_never_sends_without
 
     runs = []
     for _ in range(2):
-        runs.append(server.start(name, 1, min_participants=1, dp_mode="record", dp_sigma=4))
+        runs.append(server.start(name, 1, min_participants=1, dp_mode="record", dp_sigma=4, make_current="always"))
         with suppress(FederatedError):
             island.run(name, net, train, samples=77, evaluate=lambda net: {"accuracy": 0.5}, until_done=True)
     assert mechanisms == [{"unit": "row", "noise_multiplier": 4, "sampling_rate": 0.2, "steps": 10}] * 2
