@@ -83,7 +83,7 @@ def show(proposal: Proposal) -> None:
         say(*data.recipe.preview(data.largest.reading.examples, data.site.host_id), "", *scope(settings))
     else:
         lines = [*overview, *header, *tenants, file, *chain(*sections.values()), *scope(settings)]
-        choice = " To send less, pass --share with a list, or none." if gate.shared else ""
+        choice = " To send less, pass --share LIST or none." if gate.shared else ""
         show_short(lines, f"To read the full terms, add --dry-run.{choice}")
 
 
