@@ -141,6 +141,10 @@ def join(site, case, base):
             options |= {"public_examples": public, "privacy": {"trains": "adapter"}}
         torch.manual_seed(0)
         site.coordinator.creator.create(name, layout.recipe, epsilon=CAP if case.cap == "workload" else None, **options)
+        is_grouped = protects_persons or any(one.startswith("--group") for one in arguments)
+        if case.cap == "inherited" and not is_grouped:
+            # The file has the persons of the workload with the other unit, and an epsilon needs an answer about them.
+            arguments = (*arguments, "--group=none")
         site.join(name, [*answers, *arguments])
 
     if case.cap == "inherited":

@@ -163,7 +163,7 @@ def test_the_manual(page: Page) -> None:
     set_tuning_harm(site, "")
 
     said = page.run_next_block()
-    assert re.search(r"shop-7 +acme\.[0-9a-f]{12} +takes part +60 +3 +0 +tuned", said), said
+    assert re.search(r"shop-7 +acme\.[0-9a-f]{12} +takes part +60 +3 +tuned", said), said
     tuned = answers()
     assert [list(row.values())[2] for row in tuned] == ["t", "f"] and "-tuned)" in list(tuned[0])[2]
     assert "no privacy guarantee" in Path("shop-7/README.md").read_text()
