@@ -111,7 +111,7 @@ def test_the_forecast_follows_a_file_unless_its_size_is_hidden(sites):
 
     def expected(name):
         plan = "SELECT federated_plan_session(id, 1, %s) FROM federated.workloads WHERE name = %s"
-        config = json.dumps({"islands": [name], "min_participants": 1})
+        config = json.dumps({"islands": [name], "min_participants": 1, "auto_settings": False})
         return sites.owner.sql(plan, config, sites.workload)["expected_duration"]["seconds"]
 
     sites.program = TIMED + sites.program

@@ -309,8 +309,10 @@ def test_only_noisy_values_leave_and_both_ledgers_agree(cluster, server, tmp_pat
     sessions = on_a_terminal("session", "list", "--dsn", cluster.dsn())
     (session,) = (line for line in sessions if line.startswith(study.last.id[:8]))
     versions = ("model", "list", "record-a", "--dsn", cluster.dsn())
-    for line in (session, on_a_terminal(*versions)[1], _program.run(*versions).splitlines()[0]):
+    for line in (session, on_a_terminal(*versions)[1]):
         assert re.search(r"accuracy [\d.]+ \(noisy, [\d.]+ to [\d.]+\)", line) and "95% CI" not in line
+    # A pipe gets the bare evaluation, in which the accuracy would lack its interval.
+    assert _program.run(*versions).splitlines()[0].endswith("\t-")
 
 
 def test_a_site_has_one_budget_for_each_dataset_and_unit(cluster, server, tmp_path):
