@@ -6,6 +6,7 @@ import re
 
 import pytest
 from sites import saved_site, settings_with
+from support.coordinator import ignoring_conditions
 from support.site import clinic, patients, sites  # noqa: F401 - fixtures
 
 from federated._client.display import Screen, picture
@@ -115,14 +116,16 @@ def test_the_forecast_follows_a_file_unless_its_size_is_hidden(sites):
         return sites.owner.sql(plan, config, sites.workload)["expected_duration"]["seconds"]
 
     sites.program = TIMED + sites.program
-    for name, rules, seconds in (("grows", {}, 1000), ("grows-hidden", {"secagg_weights": "hidden"}, 100)):
-        patients(sites.owner.file, 200)
-        summary = sites.summary(sites.join(name, **rules))
-        assert expected(name) == 100 and ("samples" in summary) == (not rules)
-        patients(sites.owner.file, 2000, labeled=2000)
-        restart(name)
-        assert expected(name) == pytest.approx(seconds, rel=0.1)
-        assert {**sites.summary(name), "terms": None} == {**summary, "terms": None}
+    # A site that hides its size would otherwise not count for a session without secure aggregation.
+    with ignoring_conditions(sites.owner.cluster):
+        for name, rules, seconds in (("grows", {}, 1000), ("grows-hidden", {"secagg_weights": "hidden"}, 100)):
+            patients(sites.owner.file, 200)
+            summary = sites.summary(sites.join(name, **rules))
+            assert expected(name) == 100 and ("samples" in summary) == (not rules)
+            patients(sites.owner.file, 2000, labeled=2000)
+            restart(name)
+            assert expected(name) == pytest.approx(seconds, rel=0.1)
+            assert {**sites.summary(name), "terms": None} == {**summary, "terms": None}
 
 
 @pytest.mark.filterwarnings("ignore:a round of 3 Islands", "ignore:the slowest site needs")
