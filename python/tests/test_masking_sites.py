@@ -216,5 +216,5 @@ def test_the_warning_about_the_unit_waits_for_a_session_with_noise(shop, sites):
 
     sites.train(1)
     assert counts() == [1, 0]
-    sites.train(1, dp_mode="record", dp_sigma=2)
+    sites.train(1, dp_mode="record", dp_sigma=2, make_current="never")
     assert counts() == [1, 1]

@@ -60,7 +60,8 @@ def test_the_command_makes_the_case(rows, monkeypatch, capsys):
         return size, [(len(batch), round(task.learning_rate, 6)) for batch in batches]
 
     calls = record_calls(monkeypatch, loop, "steps", describe)
-    settings = "--config local_steps=25 --config learning_rate=0.01 --rounds 4"
+    # Without auto_settings the forecast also offers fewer rounds, which on a fast machine save more than --compare no.
+    settings = "--config auto_settings=true --config local_steps=25 --config learning_rate=0.01 --rounds 4"
     assert (
         fed(f"{COMMAND} {settings} --redact no --config seed=1 --option max_length=48 --out result") == 0
         and leftovers() == []
@@ -68,6 +69,7 @@ def test_the_command_makes_the_case(rows, monkeypatch, capsys):
     said, found = capsys.readouterr().out, json.loads(Path("result/comparison.json").read_text())
     order = ["This should take", "16 answers from each of 4 models", "memory: ", "--compare no would shorten it most"]
     order += ["round 1 of 4", "federated: exact match", "north alone: exact match", "all data pooled: exact match"]
+    assert [text for text in order if text not in said] == [], said
     assert sorted(order, key=said.index) == order
 
     # The batch size and the rate of each step, by the number of training examples.
@@ -179,7 +181,8 @@ def test_labels_with_noise(rows):
 
 def test_a_missing_device_is_refused_first(monkeypatch, capsys):
     monkeypatch.setenv("FEDERATED_DEVICE", "auto")
-    assert fed(f"{COMMAND} --device mps") == 1 and 'the device "mps" is not available' in capsys.readouterr().err
+    assert fed(f"{COMMAND} --recipe chat --device mps") == 1
+    assert 'the device "mps" is not available' in capsys.readouterr().err
 
 
 def verdicts(federated, alone, sites=3, kind="json", expected=None):
