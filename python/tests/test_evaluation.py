@@ -175,9 +175,9 @@ def test_every_recipe_with_noise_masks_both_and_neither(
             in_background(island, workload, net, recipe.train, samples=data, evaluate=recipe.evaluate)
             for island, recipe, net, data in sites
         ]
-        run = server.start(
-            workload, 1, min_participants=3, local_epochs=1, base_version="1", make_current="always", **config
-        )
+        # With auto_settings, a short chat session would publish its last round.
+        settings = {"local_epochs": 1, "auto_settings": False, **config}
+        run = server.start(workload, 1, min_participants=3, base_version="1", make_current="always", **settings)
         document = run.wait(show=False).document
         for thread in threads:
             thread.join()

@@ -92,7 +92,7 @@ def test_a_program_can_name_the_encoding_of_its_examples(server):
     file.write_text("text,label\n" + "".join(f"café {n},{'éa'[n % 2]}\n" for n in range(12)), encoding="cp1252")
     with pytest.raises(FederatedError, match="answers="):
         server.create("latin", "text", labels=["é", "a"], public_examples=file)
-    with pytest.raises(FederatedError, match="pass public_examples= too"):
+    with pytest.raises(FederatedError, match="pass like= or public_examples= too"):
         server.create("latin", "text", labels=["é", "a"], answers={"encoding": "cp1252"})
     version = server.create("latin", "text", labels=["é", "a"], public_examples=file, answers={"encoding": "cp1252"})
     assert version.training["public_examples"]["examples"] == 12
@@ -200,7 +200,8 @@ def test_a_site_reads_the_answers_first_and_sends_nothing_new(sites, llama, monk
     assert f"⟦{APPROVED}<|end|>⟧" in shown and "⟦Zanzibar keeps" not in shown
     run = sites.train(1, publish="last")
     assert sites.summary(name).keys() == {"examples", "left_out", "samples", "seconds_a_round", "terms"}
-    assert journalled(name, sites.train(1, dp_mode="record", dp_sigma=2)).keys() == {"weights", "steps"}
+    noisy = sites.train(1, dp_mode="record", dp_sigma=2, make_current="never")
+    assert journalled(name, noisy).keys() == {"weights", "steps"}
 
     # The site would have the public examples without joining, so its own model starts from them too.
     monkeypatch.setattr(tune, "installed", lambda _: {"training": first.training, "version": run.last().number})
