@@ -67,6 +67,9 @@ class SiteReport:
             is_repeated = error.exit_code != NO_CONNECTION and one_line(str(error)) in state
             self.activity = [state if is_repeated else f"{state} {self.alert(cause)}"]
         if self.current_state is not State.LEFT:
+            # The line about the site's state usually quotes the failure, but may give another cause first.
+            if self.failure and not any(self.failure.rstrip(".") in alert for alert in self.alerts):
+                self.alert(f"Problem: {self.failure.rstrip('.')}.")
             self.alerts += map(one_line, [*self.problems, *tenant_report.alerts(site)])
             # Any other alert already names the cause.
             if self.model and self.outdated and not self.news and not self.alerts:
