@@ -210,7 +210,7 @@ DECLARE
 	version_id bigint;
 BEGIN
 	-- With record-level privacy, a site has paid only for the evaluation of the result. The limit ends a session whose
-	-- rival keeps changing, and fed enforces it under masks.
+	-- rival keeps changing, and fed enforces it with secure aggregation.
 	IF session.kind <> 'training' OR session.upper_session IS NOT NULL OR federated.protects_records(session.config)
 		OR comparisons >= 5 + coalesce(jsonb_array_length(session.rules -> 'candidates'), 0) THEN
 		RETURN NULL;
