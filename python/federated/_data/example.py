@@ -1,0 +1,80 @@
+"""Defines the one type that a chat model's row has from the file to its tokens, and the report of each step."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, overload
+
+Message = dict[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Example(Sequence[Message]):
+    """Holds a row, or the rows of one conversation. A step that changes it returns a copy.
+
+    It can be read as the sequence of its messages, so a function that needs no more also accepts a plain list.
+    """
+
+    # The line in the file. A conversation of several rows has that of its first.
+    line: int
+    messages: list[Message]
+    # A declared task's inputs and then its answer, by their declared names, as the unprotected messages spell them.
+    cells: Mapping[str, str] = field(default_factory=dict)
+    # The held-out split hashes this, unless the row has a group. It is a stored format.
+    key: Sequence[str] = ()
+    # The ID in the group column, or else in the column that the site has named for persons. Empty if there is none.
+    person: str = ""
+    # Record-level privacy samples and clips the examples of one conversation together. None if this one is alone.
+    conversation: Hashable = None
+    # The messages before a helpdesk's rules cleaned them. Keys come from these, so no change in cleaning moves a row.
+    raw: Sequence[Any] = ()
+    # In a message log, the lines of the customer's messages.
+    customer_lines: Sequence[int] = ()
+
+    # Only a protected example has the remaining fields.
+    unprotected: Example | None = field(default=None, repr=False)
+    # The surrogates and placeholders in the messages, as they are spelled.
+    replacements: frozenset[str] = frozenset()
+    # The token sequences, if the protection decides which tokens get a loss.
+    tokens: Sequence[Any] | None = field(default=None, repr=False)
+    # Whether the answer has a placeholder that the input lacks. No model's answer to this row counts as right.
+    hides_value: bool = False
+    # The protection that draws this example anew for each training step.
+    protection: Any = field(default=None, repr=False, compare=False)
+
+    @property
+    def original(self) -> Example:
+        """The example before any protection."""
+        return self if self.unprotected is None else self.unprotected
+
+    def protected(self, messages: list[Message], **fields: Any) -> Example:
+        """Return a copy with other messages, which remembers the original. Earlier tokens do not apply to them."""
+        return replace(self, messages=messages, unprotected=self.original, **{"tokens": None, **fields})
+
+    @overload
+    def __getitem__(self, index: int) -> Message: ...
+
+    @overload
+    def __getitem__(self, index: slice) -> list[Message]: ...
+
+    def __getitem__(self, index: int | slice) -> Message | list[Message]:
+        return self.messages[index]
+
+    def __iter__(self) -> Iterator[Message]:
+        return iter(self.messages)
+
+    def __len__(self) -> int:
+        return len(self.messages)
+
+
+@dataclass
+class Report:
+    """Says what a step did to the rows: why it left out each line, and its notes for the consent screen."""
+
+    left_out: dict[int, str] = field(default_factory=dict)
+    notes: list[str] = field(default_factory=list)
+
+    def add(self, other: Report) -> None:
+        self.left_out |= other.left_out
+        self.notes += other.notes
