@@ -113,5 +113,5 @@ def entries(name: str) -> list[str]:
 
 def recipe_rows(methods: list[str]) -> list[list[str]]:
     """Return table rows for these methods of Recipe. Its other methods serve only the built-in recipes."""
-    found = {one.name: one for one in members("recipes.recipe", "Recipe")}
+    found = {one.name: one for one in members("recipes.protocol", "RecipeProtocol")}
     return [[f"`{signature(name, found[name])}`", " ".join(paragraphs(ast.get_docstring(found[name]) or ""))] for name in methods]

@@ -14,7 +14,7 @@ from federated import FederatedError
 from federated._bases import load
 from federated._bases.hub_kernels import VARIABLE
 from federated._site.service import KEPT
-from federated.recipes import memory
+from federated.recipes import memory, recipe_of
 
 kernels = pytest.importorskip("kernels")
 
@@ -45,9 +45,8 @@ def test_a_programs_own_model_keeps_its_kernels(base):
 
 
 @pytest.mark.parametrize("gpu", ["cuda"], indirect=True)
-def test_a_custom_recipe_gets_no_kernels(base, workload, gpu, monkeypatch):
-    recipe = workload("chat")[0]
-    monkeypatch.setattr(type(recipe), "is_built_in", False)
+def test_a_custom_recipe_gets_no_kernels(base, workload, gpu):
+    recipe = recipe_of({**workload("chat")[0].training, "recipe": "federated.recipes.chat:Chat"})
     recipe.build = lambda: transformers.AutoModelForCausalLM.from_pretrained(base).to(recipe.device)
     assert not memory.build(recipe).train().use_kernels
     recipe.build = lambda: transformers.integrations.hub_kernels.get_kernel("none/none", version=1)

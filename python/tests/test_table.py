@@ -231,7 +231,6 @@ def test_revisions():
 
 def test_a_site_sends_no_undefined_metric():
     recipe = SimpleNamespace(session_metrics=lambda net, task: {"loss": 1, "auc": math.nan, "recall": 0.5})
-    recipe.is_built_in = True
     metrics = evaluation_of(recipe)(None, None)
     assert released_metrics(metrics, training={"recipe": "table"}) == {"loss": 1, "recall": 0.5}
 

@@ -312,7 +312,7 @@ class Server:
             raise FederatedError(f'unknown config key "{unknown[0]}"; valid keys: {", ".join(allowed)}{hint}')
         if ready.privacy and "local_steps" in training["config"]:
             raise FederatedError("local_steps cannot be used with epsilon, whose accounting fixes the steps of a round")
-        if ready.is_built_in and self._on_creation_notes:
+        if self._on_creation_notes:
             self._on_creation_notes(*creation_notes(ready))
         net = tried_model(ready)
         add_weight_size(training, net)

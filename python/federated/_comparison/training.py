@@ -16,7 +16,7 @@ import numpy as np
 from .._models.model import Arrays, Model
 from .._models.rates import decayed_rate, schedule_in, scheduled_rate
 from ..errors import FederatedError
-from ..recipes.kinds import scaled_config
+from ..recipes.protocol import scaled_config
 from .scores import TEMPERATURES, Array, Scores, recipe_scores
 
 # The share of the training groups on which stopping rounds and the temperature of "alone" are chosen.

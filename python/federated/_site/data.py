@@ -24,7 +24,7 @@ from .._data.memory import memory_errors_explained
 from .._data.sheet import Doubt
 from .._data.tenant_ids import true_id
 from .._island.island import show_event
-from .._island.worker import Declined, Evaluate, Train, Worker, with_count
+from .._island.worker import Declined, Evaluate, Train, Worker
 from .._models import Model, adapt
 from .._models.task import Task
 from .._text import one_line, say
@@ -133,8 +133,6 @@ def is_private(task: Mapping[str, str]) -> bool:
 
 def evaluation_of(recipe: Recipe) -> Evaluate:
     """Return the function that computes a recipe's metrics."""
-    if not recipe.is_built_in:
-        return recipe.evaluate
 
     def evaluate(net: Any, task: Task) -> dict[str, float]:
         return {name: value for name, value in recipe.session_metrics(net, task).items() if not math.isnan(value)}
@@ -465,7 +463,7 @@ class SiteData:
             worker.train = checkpoints.resumable(worker.train, turn.settings, turn.folder, data.reading, task)
         else:
             checkpoints.remove(turn.folder)
-        worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(with_count(evaluate) or evaluate)
+        worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(evaluate)
         worker.data = turn.examples()
         worker.samples = len(worker.data)
         return True

@@ -22,7 +22,7 @@ from .._data.sheet import GROUP
 from .._data.summary import by_cause
 from .._notes import split_notes
 from .._text import one_line, short_list
-from ..recipes.kinds import ExactFit, TableRecipe
+from ..recipes.protocol import ExactFit, TableRecipe
 
 if TYPE_CHECKING:
     from ..recipes import Examples, Recipe

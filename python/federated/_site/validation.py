@@ -19,7 +19,7 @@ import numpy as np
 from .._island.worker import Declined, Evaluate
 from .._models.task import Task, numbers
 from .._text import say
-from ..recipes.kinds import ExactFit
+from ..recipes.protocol import ExactFit
 from . import base_losses
 from .consent.policy import in_force
 from .dataset import Reading, file_digest

@@ -49,7 +49,7 @@ class Baselines:
         torch.manual_seed(0)
         self.model = module_model(build(recipe))
         self.initial = self.start = weights_of(self.model, self.model.travels())
-        self.has_predictions = recipe.is_built_in and type(recipe)._predictions is not Recipe._predictions
+        self.has_predictions = recipe._has_predictions
 
     def start_from(self, load: Callable[[Any], object]) -> None:
         self.model.load(self.initial)

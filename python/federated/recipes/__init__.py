@@ -80,10 +80,12 @@ def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
 
 def recipe_of(training: Mapping[str, Any], split_salt: str | None = None) -> Recipe:
     """The recipe that a workload's `training` names. Without a `recipe_revision` it is revision 1."""
+    from .custom import adapted
+
     spec = TrainingSpec.parse(training)
     # This refuses an unknown recipe or revision. The descriptor may name a variant.
     kind = recipe_class(spec.recipe, spec.revision)
-    recipe = (kind if spec.is_custom else recipe_class(spec.trainer))(training)
+    recipe = (adapted(kind) if spec.is_custom else recipe_class(spec.trainer))(training)
     recipe.split_salt = split_salt
     return recipe
 

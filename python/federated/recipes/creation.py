@@ -19,7 +19,6 @@ from .._training import TrainingSpec, descriptor_of
 from .._values import plain
 from ..errors import FederatedError
 from . import recipe_of
-from .kinds import LoraRecipe
 from .lora import requested_targets
 from .memory import build
 from .recipe import Recipe
@@ -58,7 +57,7 @@ def add_adapter(training: dict[str, Any]) -> None:
         training["options"].pop("target_modules", None)
     elif not recipe.given["rank"]:
         raise FederatedError('the option "target_modules" needs an adapter; set the option "rank" to at least 1')
-    if isinstance(recipe, LoraRecipe) and (adapter := recipe._resolved_adapter()):
+    if adapter := recipe._resolved_adapter():
         training["adapter"] = adapter
 
 
@@ -85,8 +84,7 @@ def add_schema_kind(training: dict[str, Any]) -> None:
 
 def creation_notes(recipe: Recipe) -> Iterator[str]:
     """Yield the notes that a creator should read before the base model is loaded."""
-    if isinstance(recipe, LoraRecipe):
-        yield from recipe._creation_notes()
+    yield from recipe._creation_notes()
     if (task := recipe._spec.declaration) and not task.kind:
         yield (
             "Without --like, the kind of answer is not known. All sites read cells as their file's format spells them,"
@@ -129,7 +127,7 @@ def tried_model(recipe: Recipe) -> Any:
 
 
 def try_gradient(recipe: Recipe, net: Any) -> None:
-    if not isinstance(recipe, LoraRecipe) or not (examples := recipe._trial_examples()):
+    if not (examples := recipe._trial_examples()):
         return
     trained = [parameter for parameter in net.parameters() if parameter.requires_grad]
     try:

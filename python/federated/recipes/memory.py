@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import nullcontext
 from typing import Any
 
 import numpy as np
 import torch
 
 from .._bases.fallback import with_cpu_fallback
-from .._bases.hub_kernels import without_hub_kernels
 from .._bases.loading import device_name, has_native_bf16, leave_gpu, may_leave_gpu
 from .._bases.memory import free_memory, is_out_of_memory
 from .._bases.widening import compute_in_float32
@@ -39,9 +37,7 @@ def build(recipe: Any) -> Any:
     # The new model has no gradient checkpointing yet.
     reset_budget(recipe)
     try:
-        # A custom recipe may load a model by itself.
-        with nullcontext() if recipe.is_built_in else without_hub_kernels():
-            return with_cpu_fallback(recipe.device, recipe.build, lambda: setattr(recipe, "device", "cpu"))
+        return with_cpu_fallback(recipe.device, recipe._build_model, lambda: setattr(recipe, "device", "cpu"))
     except RuntimeError as error:
         if not is_out_of_memory(error):
             raise

@@ -20,10 +20,10 @@ from .._progress import tracked
 from .._training import TRAINS
 from ..errors import FederatedError
 from .clipping import ROWS_AT_ONCE, Unit, clip_factors, parts
-from .kinds import ExactFit, TableRecipe
 from .loop import micro_batches
 from .privacy_option import check_keys
-from .recipe import Recipe, Statistic
+from .protocol import ExactFit, Statistic, TableRecipe
+from .recipe import Recipe
 from .targets import correct_shares
 
 DEFAULTS = {"delta": 1e-5, "sampling_rate": 0.2, "steps": 10}

@@ -1,20 +1,18 @@
-"""The base class of recipes. A recipe defines examples, model, per-example loss and metrics."""
+"""The base class of recipes, with the options, the split and the training loop that they share."""
 
 from __future__ import annotations
 
 import copy
-from abc import ABC, abstractmethod
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, ClassVar, NamedTuple
+from typing import Any, ClassVar
 
 import torch
 
-from .._bases import device, fetch, load, precision
+from .._bases import device, fetch, precision
 from .._bases.loading import device_memory, has_native_bf16, load_for_training
 from .._bases.shared import shared
 from .._data import Question, Sheet, read
@@ -30,9 +28,9 @@ from .examples import Examples, split
 from .loop import MemoryBudget, mean_loss, steps, train_round
 from .memory import fit, make_room, transformer_of
 from .persons import person_key
-from .sums import Predictions
+from .protocol import RecipeProtocol, Statistic
 
-__all__ = ["Examples", "Recipe", "steps"]
+__all__ = ["Examples", "Recipe", "Statistic", "steps"]
 
 
 def renamed(given: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
@@ -43,19 +41,7 @@ def renamed(given: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
     return {other[name] if name not in known and other.get(name) in known else name: given[name] for name in given}
 
 
-class Statistic(NamedTuple):
-    """A sum of vectors of `size` numbers, which a round releases with noise in place of training."""
-
-    size: int
-    # A row for each example, made from that example alone. A unit's mean row is clipped to norm 1.
-    contributions: Callable[[Sequence[Any]], torch.Tensor]
-    # Puts the noisy sum into the model.
-    store: Callable[[torch.Tensor], None]
-    # Its name at the gate, unless the consent screen counts it among the weights.
-    content: str | None = None
-
-
-class Recipe(ABC):
+class Recipe(RecipeProtocol):
     """A trainer for data as people have them."""
 
     # Names of columns by which a header is known.
@@ -72,14 +58,10 @@ class Recipe(ABC):
     max_grad_norm = 1.0
     # Whether the learning rate falls to zero within each round.
     anneals = False
-    # The learning rate that suits tuning at one site, if it is not the default in `config`.
-    _tuning_rate: ClassVar[float | None] = None
     # For DP-SGD: Adam's learning rate, and the norm to which each unit's gradient is clipped.
     private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.002, "clip_norm": 1.0}
     # Defaults of options that differ in a workload with record-level privacy.
     private_options: ClassVar[Mapping[str, Any]] = {}
-    # Whether an example has any number of the classes instead of one.
-    _is_multi_label = False
     _site_context = SiteContext()
     _memory_budget = MemoryBudget()
 
@@ -133,7 +115,6 @@ class Recipe(ABC):
         self._placement.device = kind
 
     def _bind_context(self, context: SiteContext) -> None:
-        """Apply a site's decisions. They are no argument of the constructor, which custom recipes override."""
         self._site_context = context.with_requirements(self._spec)
 
     @property
@@ -158,26 +139,12 @@ class Recipe(ABC):
     def _spec(self) -> TrainingSpec:
         return TrainingSpec.parse(self.training)
 
-    @property
-    def is_built_in(self) -> bool:
-        return not self._spec.is_custom
-
     def _with_privacy(self) -> Recipe:
-        """Return the recipe for a session that chooses record-level privacy. It trains the same model."""
         return copy_of(self, {"unit": self._spec.privacy_unit})
 
     @property
     def protects_persons(self) -> bool:
         return bool(self.privacy and self.privacy["unit"] == "person")
-
-    @property
-    def is_rowwise(self) -> bool:
-        """Whether only linear layers are trained, with one row for each example. This speeds up DP-SGD."""
-        return False
-
-    def resolved_options(self) -> dict[str, Any]:
-        """Options that depend on the creator's copy of the base. A new workload stores them, so all sites agree."""
-        return {}
 
     @property
     def memory(self) -> int:
@@ -194,75 +161,19 @@ class Recipe(ABC):
         in_4bit = self.given.get("load_in_4bit", False)
         prefers_float32 = prefers_float32 and not in_4bit
         dtype = precision(self.folder, prefers_float32)
-        if self.is_built_in:
-            own = partial(load_for_training, kind, self.folder, prefers_float32, load_in_4bit=in_4bit, **options)
-        else:
-            # A custom recipe may train or save the base's weights, so they must be plain tensors.
-            own = partial(load, kind, self.folder, dtype=dtype, load_in_4bit=in_4bit, **options)
+        own = partial(self._load_weights, kind, prefers_float32, load_in_4bit=in_4bit, **options)
         # Quantized weights carry a state that a shared parameter would lose.
         return own() if in_4bit else shared((kind, self.folder, dtype, repr(options.get("config"))), own)
 
-    @abstractmethod
-    def build(self) -> torch.nn.Module:
-        """The model that is trained."""
+    def _load_weights(self, kind: Any, prefers_float32: bool, **options: Any) -> Any:
+        return load_for_training(kind, self.folder, prefers_float32, **options)
 
     def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
-        """The rows of a site's data. `answers` are those to earlier questions."""
         return self._read_rows(path, answers)
 
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         """Read a table. A recipe that overrides only this method still accepts the plain rows of a tenant."""
         return read(path, self.columns, answers)
-
-    @abstractmethod
-    def examples(self, sheet: Sheet) -> Examples:
-        """What the model is trained on."""
-
-    @abstractmethod
-    def show(self, example: Any) -> str:
-        """An example as the model will see it."""
-
-    def preview(self, examples: Examples, name: str) -> Iterable[str]:
-        """More lines for the dry run. Files that it writes to the current folder begin with `name`."""
-        return ()
-
-    def _disclosures(self, examples: Examples) -> Iterable[str]:
-        """Return the consent screen's lines on the descriptor's contents. It shows them only if these are sent."""
-        return ()
-
-    def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
-        """Return the examples as one step trains on them. Under record-level privacy, none depends on another."""
-        return examples
-
-    def label(self, example: Any) -> str | None:
-        """Its class, if it has one. Those who lead a study see how many there are of each."""
-        return None
-
-    def _count_labels(self, examples: Sequence[Any]) -> Counter[str]:
-        return Counter(filter(None, map(self.label, examples)))
-
-    def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
-        """The loss of each example. Only a recipe with its own `train` and `evaluate` can do without."""
-        raise FederatedError(f'recipe "{self.training["recipe"]}" does not define example_losses()')
-
-    def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor] | None:
-        """Logits and labels if the loss is a cross-entropy, for calibration. An example has `example_weight` rows."""
-        return None
-
-    def example_length(self, example: Any) -> int:
-        """Its size in tokens, at least 1. Examples of similar length share a micro-batch."""
-        return 1
-
-    def _try_packing(self, net: Any) -> None:  # noqa: B027 - most recipes do not pack
-        """Find out whether this model's examples can be packed. The sizes of micro-batches depend on it."""
-
-    def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]:
-        """Yield the tokens that each example adds to one packed sequence. Stop at an example that must be padded."""
-        return iter(())
-
-    def example_weight(self, example: Any) -> float:
-        """How much its loss counts."""
-        return 1.0
 
     @property
     def micro_batch_tokens(self) -> int:
@@ -271,7 +182,6 @@ class Recipe(ABC):
         return int(share * min(512 if self.device == "cpu" else 4096, self._memory_budget.tokens))
 
     def prepare(self, net: Any, examples: Sequence[Any]) -> None:
-        """Does before a round what need not be repeated in later ones: here, fits a transformer into the memory."""
         if transformer_of(net) is not None:
             with progress("fitting the model into memory"):
                 self._try_packing(net)
@@ -281,12 +191,7 @@ class Recipe(ABC):
         """Reduce what a single example needs on the device, and return whether that was possible."""
         return make_room(self, net)
 
-    def _logit_bytes(self, net: Any) -> int:
-        """Return the memory of the logits for each unit of `example_weight`."""
-        return 0
-
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
-        """A new optimizer for one round on so many examples."""
         return torch.optim.AdamW(
             (parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate
         )
@@ -296,42 +201,25 @@ class Recipe(ABC):
         return torch.optim.Adam((parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate)
 
     def _descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
-        """Return what a round of DP-SGD trains, and how. Nothing in it may depend on the data."""
         summed = partial(clipped_sum, self, net, clip_norm=mechanism["clip_norm"], is_rowwise=self.is_rowwise)
         return Descent(trainable(net), self.make_private_optimizer(net, mechanism["learning_rate"]), summed)
 
-    def private_statistic(self, net: Any, task: Task) -> Statistic | None:
-        """Under record-level privacy: what this round measures, or None if it trains. The data must not decide."""
-        return None
-
     def train(self, net: Any, task: Task) -> None:
-        """Trains the model in place for one round."""
         self.prepare(net, task.data.trained)
         task.log(loss=train_round(self, net, task))
 
     def evaluate(self, net: Any, task: Task) -> dict[str, float]:
-        """Metrics of the model on the held-out examples."""
         return {"loss": mean_loss(self, net, task.data.held_out)}
-
-    def _predictions(self, net: Any, examples: Sequence[Any]) -> Predictions:
-        """Return the model's result on each example, in their order."""
-        raise NotImplementedError
 
     @property
     def _has_sums(self) -> bool:
-        # A custom recipe may mean something else by the names of the metrics that sums would replace.
-        return self.is_built_in and not self.privacy and type(self)._predictions is not Recipe._predictions
-
-    def metric_bounds(self) -> dict[str, float]:
-        """For secure aggregation: the maximum absolute value of each metric. The coordinator has the standard ones."""
-        return {}
+        return self._has_predictions and not self.privacy
 
     @property
     def has_example_losses(self) -> bool:
         return type(self).example_losses is not Recipe.example_losses
 
     def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
-        """The metrics that a site reports: those of `evaluate`, the held-out loss and the number of examples."""
         metrics = self.evaluate(net, task)
         if not self.has_example_losses:
             # With its own training and evaluation, only the recipe knows which examples it uses.
@@ -340,7 +228,6 @@ class Recipe(ABC):
         return {**loss, "num_examples": len(task.data.held_out), **metrics}
 
     def hold_out(self, sheet: Sheet, examples: Mapping[int, Any], left_out: Mapping[int, str]) -> Examples:
-        """Splits the examples, which are given by line. The rows of one group, such as a patient, stay on one side."""
         left_out = dict(sorted({**{row.line: reason for row, reason in sheet.rejected}, **left_out}.items()))
         column = self.group_column(sheet)
         if column is not None and self.protects_persons:

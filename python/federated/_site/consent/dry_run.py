@@ -19,9 +19,9 @@ from ..._progress import progress
 from ..._text import duration
 from ...recipes import Examples, Recipe
 from ...recipes.examples import ExampleArray
-from ...recipes.kinds import scaled_config
 from ...recipes.loop import micro_batches
 from ...recipes.memory import build, has_checkpointing, transformer_of
+from ...recipes.protocol import scaled_config
 from ..gate import Gate
 from ..settings import Settings
 from .forms import detail

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..._text import size_text
 from ..._training import DESCRIPTORS, RECIPE_CONTENTS
-from ...recipes.kinds import ExactFit
+from ...recipes.protocol import ExactFit
 from ..data import SiteData
 from ..gate import Disclosure, Gate, has_only_loss_sums, offers_pairs
 from ..settings import Settings

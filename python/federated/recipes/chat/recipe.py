@@ -42,7 +42,6 @@ from ..._progress import tracked
 from ..._text import one_line
 from ...errors import FederatedError
 from ..context import SiteContext
-from ..kinds import LoraRecipe
 from ..loop import batches, micro_batches, within_memory
 from ..lora import resolve_targets
 from ..public import MAX_CORRECTED_TOKENS
@@ -64,7 +63,7 @@ BUILT_IN_OPTIONS = (*SAFEGUARD_OPTIONS, *DECLARATION_OPTIONS, "reasoning", "targ
 MAX_PACKED_LENGTHS = WeakKeyDictionary[Any, float]()
 
 
-class Chat(ChatEncoding, LoraRecipe):
+class Chat(ChatEncoding):
     """Fine-tunes a language model on conversations or on a declared task. A custom recipe can extend this class.
 
     Revision 1 and custom recipes prompt with the base's chat template as it is.
@@ -225,8 +224,6 @@ class Chat(ChatEncoding, LoraRecipe):
         return [self._redactor.redrawn(self, talk, SystemRandom()) for talk in examples]
 
     def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
-        if not self.is_built_in:
-            return super().session_metrics(net, task)
         return within_memory(self, net, task.data.held_out, lambda: self._answer_metrics(net, task.data.held_out))
 
     def _answer_metrics(self, net: Any, examples: Sequence[Any]) -> dict[str, float]:
@@ -264,11 +261,10 @@ class Chat(ChatEncoding, LoraRecipe):
         return "\n".join(map(one_line, self.shown_lines(example)))
 
     def _try_packing(self, net: Any) -> None:
-        # A subclass may compute its loss on padded rows, and needs micro-batches that suit them.
-        if self.is_built_in and net not in MAX_PACKED_LENGTHS:
+        if net not in MAX_PACKED_LENGTHS:
             with self.autocast():
                 MAX_PACKED_LENGTHS[net] = max_packed_length(net, self.device)
-        self._max_packed_length = MAX_PACKED_LENGTHS[net] if self.is_built_in else 0
+        self._max_packed_length = MAX_PACKED_LENGTHS[net]
 
     def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]:
         if not self._max_packed_length:
@@ -278,7 +274,7 @@ class Chat(ChatEncoding, LoraRecipe):
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         trained = [parameter for parameter in net.parameters() if parameter.requires_grad]
         # On a CPU the default takes ten operations for each of an adapter's hundreds of small tensors.
-        return torch.optim.AdamW(trained, learning_rate, fused=(self.is_built_in and self.device == "cpu") or None)
+        return torch.optim.AdamW(trained, learning_rate, fused=self.device == "cpu" or None)
 
     def _logit_bytes(self, net: Any) -> int:
         # The logits and their log-softmax, both in float32.

@@ -55,7 +55,7 @@ class Classifier(BaseClassifier):
 
     @property
     def is_rowwise(self) -> bool:
-        return self.is_frozen and self.is_built_in
+        return bool(self.is_frozen)
 
     def _with_privacy(self) -> Recipe:
         own = super()._with_privacy()

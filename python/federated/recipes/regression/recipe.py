@@ -17,8 +17,8 @@ from ..._data.totals import TOTALS, total_rows
 from ..._models.task import Task, declare_content
 from ...errors import FederatedError
 from ..examples import fold_of, require_enough
-from ..kinds import ExactFit
 from ..metrics import classification_report, regression_metrics
+from ..protocol import ExactFit
 from ..recipe import Examples, Recipe
 from ..sums import Predictions
 from ..table.columns import as_list

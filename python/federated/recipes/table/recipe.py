@@ -15,10 +15,10 @@ from torch import nn
 from ..._data import Sheet
 from ..._models.task import Task
 from ..examples import Examples, require_enough
-from ..kinds import TableRecipe
 from ..loop import is_exact_mean
 from ..metrics import Array, classification_report, regression_metrics
-from ..recipe import Recipe, Statistic, group_note
+from ..protocol import Statistic, TableRecipe
+from ..recipe import Recipe, group_note
 from ..sums import Predictions
 from . import calibration
 from .columns import as_list
@@ -72,7 +72,7 @@ class Tabular(TableSchema, Recipe, TableRecipe):
 
     @property
     def is_rowwise(self) -> bool:
-        return self.is_built_in
+        return True
 
     def metric_bounds(self) -> dict[str, float]:
         if self.class_names:

@@ -99,7 +99,7 @@ class NgramClassifier(TextRecipe):
 
     @property
     def is_rowwise(self) -> bool:
-        return self.is_built_in
+        return True
 
     @property
     def gain(self) -> float:

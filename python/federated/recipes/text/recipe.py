@@ -16,7 +16,6 @@ from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.head import Head, PlainHead
 from ..classifier.public_head import PublicHead, PublicPlainHead
-from ..kinds import LoraRecipe
 from ..lora import resolve_targets
 from ..recipe import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
@@ -26,7 +25,7 @@ from .texts import MAX_LENGTH, TextRecipe, length_note
 PUBLIC_RATE, PUBLIC_CLIP_SHARE = 0.0075, 0.5
 
 
-class TextClassifier(TextRecipe, Classifier, LoraRecipe):
+class TextClassifier(TextRecipe, Classifier):
     """A head on the embeddings of a text encoder."""
 
     recipe_revision = 3
