@@ -19,7 +19,7 @@ import numpy as np
 import torch
 from federated._bases.loading import DEVICES, choose_device, device_name
 from federated._bases.shared import sharing_bases
-from federated._comparison.training import recipe_trainer, weights_of
+from federated._evaluate.training import recipe_trainer, weights_of
 from federated._results.answers import Answerer
 from federated._results.chat_predictor import answer_all
 from federated._study.consortium import Consortium

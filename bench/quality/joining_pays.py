@@ -13,8 +13,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from federated._comparison.training import numbered
 from federated._declaration import JSON
+from federated._evaluate.statistics.means import numbered
 from federated._results.answer_scores import answer_measures
 from federated._results.scoring.measures import Measure, differences, figures_of
 

@@ -13,8 +13,9 @@ import federated
 import numpy as np
 import torch
 from federated._commands import run as fed
-from federated._comparison.training import numbered, recipe_trainer, weights_of
 from federated._declaration import JSON, TEXT
+from federated._evaluate.statistics.means import numbered
+from federated._evaluate.training import recipe_trainer, weights_of
 from federated._models.adapters import module_model
 from federated._results.answer_scores import answer_measures
 from federated._results.answers import Answerer

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import torch
-from federated._comparison.training import recipe_trainer, weights_of
+from federated._evaluate.training import recipe_trainer, weights_of
 from federated._study.consortium import Consortium
 from federated.recipes import Examples
 

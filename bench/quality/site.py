@@ -21,7 +21,7 @@ import federated
 import numpy as np
 import pandas as pd
 import torch
-from federated._comparison.training import LocalTask
+from federated._evaluate.training import LocalTask
 from federated._serve.trial import TrialCoordinator
 from federated._site import dataset
 from federated.recipes import Examples, new_training, recipe_of

@@ -13,8 +13,8 @@ from typing import Any
 import psutil
 import torch
 from federated._commands import run as fed
-from federated._comparison.training import LocalTrainer, recipe_trainer, weights_of
 from federated._data.identifiers import occurrences
+from federated._evaluate.training import LocalTrainer, recipe_trainer, weights_of
 from federated._models.adapters import module_model
 from federated._site.data import SiteData
 from federated._site.folder import Folder

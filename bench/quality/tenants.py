@@ -24,8 +24,8 @@ import numpy as np
 import pandas as pd
 import psutil
 import psycopg
-from federated._comparison.training import LocalTask, weights_of
 from federated._data import Row, Sheet
+from federated._evaluate.training import LocalTask, weights_of
 from federated._models.adapters import module_model
 from federated._models.model import Arrays
 from federated._serve.trial import TrialCoordinator

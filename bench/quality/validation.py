@@ -9,9 +9,9 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import torch
-from federated._comparison.folds import compare_folds
-from federated._comparison.report import comparison
-from federated._comparison.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
+from federated._evaluate.folds import compare_folds
+from federated._evaluate.report import comparison
+from federated._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from federated._models.adapters import module_model
 from federated._models.model import Arrays
 from federated.recipes import Examples, recipe_of

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
-from federated._comparison.gain import GAINS, LOSES
-from federated._comparison.scores import Array
+from federated._evaluate.gain import GAINS, LOSES
+from federated._evaluate.statistics import Array
 from federated._study.baselines import Baselines, concatenated
 from federated._study.comparing import ModelComparison
 from federated._study.figures import FEDERATED

@@ -24,11 +24,11 @@ from support.site import COLUMNS, Clinic, clinic, joined, patients  # noqa: F401
 import federated
 from federated import FederatedError
 from federated import _commands as commands
-from federated._comparison.folds import compare_folds
-from federated._comparison.report import advice, audit, comparison, memorisation_note, table, untested_note, verdict
-from federated._comparison.scores import TEMPERATURES, Scores, recipe_scores
-from federated._comparison.statistics import memorisation
-from federated._comparison.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
+from federated._evaluate.audit import audit, memorisation, memorisation_note
+from federated._evaluate.folds import compare_folds
+from federated._evaluate.report import advice, comparison, table, untested_note, verdict
+from federated._evaluate.scores import TEMPERATURES, Scores, recipe_scores
+from federated._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from federated._simulation.datasets import split, take
 from federated._site import dataset
 from federated._site.consent.local_training import extra_time

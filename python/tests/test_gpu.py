@@ -22,7 +22,7 @@ import federated
 from federated import FederatedError
 from federated import _commands as commands
 from federated._bases import describe, loading
-from federated._comparison.training import Alone, recipe_trainer, weights_of
+from federated._evaluate.training import Alone, recipe_trainer, weights_of
 from federated._models import adapt
 from federated._results.forms import open_folder
 from federated._results.predictor import classifier_of

@@ -17,8 +17,8 @@ from sites import saved_site
 from test_record_privacy import task as private_task
 from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 
-from federated._comparison.protection import Protection
-from federated._comparison.report import forgetting_note, memorisation_note
+from federated._evaluate.audit import forgetting_note, memorisation_note
+from federated._evaluate.protection import Protection
 from federated._island.worker import Declined
 from federated._site import lifecycle, memorised
 from federated._site.consent.dry_run import dry_run

@@ -17,6 +17,7 @@ from sites import settings_with
 from test_sql_export import assert_agree, clinic, database  # noqa: F401 - fixtures
 
 import federated
+from federated._evaluate.statistics.distributions import critical_value, log_p_value
 from federated._site import dataset
 from federated._site.data import SiteData
 from federated._site.folder import Folder
@@ -27,7 +28,6 @@ from federated.recipes.context import rebind
 from federated.recipes.examples import Examples
 from federated.recipes.regression.draft import draft
 from federated.recipes.regression.families import concordance
-from federated.recipes.regression.fit import critical_value, log_p_value
 from federated.recipes.regression.newton import Newton
 from federated.recipes.regression.rounds import SiteRound
 from federated.recipes.regression.state import TENSOR, FitStatus, count_sites, empty_tensor, marks_of, read_state

@@ -12,8 +12,8 @@ from rouge_score.rouge_scorer import RougeScorer
 from scipy import stats
 from statsmodels.stats.proportion import proportion_confint
 
-from federated._comparison.intervals import auc_figure, mean_figure
-from federated._comparison.statistics import student_quantile
+from federated._evaluate.statistics.distributions import student_quantile
+from federated._evaluate.statistics.intervals import auc_figure, mean_figure
 from federated._results.answer_scores import answer_measures, answer_scores, field_counts, is_exact
 from federated._results.scoring import measures
 from federated._results.scoring.texts import tokens_of

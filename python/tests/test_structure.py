@@ -25,14 +25,14 @@ from federated._version import VERSION
 ROOT = Path(federated.__file__).parent
 # From the bottom up, as in ARCHITECTURE.md. Parts of one layer do not import each other.
 LAYERS = (
-    "_files _notes _terminal",
+    "_evaluate.statistics _files _notes _terminal",
     "errors _cgroups _children _collector _markdown _metrics _signals _tables _text _version",
     "_declaration _json _progress",
     "_program _training _values",
     "_bases _connections _data",
     "_base_transfer _models",
     "_island recipes",
-    "_comparison",
+    "_evaluate",
     "_results",
     "_client",
     "_simulation _site",
@@ -73,7 +73,8 @@ def test_no_module_needs_itself() -> None:
 
 
 def part_of(module: str) -> str:
-    return module.split(".")[1]
+    """Name a module's part. The statistics are a part of their own, because the recipes need them too."""
+    return "_evaluate.statistics" if module.startswith("federated._evaluate.statistics") else module.split(".")[1]
 
 
 def test_packages_import_only_from_lower_layers() -> None:

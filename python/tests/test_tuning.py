@@ -8,7 +8,7 @@ import pytest
 from support.site import clinic, patients  # noqa: F401 - a fixture
 from test_comparison import examples_of, ward  # noqa: F401 - a fixture
 
-from federated._comparison.training import Alone, recipe_trainer, stopping_point
+from federated._evaluate.training import Alone, recipe_trainer, stopping_point
 from federated._models.adapters import module_model
 from federated._site.model.compare import pending_comparisons
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 import torch
-from federated._comparison.training import LocalTask, weights_of
+from federated._evaluate.training import LocalTask, weights_of
 from federated._models.model import Arrays
 from federated._models.rates import scheduled_rate
 from federated._results.answers import Answerer

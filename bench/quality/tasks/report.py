@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from federated._comparison.training import numbered
 from federated._declaration import JSON, TEXT
+from federated._evaluate.statistics.means import numbered
 from federated._results.answer_scores import answer_measures, field_counts, is_exact
 from federated._results.scoring.measures import LABELS, Measure, defined, difference, share
 

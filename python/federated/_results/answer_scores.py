@@ -14,10 +14,10 @@ from typing import Any
 
 import numpy as np
 
-from .._comparison.scores import Array
 from .._data.conversations.prompts import Prompt
 from .._data.schema import parsed_schema
 from .._declaration import JSON, LABEL, TEXT
+from .._evaluate.statistics import Array
 from .scoring.json_values import Embedded, FieldPair, Positional, field_pairs, is_structure, parse, rewritten
 from .scoring.measures import Measure, defined, mean_score, share
 from .scoring.texts import chrf, composed, f1, is_same_text, rouge_l, word_f1

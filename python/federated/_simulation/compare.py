@@ -13,9 +13,10 @@ from typing import Any
 import numpy as np
 
 from .._client.run import Run
-from .._comparison.report import audit, comparison, memorisation_note, table, verdict
-from .._comparison.scores import Scores
-from .._comparison.training import DEFAULTS, Alone, LocalTask, LocalTrainer, recipe_trainer, weights_of
+from .._evaluate.audit import audit, memorisation_note
+from .._evaluate.report import comparison, table, verdict
+from .._evaluate.scores import Scores
+from .._evaluate.training import DEFAULTS, Alone, LocalTask, LocalTrainer, recipe_trainer, weights_of
 from .._island.worker import takes_task
 from .._models.files import load_arrays
 from .._models.model import Arrays, is_a

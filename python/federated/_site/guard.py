@@ -18,7 +18,7 @@ from typing import Any
 
 import torch
 
-from .._comparison.protection import Protection
+from .._evaluate.protection import Protection
 from .._island.worker import Declined, Train
 from .._models.task import Task
 from .._text import say

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Iterator
 
-from .._comparison.protection import Protection
+from .._evaluate.protection import Protection
 from .folder import Folder, read_json, write_file
 
 # The site redacts the first kind. The second and third were in a model that it received, the fourth in a noisy update.

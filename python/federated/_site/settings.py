@@ -15,8 +15,8 @@ from pathlib import Path
 from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
-from .._comparison.protection import Protection
 from .._data.schema import parsed_schema
+from .._evaluate.protection import Protection
 from .._results.unmerged import can_stay_unmerged
 from .._training import TrainingSpec
 from ..errors import FederatedError

@@ -7,9 +7,9 @@ from typing import Any
 
 import numpy as np
 
-from .._comparison.scores import Array
-from .._comparison.training import numbered
 from .._data.sheet import GROUP, text_of_cell
+from .._evaluate.statistics import Array
+from .._evaluate.statistics.means import numbered
 from .._results.chat_predictor import ChatPredictor
 from .._results.predict_options import PredictOptions
 from .._results.predictions import Prediction

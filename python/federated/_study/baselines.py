@@ -10,8 +10,9 @@ from typing import Any
 import numpy as np
 import torch
 
-from .._comparison.scores import TEMPERATURES, Array, recipe_scores
-from .._comparison.training import TEMPERATURE_PRIOR, LocalTrainer, recipe_trainer, stopping_point, weights_of
+from .._evaluate.scores import TEMPERATURES, recipe_scores
+from .._evaluate.statistics import Array
+from .._evaluate.training import TEMPERATURE_PRIOR, LocalTrainer, recipe_trainer, stopping_point, weights_of
 from .._models.adapters import module_model
 from .._models.model import Arrays
 from .._training import descriptor_of

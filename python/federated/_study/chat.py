@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice, zip_longest
 from typing import Any, cast
 
-from .._comparison.protection import Protection
-from .._comparison.report import MIN_GENERAL_ANSWERS, audit, forgetting_note, memorisation_note
-from .._comparison.scores import Scores
 from .._data.conversations.messages import learned
+from .._evaluate.audit import MIN_GENERAL_ANSWERS, audit, forgetting_note, memorisation_note
+from .._evaluate.protection import Protection
+from .._evaluate.scores import Scores
 from .._models.model import Arrays
 from .._notes import NoteCode, coded
 from .._text import say

@@ -10,11 +10,11 @@ from itertools import combinations
 
 import numpy as np
 
-from .._comparison.scores import Array
 from .._data.classes import TRUTH, loose_name
 from .._data.mapping import ValueMap
 from .._data.numbers import is_missing, is_number, number
 from .._data.sheet import WARNING, Sheet, text_of_cell
+from .._evaluate.statistics import Array
 from .._text import shell_words, short_list
 from .reading import IDENTITY
 

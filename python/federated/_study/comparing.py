@@ -9,8 +9,10 @@ from typing import Any, cast
 
 import numpy as np
 
-from .._comparison.scores import Array, Scores
-from .._comparison.training import DEFAULTS, numbered
+from .._evaluate.scores import Scores
+from .._evaluate.statistics import Array
+from .._evaluate.statistics.means import numbered
+from .._evaluate.training import DEFAULTS
 from .._models.model import Arrays
 from .._text import say
 from .._training import descriptor_of

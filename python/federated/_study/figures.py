@@ -7,9 +7,9 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from .._comparison.intervals import accuracy_figure, auc_figure, mean_figure
-from .._comparison.scores import Array
-from .._comparison.statistics import effective_groups
+from .._evaluate.statistics import Array
+from .._evaluate.statistics.intervals import accuracy_figure, auc_figure, mean_figure
+from .._evaluate.statistics.means import effective_groups
 from .._tables import Table
 from ..recipes.metrics import UNKNOWN, YES
 from ..recipes.sums import Predictions

@@ -10,7 +10,7 @@ from typing import Any
 
 from .._bases.loading import device_memory, device_name
 from .._bases.memory import recording_peak, resident_memory
-from .._comparison.training import SAMPLE
+from .._evaluate.training import SAMPLE
 from .._results.answers import Answerer
 from .._results.generation.running import BATCH_ROWS, BATCH_TOKENS
 from .._site.consent.dry_run import DryRunTask

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from .._comparison.scores import Array
+from .._evaluate.statistics import Array
 from ..recipes.sums import Predictions
 
 # The normal quantile of a one-sided test at 5%.

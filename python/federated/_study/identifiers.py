@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from .._comparison.scores import Array
 from .._data.sheet import Sheet
+from .._evaluate.statistics import Array
 from ..recipes.table.column_names import hints_of
 from ..recipes.table.sample import is_date
 from .checks import codes_of, texts_of

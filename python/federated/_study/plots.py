@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from .._comparison.scores import Array
+from .._evaluate.statistics import Array
 from .figures import FEDERATED, Tested
 from .verdict import TUNED
 

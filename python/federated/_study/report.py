@@ -9,7 +9,7 @@ from typing import Any
 
 import jinja2
 
-from .._comparison.gain import direction
+from .._evaluate.gain import direction
 from .._notes import WARNING
 from .._tables import Table, table_rows
 from .._text import first_sentence, say

@@ -14,12 +14,12 @@ from .._bases.memory import free_memory
 from .._client.display import basis_words, has_noisy_metrics, judgement_of, metric_words, verdict_lines
 from .._client.run import Run
 from .._client.versions import Version
-from .._comparison.training import weights_of
 from .._data import Question, Row, Sheet
 from .._data.dates import first_part
 from .._data.numbers import decimal_sign, is_missing
 from .._data.sheet import GROUP, NO_GROUP, WARNING
 from .._declaration import JSON, LABEL
+from .._evaluate.training import weights_of
 from .._notes import NoteCode, has_code, split_notes
 from .._results.forms import BASE_FILE
 from .._results.training_file import COLUMNS

@@ -8,8 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from .._comparison.scores import Scores
-from .._comparison.training import numbered, weights_of
+from .._evaluate.scores import Scores
+from .._evaluate.statistics.means import numbered
+from .._evaluate.training import weights_of
 from .._models.model import Arrays
 from .._results.predictions import Prediction
 from .._results.scoring.measures import differences, figures_of

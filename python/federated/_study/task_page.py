@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from .._comparison.report import forgetting_note
+from .._evaluate.audit import forgetting_note
 from .._notes import WARNING
 from .._results.scoring.measures import LABELS
 from .._tables import Table

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from .._comparison.gain import CANNOT_TELL, GAINS, LOSES
+from .._evaluate.gain import CANNOT_TELL, GAINS, LOSES
 from .._results.scoring.measures import LABELS, Figure
 from .._results.scoring.next_step import ENOUGH_EXAMPLES
 from .._tables import Table, table_rows

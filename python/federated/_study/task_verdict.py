@@ -9,10 +9,11 @@ from typing import Any
 
 import numpy as np
 
-from .._comparison.gain import CANNOT_TELL, GAINS, LOSES, MIN_TEST_GROUPS, NEGLIGIBLE
-from .._comparison.scores import Array
-from .._comparison.statistics import Z_95, effective_groups
 from .._declaration import LABEL
+from .._evaluate.gain import CANNOT_TELL, GAINS, LOSES, MIN_TEST_GROUPS, NEGLIGIBLE
+from .._evaluate.statistics import Array
+from .._evaluate.statistics.distributions import Z_95
+from .._evaluate.statistics.means import effective_groups
 from .._results.answer_scores import answer_measures, exact_matches, holds_structure, majority
 from .._results.predictions import Prediction
 from .._results.scoring.measures import Figure, Measure, differences, figures_of

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from .._comparison.gain import (
+from .._evaluate.gain import (
     CANNOT_TELL,
     GAINS,
     LOSES,
@@ -18,9 +18,9 @@ from .._comparison.gain import (
     gain_on_test_rows,
     verdict_on_test_rows,
 )
-from .._comparison.intervals import figure
-from .._comparison.scores import Array
-from .._comparison.statistics import effective_groups
+from .._evaluate.statistics import Array
+from .._evaluate.statistics.intervals import figure
+from .._evaluate.statistics.means import effective_groups
 from .._tables import Table
 from .._text import short_list
 from .figures import FEDERATED, Tested, figures_of

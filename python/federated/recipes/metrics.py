@@ -7,12 +7,12 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from .._data.classes import Lookup, loose_name
+from .._evaluate.statistics import Array
+from .._evaluate.statistics.ranks import auc
 from ..errors import FederatedError
 
-Array = NDArray[Any]
 # Names that mark the positive one of two classes.
 AFFIRMATIVE = ("yes", "y", "1", "positive", "pos", "+")
 # The states of each label of an example that can have several.
@@ -41,19 +41,6 @@ def ratio(part: float, whole: float) -> float:
 def mean_of_defined(values: Iterable[float]) -> float:
     defined = [value for value in values if not math.isnan(value)]
     return ratio(sum(defined), len(defined))
-
-
-def midranks(scores: Array, others: Array) -> Array:
-    """Return for each score how many of `others` are lower. Ties count half."""
-    others = np.sort(others)
-    ranks: Array = (np.searchsorted(others, scores, "left") + np.searchsorted(others, scores, "right")) / 2
-    return ranks
-
-
-def auc(scores: Array, is_positive: Array) -> float:
-    """The probability that a positive example scores higher than a negative one. Ties count half."""
-    positives, negatives = scores[is_positive], scores[~is_positive]
-    return ratio(midranks(positives, negatives).sum(), len(positives) * len(negatives))
 
 
 def confusion_matrix(probabilities: Array, labels: Array) -> Array:

@@ -10,7 +10,9 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from .metrics import UNKNOWN, YES, Array, label_accuracies, midranks
+from .._evaluate.statistics import Array
+from .._evaluate.statistics.ranks import auc, auc_influence
+from .metrics import UNKNOWN, YES, label_accuracies
 from .persons import person_numbers, persons_by_cell
 
 # The slots before these hold the products of ten features.
@@ -72,22 +74,6 @@ def merged(probabilities: Array, persons: Array, bins: int) -> Array:
     return means.take(of_row)
 
 
-def auc_influence(scores: Array, is_positive: Array, groups: Array) -> Array:
-    """Return each row's influence on the AUC (DeLong et al. 1988), and its square if rows were independent.
-
-    A large group pulls the mean of its class towards itself, which hides its influence. Dividing by the root of one
-    minus its leverage corrects that (Bell and McCaffrey 2002).
-    """
-    influence = np.zeros((2, len(scores)))
-    for side, sign in ((is_positive, 1), (~is_positive, -1)) if 0 < is_positive.sum() < len(scores) else ():
-        below = midranks(scores[side], scores[~side])
-        residuals = sign * (below - below.mean()) / (~side).sum() / side.mean()
-        leverage = np.bincount(groups[side])[groups[side]] / len(below)
-        if leverage.max() < 1:
-            influence[:, side] = residuals / np.sqrt(1 - leverage), residuals**2 / (1 - 1 / len(below))
-    return influence
-
-
 def curve_rows(found: Predictions) -> Iterator[tuple[Array, Array, Array]]:
     """Yield for each ROC curve the mask of the rows whose outcome is known, and their scores and outcomes."""
     is_multi_label = found.actual.ndim == 2
@@ -103,15 +89,9 @@ def curve_aucs(found: Predictions, groups: Array) -> list[tuple[float, float]]:
     bins, aucs = curve_shape(found.predicted.shape[1])[1], []
     for known, scores, is_positive in curve_rows(found):
         if 0 < is_positive.sum() < len(scores):
-            ranks = np.unique(scores, return_inverse=True)[1]
             places = bins_of(merged(scores, groups[known], bins), bins)
-            aucs.append((binned_auc(ranks, is_positive), binned_auc(places, is_positive)))
+            aucs.append((auc(scores, is_positive), auc(places, is_positive)))
     return aucs
-
-
-def binned_auc(places: Array, is_positive: Array) -> float:
-    negatives = np.bincount(places, ~is_positive)
-    return float((negatives.cumsum() - negatives / 2)[places[is_positive]].mean() / negatives.sum())
 
 
 def classification_parts(found: Predictions, groups: Array, merges: bool) -> tuple[list[Array], Array]:

@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from ..._comparison.scores import Array
 from ..._data import Sheet
 from ..._data.conversations.messages import text_of
 from ..._data.conversations.prompts import Prompt
 from ..._declaration import JSON, LABEL
+from ..._evaluate.statistics import Array
 from ..._terminal import DEFAULT_SIZE
 from ..._text import fitted
 from ...errors import FederatedError

@@ -9,11 +9,12 @@ from typing import Any
 
 import numpy as np
 
-from ..._comparison.intervals import MIN_AUC_CASES, auc_figure, figure, mean_figure, wilson
-from ..._comparison.scores import Array
-from ..._comparison.statistics import Z_95, effective_groups, paired, student_quantile
+from ..._evaluate.statistics import Array
+from ..._evaluate.statistics.distributions import Z_95, student_quantile
+from ..._evaluate.statistics.intervals import MIN_AUC_CASES, auc_figure, figure, mean_figure, wilson
+from ..._evaluate.statistics.means import effective_groups, paired
+from ..._evaluate.statistics.ranks import auc_influence
 from ..._notes import aligned_rows
-from ...recipes.sums import auc_influence
 
 Figure = dict[str, Any]
 # Fewer groups cannot show how far their items are independent.

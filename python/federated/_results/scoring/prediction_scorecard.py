@@ -8,8 +8,8 @@ from typing import Any
 
 import numpy as np
 
-from ..._comparison.scores import Array
 from ..._data import Sheet
+from ..._evaluate.statistics import Array
 from ...errors import FederatedError
 from ...recipes.metrics import UNKNOWN
 from ..predict_options import PredictOptions

@@ -9,11 +9,11 @@ from typing import Any
 
 import numpy as np
 
-from ..._comparison.scores import Array
-from ..._comparison.training import numbered
 from ..._data import Sheet
 from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause
+from ..._evaluate.statistics import Array
+from ..._evaluate.statistics.means import numbered
 from ..predict_options import PredictOptions
 from ..predictions import Prediction
 from .measures import Measure, differences, figure_table, figures_of

@@ -12,12 +12,12 @@ from typing import Any
 
 import numpy as np
 
-from ..._comparison.scores import Array
-from ..._comparison.training import numbered
 from ..._data import Sheet
 from ..._data.classes import LABEL_COLUMNS, Lookup
 from ..._data.sheet import text_of_cell
 from ..._data.text_files import is_folder
+from ..._evaluate.statistics import Array
+from ..._evaluate.statistics.means import numbered
 from ...recipes.metrics import UNKNOWN, YES
 from ...recipes.table.cells import read_cells
 from ..predictions import BasePredictor, Prediction

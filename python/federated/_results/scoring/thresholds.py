@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from ..._comparison.scores import Array
+from ..._evaluate.statistics import Array
 from ..._notes import aligned_rows
 from .measures import figure_text, share
 

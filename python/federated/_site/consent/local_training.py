@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ..._comparison.training import MAX_TUNING_ROUNDS
+from ..._evaluate.training import MAX_TUNING_ROUNDS
 from ..._text import duration
 from ..settings import Settings
 from .forms import detail, summary

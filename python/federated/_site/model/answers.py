@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from ..._comparison.training import numbered
 from ..._data.conversations.prompts import prompt_of
 from ..._declaration import LABEL
+from ..._evaluate.statistics.means import numbered
 from ..._results.answer_scores import answer_measures, majority, references_of
 from ..._results.answers import Answerer
 from ..._results.scoring.measures import Figure, figures_of

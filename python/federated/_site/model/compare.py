@@ -14,8 +14,9 @@ from functools import cached_property
 from typing import Any
 
 from ..._children import ends_with_this
-from ..._comparison.report import NAMES, advice, forgetting_note, memorisation_note, table, untested_note, verdict
 from ..._connections.coordinator import Coordinator
+from ..._evaluate.audit import forgetting_note, memorisation_note
+from ..._evaluate.report import NAMES, advice, table, untested_note, verdict
 from ..._results.scoring.measures import figure_table
 from ..._text import one_line, say
 from ..folder import read_json

@@ -21,18 +21,11 @@ from safetensors.numpy import load_file
 
 from ..._bases.memory import free_memory
 from ..._collector import defer_full_collections
-from ..._comparison.folds import compare_folds
-from ..._comparison.report import (
-    MIN_GENERAL_ANSWERS,
-    audit,
-    comparison,
-    forgetting_note,
-    memorisation_note,
-    shortfall,
-    verdict,
-)
-from ..._comparison.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from ..._connections.coordinator import Coordinator
+from ..._evaluate.audit import MIN_GENERAL_ANSWERS, audit, forgetting_note, memorisation_note
+from ..._evaluate.folds import compare_folds
+from ..._evaluate.report import comparison, shortfall, verdict
+from ..._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from ..._models.adapters import module_model
 from ..._models.model import Arrays
 from ..._results.origins import write_origin

@@ -7,6 +7,7 @@ import math
 import numpy as np
 
 from ..._data.cells import Array
+from ..._evaluate.statistics.distributions import critical_value, log_p_value
 from .design import Design
 from .families import derivatives, stratum_derivatives
 from .newton import ALIASED, LEAP, Newton, independent_terms
@@ -90,26 +91,3 @@ def flags_of(design: Design, newton: Newton) -> Array:
         flags[~independent_terms(newton.gram, ALIASED)] = Flag.SET_BY_PENALTY
     flags[~newton.is_kept] = Flag.ALIASED
     return flags
-
-
-def log_p_value(statistic: float, freedom: float) -> float:
-    """Return the logarithm of both tails of Student's t distribution, by the trapezoidal rule on a log scale."""
-    grid = np.arange(-40, 40, 0.2)
-
-    def log_tail(start: float) -> float:
-        squares = (start + np.exp(grid)) ** 2
-        density = -squares / 2 if math.isinf(freedom) else -(freedom + 1) / 2 * np.log1p(squares / freedom)
-        return float(np.logaddexp.reduce(density + grid))
-
-    return log_tail(statistic) - log_tail(0)
-
-
-def critical_value(freedom: float, alpha: float = 0.05) -> float:
-    """Return the half-width of a confidence interval in standard errors, by bisection. `alpha` is at most 0.3."""
-    low, high = 1.0, 13.0
-    while log_p_value(high, freedom) > math.log(alpha):
-        high *= 2
-    while high - low > 1e-8:
-        middle = (low + high) / 2
-        low, high = (middle, high) if log_p_value(middle, freedom) > math.log(alpha) else (low, middle)
-    return low

@@ -7,10 +7,10 @@ import math
 import numpy as np
 
 from ..._data.cells import Array
+from ..._evaluate.statistics.distributions import critical_value, log_p_value
 from .ballot import Ballot
 from .design import Design
 from .families import RiskSets, score_residuals
-from .fit import critical_value, log_p_value
 from .newton import Newton
 from .state import FitStatus, Flag, State, count_sites, pack, preconditioner, unpack
 

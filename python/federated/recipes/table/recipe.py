@@ -13,10 +13,11 @@ import torch
 from torch import nn
 
 from ..._data import Sheet
+from ..._evaluate.statistics import Array
 from ..._models.task import Task
 from ..examples import Examples, require_enough
 from ..loop import is_exact_mean
-from ..metrics import Array, classification_report, regression_metrics
+from ..metrics import classification_report, regression_metrics
 from ..protocol import Statistic, TableRecipe
 from ..recipe import Recipe, group_note
 from ..sums import Predictions

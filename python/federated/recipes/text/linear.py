@@ -10,13 +10,13 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from ..._evaluate.statistics import Array
 from ..._models.task import Task, declare_content
 from ...errors import FederatedError
 from ..classifier.base import Example
 from ..classifier.head import BIAS_INPUT
 from ..clipping import ROWS_AT_ONCE
 from ..loop import batches
-from ..metrics import Array
 from ..recipe import Examples
 from ..warm_start import WarmStartTask, warm_start
 from .ngrams import BUCKETS, hashed_ngrams

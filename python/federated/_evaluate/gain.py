@@ -13,8 +13,10 @@ from typing import Any
 
 import numpy as np
 
-from .scores import Array, Scores
-from .statistics import Z_95, Z_POWER, Difference, paired
+from .scores import Scores
+from .statistics import Array
+from .statistics.distributions import Z_95, Z_POWER
+from .statistics.means import Difference, paired
 
 # Either model can show a gain: the tuned one in a one-sided test at 2.5%, the joint one at 0.1%. The sum is below the
 # promised 5%, because the tests are approximate.

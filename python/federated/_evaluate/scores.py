@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
-Array = NDArray[Any]
+from .statistics import Array
+
 # For temperature scaling (Guo et al. 2017). The first leaves the model as it is.
 TEMPERATURES = (1, *(2 ** (step / 3) for step in range(-6, 10) if step))
 

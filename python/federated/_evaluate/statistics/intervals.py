@@ -6,9 +6,10 @@ import math
 
 import numpy as np
 
-from ..recipes.metrics import midranks
-from .scores import Array
-from .statistics import Z_95, paired
+from . import Array
+from .distributions import Z_95
+from .means import paired
+from .ranks import midranks
 
 # With fewer persons in the rarer class, DeLong's interval is too narrow: with 5, its coverage is about 85%.
 MIN_AUC_CASES = 20

@@ -17,7 +17,9 @@ from .._models.model import Arrays, Model
 from .._models.rates import decayed_rate, schedule_in, scheduled_rate
 from ..errors import FederatedError
 from ..recipes.protocol import scaled_config
-from .scores import TEMPERATURES, Array, Scores, recipe_scores
+from .scores import TEMPERATURES, Scores, recipe_scores
+from .statistics import Array
+from .statistics.means import numbered
 
 # The share of the training groups on which stopping rounds and the temperature of "alone" are chosen.
 VALIDATION = 0.2
@@ -217,11 +219,6 @@ def stopping_point(losses: Sequence[Array], groups: float) -> tuple[int, int]:
     if np.isfinite(least[-1]) and least[-1] - least[row] < STOPPING_MARGIN / groups * abs(least[-1]):
         row = len(least) - 1
     return row + 1, int(np.argmin(losses[row]))
-
-
-def numbered(groups: Sequence[Any]) -> Array:
-    numbers: dict[Any, int] = {}
-    return np.array([numbers.setdefault(group, len(numbers)) for group in groups])
 
 
 def weights_of(model: Model, names: Any) -> Arrays:

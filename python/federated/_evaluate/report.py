@@ -20,24 +20,11 @@ from .gain import (
     gain_on_held_out_rows,
     rarer_cases,
 )
-from .protection import Protection
 from .scores import TEMPERATURES, Scores
-from .statistics import effective_groups, memorisation
-from .training import Alone, LocalTrainer, numbered
+from .statistics.means import numbered
+from .training import Alone
 
 NAMES = {"base": "base model", "alone": "trained alone", "joint": "joint model", "tuned": "joint model, tuned here"}
-# An alarm that needs a higher AUC would miss most memorisation.
-MAX_THRESHOLD = 0.85
-# A base model that answers fewer general questions has too little to forget.
-MIN_GENERAL_ANSWERS = 5
-
-
-def audit(trainer: LocalTrainer, joint: Any, held_out: Scores) -> dict[str, Any]:
-    """The memorisation test of the joint model's weights."""
-    rows = trainer.members()
-    sides = [trainer.groups[row] for row in rows], trainer.held_out_groups
-    groups = [effective_groups(numbered(side), np.ones(len(side))) for side in sides]
-    return memorisation(trainer.scores(joint, rows), held_out, *groups)
 
 
 def comparison(alone: Alone, joint: Scores, tuned: Scores, held_out_groups: Any) -> dict[str, Any]:
@@ -174,43 +161,3 @@ def advice(report: Mapping[str, Any], in_use: str, host_id: str) -> Iterator[str
 def untested_note(labels: list[str]) -> str:
     named = ", ".join(f'"{label}"' for label in labels[:10]) + f" and {len(labels) - 10:,} more" * (len(labels) > 10)
     return f"These examples have no case of {named}, so they cannot show what the other sites taught about that."
-
-
-def memorisation_note(found: Mapping[str, Any], owner: str = "this site", protection: Protection | None = None) -> str:
-    protection = protection or Protection()
-    if found.get("recital") == "detected":
-        return (
-            f"Warning: the joint model has memorised rare strings, rare answers or identifiers of {owner}. Do not"
-            f" share or publish it. {protection.remedy}"
-        )
-    if found["alarm"]:
-        return (
-            f"Warning: the joint model has memorised training examples of {owner}: their loss distinguishes them from"
-            f" held-out examples (AUC {found['auc']:.2f}). Do not share or publish the model."
-            f" Train it again with fewer rounds or local_epochs, or with {protection.noise}."
-        )
-    can_tell = found["threshold"] <= MAX_THRESHOLD
-    if "recital" in found:
-        examples = f"none detected (AUC {found['auc']:.2f})" if can_tell else "not tested, as too few are held out"
-        return (
-            f"Memorisation of rare strings, rare answers and identifiers: {found['recital']}. Of whole examples:"
-            f" {examples}. The test cannot see details that five or more conversations have, short secrets such as a"
-            " name or a diagnosis within a longer answer, or facts that the model gives in other words."
-        )
-    if not can_tell:
-        return "Memorisation: not tested, because there are too few held-out examples."
-    return f"Memorisation: none detected (AUC {found['auc']:.2f}). This does not prove that the model is private."
-
-
-def forgetting_note(found: Mapping[str, int]) -> str:
-    if "joint" not in found:
-        return "Forgetting: not tested, because the base model answers too few general questions in English."
-    figures = "of {questions} general questions, the base model answers {base}, the joint {joint} and the tuned {tuned}"
-    if "tuned" not in found:
-        figures = "of {questions} general questions, the base model answers {base} and the joint {joint}"
-    if 2 * min(found["joint"], found.get("tuned", found["joint"])) > found["base"]:
-        return f"Forgetting: {figures.format(**found)}."
-    return (
-        f"Warning: forgetting is large: {figures.format(**found)}."
-        " Use the model only for your task, or train it with fewer rounds or a lower learning rate."
-    )

@@ -1,0 +1,1 @@
+"""Judges models: scores them, trains their baselines, and decides whether federation pays."""

@@ -1,0 +1,7 @@
+"""Holds the distributions, ranks and intervals behind every figure. It needs only NumPy, so recipes use it too."""
+
+from typing import Any
+
+from numpy.typing import NDArray
+
+Array = NDArray[Any]
