@@ -58,6 +58,19 @@ def judged_paths(routes: Mapping[Route, Ancestry], steps: Steps) -> Iterator[tup
             yield from judged_paths(parts, (*steps, step))
 
 
+def value_paths(root: Subschema) -> list[str]:
+    """Return the paths that can have a single value. A recursive schema has endless ones, so their number is capped."""
+    paths: dict[str, None] = {}
+    places: list[tuple[Steps, Subschema]] = [((), root)]
+    for steps, subschema in places:
+        for branch in subschema.branches:
+            if steps and (not branch.types or branch.types - {"object", "array", "null"}):
+                paths[path_of(steps)] = None
+            if len(steps) < MAX_DEPTH and len(places) < MAX_PATHS:
+                places += [((*steps, step), part) for step, part in branch.named_parts()]
+    return list(paths)
+
+
 def effective_verbatim(root: Subschema) -> set[Mark]:
     """Return the marks "verbatim" that some string must follow."""
     found = set[Mark]()

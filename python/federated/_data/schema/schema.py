@@ -55,6 +55,11 @@ class AnswerSchema:
     def _effective_verbatim(self) -> set[Mark]:
         return marks.effective_verbatim(self.root) if self._marks(VERBATIM) else set()
 
+    @cached_property
+    def value_paths(self) -> list[str]:
+        """The paths at which the schema names single values, the shallow ones first."""
+        return marks.value_paths(self.root)
+
     @property
     def has_copied_values(self) -> bool:
         return bool(self._effective_verbatim)
