@@ -97,6 +97,8 @@ class Settings(Baseline):
     # They come with the invitation and are never fetched again, so a coordinator cannot add to them.
     public_answers: Sequence[str] | None = None
     file: str = option("FILE", "")
+    # A file with labelled rows that are only evaluated.
+    test: str | None = option("--test")
     answers: Mapping[str, str] = field(default_factory=dict)
     # The PG* variables with which a query was run.
     connection: Mapping[str, str] | None = None
@@ -112,6 +114,8 @@ class Settings(Baseline):
     budget: Budget = Budget()
     compare: bool = option("--compare", True)
     use: str = option("--use", "joint")
+    # The version that the site installs even if it is clearly worse on the site's rows.
+    accept_version: int | None = option("--accept-version")
     on_version: str | None = option("--on-version")
     # Where fed join was run with that option. A service starts somewhere else.
     on_version_directory: str | None = option("DIRECTORY")
