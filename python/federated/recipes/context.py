@@ -30,6 +30,8 @@ class SiteContext:
     redacts: bool = False
     # False if the site may have trained without the rule of rare phrases, so that a model can have those from it.
     has_always_redacted: bool = True
+    # Whether redaction also teaches frequent and copied words that the model nearly knows.
+    learns_expected_words: bool = True
     # The paths, such as drugs[], that the schema proposes and the site has confirmed to be free of personal details.
     freed_fields: frozenset[str] = frozenset()
     mask_patterns: Sequence[str] = ()
