@@ -52,7 +52,7 @@ def keep_only(folder: Folder, *keys: str) -> None:
 def write_format_3(folder: Folder, **changes: Any) -> None:
     """Rewrite a folder's settings as version 0.11.0 stored those of a new site, with some changes."""
     values = json.loads(folder.settings.read_text())
-    for key in ("pending_changes", "has_obsolete_split", "is_encoding_unchecked"):
+    for key in ("pending_changes", "has_obsolete_split", "is_encoding_unchecked", "learns_expected_words"):
         del values[key]
     values |= {"format": 3, "tidies": True, "reading_rules": "0.8.0", "split_rules": "0.8.0", "reads_values": True}
     values["agreed"] += ["tenant_labels", "loss_sums", "paired_sums"]

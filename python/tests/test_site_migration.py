@@ -102,7 +102,7 @@ def test_an_obsolete_split_closes_only_sites_that_read_conversations(values, is_
 def test_a_site_with_the_present_rules_keeps_every_setting():
     site = saved_site("north", training=CHAT, redact=True, layout={"split": "ID"}, answers={"group": "ID"})
     write_format_3(site.folder)
-    assert Site(site.folder).settings == replace(site.settings, is_encoding_unchecked=True)
+    assert Site(site.folder).settings == replace(site.settings, is_encoding_unchecked=True, learns_expected_words=False)
 
 
 def test_implicit_values_become_explicit(tmp_path):

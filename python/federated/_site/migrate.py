@@ -129,6 +129,8 @@ def migrated(stored: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
     new["has_obsolete_split"] = may_be_chat and old.get("split_rules") != "0.8.0"
     # Up to version 0.11.0, the encoding of a file was guessed, and an answer overrode its byte order mark.
     new["is_encoding_unchecked"] = True
+    # Up to version 0.11.0, redaction taught a word only if five persons had it after the same word.
+    new["learns_expected_words"] = not (old.get("redact") or spec.options.get("redact"))
     new["agreed"] = [name for name in old["agreed"] if name not in OBSOLETE_CONSENTS]
     if spec.is_custom and "metrics" in old["agreed"] and "answer_scores" not in old["agreed"]:
         # A custom recipe could report these metrics before they were a content of their own.

@@ -16,6 +16,7 @@ from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
 from .._data.schema import parsed_schema
+from .._declaration import JSON, LABEL
 from .._evaluate.protection import Protection
 from .._results.unmerged import can_stay_unmerged
 from .._training import TrainingSpec
@@ -142,6 +143,8 @@ class Settings(Baseline):
     redact: bool | None = option("--redact")
     # Whether each consent so far has included redaction.
     always_redacted: bool = True
+    # False if the site's consent covers only the phrases of five persons, and not the words that the model expects.
+    learns_expected_words: bool = True
     redact_tuning: bool = option("--redact-tuning", True)
     mask: bool | None = option("--mask")
     mask_patterns: Sequence[str] = option("--mask-pattern", ())
@@ -250,6 +253,13 @@ class Settings(Baseline):
     def can_free_fields(self) -> bool:
         """Return whether the site trains by the rule that keeps a field's rare values out."""
         return self.redacts and not self.is_always_noisy and not self.validate_only
+
+    @property
+    def could_learn_expected_words(self) -> bool:
+        """Return whether only the lack of consent keeps expected words out of the site's free text."""
+        task = self.spec.declaration
+        writes_text = task is None or task.kind not in (JSON, LABEL)
+        return writes_text and self.can_free_fields and not self.learns_expected_words
 
     @property
     def freed_fields(self) -> list[str]:
