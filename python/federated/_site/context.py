@@ -21,6 +21,7 @@ def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContex
         masks=settings.masks,
         redacts=settings.redacts,
         has_always_redacted=settings.has_always_redacted,
+        learns_expected_words=settings.learns_expected_words and not settings.is_always_noisy,
         freed_fields=frozenset(settings.freed_fields),
         mask_patterns=settings.mask_patterns,
         keep=settings.keep,

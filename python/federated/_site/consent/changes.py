@@ -130,6 +130,8 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
         added.append("rare phrases")
     if saved.redacts and (freed := [path for path in now.freed_fields if path not in saved.freed_fields]):
         added.append(f"the rare values of {' and '.join(freed)}")
+    if now.redacts and now.learns_expected_words and not saved.learns_expected_words:
+        added.append("frequent and copied words that the model nearly expects")
     if saved.requires_record_noise and not now.is_always_noisy:
         added.append("updates and figures without record-level noise")
     return ([f"it would share more ({', '.join(added)})"] if added else []) + epsilon_changes(saved, now)

@@ -23,6 +23,8 @@ def terms_of(site: Site, request: Request) -> Settings:
     terms = fields.with_answers(apply_options(site.settings, request.options, request.answers), request.answers)
     may_lower_cap = request.is_invited or request.seeks_changes
     terms = caps.with_lowered_cap(Site(site.folder, terms), request.options.get("--max-epsilon"), may_lower_cap)
+    if terms.could_learn_expected_words and (request.is_invited or request.seeks_changes):
+        terms = replace(terms, learns_expected_words=True)
     required = request.options.get("--require")
     # Only --require none opts out. Another --require replaces the list, but must not drop a protection unnoticed.
     if required or (required is None and request.is_invited):
