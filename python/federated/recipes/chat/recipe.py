@@ -53,6 +53,7 @@ from .fused import fuse_layers
 from .mask import IGNORED, Tokens, stretches
 from .packing import ScoredRow, UnpackableError, logits_at, packed_lengths, packed_logits
 from .packing_trial import max_packed_length
+from .redaction.limit import within_limit
 from .redaction.masking import identifiers
 from .redaction.redactor import Redactor
 
@@ -283,7 +284,11 @@ class Chat(ChatEncoding):
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
         losses = torch.nn.functional.cross_entropy(*self.logits_and_labels(net, examples), reduction="none")
         parts = losses.split([int(self.example_weight(messages)) for messages in examples])
-        return torch.stack([part.sum() / max(1, len(part)) for part in parts])
+        means = []
+        for talk, part in zip(examples, parts, strict=True):
+            taught = within_limit(part, self.sequences(talk), getattr(talk, "limited", ()))
+            means.append(taught.sum() / max(1, len(taught)))
+        return torch.stack(means)
 
     def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor]:
         rows = [tokens for messages in examples for tokens in self.sequences(messages)]
