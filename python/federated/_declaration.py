@@ -84,6 +84,10 @@ class Declaration:
         question = {"role": "user", "content": texts[0] if len(self.inputs) == 1 else "\n\n".join(named)}
         return [{"role": "system", "content": self.system}, question] if self.system else [question]
 
+    def exchange(self, cells: Sequence[str]) -> list[dict[str, Any]]:
+        """Return the messages of a row whose last cell is the answer."""
+        return [*self.prompt(cells[:-1]), {"role": "assistant", "content": cells[-1]}]
+
     def texts_in(self, message: str) -> tuple[str, ...]:
         """Return texts from which prompt() builds this user's message."""
         if len(self.inputs) == 1:

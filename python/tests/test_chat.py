@@ -100,9 +100,8 @@ def test_reasoning_is_learned_with_its_option(base, account, kind, answer):
     assert "<think>\nHm\n</think>\n\nYes<|end|>⟧" in chat_on(folder, reasoning=True).show(talk).replace("⟦", "")
     assert re.search("⟦(<think>\n)?Hm", chat_on(folder, reasoning=True).show(talk))
     assert "<think>\n\n</think>\n\n⟦Yes<|end|>⟧" in chat_on(folder).show(talk)
-    assert (
-        chat_on(folder).length_problem([TALK[0], said("assistant", "<think>Hm</think>")]) == "no answer, only reasoning"
-    )
+    problem = chat_on(folder).length_problem([TALK[0], said("assistant", "<think>Hm</think>")])
+    assert str(problem) == "no answer, only reasoning"
     assert "reasoning is ignored, because the workload's" in account([{"messages": talk}], TEMPLATES[kind][0])[1]
 
 
@@ -178,8 +177,8 @@ class Polite(Chat):
 def test_a_subclass_can_replace_the_prompt_and_the_default_length(base):
     training = {**new_training(f"{__name__}:Polite"), "base": {"name": str(base(TURNS + PROMPT))}}
     assert recipe_of(training).show(TALK).startswith("<|turn|>system\nBe brief")
-    assert recipe_of(training).length_problem(TALK).endswith("max_length is 5")
-    assert recipe_of({**training, "options": {"max_length": 7}}).length_problem(TALK).endswith("max_length is 7")
+    assert str(recipe_of(training).length_problem(TALK)).endswith("max_length is 5")
+    assert str(recipe_of({**training, "options": {"max_length": 7}}).length_problem(TALK)).endswith("max_length is 7")
 
 
 def test_an_outdated_copy_of_a_subclass_refuses_its_second_revision():
@@ -400,7 +399,9 @@ def test_a_bad_line_is_left_out_with_its_reason(account, line, reason):
 
 def test_the_length_is_limited_by_the_base(base):
     talk = [TALK[0], said("assistant", "7" * 700)]
-    assert chat_on(base(TOOLS), longest=2000).length_problem(talk).endswith("the base model's context length is 600")
+    assert str(chat_on(base(TOOLS), longest=2000).length_problem(talk)).endswith(
+        "the base model's context length is 600"
+    )
 
 
 def test_a_strict_template_takes_a_greeting_and_a_system_message(account):

@@ -12,7 +12,7 @@ from federated._client import history
 from federated._commands import run as fed
 from federated._declaration import JSON
 from federated._results.scoring.field_errors import ERRORS
-from federated._results.scoring.next_step import Advisor, Evidence, Example, VersionHistory
+from federated._results.scoring.next_step import Advisor, Evidence, ScoredAnswer, VersionHistory
 from federated._training import TrainingSpec
 
 OPTIONS = {"inputs": ["text"], "target": "out", "max_length": 64}
@@ -20,7 +20,9 @@ TRAINED = VersionHistory(
     "my task", 11, is_current=True, is_untrained=False, steps=150, can_continue=True, max_length=64
 )
 TRAIN = "fed session start --workload 'my task'"
-RIGHT = Example(is_right=True, is_answered=True, is_malformed=False, cut_after=None, prompt_tokens=20, answer_tokens=10)
+RIGHT = ScoredAnswer(
+    is_right=True, is_answered=True, is_malformed=False, cut_after=None, prompt_tokens=20, answer_tokens=10
+)
 WRONG = replace(RIGHT, is_right=False)
 LONG = replace(WRONG, prompt_tokens=90)
 HALF = [RIGHT, WRONG] * 20

@@ -12,6 +12,7 @@ from .._text import short_list
 from ..errors import FederatedError
 from .conversations.messages import text_of
 from .conversations.prompts import Prompt
+from .example import Report
 from .field_paths import path_of, walk
 from .lists import parsed
 from .reader import read
@@ -144,24 +145,33 @@ def oversized_cell(row: Mapping[str, Any], columns: Iterable[str | None]) -> str
     return None
 
 
-def declared_prompts(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[dict[int, Prompt], dict[int, str]]:
-    """Return each row's prompt with its answer, and the reason for each row that has none."""
+def declared_cells(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[dict[int, dict[str, str]], Report]:
+    """Write the cells of each usable row, by their declared names."""
     inputs, target = find_columns(sheet, task, needs_target)
-    prompts, left_out, gaps = {}, {}, dict[str, list[int]]()
+    found, report, gaps = {}, Report(), dict[str, list[int]]()
     for line, row in sheet.rows:
         if reason := oversized_cell(row, [*inputs, target]):
-            left_out[line] = reason
+            report.left_out[line] = reason
             continue
-        *cells, answer = written_cells(row, [*inputs, target], task)
-        texts = dict(zip(inputs, cells, strict=True))
-        if not any(texts.values()):
-            left_out[line] = f"the input is empty ({', '.join(inputs)})"
+        *texts, answer = cells = written_cells(row, [*inputs, target], task)
+        if not any(texts):
+            report.left_out[line] = f"the input is empty ({', '.join(inputs)})"
         elif needs_target and not answer:
-            left_out[line] = f"the answer is empty ({target})"
+            report.left_out[line] = f"the answer is empty ({target})"
         else:
-            prompts[line] = Prompt(task.prompt(list(texts.values())), answer or None)
-            for column in (name for name, text in texts.items() if not text):
+            found[line] = dict(zip(task.columns, cells, strict=True))
+            for column in (name for name, text in zip(inputs, texts, strict=True) if not text):
                 gaps.setdefault(column, []).append(line)
     for column, lines in gaps.items():
         sheet.warn(f'the input "{column}" is empty in {lines_of(lines)}, so the model sees only the other inputs.')
-    return prompts, left_out
+    return found, report
+
+
+def declared_prompts(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[dict[int, Prompt], dict[int, str]]:
+    """Return each row's prompt with its answer, and the reason for each row that has none."""
+    found, report = declared_cells(sheet, task, needs_target)
+    prompts = {}
+    for line, cells in found.items():
+        *inputs, answer = cells.values()
+        prompts[line] = Prompt(task.prompt(inputs), answer or None)
+    return prompts, report.left_out

@@ -9,11 +9,11 @@ from typing import Any, overload
 Message = dict[str, Any]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False, repr=False)
 class Example(Sequence[Message]):
     """Holds a row, or the rows of one conversation. A step that changes it returns a copy.
 
-    It can be read as the sequence of its messages, so a function that needs no more also accepts a plain list.
+    It reads and compares as the sequence of its messages, so a function that needs no more also accepts a list.
     """
 
     # The line in the file. A conversation of several rows has that of its first.
@@ -33,24 +33,24 @@ class Example(Sequence[Message]):
     customer_lines: Sequence[int] = ()
 
     # Only a protected example has the remaining fields.
-    unprotected: Example | None = field(default=None, repr=False)
+    unprotected: Example | None = None
     # The surrogates and placeholders in the messages, as they are spelled.
     replacements: frozenset[str] = frozenset()
     # The token sequences, if the protection decides which tokens get a loss.
-    tokens: Sequence[Any] | None = field(default=None, repr=False)
+    tokens: Sequence[Any] | None = None
     # Whether the answer has a placeholder that the input lacks. No model's answer to this row counts as right.
     hides_value: bool = False
     # The protection that draws this example anew for each training step.
-    protection: Any = field(default=None, repr=False, compare=False)
+    protection: Any = None
 
     @property
     def original(self) -> Example:
         """The example before any protection."""
         return self if self.unprotected is None else self.unprotected
 
-    def protected(self, messages: list[Message], **fields: Any) -> Example:
+    def protected(self, messages: list[Message], tokens: Sequence[Any] | None = None, **fields: Any) -> Example:
         """Return a copy with other messages, which remembers the original. Earlier tokens do not apply to them."""
-        return replace(self, messages=messages, unprotected=self.original, **{"tokens": None, **fields})
+        return replace(self, messages=messages, unprotected=self.original, tokens=tokens, **fields)
 
     @overload
     def __getitem__(self, index: int) -> Message: ...
@@ -67,6 +67,13 @@ class Example(Sequence[Message]):
     def __len__(self) -> int:
         return len(self.messages)
 
+    def __eq__(self, other: object) -> bool:
+        return self.messages == (other.messages if isinstance(other, Example) else other)
+
+    def __repr__(self) -> str:
+        """Show only the messages, because the other fields of a protected example have its unredacted texts."""
+        return f"Example({self.messages!r})"
+
 
 @dataclass
 class Report:
@@ -74,7 +81,3 @@ class Report:
 
     left_out: dict[int, str] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
-
-    def add(self, other: Report) -> None:
-        self.left_out |= other.left_out
-        self.notes += other.notes

@@ -17,7 +17,9 @@ from typing import Any
 import numpy as np
 
 from .._data.cells import Array
+from .._data.example import Example
 from .._data.summary import by_cause
+from .._notes import join_notes
 from ..errors import FederatedError
 
 # Of the 256 values of a digest's first byte.
@@ -37,7 +39,9 @@ class RowSources:
     conversations: Mapping[int, Hashable] = field(default_factory=dict)
     # The values of each further column by which redaction counts.
     counted: Sequence[Mapping[int, Hashable]] = ()
-    # The columns among them that were taken for persons without an answer, and those of these that are in doubt.
+    # The cells of each column of a declared task whose name says that it has IDs.
+    ids: Sequence[Mapping[int, str]] = ()
+    # The columns in `counted` that were taken for persons without an answer, and those of these that are in doubt.
     inferred_persons: Sequence[str] = ()
     guessed_persons: Sequence[str] = ()
     customer_columns: Sequence[str] = ()
@@ -52,12 +56,12 @@ class RowSources:
 
 @dataclass
 class Examples:
-    """A site's data, ready for training. `left_out` has the reason by line, `note` what people should know."""
+    """A site's data, ready for training. `left_out` has the reason by line, `notes` what people should know."""
 
     trained: Sequence[Any]
     held_out: Sequence[Any]
     left_out: Mapping[int, str]
-    note: str = ""
+    notes: Sequence[str] = ()
     # The group, such as a patient, of each training and each held-out example. Empty if each is its own group.
     groups: Sequence[Any] = ()
     held_out_groups: Sequence[Any] = ()
@@ -67,6 +71,11 @@ class Examples:
 
     def __len__(self) -> int:
         return len(self.trained)
+
+    @property
+    def note(self) -> str:
+        """The notes as one text."""
+        return join_notes(self.notes)
 
 
 class ExampleArray(Sequence[Any]):
@@ -85,6 +94,11 @@ def take(examples: Sequence[Any], indexes: Array) -> Sequence[Any]:
     return [examples[index] for index in indexes.tolist()]
 
 
+def serialized(value: Any) -> bytes:
+    """Return the bytes by which a key or an example is hashed. They are a stored format."""
+    return json.dumps(value, default=lambda part: part.messages if isinstance(part, Example) else str(part)).encode()
+
+
 def split(
     examples: Iterable[Any],
     left_out: Mapping[int, str],
@@ -98,12 +112,12 @@ def split(
     """
     examples = list(examples)
     require_enough(len(examples), left_out)
-    digests = [hashlib.sha256(json.dumps(key, default=str).encode()).digest() for key in keys or examples]
+    digests = [hashlib.sha256(serialized(key)).digest() for key in keys or examples]
     order = sorted(range(len(examples)), key=digests.__getitem__)
     ordered, groups = [examples[index] for index in order], sorted(digests)
     held = held_out_count(groups, bytes([HELD_OUT]), keys is not None, is_independent)
     return rebalanced(
-        Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held], is_independent)
+        Examples(ordered[held:], ordered[:held], left_out, (), groups[held:], groups[:held], is_independent)
     )
 
 

@@ -15,6 +15,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from .._data.example import Example
 from .._models.task import Task, declare_content
 from .._progress import tracked
 from .._training import TRAINS
@@ -29,8 +30,6 @@ from .targets import correct_shares
 DEFAULTS = {"delta": 1e-5, "sampling_rate": 0.2, "steps": 10}
 # Divides the noisy sum in place of the batch size, which is secret. With Adam it only scales the proximal term.
 DIVISOR = 200
-# The attribute with which an example names its conversation.
-CONVERSATION = "_conversation_key"
 
 
 def new_terms(recipe: Recipe, epsilon: Any, given: Mapping[str, Any]) -> dict[str, Any]:
@@ -85,19 +84,9 @@ def noisy_sum(
     return total
 
 
-class UnitPart(list[Any]):
-    """Holds the messages of one row. Unlike a plain list, it can carry the key of its conversation."""
-
-
-def as_part_of(conversation: Hashable, messages: list[Any]) -> list[Any]:
-    """Mark an example, so that it is sampled and clipped together with the other rows of its conversation."""
-    part = UnitPart(messages) if type(messages) is list else messages
-    vars(part)[CONVERSATION] = conversation
-    return part
-
-
 def conversation_of(example: Any) -> Hashable:
-    return getattr(example, CONVERSATION, None)
+    original = getattr(example, "original", None)
+    return original.conversation if isinstance(original, Example) else None
 
 
 def units_of(examples: Sequence[Any], groups: Sequence[Any], unit: str) -> list[Unit]:

@@ -22,7 +22,7 @@ from .._text import one_line, short_list, size_text
 from .._training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
 from . import recipe_class, recipe_of
-from .examples import reading_test_set
+from .examples import reading_test_set, serialized
 
 MAX_EXAMPLES, MAX_FILE_BYTES = 10_000, 20_000_000
 # The answers are sent to the coordinator with the workload's definition, and each site stores them.
@@ -82,11 +82,11 @@ class PublicExamples:
             )
 
     def drafted(self, task: Declaration) -> Declaration:
-        from .chat.declared import declared_talks
+        from .chat.declared import declared_examples
         from .chat.loops import drafted_loops
 
         task = drafted_kind(self.sheet, task)
-        task, notes = drafted_loops(self.recipe, task, declared_talks(self.sheet, task)[0])
+        task, notes = drafted_loops(self.recipe, task, declared_examples(self.sheet, task)[0])
         self.sheet.notes += notes
         return task
 
@@ -107,7 +107,7 @@ class PublicExamples:
     def description(self) -> dict[str, Any]:
         """The facts that name these examples in a workload's `training`."""
         is_plain_file = self.file.is_file() and self.file.suffix.lower() != ".sql" and not self.sheet.digest
-        content = self.file.read_bytes() if is_plain_file else json.dumps(self.examples.trained, default=str).encode()
+        content = self.file.read_bytes() if is_plain_file else serialized(self.examples.trained)
         name = one_line(self.file.absolute().name.encode(errors="replace").decode())
         facts = {"file": name, "examples": len(self.examples), "sha256": hashlib.sha256(content).hexdigest()}
         if self.spec.descriptor.correcting_trainer and not self.spec.has_private_adapter:

@@ -10,6 +10,7 @@ from typing import Any
 from ..._text import shell_words
 from .. import Question, Row, Sheet
 from ..dates import first_part
+from ..example import Example
 from ..lists import parsed
 from ..sheet import ONLY_NOTES, plain_name
 from . import missing_ids
@@ -56,18 +57,6 @@ MESSAGE_FIELDS = {*ROLE_FIELDS, *CONTENT_FIELDS, *WEIGHT_FIELDS, "tool_calls", "
 MESSAGE_FIELDS |= {"reasoning", "reasoning_content", "thinking"}
 
 
-class Talk(list[Any]):
-    """Holds the messages to learn. `raw` has them before cleaning, so that no change in cleaning moves a row."""
-
-    def __init__(self, messages: Sequence[Any], raw: Sequence[Any]) -> None:
-        super().__init__(messages)
-        self.raw = list(raw)
-        # The key that the held-out split hashes: an ID, or raw texts.
-        self.origin: list[str] | None = None
-        # In a message log, the lines of the customer's messages.
-        self.customer_lines: list[int] = []
-
-
 def conversations(
     sheet: Sheet,
     person: str | None = None,
@@ -75,7 +64,7 @@ def conversations(
     stored: Mapping[str, str] | None = None,
     needs_replies: bool = True,
     expects_noise: bool = False,
-) -> tuple[dict[int, Talk], dict[int, str]]:
+) -> tuple[dict[int, Example], dict[int, str]]:
     """Return each conversation by its first line, and the reasons for those that cannot be read.
 
     Under differential privacy, a conversation must not depend on the rows of another conversation or `person`.
@@ -122,7 +111,7 @@ def may_be_log(sheet: Sheet, original: Sheet) -> bool:
 
 def whole_rows(
     sheet: Sheet, layout: Layout, cleaner: Cleaner, original: Sheet | None = None
-) -> tuple[dict[int, Talk], dict[int, str]]:
+) -> tuple[dict[int, Example], dict[int, str]]:
     """Read one conversation or document from each row. `original` has the file's own words for the speakers."""
     read = reader(sheet)
     talks = {line: read(row) for line, row in sheet.rows}
@@ -138,7 +127,7 @@ def whole_rows(
         if kind := next((kind for kind in attached if f"<{kind}>" in str(messages)), None):
             left_out[line] = f"it refers to an attached {kind}, but only text is supported"
             continue
-        found[line] = Talk(messages, messages)
+        found[line] = Example(line, messages, raw=messages)
         if all(isinstance(part, dict) for part in messages):
             messages = in_order(messages)
             ordered[line] = unlearned(messages) if is_bad(row) else messages
@@ -150,7 +139,7 @@ def whole_rows(
     finder = NoteFinder(sheet, layout, list(views.values()), list(known.values()), unused)
     for line, messages in ordered.items():
         are_notes = finder.classify(views[line], known[line])
-        found[line] = Talk(cleaner.clean(line, messages, are_notes), talks[line])
+        found[line] = Example(line, cleaner.clean(line, messages, are_notes), raw=talks[line])
     sheet.notes += finder.report()
     return found, left_out
 
@@ -355,7 +344,7 @@ def role_column(sheet: Sheet) -> str | None:
 
 def threads(
     sheet: Sheet, layout: Layout, person: str | None, cleaner: Cleaner
-) -> tuple[dict[int, Talk], dict[int, str]]:
+) -> tuple[dict[int, Example], dict[int, str]]:
     """Read conversations from a row for each message."""
     role, text = speakers_and_texts(sheet, layout)
     weight = optional(sheet, "weight", fits=lambda cell: weight_of({"weight": cell}) is not None)
@@ -371,10 +360,12 @@ def threads(
     for (line, rows), view, own in zip(groups.items(), views, known, strict=True):
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
         are_bad = [is_bad(row) for _, row in rows]
-        found[line] = thread_of(cleaner, line, cells, are_bad, finder.classify(view, own))
-        found[line].customer_lines = [at for at, row in rows if role_of(row.get(role)) == "user"]
         ids = texts_of(rows, column) if (column := sheet.found.get("conversation")) else []
-        found[line].origin = origin_of(ids, (row.get(text) for _, row in rows))
+        found[line] = replace(
+            thread_of(cleaner, line, cells, are_bad, finder.classify(view, own)),
+            key=origin_of(ids, (row.get(text) for _, row in rows)),
+            customer_lines=[at for at, row in rows if role_of(row.get(role)) == "user"],
+        )
     backwards = sum([one["role"] for one in talk[:1] + talk[-1:]] == ["assistant", "user"] for talk in found.values())
     if not sheet.found.get("order") and 2 * backwards > len(found):
         sheet.warn("most conversations begin with an answer. If the newest come first, add --answer order=COLUMN.")
@@ -385,7 +376,7 @@ def threads(
 
 def thread_of(
     cleaner: Cleaner, line: int, cells: list[Message], are_bad: list[bool | None], are_notes: list[bool]
-) -> Talk:
+) -> Example:
     """Make a conversation from the speaker, text and weight of each of its rows."""
     messages = spoken(cells, "")
     # An export may write NULL for a missing speaker.
@@ -393,7 +384,7 @@ def thread_of(
     cleaned = cleaner.clean(line, rated(messages, are_bad), are_notes)
     kept = [part for part in cleaned if not is_event(part, missing)]
     cleaner.event_count += are_notes.count(False) - len(kept)
-    return Talk(joined(kept), joined(messages))
+    return Example(line, joined(kept), raw=joined(messages))
 
 
 def speakers_and_texts(sheet: Sheet, layout: Layout) -> tuple[str, str]:

@@ -10,8 +10,9 @@ from functools import cached_property
 from itertools import islice, pairwise
 from typing import Any
 
+from ..example import Example
 from ..sheet import FILTER, GROUP, MAP, Sheet
-from .formats import MESSAGE_FIELDS, Talk
+from .formats import MESSAGE_FIELDS
 from .grouping import id_text
 from .helpdesk import field_name, is_author_field
 from .order import is_timestamp
@@ -104,7 +105,7 @@ class IdColumn:
         return not self.names_customers and (self.repeats_like_ids or has_runs)
 
 
-def columns_of(sheet: Sheet, talks: Mapping[int, Talk]) -> dict[str, IdColumn]:
+def columns_of(sheet: Sheet, talks: Mapping[int, Example]) -> dict[str, IdColumn]:
     """Return all columns, with the fields of objects and of the first question. A log has the customer's cells."""
     rows, found = {line: row for line, row in sheet.rows}, dict[str, dict[int, str]]()
     for line, talk in talks.items():
@@ -125,7 +126,7 @@ def fields_of(rows: Sequence[Mapping[str, Any]], prefix: str = "") -> Iterator[t
             yield f"{prefix}{name}", None if isinstance(cell, (dict, list)) else cell
 
 
-def question_fields(talk: Talk) -> dict[str, Any]:
+def question_fields(talk: Example) -> dict[str, Any]:
     questions = (part for part in talk.raw if isinstance(part, dict) and part["role"] == "user")
     fields: dict[str, Any] = next(questions, {})
     return {name: cell for name, cell in fields.items() if name in EITHER_SIDE or name not in MESSAGE_FIELDS}

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ..decoding import HALF_PAIR, has_half_pair
+from ..example import Message as Message
 from ..lists import parsed
 from ..sheet import BAD_ANSWER, plain_name, text_of_cell
-
-Message = dict[str, Any]
 
 # "text" is a document that is learned as it is.
 ROLES = ("user", "assistant", "system", "developer", "tool", "text")
@@ -147,7 +146,7 @@ def weight_of(part: Message) -> bool | None:
     return True if name is None or is_empty(part[name]) else WEIGHTS.get(text_of(part[name]).strip().lower())
 
 
-def learned(messages: list[Message]) -> list[int]:
+def learned(messages: Sequence[Message]) -> list[int]:
     """The positions of the answers that are learned. A greeting before the first question answers nothing."""
     first = next((index for index, part in enumerate(messages) if part["role"] == "user"), 0)
     return [
@@ -157,7 +156,7 @@ def learned(messages: list[Message]) -> list[int]:
     ]
 
 
-def has_system(messages: list[Any]) -> bool:
+def has_system(messages: Sequence[Any]) -> bool:
     return any(isinstance(part, dict) and part.get("role") in ("system", "developer") for part in messages[:1])
 
 
@@ -171,7 +170,7 @@ def with_system(messages: list[Any], system: str | None) -> list[Any]:
     return [{"role": "system", "content": system, **tools}, first, *messages[1:]]
 
 
-def problem(messages: Any) -> str | None:
+def problem(messages: list[Any]) -> str | None:
     """Why a conversation cannot be learned."""
     if not all(isinstance(part, dict) and part.get("role") for part in messages):
         return "not a list of messages with role and content"

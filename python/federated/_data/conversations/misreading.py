@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from ..._declaration import ADVICE
 from ..._text import short_list
+from ..example import Example
 from ..lists import parsed
 from ..sheet import Sheet
-from .formats import Talk
 from .layout import SAMPLE_ROWS
 from .messages import is_empty, text_of
 
@@ -20,7 +20,7 @@ FREE_TEXT = re.compile(r"([^\W\d]\S*\s+\W*){3}\w|[\u0e00-\u109f\u3001-\u9fff]{8}
 NOTABLE_SHARE = 0.1
 
 
-def warn_of_misreading(sheet: Sheet, talks: Mapping[int, Talk], held_out: Collection[int]) -> None:
+def warn_of_misreading(sheet: Sheet, talks: Mapping[int, Example], held_out: Collection[int]) -> None:
     problems = [*lost_indentation(sheet, sheet.found.values())]
     # A message log has a conversation in its rows, whatever its other columns hold.
     if "role" not in sheet.found:
@@ -50,7 +50,7 @@ def lost_indentation(sheet: Sheet, columns: Collection[str]) -> Iterator[str]:
         yield f"texts in {quoted(names)} lose the indentation of their first line."
 
 
-def text_by(role: str, messages: list[Any]) -> str:
+def text_by(role: str, messages: Sequence[Any]) -> str:
     return "\n".join(text_of(part.get("content")) for part in messages if part["role"] == role)
 
 
@@ -59,18 +59,18 @@ def phrases(text: str, length: int) -> set[tuple[str, ...]]:
     return {tuple(words[at : at + length]) for at in range(len(words) - length + 1)}
 
 
-def stripped_phrases(role: str, talk: Talk, length: int) -> set[tuple[str, ...]]:
+def stripped_phrases(role: str, talk: Example, length: int) -> set[tuple[str, ...]]:
     before, after = text_by(role, talk.raw), text_by(role, talk)
     return set() if before == after else phrases(re.sub(r"<[^<>]*>", " ", before), length) - phrases(after, length)
 
 
-def is_parallel(talk: Talk) -> bool:
+def is_parallel(talk: Example) -> bool:
     """Return whether both sides had about as many lines, as a translated or rewritten mail has, but a reply seldom."""
     asked, answered = (len(re.findall(r"\S.*", text_by(role, talk.raw))) for role in ("user", "assistant"))
     return min(asked, answered) > 1 and abs(asked - answered) <= 1
 
 
-def lost_texts(talks: Collection[Talk]) -> Iterator[str]:
+def lost_texts(talks: Collection[Example]) -> Iterator[str]:
     pairs = [talk for talk in talks if [part["role"] for part in talk.raw].count("assistant") == 1]
     repeated = one_sided = 0
     for talk in pairs:
@@ -87,7 +87,7 @@ def lost_texts(talks: Collection[Talk]) -> Iterator[str]:
         yield f"text was stripped from only one side of {one_sided:,} pairs, which breaks a translation. {remedy}"
 
 
-def repeated_inputs(talks: Mapping[int, Talk], held_out: Collection[int]) -> Iterator[str]:
+def repeated_inputs(talks: Mapping[int, Example], held_out: Collection[int]) -> Iterator[str]:
     inputs = {line: (text_by("system", talk), text) for line, talk in talks.items() if (text := text_by("user", talk))}
     trained = {text for line, text in inputs.items() if line not in held_out}
     if (count := sum(inputs.get(line) in trained for line in held_out)) > NOTABLE_SHARE * len(held_out):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import takewhile
 from typing import Any, NamedTuple
@@ -83,11 +84,11 @@ def prompts_of(sheet: Sheet) -> tuple[dict[int, Prompt], dict[int, str]]:
     return found, reasons | {line: NO_QUESTION for line in talks if line not in found}
 
 
-def prompt_of(talk: list[Any]) -> Prompt | None:
+def prompt_of(talk: Sequence[Any]) -> Prompt | None:
     if not all(isinstance(part, dict) for part in talk):
         return None
     end = max((index + 1 for index, part in enumerate(talk) if part["role"] in ("user", "tool")), default=0)
     texts = [
         text_of(one["content"]) for one in talk[end:] if one["role"] == "assistant" and not is_empty(one["content"])
     ]
-    return Prompt(talk[:end], "\n".join(texts) or None) if end else None
+    return Prompt(list(talk[:end]), "\n".join(texts) or None) if end else None

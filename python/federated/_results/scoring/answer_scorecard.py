@@ -31,7 +31,7 @@ from ..prompts import with_system
 from .field_errors import ExpectedFields, confused_labels, confusion_notes, field_table
 from .json_values import is_structure
 from .measures import figure_table, figures_of
-from .next_step import Evidence, Example
+from .next_step import Evidence, ScoredAnswer
 from .scorecard import BASE, COUNTED, MISSING, ByModel, Scorecard, majority_notes
 from .thresholds import threshold_scores, threshold_table
 
@@ -166,7 +166,7 @@ class AnswerScorecard(Scorecard):
         for (line, references), answer in zip(self.references.items(), self.answers[self.asked], strict=True):
             expects_json = any(holds_structure(one, self.kind, self.schema) for one in references)
             is_answered = answer.value is not None
-            example = Example(
+            example = ScoredAnswer(
                 is_right=any(is_exact(answer.value, one, self.kind, self.schema) for one in references),
                 is_answered=is_answered,
                 is_malformed=expects_json

@@ -33,7 +33,7 @@ class NextStep(NamedTuple):
 
 
 @dataclass
-class Example:
+class ScoredAnswer:
     is_right: bool
     is_answered: bool
     # Whether JSON was expected, and the answer is none.
@@ -51,7 +51,7 @@ class Example:
 
 class Evidence(NamedTuple):
     scores: Mapping[str, Any]
-    examples: Sequence[Example]
+    examples: Sequence[ScoredAnswer]
     # Whether an answer is simply right or wrong, which free text is not.
     has_marks: bool
     context_length: float

@@ -12,10 +12,10 @@ from typing import Any
 from ..._bases.chat_template import takes_system
 from ..._data import Sheet
 from ..._data.answer_kinds import drafted_kind, kind_description
-from ..._data.conversations.formats import Talk
 from ..._data.conversations.helpdesk import field_name
 from ..._data.conversations.id_columns import fields_of
 from ..._data.declared import KEY_PREFIX, key_text, read_declared, unnest
+from ..._data.example import Example
 from ..._data.schema import schema_caveats, stored_text
 from ..._data.schema.rows import VIOLATION
 from ..._data.sheet import WARNING
@@ -28,7 +28,7 @@ from .. import new_training, recipe_of
 from ..person_columns import drafted_group_note, person_column
 from ..table.column_names import hints_of
 from ..table.people import identifier_kind
-from .declared import declared_talks, print_violations
+from .declared import declared_examples, print_violations
 from .loops import drafted_loops
 from .mask import Unlearnable
 from .redaction.trial import draft_notes
@@ -69,7 +69,7 @@ class SampleTask:
     options: dict[str, Any]
     task: Declaration
     recipe: Any
-    talks: dict[int, Talk]
+    talks: dict[int, Example]
     # The number of tokens of each usable row, by line.
     lengths: dict[int, int]
     left_out_notes: list[str]
@@ -97,8 +97,8 @@ def read_task(
     options |= default_system(recipe_with(options))
     task = drafted_kind(sheet, recipe_with(options)._spec.declaration, options.get("group"))
     recipe = recipe_with(options, task.answer)
-    talks, left_out = declared_talks(sheet, task)
-    lengths = {}
+    talks, report = declared_examples(sheet, task)
+    lengths, left_out = {}, report.left_out
     for line, talk in talks.items():
         try:
             lengths[line] = recipe.example_length(talk)
@@ -164,8 +164,8 @@ def offered_schema(
         return None
     offer = drafted_schema(read.recipe, read.sheet, read.task, sorted(read.lengths))
     offer.notes += [*read.left_out_notes, *read.sheet.warnings]
-    _, left_out = declared_talks(read.sheet, replace(read.task, schema=stored_text(offer.schema)))
-    if count := sum(reason == VIOLATION for reason in left_out.values()):
+    _, report = declared_examples(read.sheet, replace(read.task, schema=stored_text(offer.schema)))
+    if count := sum(reason == VIOLATION for reason in report.left_out.values()):
         offer.notes.append(f"{WARNING}the schema would leave out {count:,} of the sample's {len(read.talks):,} rows.")
         offer.fits_sample = False
     return offer

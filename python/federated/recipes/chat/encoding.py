@@ -13,24 +13,19 @@ from ..._bases import load_tokenizer
 from ..._bases.layers import (
     load_config,
 )
-from ..._data.conversations.messages import Message
+from ..._data.example import Example, Message
 from ...errors import FederatedError
 from ..recipe import Recipe
 from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
 from .redaction.masking import MaskedTalk
 
 
-class TooLong(str):
-    """Says that a conversation has too many tokens. It is a string, as are the other results of length_problem()."""
+class TooLong(Unlearnable):
+    """A conversation has more tokens than the workload or its base allows."""
 
-    length: int
-    limit: str
-
-    @classmethod
-    def of(cls, length: int, limit: str, is_partial: bool = False) -> TooLong:
-        reason = cls(f"{length} tokens{' or more' if is_partial else ''}, but {limit}")
-        reason.length, reason.limit = length, limit
-        return reason
+    def __init__(self, length: int, limit: str, is_partial: bool = False) -> None:
+        super().__init__(f"{length} tokens{' or more' if is_partial else ''}, but {limit}")
+        self.length, self.limit = length, limit
 
 
 class ChatEncoding(Recipe):
@@ -71,16 +66,16 @@ class ChatEncoding(Recipe):
         talks = [[question, {"role": "assistant", "content": text}] for text in ("Yes.", "No, not yet.")]
         return [talk for talk in talks if self.example_length(talk) <= self.context_length]
 
-    def length_problem(self, messages: Any) -> str | None:
+    def length_problem(self, messages: Sequence[Message]) -> Unlearnable | None:
         """Explain why the base cannot learn a conversation. An answer is never truncated."""
         try:
             length = max(len(one.ids) for one in self.sequences(messages))
         except Unlearnable as error:
-            return str(error)
+            return error
         limit = self._max_length
         if self.context_length < min(length, limit):
-            return TooLong.of(length, f"the base model's context length is {self.context_length}")
-        return TooLong.of(length, f"the workload's option max_length is {limit}") if length > limit else None
+            return TooLong(length, f"the base model's context length is {self.context_length}")
+        return TooLong(length, f"the workload's option max_length is {limit}") if length > limit else None
 
     @property
     def _max_length(self) -> int:
@@ -98,10 +93,11 @@ class ChatEncoding(Recipe):
         """Cache the sequences by a digest of the conversation, since a subclass may change its examples."""
         return {}
 
-    def sequences(self, messages: list[Message]) -> list[Tokens]:
+    def sequences(self, messages: Sequence[Message]) -> list[Tokens]:
         """Return the tokens and labels of a conversation. It is tokenised once."""
-        if isinstance(messages, MaskedTalk) and messages.tokens:
-            return messages.tokens
+        if isinstance(messages, (Example, MaskedTalk)) and messages.tokens:
+            return list(messages.tokens)
+        messages = list(messages)
         key = hashlib.sha256(repr(messages).encode()).digest()
         if key not in self.encoded:
             self.encoded[key] = self.encode(messages)

@@ -1,31 +1,38 @@
-"""Makes a chat model's examples from a site's rows: reads them, fits them to the base, splits and protects them."""
+"""Takes a site's rows through the steps that make a chat model's examples: read, identify, fit, split and protect."""
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from ..._data import Sheet
 from ..._data.conversations import missing_ids
-from ..._data.conversations.formats import Talk, conversations
+from ..._data.conversations.formats import conversations
+from ..._data.conversations.id_columns import IdColumn, candidates, columns_of
 from ..._data.conversations.messages import learned, problem, with_system
 from ..._data.conversations.misreading import warn_of_misreading
+from ..._data.conversations.units import PERSON, stored_unit
+from ..._data.example import Example, Report
 from ..._data.file_sheet import FileSheet
+from ..._data.sheet import ALSO_TRAINED, GROUP
 from ..._data.text_files import CONTENT
-from ..._notes import join_notes
 from ...errors import FederatedError
-from ..examples import RowSources
-from ..privacy import as_part_of
-from ..recipe import Examples
+from ..examples import Examples, RowSources
+from ..persons import person_key
 from .encoding import ChatEncoding, TooLong
 from .mask import Unlearnable
 from .passages import passages_of
+from .redaction.fields.protection import FieldProtection
 from .redaction.redactor import Redactor
 from .report import notes_on, system_notes
-from .sources import find_sources
-from .sources.sides import drop_trained_conversations
+from .sources.conversations import ConversationFinder
+from .sources.customers import with_customers, with_persons
+
+# The examples of a file before the split, by their lines.
+Rows = Mapping[int, Example]
 
 GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
 CUT = "Conversations that are too long, and keep only the answers that fit"
@@ -42,99 +49,110 @@ class ExampleMaker:
         if self.recipe.privacy and not self.recipe.protects_persons:
             raise FederatedError("with epsilon, documents need a workload with --group path, which protects each one")
 
-        def talk(text: str) -> list[Any]:
-            return [{"role": "text", "content": text}]
-
         def is_too_long(text: str) -> bool:
             self.recipe.encoded.clear()
-            return isinstance(self.encoding_problem(talk(text)), TooLong)
+            return isinstance(self.encoding_problem([{"role": "text", "content": text}]), TooLong)
+
+        def passages(texts: Sequence[str], groups: Sequence[Any]) -> tuple[list[Example], list[Any]]:
+            pairs = [(one, group) for text, group in zip(texts, groups, strict=True) for one in parts[text]]
+            return [one for one, _ in pairs], [group for _, group in pairs]
 
         texts = {line: row[CONTENT] for line, row in sheet.rows if row[CONTENT]}
-        parts = {text: [*map(talk, passages_of(text, is_too_long))] for text in texts.values()}
-        whole = self.recipe.hold_out(sheet, texts, {line: "no text" for line, _ in sheet.rows if line not in texts})
-        line_of = {text: line for line, text in texts.items()}
-        lines = [line_of[text] for text in whole.trained for _ in parts[text]]
-        sides = (whole.trained, whole.groups), (whole.held_out, whole.held_out_groups)
-        whole.trained, whole.held_out = (
-            [self.redactor.stored(one) for text in side for one in parts[text]] for side, _ in sides
-        )
-        whole.groups, whole.held_out_groups = (
-            [group for text, group in zip(*side, strict=True) for _ in parts[text]] for side in sides
-        )
-        talks = [one for own in parts.values() for one in own]
-        notes = [f"The documents are learned as {len(talks):,} passages."]
-        notes += self.redactor.identifier_notes(talks, self.recipe.is_built_in)
-        whole.note = join_notes([*notes, *self.redactor.count_phrases(self.recipe, sheet, whole, lines)])
-        return whole
+        data = self.recipe.hold_out(sheet, texts, {line: "no text" for line, _ in sheet.rows if line not in texts})
+        parts = {}
+        for line, row in (row for row in sheet.rows if row.line in texts):
+            document = Example(line, [], person=person_key(row.get(sheet.found.get(GROUP, ""))))
+            own = passages_of(texts[line], is_too_long)
+            parts[texts[line]] = [replace(document, messages=[{"role": "text", "content": text}]) for text in own]
+        data.trained, data.groups = passages(data.trained, data.groups)
+        data.held_out, data.held_out_groups = passages(data.held_out, data.held_out_groups)
+        data, protection = protect(self.recipe, self.redactor, sheet, data)
+        note = f"The documents are learned as {sum(map(len, parts.values())):,} passages."
+        return replace(data, notes=[note, *protection.notes])
 
-    def from_conversations(self, sheet: Sheet) -> Examples:
-        recipe, redactor = self.recipe, self.redactor
-        read, left_out = self.read(sheet)
-        sources = self.sources(sheet, read)
-        units = sources.conversations if recipe.privacy and not recipe.protects_persons else {}
-        # Such rows could belong to any conversation.
-        left_out |= {line: missing_ids.REASON for line, key in units.items() if key == ""}
-        read = {line: talk for line, talk in read.items() if line not in left_out}
-        recipe.encoded.clear()
-        found, remarks = {}, Counter[str]()
-        for line, talk in read.items():
-            try:
-                messages, changes = self.fitted(talk)
-            except Unlearnable as reason:
-                left_out[line] = str(reason)
-                continue
-            found[line] = messages
-            remarks.update(changes)
-        talks = {line: read[line] for line in found}
-        examples, line_of = recipe.hold_out(sheet, talks, left_out), {id(talk): line for line, talk in talks.items()}
-        lines, held_lines = ([line_of[id(talk)] for talk in side] for side in (examples.trained, examples.held_out))
-        stored = {line: redactor.stored(found[line]) for line in (*lines, *held_lines)}
-        stored |= {line: as_part_of(units[line], stored[line]) for line in units.keys() & stored.keys()}
-        examples.trained, examples.held_out = ([stored[line] for line in side] for side in (lines, held_lines))
-        examples.sources = sources
-        notes = self.notes(sheet, list(found.values()), remarks)
-        notes += system_notes(read.values()) if self.context.system else ()
-        examples.note = join_notes([*notes, *self.protect(sheet, examples, lines, found)])
-        if not recipe.protects_persons:
+    def from_rows(self, sheet: Sheet) -> Examples:
+        rows, reading = self.read(sheet)
+        rows, sources = self.identify(sheet, rows)
+        rows, grouping = self.with_privacy_units(rows, sources)
+        fitted, fitting = self.fit(sheet, rows)
+        rows = {line: rows[line] for line in fitted}
+        # The oldest workloads hash the messages themselves, as they were before they were fitted to the base.
+        data = self.recipe.hold_out(sheet, rows, reading.left_out | grouping.left_out | fitting.left_out)
+        data.trained, data.held_out = ([fitted[one.line] for one in side] for side in (data.trained, data.held_out))
+        held_lines = [one.line for one in data.held_out]
+        data, protection = protect(self.recipe, self.redactor, sheet, replace(data, sources=sources))
+        if not self.recipe.protects_persons:
             # A session that chooses record-level privacy evaluates no chat model.
-            is_evaluated = not recipe.privacy or bool(recipe._spec.privacy)
-            drop_trained_conversations(sheet, examples, lines, held_lines, is_evaluated)
-        self.warn(sheet, {line: read[line] for line in stored if line not in examples.left_out}, held_lines)
-        return examples
+            is_evaluated = not self.recipe.privacy or bool(self.recipe._spec.privacy)
+            data = without_trained_conversations(sheet, data, is_evaluated)
+        self.warn(sheet, {line: one for line, one in rows.items() if line not in data.left_out}, held_lines)
+        system = system_notes(rows.values()) if self.context.system else ()
+        return replace(data, notes=[*fitting.notes, *system, *protection.notes])
 
-    def protect(self, sheet: Sheet, examples: Examples, lines: list[int], found: dict[int, list[Any]]) -> list[str]:
-        """Prepare the redaction of the examples, and return the consent screen's lines on it."""
-        notes = list(self.redactor.identifier_notes(found.values(), self.recipe.is_built_in))
-        return notes + self.redactor.count_phrases(self.recipe, sheet, examples, lines)
-
-    def sources(self, sheet: Sheet, talks: dict[int, Talk]) -> RowSources:
-        return find_sources(self.recipe, sheet, talks)
-
-    def notes(self, sheet: Sheet, talks: list[list[Any]], remarks: Counter[str]) -> list[str]:
-        reads_authors = self.redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
-        return list(notes_on(sheet, talks, self.recipe.encoder, remarks, reads_authors))
-
-    def warn(self, sheet: Sheet, talks: dict[int, Talk], held_lines: Sequence[int]) -> None:
-        # A custom recipe may use further columns, and cannot declare a task.
-        if self.recipe.is_built_in:
-            warn_of_misreading(sheet, talks, set(held_lines))
-
-    def read(self, sheet: Sheet) -> tuple[dict[int, Talk], dict[int, str]]:
+    def read(self, sheet: Sheet) -> tuple[Rows, Report]:
         recipe, layout = self.recipe, self.context.layout
         if recipe.is_built_in:
             # A sheet is read again for a session with privacy, and a column that seems taken would be passed over.
             sheet.found.clear()
         person = recipe.group_column(sheet) if recipe.protects_persons else None
-        read, left_out = conversations(
+        rows, left_out = conversations(
             sheet, person, bool(recipe.privacy), layout, expects_noise=self.context.expects_noise
         )
         if layout is None:
             sheet.refuse_unused_answers(sheet.refusals)
-        return read, left_out
+        return rows, Report(left_out)
 
-    def fitted(self, talk: Sequence[Any]) -> tuple[list[Any], list[str]]:
+    def identify(self, sheet: Sheet, rows: Rows) -> tuple[Rows, RowSources]:
+        """Give the rows their keys and persons, find their conversations, and record the choices in the layout."""
+        recipe = self.recipe
+        recipe.group_column(sheet)
+        sheet.found.update({key: sheet.found.get(key, "") for key in ("conversation", PERSON) if key in sheet.answers})
+        if not rows:
+            return rows, RowSources()
+        columns = columns_of(sheet, rows)
+        unused = candidates(sheet, columns)
+        if "role" in sheet.found:
+            sources = RowSources(conversation_key=stored_unit(sheet.layout))
+        else:
+            # A person includes their conversations, so nobody needs to settle those.
+            view = replace(sheet, notes=[], doubts=[]) if recipe._spec.privacy_unit == "person" else sheet
+            finder = ConversationFinder(view, rows, columns, unused, self.context, bool(recipe._spec.privacy))
+            rows, sources = finder.with_split_keys(), finder.sources()
+        return with_persons(rows, recipe, sheet, columns), with_customers(sources, recipe, sheet, columns, unused)
+
+    def with_privacy_units(self, rows: Rows, sources: RowSources) -> tuple[Rows, Report]:
+        """Mark the rows that record-level privacy protects together. One without its ID could belong to any unit."""
+        units = sources.conversations if self.recipe.privacy and not self.recipe.protects_persons else {}
+        left_out = {line: missing_ids.REASON for line, unit in units.items() if unit == ""}
+        marked = {line: replace(rows[line], conversation=unit) for line, unit in units.items() if unit != ""}
+        return marked if units else rows, Report(left_out)
+
+    def fit(self, sheet: Sheet, rows: Rows) -> tuple[Rows, Report]:
+        """Return the rows as the base can learn them, with the site's system message."""
+        self.recipe.encoded.clear()
+        fitted, left_out, remarks = {}, {}, Counter[str]()
+        for line, example in rows.items():
+            try:
+                messages, changes = self.fitted(with_system(example.messages, self.context.system))
+            except Unlearnable as reason:
+                left_out[line] = str(reason)
+                continue
+            fitted[line] = example if messages is example.messages else replace(example, messages=messages)
+            remarks.update(changes)
+        return fitted, Report(left_out, self.notes(sheet, fitted, remarks))
+
+    def notes(self, sheet: Sheet, rows: Rows, remarks: Counter[str]) -> list[str]:
+        reads_authors = self.redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
+        talks = [example.messages for example in rows.values()]
+        return list(notes_on(sheet, talks, self.recipe.encoder, remarks, reads_authors))
+
+    def warn(self, sheet: Sheet, rows: Rows, held_lines: Sequence[int]) -> None:
+        # A custom recipe may use further columns, and cannot declare a task.
+        if self.recipe.is_built_in:
+            warn_of_misreading(sheet, rows, set(held_lines))
+
+    def fitted(self, messages: list[Any]) -> tuple[list[Any], list[str]]:
         """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""
-        messages = with_system(list(talk), self.context.system)
         if why := problem(messages):
             raise Unlearnable(why)
         forms = [(messages, list[str]())]
@@ -150,20 +168,53 @@ class ExampleMaker:
                 return form[: ends[count - 1] + 1], [*remarks, CUT]
         raise Unlearnable(str(reasons[0]))
 
-    def encoding_problem(self, messages: list[Any]) -> str | None:
+    def encoding_problem(self, messages: list[Any]) -> Unlearnable | None:
         """Explain why the base cannot learn a conversation, either as it is or with its surrogates."""
         # Each answer has a prompt of its own, so encoding all of a long conversation would take quadratic time.
         ends, count = learned(messages), FIRST_ANSWERS
         while count < len(ends):
             reason = self.recipe.length_problem(messages[: ends[count - 1] + 1])
             if isinstance(reason, TooLong):
-                return TooLong.of(reason.length, reason.limit, is_partial=True)
+                return TooLong(reason.length, reason.limit, is_partial=True)
             if reason:
                 return reason
             count *= 2
         if (reason := self.recipe.length_problem(messages)) or not self.context.masks:
             return reason
         return self.recipe.length_problem(self.redactor.stored(messages))
+
+
+def protect(recipe: ChatEncoding, redactor: Redactor, sheet: Sheet, data: Examples) -> tuple[Examples, Report]:
+    """Return the examples as a site that masks or redacts stores them, and the consent screen's lines on that."""
+    rows: dict[int, Any] = {one.line: one for one in (*data.trained, *data.held_out)}
+    lines, task = [one.line for one in data.trained], recipe._spec.declaration
+    notes = list(redactor.identifier_notes((*data.trained, *data.held_out), recipe.is_built_in))
+    trained, held_out = (list(map(redactor.stored, side)) for side in (data.trained, data.held_out))
+    data = replace(data, trained=trained, held_out=held_out)
+    notes += redactor.count_phrases(recipe, sheet, data, lines)
+    if task and redactor.context.masks and (fields := FieldProtection(recipe, redactor, task, data)).talks:
+        own = fields.apply(sheet, lines, rows, [IdColumn("", cells) for cells in data.sources.ids])
+        notes = own if len(fields.talks) == len(rows) else list(dict.fromkeys([*notes, *own]))
+    return data, Report(notes=notes)
+
+
+def without_trained_conversations(sheet: Sheet, data: Examples, needs_held_out: bool) -> Examples:
+    """Leave out the held-out rows of a trained conversation. Training on them would widen what a site learns."""
+    keys = data.sources.conversations
+    seen = {key for one in data.trained if (key := keys.get(one.original.line))}
+    dropped = {one.original.line: ALSO_TRAINED for one in data.held_out if keys.get(one.original.line) in seen}
+    if not dropped:
+        return data
+    kept = [index for index, one in enumerate(data.held_out) if one.original.line not in dropped]
+    if not kept and needs_held_out:
+        sheet.warn(
+            "every held-out row belongs to a conversation that is also trained on, so this site's figures are too good."
+            " To hold out whole conversations, name their column with --group COLUMN."
+        )
+        return data
+    held_out, groups = ([side[index] for index in kept] for side in (data.held_out, data.held_out_groups))
+    left_out = dict(sorted({**data.left_out, **dropped}.items()))
+    return replace(data, held_out=held_out, held_out_groups=groups, left_out=left_out)
 
 
 def without_greeting(messages: list[Any]) -> list[Any] | None:

@@ -31,6 +31,7 @@ from ..._data import Sheet
 from ..._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
 from ..._data.conversations.messages import learned
 from ..._data.declared import read_declared
+from ..._data.example import Example
 from ..._data.file_sheet import FileSheet
 from ..._data.identifiers import Detector
 from ..._data.schema import check_kind, new_schema
@@ -214,12 +215,12 @@ class Chat(ChatEncoding):
 
     def examples(self, sheet: Sheet) -> Examples:
         if task := self._spec.declaration:
-            return DeclaredExampleMaker(self, self._redactor, task).from_conversations(sheet)
+            return DeclaredExampleMaker(self, self._redactor, task).from_rows(sheet)
         maker = ExampleMaker(self, self._redactor)
-        return maker.from_documents(sheet) if isinstance(sheet, FileSheet) else maker.from_conversations(sheet)
+        return maker.from_documents(sheet) if isinstance(sheet, FileSheet) else maker.from_rows(sheet)
 
     def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
-        return [getattr(talk, "origin", None) or talk for talk in examples]
+        return [one.key if isinstance(one, Example) else one for one in examples]
 
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
         return [self._redactor.redrawn(self, talk, SystemRandom()) for talk in examples]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
@@ -43,7 +43,7 @@ def notes_on(
         yield f"Message fields not used: {', '.join(name for name in fields if not fields[name]) or 'none'}."
 
 
-def system_notes(talks: Collection[list[Any]]) -> Iterator[str]:
+def system_notes(talks: Collection[Sequence[Message]]) -> Iterator[str]:
     """Say where a site's system message is not used."""
     if count := sum(map(has_system, talks)):
         yield (

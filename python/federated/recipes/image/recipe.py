@@ -128,7 +128,7 @@ class ImageClassifier(Classifier):
         self.restore_embeddings(picture for picture, _ in found.values())
         notes += self.advice(sheet, examples)
         # The creator's labels must not begin a line of their own.
-        examples.note = "\n".join(map(one_line, notes))
+        examples.notes = list(map(one_line, notes))
         return examples
 
     def advice(self, sheet: Sheet, examples: Examples) -> Iterator[str]:

@@ -79,10 +79,10 @@ class Regression(Design, Recipe, ExactFit):
             raise FederatedError(refusal)
         remarks = [remark for column in columns for remark in column.remarks(lines, is_used)]
         causes = by_cause(((line, cell.remark) for line, _, cell in remarks), {c.remark: n for _, n, c in remarks})
-        note = "\n    ".join(["Used as they are, so check that they are real:", *causes]) if causes else ""
-        note = "\n".join(filter(None, [note, self.constant_warning(matrix)]))
+        notes = ["Used as they are, so check that they are real:", *(f"    {one}" for one in causes)] if causes else []
+        notes += filter(None, [self.constant_warning(matrix)])
         rows = Rows(matrix, OneHot(self.row_columns))
-        return Examples(rows, rows[:0], dict(sorted(left_out.items())), note, hashes)
+        return Examples(rows, rows[:0], dict(sorted(left_out.items())), notes, hashes)
 
     def problems(self, columns: Sequence[EncodedColumn], matrix: Array) -> Iterator[tuple[int, str]]:
         """Yield the index of each row that is left out, with the reason."""

@@ -128,7 +128,7 @@ class Tabular(TableSchema, Recipe, TableRecipe):
         for position, column in enumerate(columns):
             matrix[:, position] = column.numbers()[is_used]
         examples = split_rows(Rows(matrix, self.one_hot), self.hashes(matrix, groups), left_out, bool(self.privacy))
-        examples.note = "\n".join(notes_on(columns, lines, is_used))
+        examples.notes = list(notes_on(columns, lines, is_used))
         return examples
 
     def problems(self, columns: Sequence[EncodedColumn]) -> dict[int, str]:

@@ -102,5 +102,5 @@ def split_rows(rows: Rows, hashes: Array, left_out: Mapping[int, str], is_indepe
     ordered, groups = rows.take(order), array("Q", hashes[order].tobytes())
     held = held_out_count(groups, HELD_OUT << 56, True, is_independent)
     return rebalanced(
-        Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held], is_independent)
+        Examples(ordered[held:], ordered[:held], left_out, (), groups[held:], groups[:held], is_independent)
     )

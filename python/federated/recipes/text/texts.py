@@ -51,7 +51,7 @@ class TextRecipe(BaseClassifier):
         sheet.warn(conflict_warning(found, self._is_multi_label))
         examples = self.hold_out(sheet, found, left_out | empty)
         self.retain({text for text, _ in found.values()})
-        examples.note = "\n".join(filter(None, self.notes(examples)))
+        examples.notes = list(filter(None, self.notes(examples)))
         return examples
 
     def _answer_texts(self, example: Example) -> list[str]:

@@ -7,19 +7,20 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from itertools import accumulate
 
 from ...._data import Question, Sheet
 from ...._data.conversations import missing_ids
 from ...._data.conversations.decisions import BASIS, DECIDED
-from ...._data.conversations.formats import Talk
 from ...._data.conversations.id_columns import IdColumn, answered_column, column_named
 from ...._data.conversations.layout import NONE
 from ...._data.conversations.messages import problem
 from ...._data.conversations.origins import MIN_IDS, opening_of, origin_of, raw_texts
 from ...._data.conversations.thread_ids import filled_down
 from ...._data.conversations.units import EACH_ROW, GROUP_JOINS, NO_UNIT_NOTE, OPENING, UNIT, fit_key
+from ...._data.example import Example, Message
 from ...._data.sheet import FILTER, GROUP
 from ...._notes import NoteCode, coded
 from ...._text import shell_words
@@ -56,7 +57,7 @@ class ConversationFinder:
     def __init__(
         self,
         sheet: Sheet,
-        talks: Mapping[int, Talk],
+        talks: Mapping[int, Example],
         columns: Mapping[str, IdColumn],
         unused: Sequence[IdColumn],
         context: SiteContext,
@@ -74,8 +75,7 @@ class ConversationFinder:
         self.suspects = [one for one in unused if one.may_join_rows]
 
     def sources(self) -> RowSources:
-        unit = self.chosen_unit()
-        self.set_origins(unit)
+        unit = self.unit
         if unit is None or not self.has_evidence(unit):
             return self.unsettled()
         was_settled, fits = self.stored.get(fit_key(unit)) == "yes", self.fits(unit)
@@ -117,7 +117,8 @@ class ConversationFinder:
     def column(self, unit: str | None) -> IdColumn | None:
         return None if unit is None or unit in (NONE, OPENING) else column_named(self.sheet, self.columns, unit)
 
-    def chosen_unit(self) -> str | None:
+    @cached_property
+    def unit(self) -> str | None:
         if self.answer in (NONE, OPENING):
             return self.answer
         if self.answer is not None:
@@ -147,8 +148,8 @@ class ConversationFinder:
         return {line: (line,) for line in self.talks}
 
     @cached_property
-    def readable(self) -> dict[int, Talk]:
-        return {line: talk for line, talk in self.talks.items() if not problem(talk)}
+    def readable(self) -> dict[int, list[Message]]:
+        return {line: talk.messages for line, talk in self.talks.items() if not problem(talk.messages)}
 
     @cached_property
     def overlaps(self) -> list[Keys]:
@@ -212,8 +213,9 @@ class ConversationFinder:
         elif is_settled:
             sheet.notes.append("Each row counts as a whole conversation. If not, add --answer conversation=COLUMN.")
 
-    def set_origins(self, unit: str | None) -> None:
-        """Split by the unit with which the site has joined. Only an answer changes that."""
+    def with_split_keys(self) -> dict[int, Example]:
+        """Key the examples by the unit with which the site has joined. Only an answer changes that."""
+        unit, keyed = self.unit, {}
         if self.is_open or self.answer:
             split = unit or next((one.name for one in self.tickets if len(one.counts) >= MIN_IDS), NONE)
         else:
@@ -223,4 +225,5 @@ class ConversationFinder:
             self.sheet.found[f"{FILTER}{column.name}"] = column.name
         for line, talk in self.talks.items():
             texts = opening_of(talk.raw) if split == OPENING else raw_texts(talk.raw)
-            talk.origin = origin_of([column.cells[line]] if column else [], texts)
+            keyed[line] = replace(talk, key=origin_of([column.cells[line]] if column else [], texts))
+        return keyed

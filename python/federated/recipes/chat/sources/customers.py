@@ -7,16 +7,32 @@ from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 
 from ...._data import Question, Sheet
-from ...._data.conversations.formats import Talk
 from ...._data.conversations.id_columns import CATEGORY_ROWS, IdColumn, answered_column, column_named
 from ...._data.conversations.layout import NONE
 from ...._data.conversations.origins import MIN_IDS
 from ...._data.conversations.units import COUNTED, PERSON, PERSON_SPLIT, persons_in
+from ...._data.example import Example
 from ...._data.sheet import FILTER, GROUP
 from ...._text import shell_words, short_list
 from ...examples import RowSources
 from ...person_columns import names_persons
 from ...persons import person_key
+from ...recipe import Recipe
+
+
+def with_customers(
+    sources: RowSources, recipe: Recipe, sheet: Sheet, columns: Mapping[str, IdColumn], unused: list[IdColumn]
+) -> RowSources:
+    """Add the persons behind the rows to their conversations."""
+    context = recipe._site_context
+    others = [one for one in unused if one.name != sources.conversation_key]
+    if context.redacts:
+        sources = with_counted_columns(sources, sheet, columns, others, context.layout)
+    return replace(
+        sources,
+        customer_columns=[one.name for one in others if one.names_customers and one.repeats],
+        rows_per_person=rows_per_person(sheet, columns, others),
+    )
 
 
 def listed_columns(sheet: Sheet, columns: Mapping[str, IdColumn]) -> list[IdColumn]:
@@ -32,20 +48,37 @@ def named_columns(sheet: Sheet, columns: Mapping[str, IdColumn]) -> list[IdColum
     return listed_columns(sheet, columns) or [answered_column(sheet, columns, PERSON)]
 
 
-def split_by_person(
-    sheet: Sheet, talks: Mapping[int, Talk], columns: Mapping[str, IdColumn], stored: Mapping[str, str] | None
-) -> None:
-    """Hold out whole customers, if the site has named their column when it joined."""
+def with_persons(
+    examples: Mapping[int, Example], recipe: Recipe, sheet: Sheet, columns: Mapping[str, IdColumn]
+) -> dict[int, Example]:
+    """Give each example its person. Without a group column, a person who was named at joining is also its key."""
+    group = recipe.group_column(sheet)
+    split = None if group is not None else split_column(sheet, columns, recipe._site_context.layout)
+    column = columns.get(group) if group is not None else split or next(iter(answered_columns(sheet, columns)), None)
+    found = dict(examples)
+    for line, cell in column.cells.items() if column else ():
+        if person := person_key(cell):
+            found[line] = replace(found[line], person=person, key=[PERSON, person] if split else found[line].key)
+    return found
+
+
+def split_column(sheet: Sheet, columns: Mapping[str, IdColumn], stored: Mapping[str, str] | None) -> IdColumn | None:
+    """Return and record the column of the customers that are held out whole."""
     if stored is None:
         column = next(iter(named_columns(sheet, columns)), None)
     else:
         column = column_named(sheet, columns, stored[PERSON_SPLIT]) if PERSON_SPLIT in stored else None
-    if column is None:
-        return
-    sheet.layout[PERSON_SPLIT] = sheet.found[f"{FILTER}{column.name}"] = column.name
-    for line, talk in talks.items():
-        if key := person_key(column.cells[line]):
-            talk.origin = [PERSON, key]
+    if column:
+        sheet.layout[PERSON_SPLIT] = sheet.found[f"{FILTER}{column.name}"] = column.name
+    return column
+
+
+def answered_columns(sheet: Sheet, columns: Mapping[str, IdColumn]) -> list[IdColumn]:
+    """Return those of the site's columns of persons that the file has."""
+    if sheet.answers.get(PERSON, NONE) == NONE:
+        return []
+    found = (*listed_columns(sheet, columns), column_named(sheet, columns, sheet.answers[PERSON]))
+    return [column for column in found if column]
 
 
 def with_counted_columns(
@@ -79,10 +112,10 @@ def with_counted_columns(
 def rows_per_person(sheet: Sheet, columns: Mapping[str, IdColumn], unused: Sequence[IdColumn]) -> dict[str, int]:
     """Return the most rows of one value in the column that the site has named, or else in each likely one."""
     if PERSON in sheet.answers:
-        likely = [*listed_columns(sheet, columns), column_named(sheet, columns, sheet.answers[PERSON])]
+        likely = answered_columns(sheet, columns)
     else:
         likely = [one for one in unused if one.repeats_like_ids and not one.names_tickets]
-    return {one.name: max(one.counts.values()) for one in likely if one and one.repeats}
+    return {one.name: max(one.counts.values()) for one in likely if one.repeats}
 
 
 def values_of(column: IdColumn, joins_missing: bool) -> dict[int, Hashable]:

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from ...._data import Question, Row, Sheet
-from ...._data.conversations.formats import Talk
 from ...._data.conversations.id_columns import IdColumn, candidates, columns_of
 from ...._data.conversations.layout import NONE
 from ...._data.conversations.units import PERSON
 from ...._data.declared import answer_key
+from ...._data.example import Example
 from ...._data.lists import parsed
 from ...._declaration import Declaration
 from ...._text import shell_words
@@ -22,7 +22,7 @@ MAX_ID_WORDS = 5
 
 
 def source_columns(
-    sheet: Sheet, talks: Mapping[int, Talk], task: Declaration
+    sheet: Sheet, talks: Mapping[int, Example], task: Declaration
 ) -> tuple[dict[str, IdColumn], list[IdColumn]]:
     """Return all columns with the fields of their objects, and those that may identify the source of a row."""
     *inputs, target = (sheet.found[answer_key(name)] for name in task.columns)
