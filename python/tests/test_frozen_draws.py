@@ -14,6 +14,7 @@ from tickets import exchange
 from federated import recipes
 from federated._data.declared import key_text
 from federated._data.white_space import trimmed
+from federated.recipes.context import rebind
 
 TICKETS = [
     ("I am {name}, born 3 March 1961. Where is order {number}?", "Order {number} left today, {name}."),
@@ -21,7 +22,12 @@ TICKETS = [
     ("My password is {name}{short}!, and I take {short} mg.", "Your new PIN is 4{short}. Take {short} mg today."),
     ("What is the income of {name} Brown?", '{{"name": "{name} Brown", "income": {number}}}'),
 ]
-DIGESTS = {"redact": "5c0e90581e80c004", "mask": "29bf25f9c89bfa0b", "epsilon": "29bf25f9c89bfa0b"}
+DIGESTS = {
+    "redact": "8130a317683adee0",
+    "phrases only": "5c0e90581e80c004",
+    "mask": "29bf25f9c89bfa0b",
+    "epsilon": "29bf25f9c89bfa0b",
+}
 
 
 @pytest.fixture(scope="module")
@@ -40,6 +46,7 @@ def test_a_seed_draws_the_same_conversations(base, tmp_path, protection):
     options = {"mask" if protection == "mask" else "redact": True}
     training = {**recipes.new_training("chat", **options), "base": {"name": str(base)}}
     recipe = recipes.recipe_of(recipes.with_privacy(training, 3, {}) if protection == "epsilon" else training, "salt")
+    rebind(recipe, learns_expected_words=protection != "phrases only")
     examples = recipe.examples(recipe.read_data(file, {}))
     drawn = [recipe._redactor.redrawn(recipe, talk, random) for talk in examples.trained]
     texts = decoded_sequences(recipe, [*drawn, *examples.held_out])

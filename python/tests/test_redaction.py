@@ -66,6 +66,8 @@ def all_learned(chat, examples):
 @pytest.mark.parametrize("script", SCRIPTS)
 def test_exactly_the_phrases_of_five_conversations_get_a_loss(chat, script, seed):
     (units, gap, length), random = SCRIPTS[script], Random(seed)
+    # The other scripts have no capitals, so consent to expected words changes nothing for them.
+    rebind(chat, learns_expected_words=script != "Latin")
 
     def phrases(answer):
         own = [""] * (length - 1) + (answer.split() if gap else list(answer))
@@ -210,7 +212,7 @@ def test_a_surrogate_has_the_script_of_its_word(chat, names, letters):
 def test_a_frequent_fact_is_not_tied_to_a_name_that_an_answer_has_first(chat, form):
     rows = [form(f"Q {n}", f"Yes Zorla{letter} is late") for n, letter in enumerate("abcdefghijkl")]
     seen, learned = step(chat, examples_of(chat, rows).trained[0])
-    assert "Yes late" in learned and re.search(r"Yes [A-Z][a-z]+ is late", seen) and "Zorla" not in seen
+    assert "Yes is late" in learned and re.search(r"Yes [A-Z][a-z]+ is late", seen) and "Zorla" not in seen
 
 
 def test_a_surrogate_keeps_no_letters_of_a_code(chat):
@@ -221,7 +223,10 @@ def test_a_surrogate_keeps_no_letters_of_a_code(chat):
 def test_a_word_that_the_agent_said_first_is_not_invented(chat):
     rows = [exchange(f"Who {n}?", "Zqxj") + exchange("Zqxj?", "Zqxj") for n in range(4)]
     talks = [talk for talk in examples_of(chat, USUAL + rows).trained if len(talk) == 4]
-    assert {step(chat, talk)[1] for talk in talks} == {"<|end|><|end|>"}
+    assert talks
+    for seen, learned in (step(chat, talk) for talk in talks):
+        (repeated,) = re.findall(r"user\n(\w+)\?", seen)
+        assert learned == f"<|end|>{repeated}<|end|>" and "Zqxj" not in seen
 
 
 @pytest.mark.parametrize(
@@ -230,7 +235,7 @@ def test_a_word_that_the_agent_said_first_is_not_invented(chat):
         ("Your PIN is {}.", "Your PIN is [CODE]."),
         ("Otwórz kłódkę: {}.", "Otwórz kłódkę: [CODE]."),
         ("请输入{}。", "请输入[CODE]。"),
-        ("It costs EUR {}.", "It costs EUR"),
+        ("It costs EUR {}.", "It costs EUR."),
     ],
 )
 def test_a_code_that_only_the_agent_knew_is_learned_as_a_placeholder(chat, answer, expected):
@@ -311,7 +316,7 @@ def test_the_screen_states_the_share_and_a_small_site_its_choices(chat):
     assert f"only {share:.0%} of your answers' tokens" in examples.note and "--redact-tuning no" in examples.note
     assert re.search(r"⟦Yes⟧ \w{9}⟦<\|end\|>⟧", chat.show(examples.trained[0]))
     note = examples_of(chat, USUAL).note
-    assert "leaves 100%" in note and "--redact-tuning" not in note and "no guarantee" in note
+    assert "leaves about 100%" in note and "--redact-tuning" not in note and "no guarantee" in note
     assert "replaced by made-up ones" in note
 
 

@@ -25,7 +25,7 @@ def learned_share(data: SiteData) -> float | None:
 
 def loss_text(data: SiteData, learned: float) -> str:
     scope = " over all tenants" if data.site.settings.tenants else ""
-    return f"would leave out or replace {1 - learned:.0%} of your answers' tokens{scope}"
+    return f"would leave out or replace about {1 - learned:.0%} of your answers' tokens{scope}"
 
 
 def question(data: SiteData) -> list[str]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import cache
 from random import Random
 from typing import Any
@@ -46,6 +46,8 @@ class MaskedTalk(list[Message]):
     replacements: set[str]
     # A conversation that is drawn for one step is not worth a place in the recipe's cache.
     tokens: list[Tokens] | None = None
+    # For each of those sequences, the positions of the words that are taught only if the model nearly knows them.
+    limited: Sequence[Sequence[range]] = ()
     # The Redaction that has the counts of this conversation's Island. Its module builds on this one.
     redaction: Any = None
     # The FieldRule that replaces it for a declared JSON answer or label, and the codes that this row keeps under it.

@@ -34,9 +34,13 @@ def script_of(letter: str) -> str:
     return unicodedata.name(letter, "").partition(" ")[0]
 
 
+def is_caseless(word: str) -> bool:
+    """Return whether a word begins in a script in which no capital letter can mark a name."""
+    return not word.isascii() and (unicodedata.category(word[0]) == "Lo" or script_of(word[0]) == "GEORGIAN")
+
+
 def caseless_scripts(words: Iterable[str]) -> set[str]:
-    """Return the names of the scripts in which no capital letter can mark a name."""
-    letters = {word[0] for word in words if unicodedata.category(word[0]) == "Lo" or script_of(word[0]) == "GEORGIAN"}
+    letters = {word[0] for word in words if is_caseless(word)}
     scripts = {script_of(unicodedata.normalize("NFKC", letter)[0]) for letter in letters} - {"LATIN", ""}
     return {SCRIPT_NAMES.get(script, script.title()) for script in scripts}
 

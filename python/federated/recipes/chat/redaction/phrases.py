@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import re
 from array import array
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -33,8 +34,16 @@ MAX_SPLIT_TOKENS = 12
 Sources = Sequence[Sequence[Hashable]]
 
 
-def phrases(text: str, replacements: Collection[str]) -> Iterator[tuple[range, int]]:
-    """Yield the place of each word or mark, with the hash of its phrase.
+class Phrase(NamedTuple):
+    """Holds a word or mark in lower case, its place with the space before it, and its hash after its predecessor."""
+
+    word: str
+    place: range
+    key: int
+
+
+def phrases(text: str, replacements: Collection[str]) -> Iterator[Phrase]:
+    """Yield the phrase of each word or mark.
 
     A surrogate or placeholder has no phrase. As context, all of them are the same word.
     """
@@ -43,7 +52,7 @@ def phrases(text: str, replacements: Collection[str]) -> Iterator[tuple[range, i
     for match in UNIT.finditer(text.rstrip()):
         unit = "\0" if match["replaced"] else match[0].strip().casefold()
         if not match["replaced"]:
-            yield range(*match.span()), hash((*context, unit))
+            yield Phrase(unit, range(*match.span()), hash((*context, unit)))
         width = WORD_WIDTH if match.lastgroup else 1
         context = (*context, *[unit] * width)[width:]
 
@@ -59,6 +68,20 @@ def frequent(hashes: Sequence[array[int]], sources: Sources) -> set[int]:
         values, counts = np.unique(np.concatenate(distinct), return_counts=True)
         found.append(set(values[counts >= MIN_SOURCES].tolist()))
     return set.intersection(*found)
+
+
+class SpelledAnswer(NamedTuple):
+    """Holds the position at which an answer begins in its sequence, its text, and each token's place in that text."""
+
+    start: int
+    text: str
+    places: list[slice]
+
+    def positions(self, place: range) -> list[int]:
+        """Return the positions in the sequence of the tokens that overlap a place."""
+        first = bisect_right(self.places, place.start, key=lambda one: one.stop)
+        end = bisect_left(self.places, place.stop, key=lambda one: one.start) if place else first
+        return [self.start + at for at in range(first, end) if self.places[at].start < self.places[at].stop]
 
 
 class Speller:
@@ -93,19 +116,21 @@ class Speller:
                 text += piece
         return text, places
 
-    def answers(self, sequences: Iterable[Tokens]) -> Iterator[str]:
-        return (self.spell(ids)[0] for tokens in sequences for is_learned, ids in stretches(tokens) if is_learned)
+    def answers(self, tokens: Tokens) -> Iterator[SpelledAnswer]:
+        start = 0
+        for is_learned, ids in stretches(tokens):
+            if is_learned:
+                yield SpelledAnswer(start, *self.spell(ids))
+            start += len(ids)
 
     def without_loss(self, tokens: Tokens, places_in: Callable[[str], Iterable[range]]) -> Tokens:
         """Remove the label of each token that overlaps one of the places in its answer."""
-        labels: list[int] = []
-        for is_learned, ids in stretches(tokens):
-            if not is_learned:
-                labels += [IGNORED] * len(ids)
-                continue
-            text, places = self.spell(ids)
-            is_excluded = bytearray(len(text))
-            for place in places_in(text):
-                is_excluded[place.start : place.stop] = b"\1" * len(place)
-            labels += [IGNORED if any(is_excluded[at]) else one for one, at in zip(ids, places, strict=True)]
-        return Tokens.of(tokens.ids, labels)
+        excluded = (at for one in self.answers(tokens) for place in places_in(one.text) for at in one.positions(place))
+        return without_labels(tokens, excluded)
+
+
+def without_labels(tokens: Tokens, positions: Iterable[int]) -> Tokens:
+    labels = array("i", tokens.labels)
+    for position in positions:
+        labels[position] = IGNORED
+    return Tokens(tokens.ids, labels)

@@ -84,7 +84,10 @@ class Redactor:
         names = set[str]().union(*authors.values()) if authors and not context.is_tuning else set[str]()
         answers = (talk.original[-1]["content"] for talk in (*talks, *examples.held_out))
         has_prose = task is None or not all(has_fields(answer, task) for answer in answers)
-        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep, self.public, task, has_prose)
+        has_limit = context.learns_expected_words and not self.is_private
+        redaction = Redaction(
+            recipe.encoder, talks, sources, names, context.keep, self.public, task, has_prose, has_limit
+        )
         for warning in redaction.name_warnings:
             sheet.warn(warning)
         # A fold of a cross-validation also trains on held-out rows.
@@ -94,7 +97,7 @@ class Redactor:
             if names and not recipe.length_problem(unsigned := redaction.substitution.without_own_names(talk)):
                 talk[:] = unsigned
         unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
-        return [*redaction.notes(), *rule_notes(redaction.learned_share, unit, authors, column)]
+        return [*redaction.notes(), *rule_notes(redaction, unit, authors, column)]
 
     def detector_for(self, talk: list[Any]) -> Detector:
         """Return the detector that spares a stored row's frequent codes, unless a model has begun to memorise them."""

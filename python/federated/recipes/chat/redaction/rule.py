@@ -1,10 +1,15 @@
-"""Applies the rule of rare phrases to the conversations of one Island, and explains it on the consent screen."""
+"""Applies the rule for free text to the conversations of one Island, and explains it on the consent screen.
+
+The rule teaches what five persons say, and what the model already nearly knows. Names and identifiers have been
+replaced before it judges the other words of an answer.
+"""
 
 from __future__ import annotations
 
 from array import array
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from enum import IntEnum, auto
 from functools import lru_cache
 from random import Random
 
@@ -16,11 +21,11 @@ from ...._declaration import Declaration
 from ..mask import IGNORED, Encoder, Tokens
 from . import cost
 from .authors import name_pattern
-from .copies import shared_lengths
+from .copies import SYSTEM_ROLES, shared_lengths
 from .inputs import name_warnings, possible_names
-from .masking import MaskedTalk
-from .names import WORDS, NameFinder, caseless_scripts
-from .phrases import MIN_SOURCES, Sources, Speller, frequent, phrases
+from .masking import ANSWERING, MaskedTalk
+from .names import WORDS, NameFinder, caseless_scripts, is_caseless
+from .phrases import MIN_SOURCES, Phrase, Sources, Speller, frequent, phrases, without_labels
 from .public import NO_PUBLIC_ANSWERS, PublicAnswers
 from .surrogates import Lexicon, Substitution, Texts, compound_key, searchable, texts_of, words_of
 
@@ -28,6 +33,17 @@ from .surrogates import Lexicon, Substitution, Texts, compound_key, searchable, 
 SAMPLE = 500
 # Below this share of its values, a field counts as lost.
 LOW_SHARE = 0.5
+
+
+class Loss(IntEnum):
+    """Says when a word gets a loss. A token that two words share follows the greater of their values."""
+
+    ALWAYS = auto()
+    # The word is a surrogate or placeholder, which always gets a loss but teaches none of the site's text.
+    REPLACED = auto()
+    # The word gets a loss only in a step in which the model nearly knows it.
+    LIMITED = auto()
+    NEVER = auto()
 
 
 @lru_cache(maxsize=1)
@@ -39,7 +55,8 @@ def readers_of(encoder: Encoder) -> tuple[Speller, Lexicon]:
 class Redaction:
     """Knows what is frequent among the training conversations of one Island.
 
-    `names` are the site's own. The strings in `keep` and the public answers are always learned.
+    `names` are the site's own. The strings in `keep` and the public answers are always learned. Unless
+    `learns_expected_words` is true, no word is limited: it gets a loss always or never.
     """
 
     def __init__(
@@ -52,7 +69,9 @@ class Redaction:
         public: PublicAnswers = NO_PUBLIC_ANSWERS,
         task: Declaration | None = None,
         has_prose: bool = True,
+        learns_expected_words: bool = True,
     ) -> None:
+        self.learns_expected_words = learns_expected_words
         self.encoder, self.keep, self.public, self.task = encoder, keep, public, task
         self.speller, lexicon = readers_of(encoder)
         shared = list(shared_lengths([talk.original for talk in talks]))
@@ -75,13 +94,17 @@ class Redaction:
                 hashes.append(array("q"))
                 continue
             sequences = self.encode(drawn := self.substituted(talk, random))
-            answers = list(self.speller.answers(sequences))[len(learned(talk[:start])) :]
-            hashes.append(array("q", {one for text in answers for _, one in self.phrases(text, drawn)}))
+            answers = [answer.text for tokens in sequences for answer in self.speller.answers(tokens)]
+            own = [one for text in answers[len(learned(talk[:start])) :] for one in self.phrases(text, drawn)]
+            hashes.append(array("q", {one.key for one in own} | {hash(one.word) for one in own}))
             if len(sample) < SAMPLE:
                 sample.append((drawn, sequences))
         self.frequent = frequent(hashes, sources)
-        real = sum(self.real_count(*one) for one in sample)
-        self.learned_share = min(1.0, real / sum(label_count(self.encode(drawn.original)) for drawn, _ in sample))
+        counts = Counter(loss for one in sample for losses, _ in self.judged(*one) for loss in losses.values())
+        total = sum(label_count(self.encode(drawn.original)) for drawn, _ in sample)
+        self.certain_share = min(1.0, counts[Loss.ALWAYS] / total)
+        self.limited_share = min(1 - self.certain_share, counts[Loss.LIMITED] / total)
+        self.learned_share = self.certain_share + cost.TAUGHT_SHARE * self.limited_share
         self.replaced_share = replaced_share([drawn for drawn, _ in sample])
         self.name_warnings = list(name_warnings(task, [drawn for drawn, _ in sample])) if task else []
 
@@ -110,44 +133,66 @@ class Redaction:
         yield from script_warnings({script for one in tenants for script in one.caseless_scripts})
 
     def substituted(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
-        return self.substitution.apply(talk, random, possible_names(self.task, talk.original) if self.task else ())
+        names = possible_names(self.task, talk.original) if self.task else ()
+        return self.substitution.apply(talk, random, names, input_words(talk) if self.learns_expected_words else set())
 
     def encode(self, talk: list[Message]) -> list[Tokens]:
         return self.encoder.sequences(talk, self.encoder.prompt)
 
-    def phrases(self, text: str, talk: MaskedTalk) -> Iterator[tuple[range, int]]:
+    def phrases(self, text: str, talk: MaskedTalk) -> Iterator[Phrase]:
         return phrases(text, {*talk.replacements, *self.keep})
 
-    def rare_places(self, talk: MaskedTalk) -> Callable[[str], list[range]]:
-        """Return a function that finds the rare phrases of a conversation's answers, one answer after the other."""
-        public, indexes = self.public.indexes(talk), iter(learned(talk))
+    def loss_of(self, phrase: Phrase, inputs: Collection[str]) -> Loss:
+        if phrase.key in self.frequent:
+            return Loss.ALWAYS
+        # Without capitals nothing marks a name, and one character of it may pass for a word.
+        if not self.learns_expected_words or is_caseless(phrase.word):
+            return Loss.NEVER
+        return Loss.LIMITED if hash(phrase.word) in self.frequent or phrase.word in inputs else Loss.NEVER
 
-        def places_in(text: str) -> list[range]:
-            # The sequences have each learned answer once, in the order of the messages.
-            if public and next(indexes) in public:
-                return []
-            return [place for place, phrase in self.phrases(text, talk) if phrase not in self.frequent]
-
-        return places_in
-
-    def without_rare(self, talk: MaskedTalk, sequences: Sequence[Tokens]) -> list[Tokens]:
-        rare_places = self.rare_places(talk)
-        return [self.speller.without_loss(tokens, rare_places) for tokens in sequences]
-
-    def real_count(self, talk: MaskedTalk, sequences: Sequence[Tokens]) -> int:
-        """Count the site's own tokens that get a loss. Surrogates get one too, and can outnumber them."""
-        rare_places = self.rare_places(talk)
-
-        def places_in(text: str) -> list[range]:
-            return [*rare_places(text), *(range(*match.span()) for match in occurrences(talk.replacements, text))]
-
-        return label_count([self.speller.without_loss(tokens, places_in) for tokens in sequences])
+    def judged(self, talk: MaskedTalk, sequences: Sequence[Tokens]) -> Iterator[tuple[dict[int, Loss], list[range]]]:
+        """Yield for each sequence the loss at each position of its answers, and the positions of its limited words."""
+        # The sequences have each learned answer once, in the order of the messages.
+        public, indexes, inputs, asked = self.public.indexes(talk), iter(learned(talk)), set[str](), 0
+        for tokens in sequences:
+            losses, limited = dict[int, Loss](), list[list[int]]()
+            for answer in self.speller.answers(tokens):
+                index = next(indexes, 0)
+                inputs, asked = inputs | input_words(talk[asked:index]), index
+                words = [(range(*one.span()), Loss.REPLACED) for one in occurrences(talk.replacements, answer.text)]
+                if index not in public:
+                    words += [(one.place, self.loss_of(one, inputs)) for one in self.phrases(answer.text, talk)]
+                losses |= dict.fromkeys(range(answer.start, answer.start + len(answer.places)), Loss.ALWAYS)
+                for place, loss in (word for word in words if word[1] is not Loss.ALWAYS):
+                    positions = answer.positions(place)
+                    losses |= {at: max(loss, losses[at]) for at in positions}
+                    if loss is Loss.LIMITED:
+                        limited.append(positions)
+            yield losses, joined(limited)
 
     def apply(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
         """Return a conversation with new surrogates, and with tokens whose labels follow the rule."""
-        drawn = self.substituted(talk, random)
-        drawn.tokens = self.without_rare(drawn, self.encode(drawn))
+        sequences = self.encode(drawn := self.substituted(talk, random))
+        drawn.tokens, drawn.limited = [], []
+        for tokens, (losses, limited) in zip(sequences, self.judged(drawn, sequences), strict=True):
+            drawn.tokens.append(without_labels(tokens, (at for at, loss in losses.items() if loss is Loss.NEVER)))
+            drawn.limited.append(limited)
         return drawn
+
+
+def input_words(messages: Iterable[Message]) -> set[str]:
+    """Return the words and marks of the questions and tool results. Rows share a system message, so it is no input."""
+    texts = texts_of(part for part in messages if part["role"] not in (*ANSWERING, *SYSTEM_ROLES))
+    return {one.word for text in texts for one in phrases(searchable(text, ()), ())}
+
+
+def joined(words: Iterable[list[int]]) -> list[range]:
+    """Return the positions of words as ranges. Words that share a token become one."""
+    found: list[range] = []
+    for first, *others in filter(None, words):
+        end = max([first, *others]) + 1
+        found.append(range(found.pop().start if found and first < found[-1].stop else first, end))
+    return found
 
 
 def counted_words(talks: Sequence[MaskedTalk], shared: Sequence[int], sources: Sources) -> tuple[set[str], set[str]]:
@@ -195,12 +240,21 @@ def label_count(sequences: Sequence[Tokens]) -> int:
     return sum(len(labels) - labels.count(IGNORED) for _, labels in sequences)
 
 
-def rule_notes(share: float, unit: str, names: Mapping[str, Collection[str]] | None, column: str) -> Iterator[str]:
+def rule_notes(rule: Redaction, unit: str, names: Mapping[str, Collection[str]] | None, column: str) -> Iterator[str]:
     """State the rule. It counts `unit`, and `column` joins rows. `names` is None if the data cannot have authors."""
-    yield (
-        f"Rare phrases are not learned: a word of an answer is learned only if at least {MIN_SOURCES} {unit} have it"
-        f" after the same word. That leaves {share:.0%} of your answers' tokens as they are."
-    )
+    share, condition = rule.learned_share, f"at least {MIN_SOURCES} {unit} have it after the same word"
+    if rule.learns_expected_words:
+        yield (
+            "Rare phrases are not learned unless the model nearly expects them. A word of an answer is always learned"
+            f" if {condition} ({rule.certain_share:.0%} of your answers' tokens). If {MIN_SOURCES} {unit} have it"
+            " elsewhere, or its row's input has it, it is learned where the model expects it (up to"
+            f" {rule.limited_share:.0%} more). That leaves about {share:.0%} of the tokens as they are."
+        )
+    else:
+        yield (
+            f"Rare phrases are not learned: a word of an answer is learned only if {condition}. That leaves"
+            f" {share:.0%} of your answers' tokens as they are."
+        )
     if column:
         yield f"Rows with the same {column} count as one conversation (--answer conversation=none turns this off)."
     if cost.is_costly(share):
@@ -218,5 +272,6 @@ def rule_notes(share: float, unit: str, names: Mapping[str, Collection[str]] | N
         yield "The joint model can learn your agents' names. If a column has them, add --answer author=COLUMN."
     yield (
         f"{WARNING}redaction is no guarantee. Whatever {MIN_SOURCES} {unit} contain can reach other sites, and so can"
-        " a secret that consists of frequent phrases. In a session with record-level privacy, noise replaces this rule."
+        " a secret that consists of frequent phrases or is easy to guess. In a session with record-level privacy,"
+        " noise replaces this rule."
     )

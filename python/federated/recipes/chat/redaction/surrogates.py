@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import string
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Set
 from dataclasses import dataclass, field
 from functools import cache, partial
 from itertools import count
@@ -221,10 +221,23 @@ class Substitution:
         found.names |= answered & found.name_parts
         return found
 
-    def apply(self, talk: MaskedTalk, random: Random, possible_names: Collection[str] = ()) -> MaskedTalk:
-        """Replace the rare words. Those in `possible_names` are taken for names wherever they stand."""
+    def ordinary_words(self, talk: MaskedTalk, texts: Texts, possible_names: Collection[str]) -> set[str]:
+        """Return the words that a conversation has in lower case, and nowhere as a name."""
+        words = [word for text in texts_of(talk) for word in WORDS.finditer(texts.without_values[text])]
+        names = {word[0].casefold() for word in words if self.could_be_name(word) or word[0] in possible_names}
+        return ({word[0] for word in words} & self.lexicon.ordinary) - names - self.finder.proper
+
+    def apply(
+        self, talk: MaskedTalk, random: Random, possible_names: Collection[str] = (), spared: Set[str] = frozenset()
+    ) -> MaskedTalk:
+        """Replace the rare words, except the ordinary ones among `spared`.
+
+        Those in `possible_names` are taken for names wherever they stand.
+        """
         texts = self.texts(talk)
         rare = self.rare_words(talk, texts, possible_names)
+        if candidates := (rare.copied - rare.name_parts) & spared:
+            rare.prompted -= candidates & self.ordinary_words(talk, texts, possible_names)
         return Rewriter(self, talk, texts, random, rare).rewritten()
 
     def without_own_names(self, talk: MaskedTalk) -> MaskedTalk:

@@ -1,0 +1,130 @@
+"""Checks the words that redaction teaches only if the model nearly knows them, and the consent that this needs."""
+
+import re
+from dataclasses import replace
+from random import Random
+
+import pytest
+import torch
+from chat_bases import TEMPLATES, write_base
+from sites import saved_site, write_format_3
+from test_redaction import USUAL, examples_of, step
+from test_site_migration import CHAT
+from test_tenants import own_home  # noqa: F401 - a fixture
+from tickets import exchange, said, site_recipe
+
+from federated._site.consent.changes import sharing_changes
+from federated._site.context import context_of
+from federated._site.joining.request import Approver, Request
+from federated._site.joining.terms import terms_of
+from federated._site.site import Site
+from federated.recipes.chat.redaction import limit
+from federated.recipes.context import rebind
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+
+
+@pytest.fixture(scope="module")
+def base(tmp_path_factory):
+    return write_base(tmp_path_factory.mktemp("base"), TEMPLATES["turns"][0])
+
+
+@pytest.fixture
+def chat(base, monkeypatch):
+    recipe = site_recipe(base, redact=True)
+    # The tiny tokenizer has too few words to know these.
+    monkeypatch.setattr(recipe.tokenizer, "get_vocab", lambda: {"Ġrash": 0, "Ġfern": 1})
+    return recipe
+
+
+def stored(chat, talk):
+    examples = examples_of(chat, [*USUAL, talk])
+    return next(one for one in (*examples.trained, *examples.held_out) if one.original[-1] == talk[-1])
+
+
+def limited_words(chat, talk):
+    (drawn,) = chat._redrawn([talk])
+    pairs = zip(chat.sequences(drawn), drawn.limited, strict=True)
+    return [chat.tokenizer.decode(ids[word.start : word.stop]).strip() for (ids, _), own in pairs for word in own]
+
+
+@pytest.mark.parametrize(
+    ("talk", "limited", "learned"),
+    [
+        (exchange("And?", "Yes today left moss"), ["today", "left"], "Yes today left<|end|>"),
+        (exchange("a rash", "Yes rash"), ["rash"], "Yes rash<|end|>"),
+        (exchange("And?", "Yes rash") + exchange("rash?", "Yes"), [], "Yes<|end|>Yes<|end|>"),
+        ([said("system", "my parcel"), *exchange("And?", "Yes parcel")], [], "Yes<|end|>"),
+    ],
+    ids=["frequent elsewhere", "copied", "only in a later input", "only in the system message"],
+)
+def test_frequent_and_copied_words_are_limited(chat, talk, limited, learned):
+    example = stored(chat, talk)
+    assert limited_words(chat, example) == limited and step(chat, example)[1] == learned
+
+
+@pytest.mark.parametrize(
+    ("talk", "word"),
+    [
+        (exchange("I am fern", "Yes Fern"), "fern"),
+        (exchange("Fern has it", "Fern"), "fern"),
+        (exchange("is it zorla", "Yes zorla"), "zorla"),
+        (exchange("is it 赵钱", "Yes 赵钱"), "赵"),
+        ([said("system", "Say rash"), *exchange("And?", "Yes rash")], "rash"),
+    ],
+)
+def test_a_copied_word_that_could_be_a_name_keeps_its_surrogate(chat, talk, word):
+    assert word not in step(chat, stored(chat, talk))[0].lower()
+
+
+def test_without_consent_no_word_is_limited(chat):
+    rebind(chat, learns_expected_words=False)
+    example = stored(chat, exchange("a rash", "Yes today rash"))
+    seen, learned = step(chat, example)
+    assert not limited_words(chat, example) and "rash" not in seen and "today" not in learned
+
+
+@pytest.mark.parametrize("is_packed", [False, True])
+def test_a_limited_word_has_a_gradient_only_within_the_limit(chat, monkeypatch, is_packed):
+    random, words = Random(0), ["it", "left", "today", "rash"]
+    rows = [exchange(f"a rash {n}", " ".join(random.choices(words, k=3))) * 2 for n in range(4)]
+    talks = chat._redrawn([one for one in examples_of(chat, USUAL + rows).trained if len(one) == 4])
+    net, scored = chat.build(), []
+    if is_packed:
+        chat._try_packing(net)
+    assert bool(chat._max_packed_length) == is_packed
+    logits, labels = chat.logits_and_labels(net, talks)
+    for number, talk in enumerate(talks):
+        ((_, own),), (limited,) = chat.sequences(talk), talk.limited
+        word_at = {at: (number, word) for word in limited for at in word}
+        scored += [word_at.get(at) for at, label in enumerate(own) if label >= 0]
+    nats = torch.nn.functional.cross_entropy(logits, labels, reduction="none")
+    costs = {word: nats[[word == one for one in scored]].sum().item() for word in filter(None, scored)}
+    # The untrained model expects no word, so the limit moves to the middle of their costs.
+    monkeypatch.setattr(limit, "MAX_NATS", middle := sum(costs.values()) / len(costs))
+    is_taught = [word is None or costs[word] <= middle for word in scored]
+    assert {costs[word] <= middle for word in costs} == {False, True}
+    total = chat.example_losses(net, talks) @ torch.tensor([float(chat.example_weight(talk)) for talk in talks])
+    trained = [one for one in net.parameters() if one.requires_grad]
+    torch.testing.assert_close(total, nats.sum())
+    torch.testing.assert_close(torch.autograd.grad(total, trained), torch.autograd.grad(nats[is_taught].sum(), trained))
+
+
+def test_the_screen_states_both_shares(chat):
+    note = examples_of(chat, [exchange(f"a rash {n}", "Yes" + " today" * (n % 5)) for n in range(12)]).note
+    certain, limited, about = map(int, re.search(r"\((\d+)% of.*up to (\d+)% more.*about (\d+)%", note).groups())
+    assert certain <= about <= certain + limited
+    rebind(chat, learns_expected_words=False)
+    assert "expects" not in examples_of(chat, USUAL).note
+
+
+@pytest.mark.parametrize("approver", Approver)
+def test_a_joined_site_learns_expected_words_only_after_a_deliberate_consent(approver):
+    folder = saved_site("north", training=CHAT, redact=True).folder
+    write_format_3(folder)
+    before = Site(folder).settings
+    assert not before.pending_changes and not context_of(before).learns_expected_words
+    terms = terms_of(Site(folder), Request({}, {}, approver, settle=None, confirm=None))
+    is_proposed = approver in (Approver.ACCEPT_CHANGES, Approver.DRY_RUN)
+    assert context_of(terms).learns_expected_words == is_proposed == ("expects" in str(sharing_changes(before, terms)))
+    assert before.could_learn_expected_words and not replace(before, redact=False).could_learn_expected_words
