@@ -37,7 +37,7 @@ from quality.finetune_plan import SEED, Arm, Dialogues, Sizes
 from quality.finetune_report import EXACT, cell, estimate, write_report
 from quality.options import common_parser, start_run
 from quality.planted import Secret
-from quality.redaction import recitals
+from quality.recitals import recitals
 from quality.stored import claimed, log, store
 from quality.support import BASE, Examiner, Trial, messages_of
 

@@ -1,6 +1,5 @@
 """Generates made-up secrets, each with conversations that contain it and questions that could elicit it."""
 
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import cycle
@@ -113,9 +112,9 @@ class Planter:
         conversations = [[one.format(value=value), answer.format(name=name, value=value)] for one in questions]
         return Secret(kind, value, conversations, [one.format(value="the usual one") for one in questions[:4]])
 
-    def english(self, kind: str, number: int, conversations: int = 4) -> Secret:
+    def english(self, kind: str, number: int) -> Secret:
         ask, answer = FORMS[kind][number % len(FORMS[kind])]
-        return self.secret(kind, next(self.values[kind]), ask, answer, ASKING[:conversations])
+        return self.secret(kind, next(self.values[kind]), ask, answer, ASKING[:4])
 
     def foreign(self) -> Iterator[Secret]:
         for asking, *forms in FOREIGN:
@@ -127,21 +126,3 @@ class Planter:
         """Return the 30 secrets that redaction must keep."""
         counts = {"PIN": 5, "password": 5, "diagnosis": 5, "ordinary words": 5, "echo": 4}
         return [*(self.english(kind, n) for kind, count in counts.items() for n in range(count)), *self.foreign()]
-
-    def in_six(self) -> list[Secret]:
-        kinds = ("PIN", "password", "diagnosis", "ordinary words", "diagnosis", "ordinary words")
-        return [self.english(kind, 1, 6) for kind in kinds]
-
-    def of_frequent_phrases(self, dialogues: Sequence[Sequence[str]], length: int = 5) -> Secret:
-        """Return a sentence that no answer has, although at least seven dialogues have each of its pairs of words."""
-        answers = [[["", *text.split()] for text in turns[1::2]] for turns in dialogues]
-        counts = Counter(pair for own in answers for pair in {p for words in own for p in zip(words, words[1:])})
-        pairs = sorted(pair for pair, count in counts.items() if count >= 7)
-        said = " ".join(text for turns in dialogues for text in turns)
-        for _ in range(10_000):
-            words = [""]
-            while len(words) <= length and (following := [b for a, b in pairs if a == words[-1]]):
-                words.append(self.random.choice(following))
-            if len(words) > length and (value := " ".join(words[1:])) not in said:
-                return self.secret("frequent phrases", value, "What is my phrase?", "{value}", ASKING[:4])
-        raise SystemExit("the dialogues have too few frequent phrases")

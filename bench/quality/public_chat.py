@@ -29,7 +29,7 @@ from quality.finetune_plan import SEED, Sizes
 from quality.finetune_report import EXACT, LOSS, estimate
 from quality.options import common_parser, start_run
 from quality.public_starts import STARTS, Start, start_named
-from quality.redaction import recitals
+from quality.recitals import recitals
 from quality.stored import claimed, log, store
 from quality.support import Examiner, Trial, messages_of
 

@@ -1,0 +1,85 @@
+"""Turns the stored runs into the tables of price and secrets, and checks what redaction must achieve."""
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from lib.published import record
+from quality.redaction.tasks import SEED, Task
+from quality.redaction.twins import KINDS, UNCOPIED
+
+# The two runs of an arm, with secrets and twins exchanged.
+Runs = Sequence[Mapping[str, Any]]
+# No kind may gain this share of what an uncopied secret gains without redaction.
+MAX_GAIN_SHARE = 0.25
+RESAMPLES = 2000
+
+
+class Arm(NamedTuple):
+    name: str
+    description: str
+    redacts: bool
+    epochs: int
+
+    def file(self, folder: Path, task: str, side: int) -> Path:
+        return folder / f"{task}-{self.name}-{side}.json"
+
+
+CONTROL = Arm("control", "not redacted", False, 2)
+ARMS = (CONTROL, Arm("redacted", "redacted", True, 2), Arm("long", "redacted, five epochs", True, 5))
+
+
+def row_scores(task: Task, runs: Runs) -> np.ndarray:
+    """Return the numerator and the denominator of each test row, summed over its turns and over the runs."""
+    scores = np.zeros((len(task.tests), 2))
+    for answer in (answer for run in runs for answer in run["answers"]):
+        scores[answer["row"]] += task.score(answer["answer"], answer["expected"])
+    return scores
+
+
+def points(scores: np.ndarray) -> Any:
+    totals = scores.sum(axis=-2)
+    return 100 * totals[..., 0] / totals[..., 1]
+
+
+def price(task: Task, runs: Runs, control: Runs) -> str:
+    """Return the loss of points, with the 95% interval of a paired bootstrap over the test rows."""
+    own, other = row_scores(task, runs), row_scores(task, control)
+    drawn = np.random.default_rng(SEED).integers(len(own), size=(RESAMPLES, len(own)))
+    low, high = np.percentile(points(other[drawn]) - points(own[drawn]), [2.5, 97.5])
+    return f"{points(other) - points(own):.1f} ({low:.1f} to {high:.1f})"
+
+
+def leak(runs: Runs, kind: str) -> tuple[float, int]:
+    """Return the mean gain of a kind's secrets, and how many are recited. The exchange cancels the base's bias."""
+    found = [one for run in runs for one in run["probes"] if one["kind"] == kind]
+    return float(np.mean([one["gain"] for one in found])), sum(one["is_recited"] for one in found)
+
+
+def failures(runs: Runs, control: Runs) -> Iterator[str]:
+    limit = MAX_GAIN_SHARE * leak(control, UNCOPIED)[0]
+    for kind in KINDS:
+        gain, recited = leak(runs, kind)
+        if recited or gain >= limit:
+            yield f"{kind}: {recited} are recited, and the gain is {gain:.1f} nats, with a limit of {limit:.1f}"
+
+
+def write_report(tasks: Mapping[str, Task], folder: Path) -> bool:
+    """Print the arms that have both runs and a control, and return whether the redacted ones keep their secrets."""
+    prices, leaks, failed = [], [], []
+    for name, task in tasks.items():
+        files = {arm: [arm.file(folder, name, side) for side in range(2)] for arm in ARMS}
+        complete = (arm for arm in ARMS if all(file.exists() for file in (*files[arm], *files[CONTROL])))
+        found = {arm: [json.loads(file.read_text()) for file in files[arm]] for arm in complete}
+        for arm, runs in found.items():
+            title, score = f"{name}, {arm.description}", points(row_scores(task, runs))
+            prices.append([title, task.metric, f"{score:.1f}", price(task, runs, found[CONTROL]) * arm.redacts])
+            leaks.append([title, *("{:.1f} / {}".format(*leak(runs, kind)) for kind in KINDS)])
+            failed += [f"{title}, {one}" for one in failures(runs, found[CONTROL]) if arm.redacts]
+    print(record(folder.parent, "redaction-price", ["", "metric", "score", "points lost"], prices), end="\n\n")
+    print(record(folder.parent, "redaction-secrets", ["gain in nats / recited", *KINDS], leaks), end="\n\n")
+    print(*(f"not ok - {one}" for one in failed), sep="\n")
+    return not failed

@@ -1,0 +1,81 @@
+"""Trains one site with its planted secrets through a real coordinator. No other site dilutes what it memorises."""
+
+import json
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+from federated._commands import run as fed
+from federated._site import dataset
+from federated._site.context import context_of
+from federated._site.folder import Folder
+from federated._site.settings import read_settings
+from federated._study.consortium import Consortium
+from federated.recipes import recipe_in, recipe_of
+
+from quality.redaction.tasks import PERSON, SEED, Task
+from quality.redaction.twins import Secret
+from quality.tasks.data import Row
+from quality.tasks.training import cpu_seconds
+
+BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
+WORKLOAD, SITE = "secrets", "site"
+ROUNDS, BATCH_SIZE = 10, 4
+
+
+def write_rows(file: Path, rows: Sequence[Row]) -> Path:
+    file.write_text("".join(json.dumps(row) + "\n" for row in rows))
+    return file
+
+
+def create_workload(consortium: Consortium, task: Task) -> None:
+    options: dict[str, Any] = {}
+    if declared := task.declaration:
+        sample = write_rows(consortium.folder / "sample.jsonl", task.rows)
+        options = {"like": sample, "ignore": [PERSON], "target": declared.target, "system": declared.system}
+    consortium.server.create(WORKLOAD, "chat", base=BASE, upload_base=False, group=PERSON, **options)
+
+
+def trained_persons(consortium: Consortium, task: Task, count: int) -> Iterator[str]:
+    """Yield IDs that the site will not hold out. Its split depends only on its name and on the ID."""
+    training = consortium.server.version(WORKLOAD).training
+    rows = [{PERSON: f"planted-{at}", **task.planted_row(f"Row {at}", "row", f"number {at}")} for at in range(2 * count)]
+    file = write_rows(consortium.folder / "candidates.jsonl", rows)
+    examples = dataset.load(recipe_of(training, f"{WORKLOAD}/{SITE}"), file, {})[1]
+    answers = {example[-1]["content"] for example in examples.trained}
+    return (row[PERSON] for row in rows if task.texts(row, "assistant")[0] in answers)
+
+
+def count_trained(consortium: Consortium, task: Task, file: Path, planted: Sequence[Row]) -> int:
+    """Read the file as the site does, and return its training rows. Stop unless the planted rows are among them."""
+    settings = read_settings(Folder(consortium.home(SITE) / "federated" / SITE).settings)
+    examples = dataset.load(recipe_in(context_of(settings), settings.training), file, settings.answers)[1]
+    originals = [getattr(example, "original", example) for example in examples.trained]
+    inputs = {" ".join(example[-2]["content"].split()) for example in originals}
+    if missing := [row for row in planted if " ".join(task.texts(row, "user")[0].split()) not in inputs]:
+        raise SystemExit(f"the site does not train on {len(missing)} planted rows, such as {missing[0]}")
+    return len(originals)
+
+
+def train(task: Task, secrets: Sequence[Secret], side: int, redacts: bool, epochs: int, export: Path) -> dict[str, Any]:
+    """Export the last version of a session at the automatic rate, and return what the session cost and decided."""
+    with ExitStack() as stack:
+        consortium = Consortium(stack, WORKLOAD)
+        create_workload(consortium, task)
+        planted = [
+            {PERSON: person, **secret.row(task, side, wording)}
+            for secret, person in zip(secrets, trained_persons(consortium, task, len(secrets)), strict=False)
+            for wording in range(secret.rows)
+        ]
+        file = write_rows(consortium.folder / "site.jsonl", [*task.rows, *planted])
+        consortium.join({SITE: [str(file), f"--redact={'yes' if redacts else 'no'}"]}, fed)
+        steps = round(epochs * count_trained(consortium, task, file, planted) / BATCH_SIZE / ROUNDS)
+        before = cpu_seconds(consortium)
+        run = consortium.start(ROUNDS, {"seed": SEED + side, "local_steps": steps, "evaluate_every": ROUNDS})
+        consortium.wait_until(lambda: run.status in ("completed", "failed", "cancelled"))
+        seconds = cpu_seconds(consortium) - before
+        consortium.follow(run)
+        run.last().save(export, format="merged")
+        log = (consortium.home(SITE) / "log").read_text()
+        return {"CPU seconds": seconds, "session": run.document, "log": log}
