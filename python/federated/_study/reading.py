@@ -129,7 +129,7 @@ def with_whole_conversations(sheet: Sheet, group: str | None) -> Sheet:
         answers = {key: text for key, text in sheet.answers.items() if key == "strip"}
         kept = [person] if person else []
         rows = [
-            Row(line, {"messages": found[line], **{name: row.get(name) for name in kept}})
+            Row(line, {"messages": found[line].messages, **{name: row.get(name) for name in kept}})
             for line, row in sheet.rows
             if line in found
         ]
