@@ -170,6 +170,13 @@ SELECT test.refusal('regress_creator', format('SELECT federated_create_workload(
 SELECT test.start(E'a\033[1mb\n=', :workload, 1) AS sid \gset
 SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L, %L)', :'sid', E'=1\n2'));
 SELECT name, reason FROM federated.sessions WHERE id = :'sid';
+-- A session's name is stored as typed, and quoted only in CSV
+SELECT test.start('=1+2', :workload, 1) AS formula \gset
+SELECT name FROM federated_api.sessions WHERE id = :'formula';
+SET request.headers = '{"accept": "text/csv"}';
+SELECT name FROM federated_api.sessions WHERE id = :'formula';
+RESET request.headers;
+SELECT federated_cancel_session(:'formula');
 -- A number is the id of a workload, also where an older version let one be called so
 INSERT INTO federated.workloads (name, owner_role) VALUES (:'workload', 'regress_other');
 SELECT test.run_as('regress_creator', format('SELECT federated_ensure_workload(%L) ->> ''workload_id''', :'workload'))::bigint = :workload AS by_id;

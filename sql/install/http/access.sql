@@ -8,7 +8,8 @@ CREATE POLICY read_all ON federated.tokens FOR SELECT TO federated_admin USING (
 GRANT SELECT ON federated.tokens TO federated_admin;
 
 CREATE OR REPLACE VIEW federated_api.sessions WITH (security_invoker = true) AS
-SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, s.workload_id, w.name AS workload,
+SELECT s.id, federated.exported_name(s.name) AS name, s.status, s.current_round, s.total_rounds, s.workload_id,
+	   w.name AS workload,
 	   s.owner_role AS owner, federated.read_reason(s.id) AS reason, s.created_at, s.started_at, s.finished_at,
 	   coalesce((SELECT r.round_no FROM federated.rounds r WHERE r.session_id = s.id AND r.kind = 'train' AND r.state = 'closed'
 				 ORDER BY r.round_no DESC LIMIT 1), 0) AS rounds_done,
@@ -28,7 +29,8 @@ SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, s.workload_id, w
 	   federated.read_judgement(s.result_version_id) AS judgement,
 	   (SELECT v.version FROM federated.model_versions v WHERE v.id = s.result_version_id) AS result_version,
 	   (SELECT v.version FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
-		WHERE h.workload_id = s.workload_id) AS current_version
+		WHERE h.workload_id = s.workload_id) AS current_version,
+	   lower(s.config ->> 'continues') AS continues
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
 COMMENT ON VIEW federated_api.sessions IS 'Training sessions that the caller may see. evaluated_by is the number of Islands behind evaluation';
@@ -142,7 +144,8 @@ GRANT SELECT ON federated_api.tokens TO federated_admin;
 
 CREATE OR REPLACE VIEW federated_api.cargos WITH (security_invoker = true) AS
 SELECT c.version_id, c.workload_id, c.workload, c.version, c.status, c.current, c.tags, c.base_version_id, c.base_version, c.session_id,
-	   c.session, c.algorithm, c.config, c.rounds, c.participants, c.updates, c.samples, c.metrics, c.privacy, c.parameters, c.digest,
+	   federated.exported_name(c.session) AS session, c.algorithm,
+	   c.config, c.rounds, c.participants, c.updates, c.samples, c.metrics, c.privacy, c.parameters, c.digest,
 	   c.owner_role AS owner, c.published_at
 FROM federated.cargos c;
 COMMENT ON VIEW federated_api.cargos IS 'Published versions with their provenance. Session details are shown only to'
@@ -214,7 +217,8 @@ COMMENT ON VIEW federated_api.earnings IS 'Payments to each Island in each sessi
 GRANT SELECT ON federated_api.earnings TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor;
 
 CREATE OR REPLACE VIEW federated_api.privacy_spent WITH (security_invoker = true) AS
-SELECT p.session_id, p.name, p.mode, p.rounds, p.epsilon, p.delta, p.method, p.rdp_order, p.noise_multiplier, p.clip_norms,
+SELECT p.session_id, federated.exported_name(p.name) AS name,
+	   p.mode, p.rounds, p.epsilon, p.delta, p.method, p.rdp_order, p.noise_multiplier, p.clip_norms,
 	   p.noise_std_sum, p.noise_std_mean, p.divisor, p.sampling, p.sampling_rate, p.participants, p.most_by_participant,
 	   p.epsilon_budget, p.insecure_seed, p.lost, p.unit
 FROM federated.privacy_spent p;
