@@ -61,3 +61,11 @@ FROM unnest(ARRAY['{"price": {"per_round": 2}, "max_participants": 3}', '{"price
 -- A budget of epsilon ends a session after as many rounds as are told
 SELECT c AS config, p -> 'rounds' AS rounds, round((p -> 'epsilon')::numeric, 2) AS epsilon, (p -> 'epsilon')::numeric <= (c::jsonb -> 'epsilon_budget')::numeric AS within
 FROM unnest(ARRAY['{"dp_sigma": 2}', '{"dp_sigma": 2, "epsilon_budget": 5}', '{"dp_sigma": 2, "epsilon_budget": 100}']) c, LATERAL (SELECT test.plan(c::jsonb) -> 'privacy') q (p);
+
+-- A workload's price yields where a protection hides what it pays for
+SELECT federated_set_price(:workload,
+	'{"per_round": 1, "per_thousand_samples": 2, "max_samples": 500, "contribution_pool": 3}');
+SELECT c AS config, plan #> '{config,price}' AS price,
+	   jsonb_path_query_array(plan, '$.notice_details[*] ? (@.subjects[*] == "price").text') AS notices
+FROM unnest(ARRAY['{}', '{"dp_sigma": 9}', '{"secure_aggregation": true}',
+				  '{"secure_aggregation": true, "dp_sigma": 9}']) c, test.plan(c::jsonb) plan;

@@ -145,6 +145,23 @@ $$;
 COMMENT ON FUNCTION federated.default_budget(jsonb, bigint, integer) IS
 	'Return the maximum cost of a session, in credits, with the Islands that accept its workload now';
 
+CREATE OR REPLACE FUNCTION federated.applicable_price(price jsonb, config jsonb) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.uses_secagg(config) AND config ->> 'secagg_weights' <> 'declared' THEN
+		price := price - '{per_thousand_samples,max_samples}'::text[];
+	END IF;
+	IF federated.uses_secagg(config) OR config ? 'dp_sigma' THEN
+		price := price - '{contribution_pool,contribution}'::text[];
+	END IF;
+	RETURN price;
+END
+$$;
+COMMENT ON FUNCTION federated.applicable_price(jsonb, jsonb) IS
+	'Return a workload''s price without the parts that pay for something which a session''s protections hide';
+
 CREATE OR REPLACE FUNCTION federated.price_session(config jsonb, given jsonb, workload federated.workloads,
 												   total_rounds integer)
 RETURNS jsonb
@@ -153,7 +170,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF NOT config ? 'price' AND workload.price IS NOT NULL THEN
-		config := config || jsonb_build_object('price', workload.price);
+		config := config || jsonb_build_object('price', federated.applicable_price(workload.price, config));
 		-- A request that does not mention credits must also work on a workload with a price.
 		IF NOT given ?| '{budget,max_participants}'
 			AND federated.round_cost(config, 1) < federated.round_cost(config, 2) THEN
@@ -173,6 +190,28 @@ END
 $$;
 COMMENT ON FUNCTION federated.price_session(jsonb, jsonb, federated.workloads, integer) IS
 	'A session''s config with the price that holds for it: its own, otherwise the workload''s';
+
+CREATE OR REPLACE FUNCTION federated.price_notices(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT federated.message('idle_key', format(
+		'the workload''s %s does not apply, because %s in this session; set price.per_round to pay more',
+		part.name, part.reason), '{price}')
+	FROM federated.workloads w, (VALUES
+		('per_thousand_samples', 'price per sample', 'sites do not report their rows'),
+		('contribution_pool', 'contribution pool', 'contributions are hidden')) part (key, name, reason)
+	WHERE w.id = session.workload_id AND w.price ? part.key AND NOT session.given ? 'price'
+	  AND NOT session.config -> 'price' ? part.key
+	  -- Otherwise the workload's price has changed since the start.
+	  AND (federated.protects_records(session.config)
+		   OR NOT federated.applicable_price(w.price, session.config) ? part.key);
+END
+$$;
+COMMENT ON FUNCTION federated.price_notices(federated.sessions) IS
+	'List the parts of the workload''s price that a session does not pay';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_set_price(workload_id bigint, price jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -229,13 +229,7 @@ BEGIN
 			'the model will have no epsilon: %s. Set base_version to a version that no session has trained, such as 1',
 			reason));
 	END IF;
-	RETURN QUERY
-	SELECT n FROM federated.unable_islands_notice(session) n WHERE n IS NOT NULL
-	UNION ALL
-	SELECT federated.message('idle_key', 'the workload''s price per sample does not apply, because sites do not report'
-							 ' their rows in this session; set price.per_round to pay more', '{price}')
-	FROM federated.workloads w
-	WHERE w.id = session.workload_id AND w.price ? 'per_thousand_samples' AND NOT session.given ? 'price';
+	RETURN QUERY SELECT n FROM federated.unable_islands_notice(session) n WHERE n IS NOT NULL;
 END
 $$;
 COMMENT ON FUNCTION federated.chosen_notices(federated.sessions) IS

@@ -309,7 +309,8 @@ BEGIN
 	participants := greatest(least(cardinality(ready), federated.most_participants(planned.config)),
 							 (planned.config -> 'min_participants')::bigint);
 	RETURN json_build_object(
-		'config', planned.config, 'given_keys', federated.given_settings(planned, workload),
+		'total_rounds', total_rounds, 'config', planned.config,
+		'given_keys', federated.given_settings(planned, workload),
 		'notices', federated.notice_texts(notices), 'notice_details', notices,
 		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
 		'not_agreed', federated.planned_refusals(planned),

@@ -149,7 +149,7 @@ BEGIN
 									base_version_id, current_version_id, seed, queued_after, recruit_deadline,
 									system_identifier, database_oid, timeline, best_value_screened, auto_settings,
 									created_at)
-	VALUES (federated.one_line(name, 200), session.workload_id, session.kind, session.total_rounds,
+	VALUES (left(federated.printable(name), 200), session.workload_id, session.kind, session.total_rounds,
 			session.config || jsonb_build_object('seed', seed), session.given, session.rules, session.owner_role,
 			federated.hold_version(session.base_version_id), session.base_version_id, seed, session.queued_after,
 			CASE WHEN session.queued_after IS NULL THEN federated.recruiting_ends(session.config) END,
@@ -214,7 +214,7 @@ BEGIN
 			hint => 'To start sessions at once, set min_participants or revoke the unused invitations.')
 		FROM federated.awaited_notice(session) n;
 	END IF;
-	FOR change IN SELECT federated.retraining_notices(session) LOOP
+	FOR change IN SELECT federated.retraining_notices(session) UNION ALL SELECT federated.price_notices(session) LOOP
 		RAISE NOTICE USING MESSAGE = concat_ws('. ', change ->> 'text', change ->> 'hint');
 	END LOOP;
 	PERFORM federated.inform(federated.settings_note(session) ->> 'text');
