@@ -195,6 +195,8 @@ WITH exposed AS (
 	-- These name a region at its parent coordinator, or serve the views above.
 	UNION SELECT unnest('{region_round,audit_ledger,audit_since,caller_island,participant_cap,sees_account,spent_by_participant,spent_by_workload}'::text[])
 	UNION VALUES ('deleted_record_sessions'), ('read_version_islands')
+	-- This is invite_island for one workload.
+	UNION VALUES ('invite_trainer')
 )
 SELECT exposed.name AS without_rule, known.name AS not_in_the_catalogs FROM exposed FULL JOIN known USING (name)
 WHERE exposed.name IS NULL OR known.name IS NULL ORDER BY 1, 2;

@@ -29,8 +29,16 @@ SELECT test.revoke('regress_admin', :first, 'north');
 SELECT test.revoke('regress_admin', :first, NULL);
 -- Only administrators can revoke an invitation to no particular workload
 SELECT count(federated_invite_island('any'));
+SELECT count(*) AS listed FROM federated.invited_sites(:first) WHERE host_id = 'any';
 SELECT left(test.revoke('regress_creator', :first, 'any'), 5), test.revoke('regress_admin', :first, 'any');
 SELECT host_id FROM federated.invited_sites(:first);
+
+-- An invitation for a trainer can name its workload, and then replaces the earlier one
+SELECT count(federated_api.invite_island('trainer', '1 day', :'first')) FROM generate_series(1, 2);
+SELECT host_id FROM federated.invited_sites(:first);
+SELECT workload_id = :first AS bound, own_workloads_only FROM federated.tokens
+WHERE host_id = 'trainer' AND revoked_at IS NULL;
+SELECT test.revoke('regress_creator', :first, 'trainer');
 
 -- A refused invitation neither registers a group nor changes its cap
 SELECT test.workload('without a recipe', 1) AS plain \gset

@@ -153,7 +153,7 @@ my %function = (
 	refuse_workload => [ 404, { workload_id => 0 }, 'island' ],
 	next_task => [ 200, {}, 'island' ],
 	check_in => [ 400, { workload => undef }, 'island' ],
-	island_overview => [ 200, {}, qw(admin viewer) ],
+	island_overview => [ 200, {}, qw(admin viewer auditor) ],
 	workload_overview => [ 404, { workload_id => 0 }, qw(admin creator viewer) ],
 	session_overview => [ 404, { id => $unknown }, @everybody ],
 	decline_task => [ 404, { round_id => 0, reason => 'none' }, 'island' ],

@@ -211,6 +211,41 @@ COMMENT ON FUNCTION @extschema@.federated_invitation_notice(bigint, text) IS
 	' A NULL workload_id stands for federated_invite_island()';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_invitation_notice(bigint, text) TO federated_admin, federated_creator;
 
+CREATE OR REPLACE FUNCTION federated.add_workload_invitation(host_id text, ttl interval, workload_id bigint)
+RETURNS json
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	invitation CONSTANT json := federated.add_invitation(host_id, ttl, workload_id);
+BEGIN
+	UPDATE federated.tokens t SET workload_id = add_workload_invitation.workload_id, own_workloads_only = true
+	WHERE t.jti = (invitation ->> 'jti')::uuid;
+	RETURN invitation;
+END
+$$;
+COMMENT ON FUNCTION federated.add_workload_invitation(text, interval, bigint) IS
+	'Create an invitation whose token admits its Island to one workload only';
+
+CREATE OR REPLACE FUNCTION federated.invite_trainer(host_id text, ttl interval, workload_id bigint) RETURNS json
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	notice text;
+BEGIN
+	PERFORM federated.require_role('federated_admin', 'invite an Island');
+	PERFORM federated.get_workload(workload_id);
+	PERFORM federated.revoke_codes(workload_id, host_id);
+	notice := federated.invitation_notice(workload_id, host_id);
+	RETURN federated.add_workload_invitation(host_id, ttl, workload_id)::jsonb
+		|| jsonb_strip_nulls(jsonb_build_object('notice', notice));
+END
+$$;
+COMMENT ON FUNCTION federated.invite_trainer(text, interval, bigint) IS
+	'Invite an Island with its own trainer to one workload, and revoke its earlier invitations to that workload';
+GRANT EXECUTE ON FUNCTION federated.invite_trainer(text, interval, bigint) TO federated_admin;
+
 CREATE OR REPLACE FUNCTION @extschema@.federated_invite_site(workload_id bigint, host_id text, ttl interval DEFAULT '7 days',
 															 ca text DEFAULT NULL) RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -251,8 +286,7 @@ BEGIN
 	IF notice IS NOT NULL THEN
 		RAISE NOTICE USING MESSAGE = notice;
 	END IF;
-	invitation := federated.add_invitation(host_id, ttl, workload.id);
-	UPDATE federated.tokens t SET workload_id = workload.id, own_workloads_only = true WHERE t.jti = (invitation ->> 'jti')::uuid;
+	invitation := federated.add_workload_invitation(host_id, ttl, workload.id);
 	INSERT INTO federated.invitations (place, jti, workload_id, ca, ca_mac)
 	VALUES (federated.code_digest('place', code), (invitation ->> 'jti')::uuid, workload.id, authority,
 			federated.sign(authority, federated.code_digest('authority', code)));
@@ -331,13 +365,12 @@ BEGIN
 	PERFORM federated.require_owner(workload.owner_role, format('view the invitations of workload "%s"', workload.name));
 	RETURN QUERY SELECT t.host_id, max(t.expires_at)
 	FROM federated.tokens t
-	WHERE t.role = 'federated_invited' AND t.revoked_at IS NULL AND t.expires_at > now()
-	  AND coalesce(t.workload_id = workload.id, federated.caller_is('federated_admin'))
+	WHERE t.role = 'federated_invited' AND t.revoked_at IS NULL AND t.expires_at > now() AND t.workload_id = workload.id
 	GROUP BY t.host_id ORDER BY t.host_id COLLATE "C";
 END
 $$;
 COMMENT ON FUNCTION federated.invited_sites(bigint) IS
-	'The sites with an unused invitation code for a workload, for its owner. Administrators also get those invited to no particular workload';
+	'List the sites with an unused invitation to a workload, for its owner and administrators';
 GRANT EXECUTE ON FUNCTION federated.invited_sites(bigint) TO federated_admin, federated_creator;
 
 -- An Island may have come with several codes, or have had a consent before it got one.

@@ -23,10 +23,12 @@ SELECT federated.define_endpoint('remove_island', 'host_id text', 'json', 'VOLAT
 
 -- Tokens
 
-SELECT federated.define_endpoint('invite_island', 'host_id text, ttl interval DEFAULT ''7 days''', 'json', 'VOLATILE', '{admin}',
-	'Create a single-use invitation for "fed island enroll". Responds with 201', $$
+SELECT federated.define_endpoint('invite_island',
+	'host_id text, ttl interval DEFAULT ''7 days'', workload_id bigint DEFAULT NULL', 'json', 'VOLATILE', '{admin}',
+	'Create a single-use invitation for "fed island enroll", to one workload or to any. Responds with 201', $$
 	DECLARE
-		invitation CONSTANT json := federated.invite_island(host_id, ttl);
+		invitation CONSTANT json := CASE WHEN workload_id IS NULL THEN federated.invite_island(host_id, ttl)
+										 ELSE federated.invite_trainer(host_id, ttl, workload_id) END;
 	BEGIN
 		PERFORM federated.respond(201);
 		RETURN invitation;
@@ -118,7 +120,8 @@ SELECT federated.define_endpoint('island_states', '',
 	RETURN QUERY SELECT * FROM federated.island_states();$$);
 
 SELECT federated.define_endpoint('island_overview', 'search text DEFAULT NULL, skip integer DEFAULT 0', 'json',
-	'STABLE', '{admin,viewer}', 'Count the Islands by group and state, and list 25 whose names contain a text', $$
+	'STABLE', '{admin,viewer,auditor}',
+	'Count the Islands by group and state, and list 25 whose names contain a text', $$
 	RETURN federated.island_overview(search, skip);$$);
 
 SELECT federated.define_endpoint('workload_overview', 'workload_id bigint', 'json', 'STABLE', '{admin,creator,viewer}',
