@@ -241,7 +241,9 @@ AS $$
 					  WHEN facts -> 'metrics' ? 'pooled_cases' THEN 'On the Islands'' held-out rows: ' ELSE
 					  format('Means over the Islands, weighted by %s: ', CASE WHEN facts -> 'metrics' ? 'num_examples' THEN 'evaluated examples' ELSE 'samples' END) END
 					 || federated.evaluation_text(facts -> 'metrics', federated.has_noisy_metrics(facts)),
-				 CASE WHEN test IS NOT NULL THEN NULL
+				 CASE WHEN facts -> 'metrics_hidden' = 'true'
+						  THEN 'The figures are hidden, because fewer than three Islands reported them.'
+					  WHEN test IS NOT NULL THEN NULL
 					  WHEN EXISTS (TABLE measured) THEN 'This version has not been evaluated.'
 					  ELSE 'No evaluation is available.' END),
 		(SELECT 'Evaluated by ' || max(islands) || '.' FROM measured WHERE original),

@@ -108,8 +108,8 @@ AS $$
 		 ' A mean of recall, precision, AUC or R-squared over sites can be far from the pooled figure.'),
 		('exists($.deleted)', 'Any results by site were deleted with their sessions.'),
 		('$.sites.size() == 0 && !exists($.deleted)',
-		 'This estimate is not broken down by site. That needs the sites'' consent, and a session without secure'
-		 ' aggregation or differential privacy.'),
+		 'This estimate is not broken down by site. A report names single sites only with their consent, and never'
+		 ' under secure aggregation or differential privacy.'),
 		('$.kind == "leave_one_site_out" && exists($.sites[*].metrics.auc)', 'AUCs are not pooled, because each site was scored by a different model.'),
 		('$.kind == "leave_one_site_out"', 'The overall line describes these sites. Its intervals do not predict the result at a further site.'),
 		('$.kind == "folds" && !exists($.overall.metrics.concordance)', 'The intervals ignore the variation between trainings, and can be too narrow.'),
