@@ -37,10 +37,12 @@ AS $$
 			federated.workload_argument(session.workload_id), '--rounds ' || rounds,
 			'--config', federated.shell_word(config::text))
 		|| jsonb_build_object('sql', format('SELECT federated_start_session(%L, %s, %s, %L);',
-											session.name, session.workload_id, rounds, config))
+											session.name, session.workload_id, rounds, config),
+							  'request', jsonb_build_object('name', session.name, 'total_rounds', rounds,
+															'base_workload_id', session.workload_id, 'config', config))
 $$;
 COMMENT ON FUNCTION federated.start_step(federated.sessions, text, integer, jsonb) IS
-	'Return the step that starts another session of the same workload, as a command and in SQL';
+	'Return the step that starts another session of the same workload, as a command, in SQL and as a request';
 
 CREATE OR REPLACE FUNCTION federated.restart_step(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -176,7 +178,10 @@ BEGIN
 	-- These decisions leave the choice to the creator.
 	ELSIF result.id > in_use.id
 		AND federated.decision_of(session) ->> 'code' IN ('never', 'noisy_result', 'not_compared') THEN
-		steps := ARRAY[coalesce(use, federated.list_step(workload)), promote];
+		-- A model that the noise has drowned goes into use only after a test that shows a gain.
+		steps := ARRAY[coalesce(use, federated.list_step(workload)),
+					   CASE WHEN judgement ->> 'code' = 'better' OR federated.drowning_notice(session) IS NULL
+							THEN promote END];
 	END IF;
 	RETURN array_remove(steps, NULL);
 END
@@ -265,7 +270,8 @@ BEGIN
 		steps := federated.result_steps(session, result, in_use);
 	ELSIF later IS NOT NULL THEN
 		steps := ARRAY[CASE WHEN federated.sees_session(later) THEN federated.command_step(
-			'To see the session that continues this one', 'fed session show', later::text) END];
+			'To see the session that continues this one', 'fed session show', later::text)
+			|| jsonb_build_object('session', later) END];
 	ELSIF diverged.message IS NOT NULL OR NOT continuation ? 'sql' THEN
 		steps := ARRAY[federated.rescue_step(session, in_use)];
 	END IF;

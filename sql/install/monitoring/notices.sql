@@ -109,6 +109,7 @@ BEGIN
 		SELECT federated.message('unverified_keys', n, federated.unverified_islands(session))
 		FROM federated.unverified_notice(session) n
 		UNION ALL SELECT federated.record_notices(session) WHERE federated.protects_records(session.config)
+		UNION ALL SELECT federated.price_notices(session)
 		UNION ALL SELECT federated.awaited_notice(session)
 		UNION ALL SELECT federated.refusal_notices(session)
 		UNION ALL SELECT federated.consent_notice(session);

@@ -56,7 +56,7 @@ DECLARE
 	total bigint;
 	page bigint[];
 BEGIN
-	IF NOT federated.caller_is('federated_viewer') THEN
+	IF NOT (federated.caller_is('federated_viewer') OR federated.caller_is('federated_auditor')) THEN
 		PERFORM federated.require_role('federated_admin', 'view the status of Islands');
 	END IF;
 	WITH matches AS MATERIALIZED (
@@ -83,7 +83,7 @@ COMMENT ON FUNCTION federated.island_overview(text, integer) IS
 	'Count the Islands by group and state, and return 25 of those whose names contain a text. Without a text, a'
 	' group stands for its members';
 GRANT EXECUTE ON FUNCTION federated.island_overview(text, integer)
-	TO federated_admin, federated_viewer;
+	TO federated_admin, federated_viewer, federated_auditor;
 
 CREATE OR REPLACE FUNCTION federated.workload_overview(workload_id bigint) RETURNS json
 LANGUAGE plpgsql STABLE SECURITY DEFINER

@@ -112,6 +112,8 @@ BEGIN
 		'invitations', CASE WHEN is_owner THEN ARRAY(
 			SELECT json_build_object('host_id', i.host_id, 'expires_at', i.expires_at)
 			FROM federated.invited_sites(workload.id) i) END,
+		'may_invite', federated.caller_is('federated_admin')
+			OR is_owner AND federated.setting('owner_invites')::boolean,
 		'shared_with', coalesce(workload.shared_with, '{}'), 'shared_with_all', workload.shared_with_all,
 		'sessions', federated.recent_sessions(workload.id));
 END
