@@ -1,6 +1,7 @@
 """Finds e-mail addresses, numbers and codes in a text, and draws surrogates for them.
 
 Numbers are found by their shape and are not validated, because a mistyped card or phone number is as private.
+The patterns search a folded copy of the text, and therefore know only ASCII digits, spaces and hyphens.
 """
 
 from __future__ import annotations
@@ -13,10 +14,12 @@ from random import Random
 from typing import NamedTuple
 
 from .birth_dates import BORN, NAMED_BIRTH_DATES
+from .folding import folded, folded_characters, in_variant_of
 from .keys import random_tokens
 from .markup import MARKUP, visible, without_markup
 from .ordinary import ORDINARY, is_model_name
 from .passwords import is_label, named_secrets
+from .site_patterns import pattern_places
 
 # The placeholder of each kind of string, and its name on the consent screen.
 KINDS = {
@@ -30,9 +33,9 @@ KINDS = {
 }
 # Scripts without spaces put letters right beside a number, so only these characters continue a word.
 LETTER = r"[\dA-Za-z\u00c0-\u052f]"
-GAP = r"[ \u00a0\u202f./\u2010-\u2013-]"
+GAP = r"[ ./-]"
 LOCAL = rf"(?:{LETTER}|[._%+-])"
-AT = r"(?:[@\uff20]|%40| ?[\[(]at[\])] ?)"
+AT = r"(?:@|%40| ?[\[(]at[\])] ?)"
 EMAIL = re.compile(
     rf"(?<!{LOCAL}){LOCAL}+(?:'{LOCAL}+)?{AT}(?:{LETTER}|-)+(?:\.(?:{LETTER}|-)+)+"
     r"|[^\W\x00-\u052f]{1,16}@[\w-]+(?:\.[A-Za-z]+)+"
@@ -87,6 +90,8 @@ BIRTH = re.compile(rf"(?i)(?<![a-z])(?:born|birth|dob)[^\d.]{{1,20}}({DATE}|\d{{
 # A word also begins after an escape of JSON, such as \n.
 WORD_START, WORD_END = re.compile(rf"(?s)(?:(?<!{LETTER})|(?<=\\[nrt]))."), re.compile(rf"(?!{LETTER})")
 ANYTHING = re.compile(r"(?s).+")
+# The values of a group of an IP address, by its number of digits.
+OCTETS = {1: range(1, 10), 2: range(10, 100), 3: range(100, 256)}
 
 
 class Span(NamedTuple):
@@ -97,12 +102,12 @@ class Span(NamedTuple):
 
 def plain(text: str) -> str:
     """Return what all spellings of an identifier have in common."""
-    return "".join(filter(str.isalnum, text)).casefold()
+    return "".join(filter(str.isalnum, folded(text))).casefold()
 
 
 def lowered(text: str) -> str:
-    """Return a text of the same length in lower case."""
-    return text.replace("İ", "i").lower().replace("ς", "\u03c3")
+    """Return a text of the same length in lower case, with folded characters."""
+    return folded_characters(text).replace("İ", "i").lower().replace("ς", "\u03c3")
 
 
 class Strings:
@@ -164,9 +169,8 @@ class Detector:
     is_sparing: bool = False
 
     def candidates(self, text: str, lead: str) -> Iterator[Span]:
-        for pattern in self.patterns:
-            yield from (Span(*match.span(), "PRIVATE") for match in re.finditer(pattern, text) if match[0])
-        text = without_escapes(text)
+        yield from (Span(*place, "PRIVATE") for place in pattern_places(self.patterns, text))
+        text, lead = folded(without_escapes(text)), folded(lead)
         whole, offset = lead + text, len(lead)
         if re.search(AT, text):
             yield from (Span(*match.span(), "EMAIL") for match in EMAIL.finditer(text))
@@ -266,15 +270,24 @@ def passes_luhn(digits: str) -> bool:
     return sum(sum(divmod(int(one) << place % 2, 10)) for place, one in enumerate(reversed(digits))) % 10 == 0
 
 
+def is_ip_address(text: str) -> bool:
+    return bool(re.fullmatch(r"[1-9]\d{0,2}(?:\.\d{1,3}){3}", text)) and max(map(int, text.split("."))) <= 255
+
+
 def surrogate(text: str, kind: str, random: Random) -> str:
     """Draw a string of the same shape: in a domain of RFC 2606, among fictional phone numbers, or an invalid card."""
     if kind == "EMAIL":
-        name, _, domain = scrambled(re.sub(AT, "@", text).replace("\\", ""), random).partition("@")
+        name, _, domain = scrambled(re.sub(AT, "@", folded(text)).replace("\\", ""), random).partition("@")
         reserved = f"{domain.rpartition('.')[0]}.example", f"example.{random.choice(('com', 'org', 'net'))}"
         return f"{name}@{random.choice(reserved)}"
     old = plain(text)
     new = scrambled(old, random)
-    if kind == "PHONE" and (british := re.fullmatch(r"((?:00)?440?|0)[1-37]\d{9}", old)):
+    if UUID.fullmatch(text):
+        # The 13th and the 17th character say which kind of UUID it is.
+        return "".join(one if at in (12, 16) else random.choice("0123456789abcdef") for at, one in enumerate(old))
+    if is_ip_address(text):
+        new = "".join(str(random.choice(OCTETS[len(group)])) for group in text.split("."))
+    elif kind == "PHONE" and (british := re.fullmatch(r"((?:00)?440?|0)[1-37]\d{9}", old)):
         new = f"{british[1]}7700900{new[-3:]}"
     elif kind == "PHONE" and re.fullmatch(r"(1?[2-9]\d\d)?[2-9]\d{6}", old):
         new = f"1{random.randrange(201, 990)}55501{new[-2:]}"[-len(old) :]
@@ -286,8 +299,14 @@ def surrogate(text: str, kind: str, random: Random) -> str:
 
 
 def shaped_like(text: str, drawn: str) -> str:
-    """Write a surrogate with the separators and the case of one occurrence."""
+    """Write a surrogate with the separators, the case and the width of one occurrence."""
     if "@" in drawn:
         return drawn
     letters = iter(drawn)
-    return "".join((str.upper if one.isupper() else str)(next(letters, "x")) if one.isalnum() else one for one in text)
+
+    def respell(old: str) -> str:
+        new = next(letters, "x")
+        return in_variant_of(old, new.upper() if old.isupper() else new)
+
+    pairs = zip(text, folded(text), strict=True)
+    return "".join(respell(old) if meaning.isalnum() else old for old, meaning in pairs)

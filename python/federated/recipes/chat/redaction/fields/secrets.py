@@ -16,6 +16,7 @@ from ....._data.identifiers import Detector, occurrences, plain
 from ....._data.ordinary import YEAR
 from ....._data.passwords import NAME as PASSWORD
 from ....._data.passwords import is_description
+from ....._data.site_patterns import pattern_places
 from ....._declaration import LABEL, Declaration
 from ....table.column_names import PERSON, hints_of
 from ..masking import ROUND_OR_DECIMAL, identifiers
@@ -50,7 +51,7 @@ def pattern_matches(messages: list[Message], task: Declaration, patterns: Sequen
         return set()
     question, answer = (str(part["content"]) for part in messages[-2:])
     texts = [question, answer, *task.texts_in(question), *(one.text for one in scalars_of(answer, task) or ())]
-    return {match[0] for pattern in patterns for text in texts for match in re.finditer(pattern, text) if match[0]}
+    return {text[start:end] for text in texts for start, end in pattern_places(patterns, text)}
 
 
 class RowSecrets:
