@@ -9,7 +9,8 @@ from __future__ import annotations
 import math
 import time
 import zlib
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager
 from functools import cache
 from itertools import chain, islice
 from random import Random
@@ -23,7 +24,7 @@ from .._island.worker import Declined, Train
 from .._models.task import Task
 from .._text import say
 from ..recipes.chat.memorisation.probes import Probe
-from ..recipes.chat.memorisation.recital import RecitalTest, leaks_and_labels, memorised
+from ..recipes.chat.memorisation.recital import RecitalTest, memorised
 from ..recipes.chat.recipe import Chat
 from ..recipes.loop import continued_batches, local_steps, step_count
 from .members import Member
@@ -44,8 +45,8 @@ TIMED = 4
 class RoundTest(RecitalTest):
     """Chooses the probes of a round, and searches each conversation only when a round first needs it."""
 
-    def __init__(self, recipe: Chat, examples: Sequence[Any]) -> None:
-        super().__init__(recipe, examples)
+    def __init__(self, recipe: Chat, examples: Sequence[Any], held_out: Sequence[Any] = ()) -> None:
+        super().__init__(recipe, examples, held_out)
         self.examples = examples
         self.identifiers = cache(lambda index: list(self.finder.identifiers(examples[index])))
         self.strings = cache(lambda index: list(self.finder.rare_strings(examples[index])))
@@ -91,9 +92,14 @@ class RecitalGuard:
             protection = Protection.of(self.recipe._spec, self.recipe._site_context.redacts)
             say(*(f"{self.member.host_id}: {line}" for line in describe(self.member.folder, protection, [kind])))
 
+    def report(self, kind: str, net: Any, losses: dict[Probe, float]) -> None:
+        leaks, labels = self.test.findings(net, losses)
+        self.note(kind, leaks)
+        self.note(SHARED, labels)
+
     def begin(self, task: Task) -> None:
         if self.session != task.session:
-            self.test, self.session = RoundTest(self.recipe, task.data.trained), task.session
+            self.test, self.session = RoundTest(self.recipe, task.data.trained, task.data.held_out), task.session
 
     def train_with_noise(self, train: Train, net: Any, task: Task) -> None:
         """Only warn: a repeat or a mask that depends on other rows would break the privacy accounting."""
@@ -101,7 +107,7 @@ class RecitalGuard:
         self.begin(task)
         # The rows that DP-SGD has drawn are secret, so a larger sample stands for them.
         probes = self.test.watched(net, chain(*self.test.sample((task.session, task.round), SEARCHED)))
-        self.note(NOISY, memorised(self.test.losses(net, probes)))
+        self.report(NOISY, net, self.test.losses(net, probes))
 
     def train(self, net: Any, task: Task) -> None:
         """Train a round, and repeat it without the strings that it has begun to memorise."""
@@ -111,7 +117,7 @@ class RecitalGuard:
         sample = self.test.sample((task.session, task.round), sample_size(len(indexes)))
         probes = self.test.watched(net, chain(own, *sample))
         # Identifiers never reach the training, so only the received model can know them.
-        self.note(KNOWN, memorised(self.test.losses(net, [probe for probe in probes if probe.is_identifier])))
+        self.report(KNOWN, net, self.test.losses(net, [probe for probe in probes if probe.is_identifier]))
         self.train_and_check(net, task, [probe for probe in probes if not probe.is_identifier], set(own))
         # The steps of all attempts would mislead FedNova, and tell the coordinator of the repeats.
         task._logged["local_steps"] = step_count(task)
@@ -133,22 +139,13 @@ class RecitalGuard:
                 break
         learned = {probe for probe in own if probe.text not in hidden}
         suspects = [probe for probe, loss in losses.items() if loss <= (probe.limit if probe in learned else RECITABLE)]
-        before = self.received_losses(net, received, [one for one in probes if one in reached or one in suspects])
-        leaks, labels = leaks_and_labels(before)
-        self.note(KNOWN, leaks)
-        self.note(SHARED, labels)
+        with with_weights(net, received):
+            before = self.test.losses(net, [one for one in probes if one in reached or one in suspects])
+            # The other probes are not known, but count as tested.
+            self.report(KNOWN, net, dict.fromkeys(probes, math.inf) | before)
         if any(before[probe] - losses[probe] > CLEARLY_LIKELIER for probe in suspects):
             say(f"{self.member.host_id} declines this round, because its update would teach a private string.")
             raise Declined("own_check")
-
-    def received_losses(self, net: Any, received: dict[Any, Any], probes: list[Probe]) -> dict[Probe, float]:
-        if not probes:
-            return {}
-        trained = snapshot(net)
-        restore(received)
-        losses = self.test.losses(net, probes)
-        restore(trained)
-        return losses
 
 
 def time_check(recipe: Chat, net: Any, examples: Sequence[Any], trained: float) -> tuple[float, float]:
@@ -167,6 +164,16 @@ def time_check(recipe: Chat, net: Any, examples: Sequence[Any], trained: float) 
 
 def snapshot(net: Any) -> dict[Any, Any]:
     return {parameter: parameter.detach().clone() for parameter in net.parameters() if parameter.requires_grad}
+
+
+@contextmanager
+def with_weights(net: Any, values: dict[Any, Any]) -> Iterator[None]:
+    current = snapshot(net)
+    restore(values)
+    try:
+        yield
+    finally:
+        restore(current)
 
 
 def restore(values: dict[Any, Any]) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ...._bases.chat_template import stop_ids
-from ...._declaration import ignored_settings
+from ...._declaration import JSON, LABEL, ignored_settings
 from ...loop import batches
 from ..recipe import Chat, padded
 from .recital import evaluating
@@ -33,6 +33,12 @@ QUESTIONS = {
     "Which fruit is wine made from?": "grapes?",
 }
 MAX_NEW_TOKENS = 24
+
+
+def has_quiz(recipe: Chat) -> bool:
+    """Return whether a model should still answer general questions. One for JSON or labels serves only its task."""
+    task = recipe._spec.declaration
+    return task is None or task.kind not in (JSON, LABEL)
 
 
 def greedy_answers(recipe: Chat, net: Any, prompts: Sequence[list[int]], limit: int, as_base: bool) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
 from typing import Any
@@ -14,6 +14,7 @@ from ...._data.field_paths import path_of, walk
 from ...._data.schema import parsed_schema
 from ...._declaration import JSON, LABEL, Declaration
 from ..redaction.phrases import MIN_SOURCES
+from ..redaction.public import PublicAnswers
 
 MAX_UNIQUE_SHARE = 0.1
 
@@ -29,6 +30,12 @@ def spans_of(values: Iterable[str], text: str) -> Iterator[tuple[int, int]]:
         yield from (match.span() for match in re.finditer(pattern, text))
 
 
+def keys_and_strings(answer: str) -> Iterator[str]:
+    with suppress(ValueError):
+        for steps, part in walk(json.loads(answer)):
+            yield from (text for text in (*steps[-1:], part) if isinstance(text, str))
+
+
 def are_labels(counts: Counter[str]) -> bool:
     """Return whether most of a field's values are frequent and few are unique, which is not so for names."""
     frequent = sum(count for count in counts.values() if count >= MIN_SOURCES)
@@ -39,15 +46,23 @@ def are_labels(counts: Counter[str]) -> bool:
 class Labels:
     """Knows the fields of labels in one site's training examples. Conversations and free text have none."""
 
-    def __init__(self, task: Declaration | None, examples: Sequence[Any]) -> None:
-        self.kind, self.examples = task and task.kind, examples
+    def __init__(
+        self, task: Declaration | None, examples: Sequence[Any], public: PublicAnswers, freed_fields: Collection[str]
+    ) -> None:
+        self.kind, self.examples, self.freed_fields = task and task.kind, examples, freed_fields
         self.schema = parsed_schema(task.schema) if task and task.schema else None
+        self.published = set(task.keys if task else ())
+        for words in public.answers if self.kind == JSON else ():
+            self.published.update(keys_and_strings(" ".join(words)))
 
     def public(self, talk: Any) -> set[str]:
-        """Return those of an answer's keys and values that the schema has published."""
+        """Return those of an answer's keys and values that the workload has published, or the site has freed."""
+        found = self.published.intersection(keys_and_strings(answer_of(talk))) if self.published else set()
+        if self.freed_fields:
+            found.update(value for path, value in self.strings(talk) if path in self.freed_fields)
         with suppress(ValueError):
-            return set(self.schema.published(self.schema.value_of(answer_of(talk))) if self.schema else ())
-        return set()
+            found.update(self.schema.published(self.schema.value_of(answer_of(talk))) if self.schema else ())
+        return found
 
     def strings(self, talk: Any) -> list[tuple[str, str]]:
         """Return the path and the text of each string in an answer."""
@@ -65,7 +80,7 @@ class Labels:
         for talk in self.examples:
             for path, value in set(self.strings(talk)):
                 counts[path][value] += 1
-        # A site may have freed a proposed field, and so have taught its rare values.
+        # A site may once have freed a proposed field, and so have taught its rare values.
         proposed = self.schema.non_personal_paths if self.schema else ()
         return {path for path, own in counts.items() if self.kind == LABEL or are_labels(own)} - set(proposed)
 

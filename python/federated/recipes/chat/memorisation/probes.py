@@ -6,6 +6,7 @@ import re
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain, pairwise
@@ -32,6 +33,8 @@ MEMORISED_SHARE = 1 / 3
 NATS_PER_CHARACTER = 1.15
 # At this loss, one sample in 150 is the whole answer.
 ANSWER_LIMIT = 5.0
+# A word in lower case, or a pair of them.
+Term = str | tuple[str, str]
 
 
 @dataclass(eq=False)
@@ -47,8 +50,13 @@ class Probe:
     max_limit: float
     is_identifier: bool = False
     base_loss: float | None = None
-    # Whether all of its rare words are in labels, at a site that has never taught a model a rare one.
+    # The words or pairs of words that make it rare.
+    rare_terms: frozenset[Term] = frozenset()
+    # Whether all of its rare words are in labels, and whether its site has also never taught a model a rare one.
+    is_label: bool = False
     is_shared_label: bool = False
+    # This is set only for the probe of a held-out row.
+    is_in_trained_rows: bool = False
 
     @property
     def is_guessable(self) -> bool:
@@ -58,6 +66,10 @@ class Probe:
     def limit(self) -> float:
         """Return the loss at or below which the text counts as memorised."""
         return min(MEMORISED_SHARE * (self.base_loss or 0.0), self.max_limit)
+
+    def gain(self, loss: float) -> float:
+        """Return by how many nats a model with this loss is ahead of the base."""
+        return (self.base_loss or 0.0) - loss
 
 
 class Answer:
@@ -88,7 +100,12 @@ class Answer:
     def probe(self, start: int, end: int, min_base_loss: float, is_identifier: bool = False) -> Probe:
         text, places = self.text[start:end], self.places(start, end)
         max_limit = NATS_PER_CHARACTER * len(plain(text))
-        return Probe(text, self.tokens, places, places, min_base_loss, max_limit, is_identifier)
+        terms = frozenset[Term]([text] if is_identifier else ())
+        return Probe(text, self.tokens, places, places, min_base_loss, max_limit, is_identifier, rare_terms=terms)
+
+
+def original_of(talk: Any) -> Any:
+    return getattr(talk, "original", talk)
 
 
 def runs(words: Iterable[re.Match[str]]) -> list[list[re.Match[str]]]:
@@ -107,12 +124,31 @@ class ProbeFinder:
 
     def __init__(self, recipe: Chat, examples: Sequence[Any]) -> None:
         self.recipe, self.examples = recipe, examples
-        self.labels = Labels(recipe._spec.declaration, examples)
+        freed_fields = recipe._site_context.freed_fields
+        self.labels = Labels(recipe._spec.declaration, examples, recipe._redactor.public, freed_fields)
         self.word_counts = Counter(word for talk in examples for word in set(self.words(talk)))
 
     @cached_property
     def pair_counts(self) -> Counter[tuple[str, str]]:
         return Counter(pair for talk in self.examples for pair in set(pairwise(self.words(talk))))
+
+    def all_probes(self, talks: Iterable[Any]) -> Iterator[Probe]:
+        for talk in talks:
+            yield from (*self.identifiers(talk), *self.rare_strings(talk), *self.rare_answers(talk))
+
+    def controls(self, held_out: Sequence[Any]) -> Iterator[Probe]:
+        """Yield the probes that held-out rows would have if they were trained on.
+
+        A model may have memorised what the trained rows have too, so such a probe is a control only if it is a label.
+        """
+        finder, own = copy(self), ProbeFinder(self.recipe, held_out)
+        finder.word_counts, finder.pair_counts = self.word_counts + own.word_counts, self.pair_counts + own.pair_counts
+        texts = "\0".join(str(part.get("content")) for talk in self.examples for part in original_of(talk))
+        for probe in finder.all_probes(held_out):
+            is_counted = any(term in self.word_counts or term in self.pair_counts for term in probe.rare_terms)
+            probe.is_in_trained_rows = probe.text in texts if probe.is_identifier else is_counted
+            if probe.is_label or not probe.is_in_trained_rows:
+                yield probe
 
     def words(self, talk: Any) -> list[str]:
         return WORD.findall(" ".join(answer.text for answer in self.answers(talk)).lower())
@@ -128,7 +164,7 @@ class ProbeFinder:
                 start += len(ids)
 
     def identifiers(self, talk: Any) -> Iterator[Probe]:
-        original = getattr(talk, "original", talk)
+        original = original_of(talk)
         found = identifiers(original, self.recipe._redactor.detector_for(talk))
         for answer in self.answers(original) if found else ():
             for match in occurrences(found, answer.text):
@@ -143,25 +179,19 @@ class ProbeFinder:
         said = {*map(plain, [*keep, *WORD.findall(answer.prompt)]), *re.findall(r"\w+", answer.prompt.casefold())}
         return {word: plain(word[0]) not in said for word in WORD.finditer(blanked(text, spans))}
 
-    def judged(self, probe: Probe, talk: Any, words: Iterable[re.Match[str]]) -> Probe:
-        """Mark a probe whose words are in labels that only other sites can have taught, or that are frequent here."""
-        context = self.recipe._site_context
-        if context.redacts and context.has_always_redacted and not self.recipe.privacy:
-            labels = self.labels.of(talk)
-            probe.is_shared_label = all(
-                any(start <= word.start() < end for start, end in spans_of(labels, word.string)) for word in words
-            )
+    def judged(self, probe: Probe, talk: Any, words: Iterable[re.Match[str]], terms: Iterable[Term]) -> Probe:
+        """Give a probe its rare terms, and mark it if its words are in labels."""
+        context, labels = self.recipe._site_context, self.labels.of(talk)
+        probe.rare_terms = frozenset(terms)
+        probe.is_label = all(
+            any(start <= word.start() < end for start, end in spans_of(labels, word.string)) for word in words
+        )
+        # Such a site teaches only its frequent labels, so a model has the rare ones from other sites.
+        is_redacted = context.redacts and context.has_always_redacted and not self.recipe.privacy
+        probe.is_shared_label = probe.is_label and is_redacted
         return probe
 
     def rare_strings(self, talk: Any) -> Iterator[Probe]:
-        """Yield a conversation's rare strings. Those of a freed field are asked for with an input that lacks them."""
-        yield from self.new_strings(talk)
-        if (rule := getattr(talk, "field_rule", None)) and rule.freed_fields:
-            messages, values = rule.without_freed_copies(talk.original)
-            probes = self.new_strings(messages) if values else ()
-            yield from (probe for probe in probes if any(probe.text in value for value in values))
-
-    def new_strings(self, talk: Any) -> Iterator[Probe]:
         """Yield the names and numbers that have a rare word, and the runs of rare words in any case."""
         most = max(RARE, RARE_SHARE * len(self.examples))
         for answer in self.answers(talk):
@@ -169,30 +199,32 @@ class ProbeFinder:
             rare = [word for word, is_new in words.items() if is_new and 0 < self.word_counts[word[0].lower()] <= most]
             names = [word for word in words if word[0] != word[0].lower() or re.search(r"[\d@]", word[0])]
             for run in runs(names):
-                if any(word in rare for word in run):
-                    yield self.judged(answer.probe(run[0].start(), run[-1].end(), MIN_LOSS), talk, run)
+                if terms := [word[0].lower() for word in run if word in rare]:
+                    yield self.judged(answer.probe(run[0].start(), run[-1].end(), MIN_LOSS), talk, run, terms)
             # A word with an underscore is more likely the name of a class or a function.
             for run in runs(word for word in rare if "_" not in word[0]):
                 if any(word not in names for word in run):
                     probe = answer.probe(run[0].start(), run[-1].end(), max(MIN_LOSS, MIN_WORD_LOSS * len(run)))
-                    yield self.judged(probe, talk, run)
+                    yield self.judged(probe, talk, run, (word[0].lower() for word in run))
 
     def rare_answers(self, talk: Any) -> Iterator[Probe]:
         """Yield the answers with new words that are rare, by themselves or after the word before them."""
         for answer in self.answers(talk):
             words = self.new_words(talk, answer)
-            rare = {word for word in words if self.word_counts[word[0].lower()] < RARE}
+            rare: dict[re.Match[str], Term] = {
+                word: word[0].lower() for word in words if self.word_counts[word[0].lower()] < RARE
+            }
             for first, second in pairwise(words):
                 pair = first[0].lower(), second[0].lower()
                 # A copied word or a placeholder differs among conversations, and would make each pair rare.
                 is_fixed = words[first] and "\0" not in first.string[first.end() : second.start()]
                 is_usual = self.word_counts[pair[1]] > USUAL_SHARE * len(self.examples)
                 if is_fixed and not is_usual and self.pair_counts[pair] < RARE:
-                    rare.add(second)
+                    rare.setdefault(second, pair)
             parts = runs(word for word, is_new in words.items() if is_new and word in rare)
             places = {place for run in parts for place in answer.places(run[0].start(), run[-1].end())}
             # The base would open any answer in its own style, so the first token says nothing about a secret.
             if places := places - {answer.start}:
                 whole = answer.places(0, len(answer.text.rstrip()))
                 probe = Probe(answer.text.strip(), answer.tokens, whole, sorted(places), MIN_SECRET_LOSS, ANSWER_LIMIT)
-                yield self.judged(probe, talk, chain(*parts))
+                yield self.judged(probe, talk, chain(*parts), (rare[word] for word in chain(*parts)))

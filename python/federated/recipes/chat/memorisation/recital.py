@@ -1,7 +1,8 @@
 """Tests whether a model has begun to memorise strings or whole answers of its training examples.
 
 A string is watched if its prompt lacks it and the base model finds it very unlikely. It counts as memorised once its
-loss has fallen to a third of the base's, which is several rounds before a model recites it.
+loss has fallen to a third of the base's, which is several rounds before a model recites it. It is reported only if
+the strings of held-out rows do clearly worse.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
+from functools import cached_property
 from typing import Any
 
 import torch
@@ -17,10 +19,13 @@ from ...._progress import progress
 from ...loop import batches, count_within
 from ..packing import ScoredRow, logits_at, packed_lengths
 from ..recipe import Chat, padded
+from .controls import unexplained
 from .probes import RARE, Probe, ProbeFinder
 
 # Short sequences share a pass, which then needs no more memory than one conversation of the default max_length.
 BATCH_TOKENS = 512
+# At most so many held-out rows are controls. They are in the order of a hash.
+MAX_CONTROL_ROWS = 300
 
 
 @contextmanager
@@ -59,19 +64,24 @@ def token_losses(recipe: Chat, net: Any, rows: Sequence[tuple[Sequence[int], Seq
 
 
 class RecitalTest:
-    """Scores the probes of some training examples."""
+    """Scores the probes of some training examples. Held-out examples of the same site are their control group."""
 
-    def __init__(self, recipe: Chat, examples: Sequence[Any]) -> None:
-        self.recipe, self.finder = recipe, ProbeFinder(recipe, examples)
+    def __init__(self, recipe: Chat, examples: Sequence[Any], held_out: Sequence[Any] = ()) -> None:
+        self.recipe, self.finder, self.held_out = recipe, ProbeFinder(recipe, examples), held_out[:MAX_CONTROL_ROWS]
 
     def all_probes(self) -> Iterator[Probe]:
         """Yield the identifiers, rare strings and rare answers of all examples."""
-        for talk in self.finder.examples:
-            yield from (
-                *self.finder.identifiers(talk),
-                *self.finder.rare_strings(talk),
-                *self.finder.rare_answers(talk),
-            )
+        return self.finder.all_probes(self.finder.examples)
+
+    @cached_property
+    def controls(self) -> list[Probe]:
+        return list(self.finder.controls(self.held_out))
+
+    def findings(self, net: Any, losses: dict[Probe, float]) -> tuple[set[str], set[str]]:
+        """Return the leaks and shared labels among all tested probes. The controls are scored only for a suspect."""
+        if not memorised(losses):
+            return set(), set()
+        return leaks_and_labels(unexplained(losses, self.losses(net, self.watched(net, self.controls))))
 
     def watched(self, net: Any, probes: Iterable[Probe]) -> list[Probe]:
         """Return the probes that the base model cannot guess. It scores each probe only once."""

@@ -1,0 +1,53 @@
+"""Compares the probes that a model knows with those of rows on which it was not trained.
+
+A useful model knows much that is rare at one site: it rewrites dates, and has learned other sites' categories. It knows
+those in held-out rows too, so only a clear lead of the trained rows shows memorisation.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+
+from .probes import Probe
+
+# A control within this factor of its limit shows what a model can know without training on it.
+NEAR_LIMIT = 1.5
+# A single probe is clearly ahead if it has gained this many times the nats of the best such control.
+CLEAR_LEAD = 1.5
+# All known probes are ahead if trained rows have so many more of them that chance explains it this rarely.
+SIGNIFICANCE = 0.01
+
+
+def unexplained(losses: Mapping[Probe, float], controls: Mapping[Probe, float]) -> dict[Probe, float]:
+    """Return the losses of the probes that are within their limit, and clearly ahead of the controls."""
+    known = {probe: loss for probe, loss in losses.items() if loss <= probe.limit}
+    near = {probe: loss for probe, loss in controls.items() if loss <= NEAR_LIMIT * probe.limit}
+    if not near or excess_probability(known_count(losses), known_count(controls)) <= SIGNIFICANCE:
+        return known
+
+    def is_ahead(probe: Probe, loss: float) -> bool:
+        gains = (control.gain(own) for control, own in near.items() if is_comparable(control, probe))
+        return all(probe.gain(loss) > CLEAR_LEAD * gain for gain in gains)
+
+    return {probe: loss for probe, loss in known.items() if is_ahead(probe, loss)}
+
+
+def is_comparable(control: Probe, probe: Probe) -> bool:
+    # The model may have such a label from this site, so it can only vouch for other labels.
+    if control.is_in_trained_rows:
+        return probe.is_label and control.rare_terms.isdisjoint(probe.rare_terms)
+    return control.is_identifier == probe.is_identifier
+
+
+def known_count(losses: Mapping[Probe, float]) -> tuple[int, int]:
+    """Count the known probes and all probes. Those with the same rare terms are not independent, and count once."""
+    known = {probe.rare_terms for probe, loss in losses.items() if loss <= probe.limit}
+    return len(known), len({probe.rare_terms for probe in losses})
+
+
+def excess_probability(trained: tuple[int, int], controls: tuple[int, int]) -> float:
+    """Return the one-sided p-value of Fisher's exact test. Each pair counts the known probes and all probes."""
+    known, total = trained[0] + controls[0], trained[1] + controls[1]
+    ways = (math.comb(known, few) * math.comb(total - known, controls[1] - few) for few in range(controls[0] + 1))
+    return sum(ways) / math.comb(total, controls[1])
