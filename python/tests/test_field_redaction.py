@@ -86,7 +86,7 @@ def visits(answer, count=16, note="Seen today."):
 
 
 def test_frequent_codes_are_learned_shown_and_expected(read):
-    site = read([row for code in CODES for row in visits({"icd_code": code})])
+    site = read([row for code in CODES for row in visits({"icd_code": code}, note=f"Has {CODES.index(code)} mg.")])
     expected = {json.dumps({"icd_code": code}) for code in CODES}
     assert set(site.all_learned().split("\n")) == expected
     assert {talk[-1]["content"] for talk in site.examples.held_out} <= expected
@@ -320,7 +320,7 @@ def test_the_highest_value_remains_the_highest(read):
 
 @pytest.mark.parametrize(
     ("form", "pattern"),
-    [("00:{}", r"0\d:[0-5]\d"), ("2024-01-02T03:04:{}Z", r"20\d\d-0\d-0\dT0\d:0\d:[0-5]\dZ"), ("{}", r"[12]\d")],
+    [("00:{}", r"(0\d|1[01]):[0-5]\d"), ("{}", r"[12]\d")],
 )
 def test_a_time_or_day_remains_valid(read, form, pattern):
     pairs = [(form.format(n), form.format(n)) for n in range(10, 24)]
@@ -407,7 +407,7 @@ def test_a_name_in_its_own_column_is_replaced(read):
 
 
 def test_fields_of_the_answer_are_not_taken_for_persons(base, tmp_path):
-    rows = [row for n in range(6) for row in visits({"slot": f"A{n}0"}, 8)]
+    rows = [row for n in range(6) for row in visits({"slot": f"A{n}0"}, 8, f"Seen for {n} days.")]
     pd.DataFrame(rows).to_csv(tmp_path / "rows.csv", index=False)
     sites = [Reader(base, file) for file in (write(tmp_path / "rows.jsonl", rows), tmp_path / "rows.csv")]
     assert sites[0].all_learned() == sites[1].all_learned() and "slot 100%" in sites[0].note

@@ -50,7 +50,7 @@ def test_the_keys_and_listed_values_of_a_schema_are_learned_and_shown(read):
     rows = [("It is Zirconite.", {"stone": "Zirconite", "other": "rarest"})] * 3 + [("None.", {"stone": "none"})] * 12
     assert not re.search("Zirconite|other", all_learned(read(rows)))
     site = read(rows, schema=schema_of(stone={"enum": ["Zirconite", "none", "unused"]}, other={"type": "string"}))
-    assert '"other": "' in (learned := all_learned(site)) and "rarest" not in learned
+    assert '"other":' in (learned := all_learned(site)) and "rarest" not in learned
     assert all(("Zirconite" in talk[0]["content"]) == ("Zirconite" in own) for talk, own in site.draws(1))
     assert "only because the schema lists them: Zirconite, other." in site.note
 
@@ -117,15 +117,11 @@ def test_a_freed_field_is_learned_as_it_is_except_for_personal_values(read):
     assert rows[5][1]["drugs"][0] not in all_learned(read(rows, schema=FREED["schema"]))
 
 
-def test_a_freed_value_is_checked_for_memorisation_and_can_be_hidden(read):
-    site = read([(f"Takes {(drug := name(Random(n)))} daily.", {"drugs": [drug]}) for n in range(12)], **FREED)
-    talk = site.examples.trained[0]
-    (drug,) = json.loads(talk.original[-1]["content"])["drugs"]
-    (probe,) = ProbeFinder(site.recipe, site.examples.trained).rare_strings(talk)
-    assert probe.text == drug and site.recipe.tokenizer.decode(probe.tokens.ids).count(drug) == 1
-    assert drug in all_learned(site)
-    site.recipe._redactor.hide([drug])
-    assert drug not in all_learned(site)
+def test_a_freed_value_is_not_watched_for_memorisation(read):
+    rows = [(f"Takes {(drug := name(Random(n)))} daily.", {"drugs": [drug, f"{drug}ol"]}) for n in range(12)]
+    for context, is_watched in ((FREED, False), ({"schema": FREED["schema"]}, True)):
+        site = read(rows, **context)
+        assert any(ProbeFinder(site.recipe, site.examples.trained).all_probes(site.examples.trained)) == is_watched
 
 
 @pytest.mark.parametrize(

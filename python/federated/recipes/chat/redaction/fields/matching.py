@@ -1,8 +1,9 @@
-"""Finds the places at which an input contains a value. Dates and amounts match in any spelling."""
+"""Finds the places at which an input contains a value. Dates, times and amounts match in any spelling."""
 
 from __future__ import annotations
 
 import re
+from calendar import monthrange
 from collections import defaultdict
 from functools import cached_property
 from typing import NamedTuple
@@ -11,9 +12,9 @@ from ....._data.birth_dates import MONTH_NAME, year_of
 from ....._data.dates import MONTHS
 from ....._data.identifiers import LETTER, WORD_END, WORD_START, blanked, lowered, plain
 from ....._data.numbers import bare, numeral, reading
-from ....._data.passwords import FUNCTION_WORDS
 from ....._data.verbatim import SearchedText
 from ..values import DIGIT, WRITTEN_DATE
+from .times import TIMESTAMP_SEPARATOR, WRITTEN_TIME, Time, duration_parts, time_of, timestamp_parts
 
 DATE_PART = re.compile(rf"(?i)\d+(?:st|nd|rd|th)?|{MONTH_NAME}")
 MAX_DATE_PART = 4
@@ -27,13 +28,12 @@ NUMERALS = [
     )
     for separators in (".,'", " \u00a0\u202f")
 ]
-UNIT, SERIES_GAP = re.compile(r" ?([^\W\d]+)"), re.compile(rf"[\s,;]*(?:(?:{FUNCTION_WORDS.pattern})\s+)*")
 
 
 class Magnitude(NamedTuple):
-    """Holds a date, or a number with the word that follows it. Those of one unit can be compared."""
+    """Holds a date, a time or a number. Those of one scale can be compared, and its name is their placeholder."""
 
-    unit: str
+    scale: str
     size: tuple[float, ...]
 
 
@@ -69,6 +69,13 @@ def matching_orders(value: str, spelled: str) -> list[tuple[str, str]]:
     return [(first, second) for first in own for second in other if own[first] <= other[second]]
 
 
+def is_impossible_date(text: str) -> bool:
+    """Return whether a text is written as a date, but has a day that its month lacks, as 31 February has."""
+    readings = [dict(parts) for parts in date_readings(text).values()]
+    lengths = (monthrange(2000 + (parts.get("y") or 0), parts["m"] or 1)[1] for parts in readings)
+    return bool(readings) and all((parts["d"] or 0) > days for parts, days in zip(readings, lengths, strict=True))
+
+
 def amounts(text: str) -> set[float]:
     """Return what a number or an amount of money can mean with either decimal separator, without its sign."""
     digits = numeral(text).removesuffix("%") if DIGIT.search(text) else ""
@@ -84,10 +91,20 @@ class CopyFinder:
         self.text = text
 
     @cached_property
+    def with_split_timestamps(self) -> str:
+        """The text with a sign for the T of each timestamp, so that its date and its time are words."""
+        return TIMESTAMP_SEPARATOR.sub("|", self.text)
+
+    @cached_property
     def dates(self) -> dict[range, str]:
         origins = [match.start() for match in re.finditer(r"\S|\s+|$", self.text)]
-        found = WRITTEN_DATE.finditer(re.sub(r"\s+", " ", self.text))
+        found = WRITTEN_DATE.finditer(re.sub(r"\s+", " ", self.with_split_timestamps))
         return {range(origins[date.start()], origins[date.end()]): date[0] for date in found}
+
+    @cached_property
+    def times(self) -> dict[range, Time]:
+        found = WRITTEN_TIME.finditer(self.with_split_timestamps)
+        return {range(*one.span()): time for one in found if (time := time_of(one[0]))}
 
     @cached_property
     def numbers(self) -> dict[float, list[re.Match[str]]]:
@@ -103,6 +120,8 @@ class CopyFinder:
 
     def find(self, value: str) -> dict[range, bool]:
         """Return a value's places, and whether each is exact: it has the same spacing, and no letter precedes it."""
+        if (parts := self.find_parts(value)) and all(parts):
+            return {place: self.text.startswith(value, place.start) for own in parts for place in own}
         sizes, length = amounts(value), len(plain(value))
         if date_readings(value):
             dates = self.dates.items()
@@ -120,20 +139,27 @@ class CopyFinder:
         words = {one: self.text[one.start : one.stop] for one in places if WORD_END.match(self.text, one.stop)}
         return {place: lowered(text) == lowered(value.strip()) for place, text in words.items()}
 
-    def measures(self) -> dict[int, Magnitude]:
-        """Return the dates and then the other numbers, by their start."""
+    def find_parts(self, value: str) -> list[list[range]]:
+        """Return the places of each part of a timestamp, a time or a duration. Other values have no parts."""
+        patterns, parts, found = duration_parts(value), timestamp_parts(value), []
+        if "date" in parts:
+            found.append([at for at, date in self.dates.items() if matching_orders(parts["date"], date)])
+        if "time" in parts:
+            found.append([at for at, time in self.times.items() if time == time_of(parts["time"])])
+        if "offset" in parts:
+            patterns.append(re.compile(rf"{re.escape(parts['offset'][:3])}:?{parts['offset'][-2:]}(?!\d)"))
+        return found + [[range(*one.span()) for one in pattern.finditer(self.text)] for pattern in patterns]
+
+    @cached_property
+    def magnitudes(self) -> dict[range, Magnitude]:
+        """The dates, then the times, and then the other numbers."""
         found = {}
         for place, date in self.dates.items():
             if parts := dict(next(iter(date_readings(date).values()), ())):
                 year = year_of(date) if "y" in parts else 0
-                found[place.start] = Magnitude("a date", (year, parts["m"] or 0, parts["d"] or 0))
-        rest = blanked(self.text, ((place.start, place.stop) for place in self.dates))
-        unit, following = "", len(rest)
-        for number in reversed(list(NUMERALS[0].finditer(rest))):
-            # The numbers of a series share the last one's unit.
-            if not SERIES_GAP.fullmatch(rest, number.end("digits"), following):
-                word = UNIT.match(rest, number.end("digits"))
-                unit = word[1] if word and not FUNCTION_WORDS.fullmatch(word[1]) else ""
-            found[number.start()] = Magnitude(unit, (max(amounts(number["digits"]), default=0),))
-            following = number.start()
+                found[place] = Magnitude("DATE", (year, parts["m"] or 0, parts["d"] or 0))
+        found |= {at: Magnitude("TIME", (one.hour, one.minute, one.second)) for at, one in self.times.items()}
+        rest = blanked(self.text, ((place.start, place.stop) for place in (*self.dates, *self.times)))
+        for number in NUMERALS[0].finditer(rest):
+            found[range(*number.span("digits"))] = Magnitude("NUMBER", (max(amounts(number["digits"]), default=0),))
         return found

@@ -14,6 +14,7 @@ from ....._notes import NoteCode, coded, split_notes, with_text
 from ....._text import short_list, shortened
 from ..phrases import MIN_SOURCES
 from ..rule import LOW_SHARE
+from .evidence import Loss, Observation, evidence_loss
 from .scalars import Scalar
 from .views import FieldExample, View
 
@@ -32,7 +33,11 @@ class Fate(Enum):
 
     REAL = auto()
     MADE_UP = auto()
+    # The value has a loss, but may depend on a hidden number, does depend on a hidden part, or describes one.
     UNCERTAIN = auto()
+    NO_EVIDENCE = auto()
+    NO_SUBJECT = auto()
+    NO_SURROGATE = auto()
     RARE = auto()
     RARE_KEY = auto()
     SECRET = auto()
@@ -41,12 +46,26 @@ class Fate(Enum):
     ONLY = auto()
 
 
-SHARE_NAMES = {Fate.REAL: "real", Fate.MADE_UP: "made up", Fate.UNCERTAIN: "uncertain"}
+GUESSED = (Fate.UNCERTAIN, Fate.NO_EVIDENCE, Fate.NO_SUBJECT)
+SHARE_NAMES = {Fate.REAL: "real", Fate.MADE_UP: "made up", **dict.fromkeys(GUESSED, "uncertain")}
+SHOW_TERMS = (
+    "A term such as a shop or a drug stays visible with --keep TEXT, or if a JSON answer copies it into a field that"
+    ' the schema marks with "x-personal": false and the site frees.'
+)
 CAUSES = {
     Fate.UNCERTAIN: (
         "They are taught beside a hidden number, on which they may depend. A quantity stays visible if a JSON answer"
         " copies it into a field that the task's schema types as a number, or if only the input has it, with a unit"
         " such as mg or EUR."
+    ),
+    Fate.NO_EVIDENCE: (
+        f"Their values follow from parts of the inputs that redaction hides. {SHOW_TERMS} For a date of birth or"
+        ' another identifier, add what decides to the input, such as "aged 17 years".'
+    ),
+    Fate.NO_SUBJECT: f"They are taught only beside a placeholder for the text that they describe. {SHOW_TERMS}",
+    Fate.NO_SURROGATE: (
+        "No other value keeps the schema's bounds and the order of the copied numbers. The workload's owner can widen"
+        ' the bounds, or list the values under "enum".'
     ),
     Fate.RARE: (
         "Fewer than {least} {unit} have each value, and it is not copied from the input. The workload's owner can list"
@@ -70,9 +89,15 @@ CAUSES = {
 def fate_of(value: Scalar, example: FieldExample, views: Sequence[View]) -> Fate:
     """Judge a key or value by itself. A placeholder teaches the model no value."""
     if value in example.real:
-        return Fate.UNCERTAIN if example.hides_number and value not in example.judged.copied else Fate.REAL
+        if value in example.judged.copied:
+            return Fate.REAL
+        if example.describes_hidden(value):
+            return Fate.NO_SUBJECT
+        return Fate.UNCERTAIN if example.hides_number else Fate.REAL
     if value in example.replaced:
-        return Fate.MADE_UP if any(value in view.learned for view in views) else Fate.SECRET
+        if any(value in view.learned for view in views):
+            return Fate.MADE_UP
+        return Fate.SECRET if value in example.row.secret else Fate.NO_SURROGATE
     if value in example.row.secret or value in example.judged.secrets:
         return Fate.SECRET
     if value not in example.judged.allowed:
@@ -86,9 +111,12 @@ class FieldShares:
     def __init__(self) -> None:
         self.fates = defaultdict[str, Counter[Fate]](Counter)
         self.taught = defaultdict[str, set[str]](set)
+        # The uncopied values of each field, and how many of those that count as real stand beside a hidden part.
+        self.observations, self.exposed = defaultdict[str, list[Observation]](list), Counter[str]()
 
     def add(self, example: FieldExample, views: Sequence[View], is_known: Callable[[Scalar], bool]) -> None:
         keys = {one.steps: one for one in example.row.scalars if one.is_key}
+        uncopied = defaultdict[str, set[str]](set)
         for value in example.row.values:
             own = [keys[steps] for end in range(len(value.steps)) if (steps := value.steps[: end + 1]) in keys]
             has_keys = all(any(key in view.learned for view in views) for key in own)
@@ -97,8 +125,18 @@ class FieldShares:
             self.fates[name][fate := fate_of(value, example, views) if has_keys else Fate.RARE_KEY] += 1
             if fate in SHARE_NAMES:
                 self.taught[name].add(value.folded)
+            if fate in (Fate.REAL, *GUESSED) and value not in example.judged.copied:
+                uncopied[name].add(value.folded)
+                self.exposed[name] += fate is Fate.REAL and bool(example.hidden_input)
+        for name, values in uncopied.items():
+            self.observations[name].append(Observation(frozenset(values), example.shown_input, example.hidden_input))
 
-    def by_field(self) -> dict[str, Counter[Fate]]:
+    def losses(self) -> dict[str, Loss]:
+        """Measure the fields that would pass for real, although a part of their inputs is hidden."""
+        found = {name: evidence_loss(self.observations[name]) for name in +self.exposed}
+        return {name: loss for name, loss in found.items() if loss}
+
+    def by_field(self, without_evidence: Collection[str]) -> dict[str, Counter[Fate]]:
         """Return the counts, the largest field first. A model that is taught a single answer always gives that."""
         found = {}
         for name, fates in sorted(self.fates.items(), key=lambda item: -item[1].total()):
@@ -107,24 +145,31 @@ class FieldShares:
             together = sum((self.fates[one] for one in related), Counter[Fate]())
             taught = sum(len(self.taught[one]) for one in related)
             found[name] = Counter(fates)
-            if taught == 1 and not together[Fate.MADE_UP] and together.keys() & CAUSES.keys() - {Fate.UNCERTAIN}:
-                found[name][Fate.ONLY] = found[name].pop(Fate.REAL, 0) + found[name].pop(Fate.UNCERTAIN, 0)
+            if name in without_evidence:
+                found[name].update({Fate.REAL: -self.exposed[name], Fate.NO_EVIDENCE: self.exposed[name]})
+            if taught == 1 and not together[Fate.MADE_UP] and together.keys() & CAUSES.keys() - set(GUESSED):
+                found[name][Fate.ONLY] = sum(found[name].pop(fate, 0) for fate in (Fate.REAL, *GUESSED))
         return found
 
     def notes(self, unit: str) -> Iterator[str]:
         """List the shares of each field, and warn of those that lose most of their values."""
-        fields, lost = self.by_field(), defaultdict[tuple[Fate, bool], list[str]](list)
+        losses = self.losses()
+        fields, lost = self.by_field(losses), defaultdict[tuple[Fate, bool], list[str]](list)
         if parts := [f"{shortened(name, MAX_LENGTH)} {shares_text(fates)}" for name, fates in fields.items()]:
             yield f"{SHARES} {short_list(parts, limit=MAX_FIELDS)}."
         for name, fates in fields.items():
             # The items of a list are blamed for its empty form.
             beside = fields.get(EMPTY + name.rpartition("[]")[0], Counter())[Fate.ONLY]
             total, causes = fates.total() + beside, [fate for fate, _ in fates.most_common() if fate in CAUSES]
-            if causes and total >= MIN_SOURCES and fates[Fate.REAL] + fates[Fate.MADE_UP] < LOW_SHARE * total:
-                shown = "those with a rare key" if name == RARE_KEYS else shortened(name, MAX_LENGTH)
+            shown = "those with a rare key" if name == RARE_KEYS else shortened(name, MAX_LENGTH)
+            if loss := losses.get(name):
+                measured = f"predictable in {loss.after:.0%} of the rows instead of {loss.before:.0%}"
+                lost[Fate.NO_EVIDENCE, False].append(f"{shown} ({measured})")
+            is_low = total >= MIN_SOURCES and fates[Fate.REAL] + fates[Fate.MADE_UP] < LOW_SHARE * total
+            if is_low and causes and causes[0] is not Fate.NO_EVIDENCE:
                 lost[causes[0], bool(fates[Fate.ONLY] or beside)].append(shown)
         for (cause, has_one_answer), names in lost.items():
-            start = UNCERTAIN if cause is Fate.UNCERTAIN else LOST
+            start = UNCERTAIN if cause in GUESSED else LOST
             effect = " The model would always give their empty or commonest answer." if has_one_answer else ""
             reason = CAUSES[cause].format(least=MIN_SOURCES, unit=unit)
             yield coded(NoteCode.LOST_FIELDS, f"{start} {short_list(names, limit=MAX_FIELDS)}.{effect} {reason}")

@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from ....._data.conversations.messages import Message
-from ....._data.field_paths import path_of
+from ....._data.field_paths import Steps, path_of
 from ....._data.identifiers import Detector, Span, Strings, merged, plain
 from ....._declaration import Declaration
 from ..masking import identifiers
@@ -77,7 +77,7 @@ class RowRule:
             real=real,
             replaced=replaced,
             independent=self.independent(row, real & judged.copied, replaced, spans),
-            open_items={one for one in row.values if one.is_item and self.may_open_list(one)},
+            present={steps for steps, fact in type_facts(row).items() if self.may_teach(fact)},
             teaches_placeholders=self.teaches_placeholders,
         )
 
@@ -127,7 +127,7 @@ class RowRule:
         """Return the values that may be chosen for a changed number. One row cannot show that "high" is not."""
         return set(row.values) if changes_numbers else set()
 
-    def may_open_list(self, item: Scalar) -> bool:
+    def may_teach(self, fact: int) -> bool:
         return True
 
 
@@ -157,7 +157,7 @@ class FieldRule(RowRule):
             by_id = self.with_ids(row)
             secret = row.secret | by_id
             others = [one for one in row.scalars if one not in secret]
-            own = {*map(identity, others), *(hash(one.folded) for one in others), *map(list_identity, row.values)}
+            own = {*map(identity, others), *(hash(one.folded) for one in others), *type_facts(row).values()}
             open_hashes.append(array("q", own.union(map(path_identity, others))))
             marked = (hash((one.folded, "marked")) for one in row.marked | by_id if one.is_distinct)
             secret_hashes.append(array("q", {*marked, *(hash(one.folded) for one in secret if one.is_distinct)}))
@@ -240,20 +240,13 @@ class FieldRule(RowRule):
     def choices(self, row: FieldRow, changes_numbers: bool) -> set[Scalar]:
         return self.copying.choices_in(row, changes_numbers)
 
-    def may_open_list(self, item: Scalar) -> bool:
-        return list_identity(item) in self.frequent
+    def may_teach(self, fact: int) -> bool:
+        return fact in self.frequent
 
     def shareable(self, messages: list[Message]) -> dict[Scalar, bool]:
         """Return whether five persons have each value of a row at its path, and it is no secret."""
         secrets = self.judge(row := self.row_of(messages)).secrets
         return {one: path_identity(one) in self.frequent and one not in secrets for one in row.values}
-
-    def without_freed_copies(self, messages: list[Message]) -> tuple[list[Message], list[str]]:
-        """Return a row whose input lacks the values that only their field frees, and those values."""
-        judged = self.judge(row := self.row_of(messages))
-        freed = [one for one in judged.exempt - row.listed if one in row.contained and not self.is_frequent(row, one)]
-        view = self.example(messages).true_view({place: "" for one in freed for place in row.copies[one]})
-        return list(view.talk), [row.at(one.place) for one in freed]
 
 
 def identity(scalar: Scalar) -> int:
@@ -264,8 +257,13 @@ def path_identity(scalar: Scalar) -> int:
     return hash((path_of(scalar.steps), scalar.is_key, scalar.folded))
 
 
-def list_identity(scalar: Scalar) -> int:
-    return hash((scalar.field.casefold(), scalar.is_item))
+def type_facts(row: FieldRow) -> dict[Steps, int]:
+    """Identify for each part of an answer the fact that its path has a text, a number, a list or the like."""
+    kinds = dict[Steps, object]()
+    for value in row.values:
+        kinds |= {steps[:-1]: type(steps[-1]) for steps in value.lineage}
+        kinds[value.steps] = value.text if value.is_literal else "text" if value.quote else "number"
+    return {steps: hash((path_of(steps).casefold(), kind)) for steps, kind in kinds.items()}
 
 
 def words_in(text: str) -> set[str]:

@@ -40,8 +40,9 @@ class Scalar(NamedTuple):
         return self.keys[-1]
 
     @property
-    def is_item(self) -> bool:
-        return bool(self.steps) and isinstance(self.steps[-1], int)
+    def lineage(self) -> list[Steps]:
+        """The steps to each list or object around a value, apart from the whole answer, and to the value itself."""
+        return [self.steps[:length] for length in range(1, len(self.steps) + 1)]
 
     @property
     def is_distinct(self) -> bool:

@@ -7,20 +7,25 @@ from __future__ import annotations
 
 import re
 from array import array
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 from itertools import count, takewhile
 from random import Random
+from typing import NamedTuple
 
 from ....._data.birth_dates import FIRST_RECENT_YEAR, year_of
 from ....._data.dates import MONTHS
 from ....._data.identifiers import plain, shaped_like, surrogate
 from ....._data.passwords import FUNCTION_WORDS
+from ....._data.schema.formats import FORMATS, formatted_value
 from ..phrases import Sources, frequent
 from ..surrogates import MAX_DRAWS, Lexicon, cased_like
-from .matching import DATE_PART, CopyFinder, amounts, matching_orders
+from ..values import DIGIT
+from .matching import DATE_PART, CopyFinder, amounts, date_readings, is_impossible_date, matching_orders
+from .order import Edits, Order
 from .row import FieldRow
 from .scalars import Scalar
+from .times import TIMESTAMP, Time, duration_parts, spelled_time, time_of, timestamp_parts
 
 # The T and the Z of a timestamp are punctuation.
 PIECE = re.compile(
@@ -47,10 +52,13 @@ CLASS_OF = {word: words for words in WORD_CLASSES for word in words}
 # An hour, a day of the month or a minute stays one.
 NUMBER_RANGES = (range(1, 10), range(10, 13), range(13, 24), range(24, 32), range(32, 60))
 OLD_YEARS, RECENT_YEARS = range(1935, FIRST_RECENT_YEAR), range(FIRST_RECENT_YEAR, 2035)
+EARLY_YEARS = range(1800, OLD_YEARS.start)
 START = "^"
 MAX_TRIES = 30
 # Such a number may be a day, an hour or a minute.
 SMALL_NUMBER = re.compile(r"\D*\d\d?\D*")
+YEAR = re.compile(r"1[89]\d\d|20[0-2]\d|203[0-4]")
+OFFSET = re.compile(r"[-+]\d\d:?\d\d")
 Respell = Callable[[str], str]
 
 
@@ -85,30 +93,20 @@ class FrequentPhrases:
         return set(pieces) - rare if rare else set()
 
 
-class Extremes:
-    """Keeps a copied number the highest or lowest of its unit, and a date the first or last, as a field may ask."""
+class Surrogate(NamedTuple):
+    """Holds a value's replacement, and its spelling at each place in the input."""
 
-    def __init__(self, row: FieldRow, copies: Collection[range], codes: Collection[range]) -> None:
-        """Ignore the digits in `codes`, such as the groups of a phone number."""
-        self.measures = {at: one for at, one in row.finder.measures().items() if not any(at in code for code in codes)}
-        self.sizes = {one: one.size for one in self.measures.values()}
-        units = [[one for one in self.sizes if one.unit == unit] for unit in {one.unit for one in self.sizes}]
-        copied = {one for at, one in self.measures.items() if any(at in place for place in copies)}
-        self.extremes = copied & {extreme(own) for own in units if len(own) > 1 for extreme in (min, max)}
+    text: str
+    edits: Edits
+    # These hide the other numbers that the replacement has passed, so that no order becomes false.
+    placeholders: Edits
 
-    def has_any(self, places: Collection[range]) -> bool:
-        return any(one in self.extremes and at in place for place in places for at, one in self.measures.items())
-
-    def accept(self, edits: Mapping[range, str]) -> bool:
-        """Record the new sizes, unless they change the order of an extreme and another measure."""
-        sizes = dict(self.sizes)
-        for place, text in edits.items() if self.extremes else ():
-            old = [one for at, one in self.measures.items() if at in place]
-            sizes |= zip(old, (one.size for one in CopyFinder(text).measures().values()), strict=False)
-        pairs = (sorted((one, other)) for one in self.extremes for other in sizes if other.unit == one.unit)
-        if is_kept := all(low == high or sizes[low] < sizes[high] for low, high in pairs):
-            self.sizes = sizes
-        return is_kept
+    def is_in(self, applied: Edits) -> bool:
+        """Return whether the input has the replacement after these edits, some of which have overruled its own."""
+        if any(edit not in applied.items() for edit in self.edits.items()):
+            places = [at for at in applied if any(at.start < own.stop and own.start < at.stop for own in self.edits)]
+            return bool(CopyFinder("\0".join(applied[at] for at in places)).find(self.text))
+        return True
 
 
 class Surrogates:
@@ -119,19 +117,50 @@ class Surrogates:
         self.taken = set(PIECE.findall(row.text.casefold()))
         self.drawn: dict[str, str] = {}
 
-    def draw(self, scalar: Scalar, kept: Collection[str], extremes: Extremes) -> tuple[str, dict[range, str]] | None:
-        """Return a value's surrogate and its spelling at each place in the input, or None if no draw fits."""
+    def draw(self, scalar: Scalar, kept: Collection[str], order: Order) -> Surrogate | None:
+        """Return the valid draw that hides the fewest other numbers, or None if no draw fits."""
         copies = {place: self.row.at(place) for place in self.row.copies[scalar]}
+        earlier, fitting = self.drawn, list[tuple[Surrogate, dict[str, str]]]()
         for _ in range(MAX_TRIES):
-            earlier, respell = dict(self.drawn), self.speller(scalar, list(copies.values()), kept)
-            new, edits = respell(scalar.text), {place: respell(text) for place, text in copies.items()}
-            # The pieces of a value differ from the input's if a line break divides a word.
-            if scalar not in self.row.kinds:
-                edits = {at: text if text == new or CopyFinder(text).find(new) else new for at, text in edits.items()}
-            if new != scalar.text and self.row.allows(scalar, new) and extremes.accept(edits):
-                return new, edits
+            self.drawn = dict(earlier)
+            new, edits = self.respelled(scalar, copies, kept)
+            if self.is_valid(scalar, new) and (placeholders := order.placeholders(edits)) is not None:
+                fitting.append((Surrogate(new, edits, placeholders), self.drawn))
+                if not placeholders:
+                    break
+        if not fitting:
             self.drawn = earlier
-        return None
+            order.remove(copies)
+            return None
+        best, self.drawn = min(fitting, key=lambda one: len(one[0].placeholders))
+        order.accept(best.edits, best.placeholders)
+        return best
+
+    def respelled(self, scalar: Scalar, copies: Edits, kept: Collection[str]) -> tuple[str, Edits]:
+        """Draw a value's surrogate, and its spelling at each place in the input."""
+        parts = self.row.finder.find_parts(scalar.text)
+        if duration_parts(scalar.text):
+            respell: Respell = self.digits
+        elif parts and all(parts):
+            respell = self.timestamp_speller(scalar.text, list(copies.values()))
+        else:
+            respell = self.speller(scalar, list(copies.values()), kept)
+        new, edits = respell(scalar.text), {place: respell(text) for place, text in copies.items()}
+        if scalar in self.row.kinds or (parts and all(parts)):
+            return new, edits
+        # The pieces of a value differ from the input's if a line break divides a word.
+        return new, {at: text if text == new or CopyFinder(text).find(new) else new for at, text in edits.items()}
+
+    def is_valid(self, scalar: Scalar, new: str) -> bool:
+        """Return whether a surrogate differs from its value, and is as valid as that is, also without a schema."""
+        if new == scalar.text or not self.row.allows(scalar, new):
+            return False
+        if not DIGIT.search(new):
+            return True
+        formats = (name for name in FORMATS if formatted_value(scalar.text, name) is not None)
+        if any(formatted_value(new, name) is None for name in formats):
+            return False
+        return impossible_dates(new) <= impossible_dates(scalar.text)
 
     def speller(self, scalar: Scalar, copies: Sequence[str], kept: Collection[str]) -> Respell:
         value, spellings = scalar.text, [*copies, scalar.text]
@@ -141,10 +170,48 @@ class Surrogates:
             return self.identifier_speller(kind, spellings)
         if not amounts(value):
             return partial(self.pieces, kept=kept)
-        # An amount keeps its zeros, which would be a part of a secret.
-        if all(map(SMALL_NUMBER.fullmatch, spellings)) or (scalar in self.row.marked and len(set(spellings)) == 1):
+        is_code = len(set(spellings)) == 1 and (scalar in self.row.marked or YEAR.fullmatch(value))
+        # An amount keeps its zeros, which would be a part of a secret or of a year.
+        if all(map(SMALL_NUMBER.fullmatch, spellings)) or is_code:
             return partial(self.pieces, kept=re.findall(r"[^\W\d]+", " ".join(spellings).casefold()))
         return self.amount
+
+    def timestamp_speller(self, value: str, copies: Sequence[str]) -> Respell:
+        """Return the function that respells a timestamp or a time, and each of its parts by itself."""
+        parts = timestamp_parts(value)
+        dates = [one for one in copies if "date" in parts and matching_orders(parts["date"], one)]
+        respell_date = self.date_speller(parts["date"], dates) if dates else str
+
+        def respell_part(text: str) -> str:
+            if OFFSET.fullmatch(text):
+                hours = self.drawn.setdefault(f"@{text[:3]}{text[-2:]}", f"{self.random.randint(1, 11):02}")
+                return f"{text[0]}{hours}{text[3:-2]}00"
+            if time := time_of(text):
+                return spelled_time(text, self.time(time))
+            return respell_date(text) if text in (*dates, parts.get("date")) else self.digits(text)
+
+        def respell(text: str) -> str:
+            if not (whole := TIMESTAMP.fullmatch(text)):
+                return respell_part(text)
+            for name in reversed(timestamp_parts(text)):
+                text = text[: whole.start(name)] + respell_part(whole[name]) + text[whole.end(name) :]
+            return text
+
+        return respell
+
+    def time(self, old: Time) -> Time:
+        """Draw a time in the same half of the day. Its zeros stay, because a spelling may omit them."""
+        hour = self.other_than(old.hour, range(1, 12) if old.hour < 12 else range(13, 24))
+        minute, second = (self.random.randint(1, 59) if part else 0 for part in (old.minute, old.second))
+        fraction = "".join(self.random.choices("123456789", k=len(old.fraction)))
+        drawn = self.drawn.setdefault(f"@{old}", f"{hour:02}:{minute:02}:{second:02}.{fraction}0")
+        new = time_of(drawn)
+        assert new, "the drawn time is valid"
+        return new
+
+    def digits(self, text: str) -> str:
+        """Replace only the numbers of a text. A zero stays, because the input may omit that part of a duration."""
+        return re.sub(r"\d+", lambda number: self.pieces(number[0], ()) if int(number[0]) else number[0], text)
 
     def identifier_speller(self, kind: str, spellings: Sequence[str]) -> Respell:
         """Draw a fictional identifier. The spellings of a phone number keep the prefixes in which they differ."""
@@ -180,7 +247,7 @@ class Surrogates:
         digits = re.sub(r"\D", "", old)
         if len(digits) > 18:
             return "".join(self.random.choices("123456789", k=len(digits)))
-        usual = [*NUMBER_RANGES, OLD_YEARS, RECENT_YEARS] if len(digits) <= 4 else []
+        usual = [*NUMBER_RANGES, EARLY_YEARS, OLD_YEARS, RECENT_YEARS] if len(digits) <= 4 else []
         any_number = range(0 if int(digits[0]) == 0 else 10 ** (len(digits) - 1), 10 ** len(digits))
         choices = next((one for one in usual if int(digits) in one and len(digits) != 3), any_number)
         if old != digits and int(digits) <= 31:
@@ -207,13 +274,21 @@ class Surrogates:
         orders = {spelled: own[0][1] for spelled, own in pairs.items()} | {value: pairs[spellings[0]][0][0]}
         years = OLD_YEARS if "y" in orders[value] and year_of(value) < FIRST_RECENT_YEAR else RECENT_YEARS
         is_ambiguous = any(len(own) > 1 for own in pairs.values())
-        while True:
+        # Two values with the same date, such as the start and the end of a visit, get the same new one.
+        key = f"@{sorted(date_readings(value)[orders[value]])}{is_ambiguous}"
+        while key not in self.drawn:
             month = self.random.randint(1, 12)
             # If the row does not show whether the day or the month comes first, the surrogate must fit both.
             day = month if is_ambiguous else self.random.randint(1, 28)
-            date = {"y": self.random.choice(years), "m": month, "d": day}
-            if not matching_orders(value, spelled_date(value, orders[value], date)):
-                return lambda spelled: spelled_date(spelled, orders[spelled], date)
+            drawn = {"y": self.random.choice(years), "m": month, "d": day}
+            if not matching_orders(value, spelled_date(value, orders[value], drawn)):
+                self.drawn[key] = " ".join(map(str, drawn.values()))
+        date = dict(zip("ymd", map(int, self.drawn[key].split()), strict=True))
+        return lambda spelled: spelled_date(spelled, orders[spelled], date)
+
+
+def impossible_dates(text: str) -> int:
+    return sum(map(is_impossible_date, CopyFinder(text).dates.values()))
 
 
 def ordinal(number: int) -> str:

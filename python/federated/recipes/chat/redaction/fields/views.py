@@ -13,21 +13,22 @@ from functools import cached_property
 from random import Random
 from typing import NamedTuple
 
+from ....._data.field_paths import Steps
 from ....._data.identifiers import Span, plain
 from ...mask import Encoder
 from ..masking import MaskedTalk
 from ..rule import readers_of
 from ..surrogates import Lexicon
-from .matching import CopyFinder
+from .order import Edits, Order
+from .punctuation import revealing_places
 from .row import FieldRow
 from .scalars import Scalar, escaped
 from .spans import place_of
-from .surrogates import Extremes, Surrogates
+from .surrogates import Surrogate, Surrogates
 
 # An identifier of these kinds has a fictional surrogate, and is no quantity.
 CONTACT_KINDS = ("EMAIL", "PHONE", "CARD", "KEY")
 JSON_NUMBER = re.compile(r"-?[\d.]+")
-Edits = dict[range, str]
 
 
 class RowJudgement(NamedTuple):
@@ -80,14 +81,31 @@ class FieldExample:
     independent: set[Scalar]
     # These get a surrogate, which keeps the given words.
     replaced: dict[Scalar, set[str]]
-    # The true view may teach that the lists of these items are not empty.
-    open_items: set[Scalar]
+    # The true view may teach that these values, lists and objects are present, and of which type they are.
+    present: set[Steps]
     teaches_placeholders: bool
 
     @cached_property
     def hides_number(self) -> bool:
         """Return whether the true view's input lacks a number that may be a quantity."""
         return any(span.kind == "NUMBER" and span.start < self.row.answer.start for span in self.spans)
+
+    @cached_property
+    def hidden_input(self) -> tuple[str, ...]:
+        """The parts of the input that the true view hides."""
+        return tuple(self.row.at(place) for place in self.placeholders if place.start < self.row.answer.start)
+
+    @cached_property
+    def shown_input(self) -> str:
+        return edited(self.row.text, range(len(self.row.question)), self.placeholders)
+
+    def describes_hidden(self, value: Scalar) -> bool:
+        """Return whether a value shares a list's item with a copied text that the true view hides, as a type does."""
+        item = value.steps[:-1]
+        if not any(isinstance(step, int) for step in item):
+            return False
+        siblings = (one for one in self.replaced if one.quote and not one.is_key and one.steps[:-1] == item)
+        return any(overlap(place, one.place) for one in siblings for place in self.placeholders)
 
     @cached_property
     def placeholders(self) -> Edits:
@@ -129,12 +147,12 @@ class FieldExample:
         true = [self.true_view()] if self.needs_true_view else []
         return [*true, self.copy_view(random)] if self.replaced else true
 
-    def true_view(self, edits: Mapping[range, str] | None = None) -> View:
-        return self.view({**self.placeholders, **(edits or {})}, {}, self.real | self.echoed, self.open_items)
+    def true_view(self) -> View:
+        return self.view(self.placeholders, {}, self.real | self.echoed, self.present)
 
     def copy_view(self, random: Random) -> View:
         keys = {one for one in self.real if one.is_key}
-        edits, new, learned = self.surrogates(self.replaced, random)
+        edits, new, learned = self.surrogates(self.replaced, self.independent, random)
         return self.view(edits, new, keys | self.independent | learned)
 
     def evaluated(self, random: Random) -> View:
@@ -143,32 +161,29 @@ class FieldExample:
         shown = self.real | (self.replaced.keys() - hidden)
         if self.hides_number or self.echoed or not hidden:
             return self.view(self.placeholders, {}, shown | self.echoed)
-        edits, new, learned = self.surrogates(hidden, random)
+        edits, new, learned = self.surrogates(hidden, shown & self.row.contained, random)
         return self.view(edits, new, shown | learned)
 
-    def surrogates(self, scalars: Collection[Scalar], random: Random) -> tuple[Edits, dict[Scalar, str], set[Scalar]]:
+    def surrogates(
+        self, scalars: Collection[Scalar], unchanged: Collection[Scalar], random: Random
+    ) -> tuple[Edits, dict[Scalar, str], set[Scalar]]:
         """Return the edits of the row, the values' surrogates, and the values that the edited input still has."""
         row, surrogates = self.row, Surrogates(self.row, self.lexicon, random)
         codes = [place_of(span) for span in self.spans if span.kind in CONTACT_KINDS]
         codes += [place for one in row.marked & row.kinds.keys() for place in row.copies[one]]
-        extremes = Extremes(row, [at for one in (*scalars, *self.independent) for at in row.copies[one]], codes)
-        drawn, edits = dict[str, tuple[str, Edits] | None](), Edits()
-        # The other numbers must fit between the new extremes.
-        for one in sorted(scalars, key=lambda one: (not extremes.has_any(row.copies[one]), one.place.start)):
+        order = Order(row.finder, [at for one in (*scalars, *unchanged) for at in row.copies[one]], codes)
+        drawn, edits = dict[str, Surrogate | None](), Edits()
+        # The outer numbers move first, which makes room for those between them.
+        for one in sorted(scalars, key=lambda one: (order.depth(row.copies[one]), one.place.start)):
             if one.text not in drawn:
-                drawn[one.text] = found = surrogates.draw(one, self.replaced[one], extremes)
-                edits |= found[1] if found else {}
+                drawn[one.text] = found = surrogates.draw(one, self.replaced[one], order)
+                edits |= (found.placeholders | found.edits) if found else {}
             if not drawn[one.text]:
                 edits |= dict.fromkeys(row.places(one), "[NUMBER]")
         edits = {place_of(span): self.decoy(span, surrogates) for span in self.spans} | edits
-        applied, new, learned = without_overlaps(edits), dict[Scalar, str](), set[Scalar]()
-        for one in scalars:
-            if found := drawn[one.text]:
-                new[one], own = found
-                outer = (text for at, text in applied.items() if any(overlap(at, place) for place in own))
-                if own.items() & applied.items() or any(CopyFinder(text).find(new[one]) for text in outer):
-                    learned.add(one)
-        return edits, new, learned
+        applied, fitting = without_overlaps(edits), {one: new for one in scalars if (new := drawn[one.text])}
+        learned = {one for one, new in fitting.items() if new.is_in(applied)}
+        return edits, {one: new.text for one, new in fitting.items()}, learned
 
     def decoy(self, span: Span, surrogates: Surrogates) -> str:
         """Make up the input's other names too, or a model would learn to copy whatever is made up."""
@@ -178,23 +193,25 @@ class FieldExample:
         return surrogates.pieces(text, ()) if is_input and span.kind == "NAME" else f"[{span.kind}]"
 
     def view(
-        self, edits: Edits, new: Mapping[Scalar, str], learned: Collection[Scalar], open_items: Collection[Scalar] = ()
+        self, edits: Edits, new: Mapping[Scalar, str], learned: Collection[Scalar], present: Collection[Steps] = ()
     ) -> View:
         row, edits = self.row, without_overlaps(edits)
-        answer, excluded, done = "", [], row.answer.start
+        answer, places, done = "", dict[Scalar, range](), row.answer.start
         for one in row.scalars:
             answer += row.text[done : one.place.start]
             text = escaped(new[one], one.quote) if one in new else edited(row.text, one.place, edits)
             if one.steps and not one.quote and text != one.text and not JSON_NUMBER.fullmatch(text):
                 text = f'"{text}"'
-            if one not in learned:
-                # Quotes can show that a string is empty, or that a list is not.
-                after = 0 if text else len(one.quote)
-                before = len(one.quote) if one.is_item and one not in open_items else after
-                excluded.append(range(len(answer) - before, len(answer) + len(text) + after))
+            places[one] = range(len(answer), len(answer) + len(text))
             answer, done = answer + text, one.place.stop
+        answer += row.text[done:]
+        excluded = list(revealing_places(answer, places, learned, present))
+        for one in (one for one in row.scalars if one not in learned):
+            # Its quotes are all that an empty string has.
+            margin = 0 if places[one] else len(one.quote)
+            excluded.append(range(places[one].start - margin, places[one].stop + margin))
         question = row.task.prompt([edited(row.text, cell, edits) for cell in row.cells.values()])[-1]
-        talk = MaskedTalk([*row.system, question, {**row.messages[-1], "content": answer + row.text[done:]}])
+        talk = MaskedTalk([*row.system, question, {**row.messages[-1], "content": answer}])
         talk.original, talk.replacements = row.messages, set(edits.values())
         return View(talk, learned, excluded)
 
