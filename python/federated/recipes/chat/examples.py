@@ -18,6 +18,7 @@ from ..._data.conversations.units import PERSON, stored_unit
 from ..._data.example import Example, Report
 from ..._data.file_sheet import FileSheet
 from ..._data.sheet import ALSO_TRAINED, GROUP
+from ..._data.site_patterns import slow_rows
 from ..._data.text_files import CONTENT
 from ...errors import FederatedError
 from ..examples import Examples, RowSources
@@ -58,7 +59,10 @@ class ExampleMaker:
             return [one for one, _ in pairs], [group for _, group in pairs]
 
         texts = {line: row[CONTENT] for line, row in sheet.rows if row[CONTENT]}
-        data = self.recipe.hold_out(sheet, texts, {line: "no text" for line, _ in sheet.rows if line not in texts})
+        left_out = {line: "no text" for line, _ in sheet.rows if line not in texts}
+        left_out |= slow_rows(self.context.mask_patterns, texts.items())
+        texts = {line: text for line, text in texts.items() if line not in left_out}
+        data = self.recipe.hold_out(sheet, texts, left_out)
         parts = {}
         for line, row in (row for row in sheet.rows if row.line in texts):
             document = Example(line, [], person=person_key(row.get(sheet.found.get(GROUP, ""))))
@@ -130,8 +134,11 @@ class ExampleMaker:
     def fit(self, sheet: Sheet, rows: Rows) -> tuple[Rows, Report]:
         """Return the rows as the base can learn them, with the site's system message."""
         self.recipe.encoded.clear()
-        fitted, left_out, remarks = {}, {}, Counter[str]()
+        contents = ((line, [example.messages, dict(example.cells)]) for line, example in rows.items())
+        fitted, left_out, remarks = {}, slow_rows(self.context.mask_patterns, contents), Counter[str]()
         for line, example in rows.items():
+            if line in left_out:
+                continue
             try:
                 messages, changes = self.fitted(with_system(example.messages, self.context.system))
             except Unlearnable as reason:
