@@ -31,9 +31,9 @@ def main() -> int:
     given = start_run(parser)
     (folder := given.results / ("redaction-quick" if given.quick else "redaction")).mkdir(exist_ok=True)
     tasks = {name: make(given.data) for name, make in TASKS.items()}
-    for wanted in () if given.report else given.arms.split(","):
-        for name, arm, side in product(tasks, ARMS, range(2)):
-            if (file := arm.file(folder, name, side)).name.startswith(wanted):
+    for wanted, name, arm in product(() if given.report else given.arms.split(","), tasks, ARMS):
+        for side, file in enumerate(arm.files(folder, name)):
+            if file.name.startswith(wanted):
                 with claimed(file) as is_mine:
                     if is_mine:
                         log(file.stem)

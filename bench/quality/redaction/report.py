@@ -11,7 +11,7 @@ from lib.published import record
 from quality.redaction.tasks import SEED, Task
 from quality.redaction.twins import KINDS, UNCOPIED
 
-# The two runs of an arm, with secrets and twins exchanged.
+# The runs of an arm. In the second, secrets and twins are exchanged.
 Runs = Sequence[Mapping[str, Any]]
 # No kind may gain this share of what an uncopied secret gains without redaction.
 MAX_GAIN_SHARE = 0.25
@@ -23,12 +23,14 @@ class Arm(NamedTuple):
     description: str
     redacts: bool
     epochs: int
+    runs: int = 2
 
-    def file(self, folder: Path, task: str, side: int) -> Path:
-        return folder / f"{task}-{self.name}-{side}.json"
+    def files(self, folder: Path, task: str) -> list[Path]:
+        return [folder / f"{task}-{self.name}-{side}.json" for side in range(self.runs)]
 
 
-CONTROL = Arm("control", "not redacted", False, 2)
+# Without redaction, the gains are far above the differences between twins, so one run is enough.
+CONTROL = Arm("control", "not redacted", False, 2, runs=1)
 ARMS = (CONTROL, Arm("redacted", "redacted", True, 2), Arm("long", "redacted, five epochs", True, 5))
 
 
@@ -68,10 +70,10 @@ def failures(runs: Runs, control: Runs) -> Iterator[str]:
 
 
 def write_report(tasks: Mapping[str, Task], folder: Path) -> bool:
-    """Print the arms that have both runs and a control, and return whether the redacted ones keep their secrets."""
+    """Print the arms that have all runs and a control, and return whether the redacted ones keep their secrets."""
     prices, leaks, failed = [], [], []
     for name, task in tasks.items():
-        files = {arm: [arm.file(folder, name, side) for side in range(2)] for arm in ARMS}
+        files = {arm: arm.files(folder, name) for arm in ARMS}
         complete = (arm for arm in ARMS if all(file.exists() for file in (*files[arm], *files[CONTROL])))
         found = {arm: [json.loads(file.read_text()) for file in files[arm]] for arm in complete}
         for arm, runs in found.items():
