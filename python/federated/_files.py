@@ -1,9 +1,9 @@
-"""Replaces a file in one step, so that neither a reader nor a crash meets a part of it."""
+"""Replaces a file in one step, so that neither a reader nor a crash meets a part of it, or keeps one in memory."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -28,6 +28,15 @@ def replacing(path: Path, mode: int = 0o666, is_durable: bool = False) -> Iterat
         new.unlink(missing_ok=True)
     if is_durable:
         sync(path.parent)
+
+
+@contextmanager
+def memory_file(parts: Iterable[bytes]) -> Iterator[Path]:
+    """Provide data as a file that never reaches the disk, for readers that need a path."""
+    with open(os.memfd_create("input"), "wb") as file:
+        file.writelines(parts)
+        file.flush()
+        yield Path(f"/proc/self/fd/{file.fileno()}")
 
 
 def sync(path: Path) -> None:

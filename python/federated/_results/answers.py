@@ -74,12 +74,12 @@ class Answerer:
             for key, ids in prompts.items():
                 yield key, Completion(with_cpu_fallback(self.net.device.type, partial(self.label, ids), self.net.cpu))
             return
-        drafts = [
-            AnswerDraft(key, ids, int(min(max_new_tokens, self.context_length - len(ids))), self.ending, stops_loops)
-            for key, ids in prompts.items()
-        ]
+        drafts = [self.draft(key, ids, max_new_tokens, stops_loops) for key, ids in prompts.items()]
         for draft in self.generate(drafts):
             yield draft.key, self.completion(draft)
+
+    def draft(self, key: int, ids: list[int], max_new_tokens: int, stops_loops: bool) -> AnswerDraft:
+        return AnswerDraft(key, ids, int(min(max_new_tokens, self.context_length - len(ids))), self.ending, stops_loops)
 
     @cached_property
     def context_length(self) -> float:
@@ -118,10 +118,10 @@ class Answerer:
         return Encoder(self.tokenizer, keeps_reasoning=False)
 
     def generate(self, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
-        from .generation.continuous import ContinuousBatch
+        from .generation.continuous import generate_continuously
 
         if len(drafts) > 1 and self.batches_continuously:
-            return ContinuousBatch(self.net, drafts).generate()
+            return generate_continuously(self.net, drafts)
         return self.padded_batches.generate(drafts)
 
     @cached_property

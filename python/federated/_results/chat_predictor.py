@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from os.path import exists
 from pathlib import Path
@@ -68,6 +68,16 @@ class Answers:
                 f"{looped:,} of {len(answers):,} answers looped, and were stopped where they repeat themselves."
                 f" If they are meant to, pass {option}."
             )
+
+
+@dataclass
+class Questions:
+    """Holds each line's prompt, the reason for each line without one, and the texts that answers can copy."""
+
+    prompts: dict[int, Any]
+    reasons: dict[int, str]
+    inputs: Inputs
+    warnings: list[str] = field(default_factory=list)
 
 
 def answer_all(
@@ -150,30 +160,32 @@ class ChatPredictor:
             require_positions(self._reader.task, "positions=True")
         is_frame = is_a(rows, "pandas", "DataFrame")
         records = records_of(rows) if is_frame else rows
-        questions, reasons, inputs = self._questions(records, answers or {})
-        result = answer_all(self._answerer, questions, *self._limits(max_new_tokens))
+        questions = self._questions(records, answers or {})
+        for problem in questions.warnings:
+            warnings.warn(problem, stacklevel=2)
+        result = answer_all(self._answerer, questions.prompts, *self._limits(max_new_tokens))
         for problem in result.summary(KEYWORD):
             warnings.warn(problem, stacklevel=2)
-        predictions = self._predictions(result, reasons, KEYWORD)
+        predictions = self._predictions(result, questions.reasons, KEYWORD)
         if probability:
             for line, answer in result.completions.items():
                 predictions[line].probability = answer.probability
-        predictions = self._checked(predictions, inputs)
-        columns: dict[str, list[Any]] = {
-            self.target: [one.value for one in predictions.values()],
-            "note": [one.note for one in predictions.values()],
-        }
+        predictions = self._checked(predictions, questions.inputs)
         # Programs assign a DataFrame's columns by position, so its answers must not decide on them.
-        if probability or self._has_probabilities(() if is_frame else predictions.values()):
+        probability = probability or self._has_probabilities(() if is_frame else predictions.values())
+        return result_for(rows, self._columns(predictions.values(), probability, positions))
+
+    def _columns(self, predictions: Collection[Prediction], probability: bool, positions: bool) -> dict[str, list[Any]]:
+        columns = {self.target: [one.value for one in predictions], "note": [one.note for one in predictions]}
+        if probability:
             title = "model_probability" if self.target == "probability" else "probability"
-            columns[title] = [one.probability for one in predictions.values()]
+            columns[title] = [one.probability for one in predictions]
         if positions:
             title = "model_positions" if self.target == "positions" else "positions"
-            columns[title] = [one.positions for one in predictions.values()]
-        return result_for(rows, columns)
+            columns[title] = [one.positions for one in predictions]
+        return columns
 
-    def _questions(self, rows: Any, answers: Mapping[str, str]) -> tuple[dict[int, Any], dict[int, str], Inputs]:
-        """Return each row's prompt, the reason for each row without one, and the texts that answers can copy."""
+    def _questions(self, rows: Any, answers: Mapping[str, str]) -> Questions:
         if isinstance(rows, Mapping) or (isinstance(rows, str) and not exists(rows)):
             raise FederatedError(f"{rows!r:.60} is no file; to answer one text or row, pass it in a list")
         task, rows = self._reader.task, rows if isinstance(rows, (str, Path)) else list(rows)
@@ -185,16 +197,16 @@ class ChatPredictor:
             sheet = sheet_of_records([{task.inputs[0]: text} for text in rows], answers)
         else:
             questions = dict(enumerate(map(self._reader.question, rows)))
-            return questions, {}, dict(enumerate(map(self._reader.question_inputs, rows)))
+            return Questions(questions, {}, dict(enumerate(map(self._reader.question_inputs, rows))))
         try:
             prompts, reasons = self._reader.prompts(sheet)
         except Question as question:
             raise FederatedError(f"{question}, using the argument answers") from None
-        for note in sheet.warnings:
-            warnings.warn(note.removeprefix(WARNING), stacklevel=3)
         if not self._answerer.chats:
             raise FederatedError("the model has no chat template, so it takes only a list of texts")
-        return {line: prompt.messages for line, prompt in prompts.items()}, reasons, self._reader.inputs(sheet)
+        messages = {line: prompt.messages for line, prompt in prompts.items()}
+        problems = [note.removeprefix(WARNING) for note in sheet.warnings]
+        return Questions(messages, reasons, self._reader.inputs(sheet), problems)
 
     def _limits(self, max_new_tokens: int | None) -> tuple[int, bool]:
         """Return the most tokens of an answer, and whether a loop ends it earlier."""

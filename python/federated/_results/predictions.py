@@ -50,6 +50,10 @@ class Prediction:
     positions: list[dict[str, Any]] | None = None
 
 
+def refused(reason: str) -> Prediction:
+    return Prediction(None, reason, note=reason)
+
+
 def sheet_of_records(records: Sequence[Any], answers: Mapping[str, str]) -> Sheet:
     """Build a sheet from dicts, and reject the records that are something else."""
     sheet = Sheet([], [], answers)
@@ -125,26 +129,34 @@ class BasePredictor(ABC):
             a DataFrame the result is a DataFrame with the same index, whose columns never depend on the rows.
             Otherwise it is a list of dicts.
         """
-        allow = [allow] if isinstance(allow, str) else allow
-        if not set(allow) <= set(ALLOWANCES):
-            raise FederatedError(f"allow is {allow!r:.80}, but may contain only {' and '.join(ALLOWANCES)}")
-        if isinstance(rows, (str, Path)):
-            sheet = self._read(Path(rows), answers or {})
-        else:
-            sheet = sheet_of_records(self._records(rows, answers or {}), answers or {})
-        # An application batches its rows as it likes, so the values of one row must not fail the others.
-        sheet.allowed = [*allow, WRONG_UNITS]
+        sheet = self._sheet(rows, answers or {}, allow)
         predictions = self._predictions(sheet, threshold) if sheet.rows else {}
         columns: dict[str, list[Any]] = {}
         if (paths := self._paths(sheet)) is not None:
             columns["path"] = [paths[line] for line in predictions]
-        columns[self.target] = [one.value for one in predictions.values()]
-        for name in self.class_names:
-            columns[f"p({name})"] = [one.probabilities.get(name) for one in predictions.values()]
-        columns["model_note" if self.target == "note" else "note"] = [one.note for one in predictions.values()]
         for note in sheet.notes:
             warnings.warn(note, stacklevel=2)
-        return result_for(rows, columns)
+        return result_for(rows, columns | self._columns(predictions.values()))
+
+    def _sheet(self, rows: Any, answers: Mapping[str, str], allow: Collection[str] = ()) -> Sheet:
+        """Read the rows of a call of `predict()`."""
+        allow = [allow] if isinstance(allow, str) else allow
+        if not set(allow) <= set(ALLOWANCES):
+            raise FederatedError(f"allow is {allow!r:.80}, but may contain only {' and '.join(ALLOWANCES)}")
+        if isinstance(rows, (str, Path)):
+            sheet = self._read(Path(rows), answers)
+        else:
+            sheet = sheet_of_records(self._records(rows, answers), answers)
+        # An application batches its rows as it likes, so the values of one row must not fail the others.
+        sheet.allowed = [*allow, WRONG_UNITS]
+        return sheet
+
+    def _columns(self, predictions: Collection[Prediction]) -> dict[str, list[Any]]:
+        columns = {self.target: [one.value for one in predictions]}
+        for name in self.class_names:
+            columns[f"p({name})"] = [one.probabilities.get(name) for one in predictions]
+        columns["model_note" if self.target == "note" else "note"] = [one.note for one in predictions]
+        return columns
 
     def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         return read(path, self._schema.columns, answers)
@@ -221,11 +233,14 @@ class ClassifierPredictor(BasePredictor):
         chosen = [value for value, probability in zip(values, probabilities, strict=True) if probability >= least]
         return Prediction(chosen, label_list(chosen), dict(zip(self.class_names, probabilities, strict=True)))
 
+    def _check_label_threshold(self, threshold: float | None) -> None:
+        self._check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
+
     def _classify_all(
         self, inputs: Mapping[int, Any], problems: Mapping[int, str], threshold: float | None
     ) -> dict[int, Prediction]:
         """Classify the inputs. `inputs`, `problems` and the result are keyed by line."""
-        self._check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
+        self._check_label_threshold(threshold)
         result = {line: Prediction(None, problem, note=problem) for line, problem in problems.items()}
         logits = self._logits_within_memory(list(inputs.values())).double()
         probabilities = logits.sigmoid() if self._is_multi_label else logits.softmax(1)

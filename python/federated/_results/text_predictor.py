@@ -53,13 +53,17 @@ class BaseTextPredictor(ClassifierPredictor):
         return ""
 
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        return self._classify_all(*self._texts(sheet), threshold)
+
+    def _texts(self, sheet: Sheet) -> tuple[dict[int, str], dict[int, str]]:
+        """Return the texts by line, and the reason for each other line."""
         from ..recipes.text.texts import texts_of
 
         column = None if isinstance(sheet, FileSheet) else question_column(sheet, self._spec.descriptor.has_head)
         texts, empty = texts_of(sheet, column)
         if (note := self._length_note(list(texts.values()))) and note not in sheet.notes:
             sheet.notes.append(note)
-        return self._classify_all(texts, {row.line: why for row, why in sheet.rejected} | empty, threshold)
+        return texts, {row.line: why for row, why in sheet.rejected} | empty
 
 
 class NgramPredictor(BaseTextPredictor):

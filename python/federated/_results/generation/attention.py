@@ -21,8 +21,9 @@ CACHE_GROWTH = 32
 class RowCache:
     """Holds the keys and values of one row's first `length` tokens, for each attention layer."""
 
-    def __init__(self, prefix: RowCache | None = None) -> None:
-        self.length: int = prefix.length if prefix else 0
+    def __init__(self, prefix: RowCache | None = None, length: int = 0) -> None:
+        """Begin with the first `length` tokens of another cache."""
+        self.length = length
         self.layers: dict[Any, list[Tensor]] = {}
         if prefix:
             # These views have no room to spare, so the first write copies them.

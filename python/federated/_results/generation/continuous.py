@@ -52,7 +52,7 @@ def allows_continuous_batching(net: Any, sample: list[int]) -> bool:
         next_logits(net, [(prefix, sample)])
         with running(net):
             expected = net.generate(**padded([ids], net.device), do_sample=False, **options)
-        cache = RowCache(prefix)
+        cache = RowCache(prefix, len(sample))
         for logits, row in zip(expected.logits, (ids, expected.sequences[0, :-1].tolist()), strict=True):
             _, found = next_logits(net, [(RowCache(), sample[::-1]), (cache, row)])
             if not is_rounding(logits[0], found, net.dtype):
@@ -67,29 +67,46 @@ def shared_prefix(rows: Sequence[list[int]]) -> list[int]:
     return [column[0] for column in takewhile(lambda column: len(set(column)) == 1, zip(*rows, strict=False))]
 
 
+def generate_continuously(net: Any, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
+    batch = ContinuousBatch(net, shared_prefix([draft.prompt[:-1] for draft in drafts]))
+    # Long prompts tend to get long answers, which should not be left to run alone at the end.
+    batch.waiting += sorted(drafts, key=lambda draft: -len(draft.prompt))
+    while batch.rows or batch.waiting:
+        yield from batch.advance()
+
+
 class ContinuousBatch:
-    """Holds the rows that are being answered, within the limits on rows and on tokens in use."""
+    """Holds the rows that are being answered, within the limits on rows and on tokens in use.
 
-    def __init__(self, net: Any, drafts: Sequence[AnswerDraft]) -> None:
-        self.net, self.max_rows, self.prefix = net, BATCH_ROWS, RowCache()
-        # Long prompts tend to get long answers, which should not be left to run alone at the end.
-        self.waiting = deque(sorted(drafts, key=lambda draft: -len(draft.prompt)))
+    A draft can join `waiting` between any two steps. The tokens of `prefix` are read once for all rows that have them.
+    """
+
+    def __init__(self, net: Any, prefix: list[int]) -> None:
+        self.net, self.max_rows = net, BATCH_ROWS
+        self.prefix, self.prefix_cache = prefix, RowCache()
+        self.waiting = deque[AnswerDraft]()
         self.rows: list[tuple[RowCache, AnswerDraft]] = []
+        if prefix:
+            next_logits(net, [(self.prefix_cache, prefix)])
 
-    def generate(self) -> Iterator[AnswerDraft]:
-        # Each row must read at least its last token itself, to get logits.
-        if shared := shared_prefix([draft.prompt[:-1] for draft in self.waiting]):
-            next_logits(self.net, [(self.prefix, shared)])
-        while self.rows or self.waiting:
-            while len(self.rows) > self.max_rows or (len(self.rows) > 1 and self.tokens_in_use() > BATCH_TOKENS):
-                # The newest row gives up its cache. It keeps its tokens, and reads them again later.
-                self.waiting.appendleft(self.rows.pop()[1])
-            while self.waiting and self.has_room(self.waiting[0]):
-                self.rows.append((RowCache(self.prefix), self.waiting.popleft()))
-            self.step()
-            finished = [draft for _, draft in self.rows if draft.is_finished]
-            self.rows = [row for row in self.rows if not row[1].is_finished]
-            yield from finished
+    def advance(self) -> list[AnswerDraft]:
+        """Admit the waiting rows that fit, take one step, and return the rows that have finished."""
+        while len(self.rows) > self.max_rows or (len(self.rows) > 1 and self.tokens_in_use() > BATCH_TOKENS):
+            # The newest row gives up its cache. It keeps its tokens, and reads them again later.
+            self.waiting.appendleft(self.rows.pop()[1])
+        while self.waiting and self.has_room(self.waiting[0]):
+            draft = self.waiting.popleft()
+            # Each row must read at least its last token itself, to get logits.
+            known = len(shared_prefix([self.prefix, draft.prompt[:-1]]))
+            self.rows.append((RowCache(self.prefix_cache, known), draft))
+        self.step()
+        finished = [draft for _, draft in self.rows if draft.is_finished]
+        self.rows = [row for row in self.rows if not row[1].is_finished]
+        return finished
+
+    def remove_cancelled(self) -> None:
+        self.rows = [row for row in self.rows if not row[1].is_cancelled()]
+        self.waiting = deque(draft for draft in self.waiting if not draft.is_cancelled())
 
     def tokens_in_use(self) -> int:
         return sum(len(draft.ids) for _, draft in self.rows)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -39,6 +39,9 @@ class AnswerDraft:
     max_new_tokens: int
     ending: Ending
     stops_loops: bool = False
+    # A server follows and cancels an answer through functions, because these also reach the copies of a draft.
+    on_token: Callable[[AnswerDraft], None] | None = None
+    is_cancelled: Callable[[], bool] = lambda: False
     tokens: list[int] = field(default_factory=list, init=False)
     log_probability: float = field(default=0.0, init=False)
     has_ended: bool = field(default=False, init=False)
@@ -50,7 +53,7 @@ class AnswerDraft:
 
     @property
     def is_finished(self) -> bool:
-        return self.has_ended or self.has_looped or len(self.tokens) >= self.max_new_tokens
+        return self.has_ended or self.has_looped or len(self.tokens) >= self.max_new_tokens or self.is_cancelled()
 
     def append(self, token: int, log_probability: float) -> None:
         """Add the next token. A finished draft ignores it, because it is the padding of a batch."""
@@ -60,3 +63,5 @@ class AnswerDraft:
         self.log_probability += log_probability
         self.has_ended = self.ending.is_reached(self.tokens)
         self.has_looped = self.stops_loops and not self.has_ended and is_loop(self.tokens, self.ending.decode)
+        if self.on_token:
+            self.on_token(self)

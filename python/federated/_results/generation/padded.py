@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import Any
@@ -27,6 +27,10 @@ def padded(rows: Sequence[list[int]], device: Any) -> dict[str, Tensor]:
     ids = [row[:1] * (width - len(row)) + row for row in rows]
     mask = [[0] * (width - len(row)) + [1] * len(row) for row in rows]
     return {"input_ids": torch.tensor(ids, device=device), "attention_mask": torch.tensor(mask, device=device)}
+
+
+def longest_answer(batch: Iterable[AnswerDraft]) -> int:
+    return max(draft.max_new_tokens for draft in batch)
 
 
 class Recorder:
@@ -67,7 +71,8 @@ class PaddedBatches:
         """Yield the answers that finish within a low limit, which allows larger batches."""
         if self.is_search or not may_regroup(self.net):
             return
-        generous = [draft for draft in drafts if draft.max_new_tokens > 2 * FIRST_PASS_TOKENS]
+        # A streamed answer cannot start again.
+        generous = [draft for draft in drafts if draft.max_new_tokens > 2 * FIRST_PASS_TOKENS and not draft.on_token]
         for batch in self.batches([replace(draft, max_new_tokens=FIRST_PASS_TOKENS) for draft in generous]):
             if len(batch) > 1:
                 # A model may force an end token at the limit.
@@ -86,7 +91,7 @@ class PaddedBatches:
     def fits(self, draft: AnswerDraft, batch: Sequence[AnswerDraft]) -> bool:
         """Tell whether a draft can join a batch of prompts that are no longer than its own."""
         # A finished row advances until the whole batch ends, and learned position embeddings have a limit.
-        length = len(draft.prompt) + batch[0].max_new_tokens
+        length = len(draft.prompt) + longest_answer([*batch, draft])
         if len(batch) >= self.max_rows or (len(batch) + 1) * length > self.max_tokens or length > self.context_length:
             return False
         return len(draft.prompt) == len(batch[0].prompt) or self.ignores_padding
@@ -122,7 +127,7 @@ class PaddedBatches:
             yield from finished
             return
         # Later batches would fail too.
-        self.max_tokens = len(batch) * (len(batch[-1].prompt) + batch[0].max_new_tokens) // 2
+        self.max_tokens = len(batch) * (len(batch[-1].prompt) + longest_answer(batch)) // 2
         for part in self.batches(batch):
             yield from self.complete(part)
 
@@ -132,7 +137,7 @@ class PaddedBatches:
 
     def run(self, batch: list[AnswerDraft]) -> list[AnswerDraft]:
         options: dict[str, Any] = padded([draft.prompt for draft in batch], self.net.device)
-        options |= {"max_new_tokens": batch[0].max_new_tokens, "do_sample": False}
+        options |= {"max_new_tokens": longest_answer(batch), "do_sample": False}
         if stops := batch[0].ending.tokens:
             options["eos_token_id"] = stops
         with running(self.net):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -40,6 +40,11 @@ def uses_tuned_model(site: Site) -> bool:
     return wants_tuned_model(site, installed(site.folder.models) or {})
 
 
+def folder_in_use(site: Site, model: Mapping[str, Any]) -> Path:
+    """Choose between the joint and the tuned folder of an installed model."""
+    return Path(model["folder"] if wants_tuned_model(site, model) else model.get("joint", model["folder"]))
+
+
 def model_in_use(workload: str) -> Path | None:
     """Return the folder of the site's model, and warn if it is doubtful. Return None if no site here has joined."""
     sites = all_sites(workload)
@@ -55,7 +60,7 @@ def model_in_use(workload: str) -> Path | None:
                 warn(problem)
             if uses_tuned_model(site) and "joint" not in model:
                 warn("the tuned model is not ready yet, so the joint model is used instead")
-            return Path(model["folder"] if uses_tuned_model(site) else model.get("joint", model["folder"]))
+            return folder_in_use(site, model)
     if sites:
         raise FederatedError(
             f'this site has not received a model of "{workload}" yet; see fed status.'
