@@ -9,9 +9,8 @@ import json
 import mimetypes
 import os
 import re
-import shutil
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +23,7 @@ from .._data.reader import WORKBOOKS
 from .._data.values import cell_text
 from .._data.white_space import untrimmed
 from .._declaration import JSON, Declaration
+from .._files import memory_file
 from .._results.partial_file import PartialFile
 from .._text import one_line, print_wrapped
 from .._training import TrainingSpec
@@ -45,12 +45,9 @@ Columns = dict[str, dict[int, Any]]
 
 
 @contextlib.contextmanager
-def standard_input() -> Iterator[Path]:
-    """Provide standard input as a file in memory, so that no copy of the rows reaches the disk."""
-    with open(os.memfd_create("input"), "wb") as file:
-        shutil.copyfileobj(sys.stdin.buffer, file)
-        file.flush()
-        path = Path(f"/proc/self/fd/{file.fileno()}")
+def standard_input(parts: Iterable[bytes]) -> Iterator[Path]:
+    """Provide bytes of standard input as a file in memory, so that no copy of the rows reaches the disk."""
+    with memory_file(parts) as path:
         try:
             yield path
         except FederatedError as error:
@@ -133,6 +130,7 @@ def write_answers(
     answers: Columns,
     has_tabs: bool = False,
     spec: TrainingSpec | None = None,
+    has_header: bool = True,
 ) -> None:
     """Write each row with its answers. Without a format, the file is for the spreadsheet that the input came from."""
     titles, is_typed = list(sheet.columns), out.suffix.lower() in TYPED_LIBRARIES
@@ -169,7 +167,8 @@ def write_answers(
             return
         separator = "\t" if has_tabs else sheet.separator
         lines = csv.writer(file, delimiter=separator, lineterminator="\n" if form else "\r\n")
-        lines.writerow(map(as_text, titles))
+        if has_header:
+            lines.writerow(map(as_text, titles))
         lines.writerows([as_text(cell_for(sheet, cell)) for cell in row] for row in rows)
 
 

@@ -48,6 +48,7 @@ from .answer_files import (
 from .ask_inputs import question_or_file
 from .ask_models import Models, find_models
 from .ask_options import check_options, parse_arguments
+from .ask_stream import InputPipe, answer_stream, is_streamed
 from .connection import answers_of, print_json, settle
 from .typed_answers import refuse_oversized
 
@@ -56,7 +57,10 @@ def command(arguments: list[str]) -> int:
     args = parse_arguments(arguments)
     choose_device(args.device)
     with ExitStack() as stack:
-        file = stack.enter_context(standard_input()) if args.file == STREAM else args.file
+        file = args.file
+        if file == STREAM:
+            pipe = InputPipe(sys.stdin.buffer)
+            file = pipe if is_streamed(args, pipe) else stack.enter_context(standard_input(pipe.rest()))
         try:
             ask(args, stack.enter_context(find_models(args)), file)
         except RuntimeError as error:
@@ -67,12 +71,15 @@ def command(arguments: list[str]) -> int:
     return 0
 
 
-def ask(args: argparse.Namespace, models: Models, file: Path | None) -> None:
+def ask(args: argparse.Namespace, models: Models, file: Path | InputPipe | None) -> None:
     options = PredictOptions(
         answers_of(args), models.site_answers, args.threshold, args.allow or (), args.system, args.max_new_tokens
     )
     subject = question_or_file(args, models.spec.descriptor) if args.question is not None else file
-    check_options(args, models, has_file=isinstance(subject, Path))
+    check_options(args, models, has_file=isinstance(subject, (Path, InputPipe)))
+    if isinstance(subject, InputPipe):
+        answer_stream(args, models, subject, options)
+        return
     if isinstance(subject, Path):
         ask_file(args, models, subject, options)
         return
