@@ -17,6 +17,7 @@ const FedCommand fed_commands[] = {
 	{"At a site", "join", NULL, "take part in federated learning with a data file"},
 	{NULL, "status", NULL, "show the Islands that have joined from this machine"},
 	{NULL, "ask", NULL, "get answers or predictions from a trained model"},
+	{NULL, "model serve", NULL, "serve a trained model to applications over HTTP"},
 	{NULL, "keys", NULL, "verify the other sites' keys for secure aggregation"},
 	{NULL, "leave", NULL, "withdraw consent to train"},
 
@@ -107,8 +108,8 @@ has_package(void)
 /* The commands of the guides, in the order in which a new user needs them. */
 static const char *const main_commands[] = {
 	"simulate", "serve", "login", "workload create", "workload invite", "join", "session start", "session watch",
-	"workload show", "status", "ask", "model export", "model list", "model rollback", "workload set", "keys", "leave",
-	NULL
+	"workload show", "status", "ask", "model serve", "model export", "model list", "model rollback", "workload set",
+	"keys", "leave", NULL
 };
 
 static bool

@@ -36,7 +36,7 @@ LAYERS = (
     "_results",
     "_client",
     "_simulation _site",
-    "_serve flower writers",
+    "_model_server _serve flower writers",
     "_doctor _study",
     "_commands",
     "commands",

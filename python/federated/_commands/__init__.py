@@ -28,6 +28,7 @@ COMMANDS = {
     "workload invite": "invite",
     "model validate": "validate",
     "model report": "report",
+    "model serve": "model_serve",
     "trace": "trace",
     "new": "new",
     "install-model": "keep",

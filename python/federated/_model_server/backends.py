@@ -1,0 +1,139 @@
+"""Adapts the predictors to a server: each query is read alone, and only the model's computation is shared."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from typing import Any
+
+from .._data import Sheet
+from .._data.sheet import WARNING
+from .._files import memory_file
+from .._results.predictions import Prediction, refused, result_for, sheet_of_records
+from ..errors import FederatedError
+from .queries import MAX_BODY_BYTES, MAX_IMAGE_BODY_BYTES, MAX_TOKENS, Query, Slot, internal_error
+
+
+class Backend:
+    """Answers a table's rows while it reads them, because reading takes nearly all the time."""
+
+    # The arguments of predict() that a request may have.
+    options: Sequence[str] = ("threshold", "answers", "allow")
+    max_body_bytes = MAX_BODY_BYTES
+    max_tokens = MAX_TOKENS
+    # The most rows of a batch.
+    max_rows = 0
+
+    def __init__(self, predictor: Any) -> None:
+        self.predictor = predictor
+        self.batch: list[Slot] = []
+
+    def check(self, options: Mapping[str, Any]) -> None:
+        """Raise if the options do not fit the model."""
+
+    def read_rows(self, query: Query) -> list[Slot]:
+        """Read the rows together, as predict() does. If that fails, read each alone, so that only the bad ones fail."""
+        try:
+            return self.read(query.rows, query)
+        except Exception as error:
+            if len(query.rows) == 1:
+                raise
+            problem = error
+        slots, failures = [], 0
+        for row in query.rows:
+            try:
+                slots += self.read([row], query)
+            except Exception as error:
+                reason = error if isinstance(error, FederatedError) else internal_error(error)
+                slots.append(Slot(query, prediction=refused(str(reason))))
+                failures += 1
+        if failures == len(slots):
+            raise problem
+        return slots
+
+    def read(self, rows: list[Any], query: Query) -> list[Slot]:
+        sheet = self.predictor._sheet(rows, query.options.get("answers", {}), query.options.get("allow", ()))
+        predictions = self.predictor._predictions(sheet, query.options.get("threshold"))
+        query.warnings += notes_of(sheet)
+        return [Slot(query, prediction=one) for one in predictions.values()]
+
+    def has_room(self) -> bool:
+        return len(self.batch) < self.max_rows
+
+    def add(self, slot: Slot) -> None:
+        self.batch.append(slot)
+
+    def step(self) -> None:
+        """Work on the batch. A slot leaves it with its prediction."""
+
+    def clear(self) -> None:
+        self.batch = []
+
+    def results(self, predictions: Sequence[Prediction], options: Mapping[str, Any]) -> list[dict[str, Any]]:
+        return list(result_for(None, self.predictor._columns(predictions)))
+
+
+class TextBackend(Backend):
+    """Classifies the texts of several queries in one batch, and then applies each query's threshold."""
+
+    options: Sequence[str] = ("threshold", "answers")
+    max_rows = 32
+
+    def check(self, options: Mapping[str, Any]) -> None:
+        self.predictor._check_label_threshold(options.get("threshold"))
+
+    def read(self, rows: list[Any], query: Query) -> list[Slot]:
+        sheet = self.predictor._sheet(rows, query.options.get("answers", {}))
+        if not sheet.columns:
+            raise FederatedError("a row must be a text, or an object that has one")
+        texts, reasons = self.predictor._texts(sheet)
+        query.warnings += notes_of(sheet)
+        slots = {line: Slot(query, text) for line, text in texts.items()}
+        slots |= {line: Slot(query, prediction=refused(reason)) for line, reason in reasons.items()}
+        return [slots[line] for line in sorted(slots)]
+
+    def classify(self, inputs: list[Any]) -> dict[int, Prediction]:
+        predictions: dict[int, Prediction] = self.predictor._classify_all(dict(enumerate(inputs)), {}, None)
+        return predictions
+
+    def step(self) -> None:
+        for slot, one in zip(self.batch, self.classify([slot.input for slot in self.batch]).values(), strict=True):
+            threshold = slot.query.options.get("threshold")
+            if one.value is not None and threshold is not None:
+                one = self.predictor._classify([*one.probabilities.values()], threshold, self.predictor._labels)
+            slot.prediction = one
+        self.clear()
+
+
+class ImageBackend(TextBackend):
+    """Classifies images that arrive in Base64. A path would let a client read this machine's files."""
+
+    options = ("threshold",)
+    max_body_bytes = MAX_IMAGE_BODY_BYTES
+    max_rows = 8
+
+    def read(self, rows: list[Any], query: Query) -> list[Slot]:
+        unreadable = refused("the row must be the content of an image file in Base64, or a data: URL with it")
+        contents = map(image_content, rows)
+        return [Slot(query, content) if content else Slot(query, prediction=unreadable) for content in contents]
+
+    def classify(self, inputs: list[Any]) -> dict[int, Prediction]:
+        with ExitStack() as stack:
+            records = [{"path": str(stack.enter_context(memory_file([content])))} for content in inputs]
+            predictions: dict[int, Prediction] = self.predictor._predictions(sheet_of_records(records, {}))
+        return predictions
+
+
+def image_content(row: Any) -> bytes | None:
+    if not isinstance(row, str):
+        return None
+    text = row.partition(";base64,")[2] if row.startswith("data:") else row
+    try:
+        return base64.b64decode("".join(text.split()), validate=True)
+    except ValueError:
+        return None
+
+
+def notes_of(sheet: Sheet) -> list[str]:
+    return [note.removeprefix(WARNING) for note in sheet.notes]

@@ -1,0 +1,132 @@
+"""Generates the answers of all queries in one batch, which a row joins as soon as the model allows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from itertools import islice
+from typing import Any
+
+from .._data.decoding import HALF_PAIR, has_half_pair
+from .._results.chat_predictor import KEYWORD, ChatPredictor, Questions
+from .._results.generation.continuous import ContinuousBatch, shared_prefix
+from .._results.generation.drafts import AnswerDraft
+from .._results.predictions import Prediction, refused, result_for
+from .._results.schema_checks import checked, require_positions
+from ..errors import FederatedError
+from .backends import Backend
+from .queries import MAX_TOKENS, Query, Slot
+
+
+class ChatBackend(Backend):
+    """Holds a draft and the texts that it can copy as each slot's input. A draft's key is the `id()` of its slot."""
+
+    options = ("answers", KEYWORD, "probability", "positions")
+
+    def __init__(self, predictor: ChatPredictor) -> None:
+        super().__init__(predictor)
+        self.answerer, self.task = predictor._answerer, predictor._reader.task
+        self.max_tokens = max(MAX_TOKENS, predictor._reader.max_new_tokens)
+        self.max_rows = self.answerer.padded_batches.max_rows
+        self.continuous = self.continuous_batch() if self.answerer.batches_continuously else None
+        # The remaining answers of a padded batch, which no row can join.
+        self.padded: Iterator[AnswerDraft] | None = None
+
+    def continuous_batch(self) -> ContinuousBatch:
+        """Read the template and the system message in advance. No token of a request is kept for another one."""
+        probes = [self.task.prompt([text] * len(self.task.inputs)) if self.task else text for text in "a?"]
+        try:
+            prefix = shared_prefix([self.answerer.encode(probe) for probe in probes])
+        except FederatedError:
+            prefix = []
+        return ContinuousBatch(self.answerer.net, prefix)
+
+    def check(self, options: Mapping[str, Any]) -> None:
+        if options.get("positions"):
+            require_positions(self.task, "positions")
+
+    def read(self, rows: list[Any], query: Query) -> list[Slot]:
+        if has_half_pair(rows):
+            raise FederatedError(HALF_PAIR)
+        if query.has_messages:
+            questions = Questions(dict(enumerate(rows)), {}, {})
+        elif any(row == {} for row in rows):
+            raise FederatedError("the row is empty")
+        else:
+            questions = self.predictor._questions(rows, query.options.get("answers", {}))
+        slots = {line: Slot(query, prediction=refused(reason)) for line, reason in questions.reasons.items()}
+        for line, prompt in questions.prompts.items():
+            slots[line] = self.slot(query, prompt, questions.inputs.get(line, {}))
+        # A log of messages has several rows for one question, but a client matches predictions to rows by position.
+        if len(slots) != len(rows):
+            raise FederatedError("each row must have a question of its own")
+        query.warnings += questions.warnings
+        return [slots[line] for line in sorted(slots)]
+
+    def slot(self, query: Query, prompt: Any, inputs: Mapping[str, str]) -> Slot:
+        try:
+            ids = self.answerer.encode(prompt)
+        except FederatedError as error:
+            return Slot(query, prediction=refused(str(error)))
+        if not 0 < len(ids) <= self.max_tokens:
+            reason = f"the prompt is {len(ids)} tokens long, but must have between 1 and {self.max_tokens}"
+            return Slot(query, prediction=refused(reason))
+        slot = Slot(query, prompt_tokens=len(ids))
+        draft = self.answerer.draft(id(slot), ids, *self.predictor._limits(query.options.get(KEYWORD)))
+        draft.is_cancelled = lambda: query.is_cancelled
+        # The check of copied values can change their letters, so such an answer is sent only when it is complete.
+        if query.on_text and not (self.predictor._schema and self.predictor._schema.has_copied_values):
+            draft.on_token = partial(self.stream, query)
+        slot.input = draft, inputs
+        return slot
+
+    def stream(self, query: Query, draft: AnswerDraft) -> None:
+        if query.on_text and (text := settled_text(self.answerer.completion(draft), draft.ending.text)):
+            query.on_text(text)
+
+    def has_room(self) -> bool:
+        return self.padded is None and super().has_room()
+
+    def add(self, slot: Slot) -> None:
+        super().add(slot)
+        if self.continuous:
+            self.continuous.waiting.append(slot.input[0])
+
+    def step(self) -> None:
+        if self.continuous:
+            self.continuous.remove_cancelled()
+            finished = self.continuous.advance() if self.continuous.rows or self.continuous.waiting else []
+        else:
+            self.padded = self.padded or self.answerer.padded_batches.generate([slot.input[0] for slot in self.batch])
+            finished = list(islice(self.padded, 1))
+        drafts = {draft.key: draft for draft in finished}
+        for slot in self.batch:
+            if draft := drafts.get(id(slot)):
+                slot.prediction, slot.answer_tokens = self.prediction(slot, draft), len(draft.tokens)
+        self.batch = [slot for slot in self.batch if slot.prediction is None and not slot.query.is_cancelled]
+        if not self.batch:
+            self.clear()
+
+    def clear(self) -> None:
+        super().clear()
+        self.padded = None
+        if self.continuous:
+            self.continuous.rows.clear()
+            self.continuous.waiting.clear()
+
+    def prediction(self, slot: Slot, draft: AnswerDraft) -> Prediction:
+        answer = self.answerer.completion(draft)
+        prediction: Prediction = self.predictor._prediction(answer, KEYWORD)
+        if slot.query.options.get("probability"):
+            prediction.probability = answer.probability
+        return checked(prediction, slot.input[1], self.predictor._schema) if self.predictor._schema else prediction
+
+    def results(self, predictions: Sequence[Prediction], options: Mapping[str, Any]) -> list[dict[str, Any]]:
+        probability = options.get("probability") or self.predictor._has_probabilities(predictions)
+        return list(result_for(None, self.predictor._columns(predictions, probability, options.get("positions"))))
+
+
+def settled_text(text: str, stop_text: str) -> str:
+    """Remove the end that later tokens can still change: white space, part of a character, or part of the stop text."""
+    begun = next((count for count in range(len(stop_text), 0, -1) if text.endswith(stop_text[:count])), 0)
+    return text[: len(text) - begun].rstrip("\ufffd").rstrip()

@@ -1,0 +1,90 @@
+"""Admits or refuses a request before its body is read, and writes errors as OpenAI's clients expect them."""
+
+from __future__ import annotations
+
+import hmac
+import ipaddress
+import json
+from typing import Any
+from urllib.parse import urlsplit
+
+from starlette.datastructures import Headers
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+from ..errors import FederatedError
+from .queries import MAX_REQUESTS, HttpError, internal_error
+
+ROUTES = "POST /v1/predict, POST /v1/chat/completions, GET /v1/models and GET /health"
+ERROR_HEADERS = {401: {"WWW-Authenticate": "Bearer"}, 429: {"Retry-After": "1"}}
+
+
+def json_text(document: Any) -> str:
+    try:
+        return json.dumps(document, default=str, allow_nan=False)
+    except ValueError:
+        # JSON has neither NaN nor infinity.
+        return json.dumps(json.loads(json.dumps(document, default=str), parse_constant=lambda _: None))
+
+
+def json_response(document: Any, status: int = 200) -> Response:
+    return Response(json_text(document) + "\n", status, ERROR_HEADERS.get(status), "application/json")
+
+
+def error_document(error: HttpError) -> dict[str, Any]:
+    kind = "server_error" if error.status >= 500 else "invalid_request_error"
+    return {"error": {"message": str(error), "type": kind, "param": error.param, "code": None}}
+
+
+async def error_response(request: Request, error: Exception) -> Response:
+    if isinstance(error, HTTPException):
+        error = HttpError(error.status_code, f"there is no such route; the routes are {ROUTES}")
+    elif isinstance(error, FederatedError) and not isinstance(error, HttpError):
+        error = HttpError(422, str(error))
+    known = error if isinstance(error, HttpError) else internal_error(error)
+    return json_response(error_document(known), known.status)
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether a Host header names this machine's loopback interface."""
+    try:
+        name = urlsplit(f"//{host}").hostname or ""
+        return name == "localhost" or ipaddress.ip_address(name).is_loopback
+    except ValueError:
+        return False
+
+
+class Guard:
+    def __init__(self, app: ASGIApp, token: str | None, is_local: bool) -> None:
+        self.app, self.token, self.is_local = app, token, is_local
+        self.open_requests = 0
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        # A health check must get through to a busy server.
+        weight = int(scope["method"] == "POST")
+        try:
+            self.check(Headers(scope=scope), scope["scheme"])
+            if self.open_requests + weight > MAX_REQUESTS:
+                raise HttpError(429, f"{MAX_REQUESTS} requests are already waiting or running; try again later")
+        except HttpError as error:
+            await json_response(error_document(error), error.status)(scope, receive, send)
+            return
+        self.open_requests += weight
+        try:
+            await self.app(scope, receive, send)
+        finally:
+            self.open_requests -= weight
+
+    def check(self, headers: Headers, scheme: str) -> None:
+        # Any web page can make a browser send requests to loopback, also under the page's own host name.
+        host, origin = headers.get("host", ""), headers.get("origin")
+        if self.is_local and not is_loopback(host):
+            raise HttpError(403, f'the Host header is "{host:.80}", but must be localhost or a loopback address')
+        if self.is_local and origin not in (None, f"{scheme}://{host}"):
+            raise HttpError(403, f'requests from the web page "{origin:.80}" are not allowed')
+        if self.token is not None:
+            kind, _, given = headers.get("authorization", "").partition(" ")
+            if kind.lower() != "bearer" or not hmac.compare_digest(given.strip().encode(), self.token.encode()):
+                raise HttpError(401, 'the token is missing or wrong; send the header "Authorization: Bearer TOKEN"')
