@@ -542,6 +542,16 @@ MODES = [
         all_of(REFUSED, "--listen 127.0.0.1", "--port 7000", "--host here", "--dashboard"),
         exit_code=1,
     ),
+    Mode(
+        "model serve",
+        "none --port 0",
+        {
+            **all_of(REFUSED, "--listen nowhere", "--token-file none", "--cert-file ca.pem", "--key-file key.pem"),
+            "--insecure": IGNORED,
+            "--device mps": "python/tests/test_model_server.py",
+        },
+        exit_code=1,
+    ),
     Mode("logout", "", {"--json": JSON}),
     Mode(
         "connection",
