@@ -203,7 +203,7 @@ def picture(document: dict[str, Any], rows: Table) -> str:
     newest = "".join(
         html.escape(f"after round {row['round']}: {words(row, is_noisy)}") + "<br>" for row in counted[-1:]
     )
-    return f"<div><b>{title}</b><br>{newest}{chart(curves, document['total_rounds'])}<br>{cards}</div>"
+    return f"<div><b>{title}</b><br>{newest}{chart(curves, document['total_rounds'], is_noisy)}<br>{cards}</div>"
 
 
 def shown_evaluation(participant: Mapping[str, Any], document: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -226,8 +226,8 @@ def card(participant: dict[str, Any], document: Mapping[str, Any]) -> str:
     return f'<span style="{BORDER}"><b>{name}</b> {participant["status"]}<br><small>{text}</small></span>'
 
 
-def chart(curves: list[tuple[str, list[tuple[int, float]]]], rounds: int) -> str:
-    """Each curve between its own least and greatest value, which its label says."""
+def chart(curves: list[tuple[str, list[tuple[int, float]]]], rounds: int, is_noisy: bool) -> str:
+    """Draw each curve between its own extremes. Its label has these and the last value, unless they are noisy."""
     drawn = []
     for number, (name, points) in enumerate(curve for curve in curves if curve[1]):
         colour = COLOURS[number % len(COLOURS)]
@@ -237,7 +237,7 @@ def chart(curves: list[tuple[str, list[tuple[int, float]]]], rounds: int) -> str
             f"{HEIGHT - MARGIN - (y - low) * (HEIGHT - 2 * MARGIN) / ((high - low) or 1):.1f}"
             for x, y in points
         )
-        label = html.escape(f"{name} {show(points[-1][1])} ({show(low)} to {show(high)})")
+        label = html.escape(name if is_noisy else f"{name} {show(points[-1][1])} ({show(low)} to {show(high)})")
         x, y = MARGIN + number % 2 * 260, 12 + number // 2 * 12
         drawn.append(f'<polyline points="{places}" fill="none" stroke="{colour}" stroke-width="2"/>')
         drawn.append(f'<text x="{x}" y="{y}" font-size="11" fill="{colour}">{label}</text>')
