@@ -13,6 +13,7 @@
 #include "common/json.h"
 #include "common/terminal.h"
 #include "common/text.h"
+#include "score.h"
 
 static void __attribute__((format(printf, 3, 4)))
 print_paragraph(FILE *stream, int indent, const char *format,...)
@@ -96,6 +97,7 @@ print_verdict(FILE *stream, const json_t *judgement, bool with_details)
 		print_paragraph(stream, 0, "%s", caveat);
 	if (test != NULL && !test_leads)
 		print_paragraph(stream, 0, "%s.", test);
+	fed_print_score(stream, json_object_get(judgement, "score"));
 	if (!with_details || json_array_size(details) == 0)
 		return;
 	fputs("\nDetails:\n", stream);

@@ -32,3 +32,12 @@ ALTER TABLE federated.logins ADD COLUMN lost_island text;
 
 -- A loss curve has only the session's own rounds, with their numbers of examples.
 DROP FUNCTION IF EXISTS federated.loss_curve;
+
+-- The sites score the result of a declared task, and may keep their previous version unless a move was forced.
+CREATE TABLE federated.round_scores (
+	round_id	bigint PRIMARY KEY REFERENCES federated.rounds ON DELETE CASCADE,
+	rival_version integer NOT NULL,
+	score		jsonb
+);
+ALTER TABLE federated.head_moves ADD COLUMN is_forced boolean NOT NULL DEFAULT false;
+DROP FUNCTION IF EXISTS federated.use_step;

@@ -6,6 +6,8 @@ import sys
 
 import numpy
 
+from answers import TASK, offer
+
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../secagg"))
 import federation
 
@@ -20,7 +22,7 @@ TRAINING = {
     "epsilon": {"recipe": "table", "recipe_revision": 3, "privacy": PRIVACY},
     "regression": {"recipe": "regression"},
     "noisy": None,
-    "chat": {"recipe": "chat", "recipe_revision": 2},
+    "chat": {"recipe": "chat", "recipe_revision": 2, **TASK},
 }
 
 
@@ -92,7 +94,8 @@ class Workload:
         self.import_weights(weights(1))
         if TRAINING[kind]:
             self.set_defaults({})
-        capabilities = {"data": {name: {"terms": {"share": ["validation", "site-results"]}}}}
+        terms = offer()["terms"] if kind == "chat" else {}
+        capabilities = {"data": {name: {"terms": terms | {"share": ["validation", "site-results"]}}}}
         for island in "chain", *self.islands:
             coordinator.call(island, "heartbeat", capabilities)
         rows = 1 if kind == "epsilon" else DECLARED_ROWS
@@ -117,9 +120,11 @@ class Workload:
         query = "SELECT max(version) FROM federated.model_versions WHERE workload_id = %s"
         return self.coordinator.value(query, self.id)
 
-    def current_number(self):
-        query = "SELECT version FROM federated.model_versions WHERE id = (SELECT federated_find_version(%s))"
-        return self.coordinator.value(query, self.id)
+    def usable_numbers(self):
+        """Return the current version, and those that a site may keep."""
+        query = ("SELECT max(version) FILTER (WHERE current), array_agg(version ORDER BY version)"
+                 " FROM federated.versions WHERE workload_id = %s AND may_keep")
+        return self.coordinator.run(query, self.id)[0]
 
     def pass_time(self):
         """Move the times that the decision compares into the past, because now() is constant in a transaction."""

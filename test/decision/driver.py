@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from psycopg import errors
 
+from answers import rows_of, score_sums
 from coordinator import Workload, weights
 from judgement import check_ending, check_judgement
 from model import BECOMES_CURRENT, Model, Plan, Session, Test
@@ -25,6 +26,8 @@ NOISE = {
 }
 # These changes of a result's loss cancel out in the mean.
 LOPSIDED = {"north": -6000, "south": 3000, "west": 3000}
+# Each Island has twenty persons, so a score needs two Islands.
+ANSWERS = {"better": rows_of(12, 1, 7), "worse": rows_of(1, 12, 7), "unclear": rows_of(5, 5, 10)}
 
 
 class Action:
@@ -81,8 +84,9 @@ class Driver:
             if session.result and session.plan.kind == "training":
                 self.counts[check_judgement(outcome, session, self.model)] += 1
                 check_ending(document["ending"], outcome["judgement"], session, self.model)
-        actual, expected = self.workload.current_number(), self.model.current.number
-        assert actual == expected, f"The current version is {actual}, but must be {expected}."
+        actual = self.workload.usable_numbers()
+        expected = self.model.current.number, sorted(version.number for version in self.model.keepable)
+        assert actual == expected, f"The current and the keepable versions are {actual}, but must be {expected}."
 
     @contextmanager
     def branch(self):
@@ -295,7 +299,8 @@ class Driver:
         else:
             for island in islands:
                 rows = self.reported_rows(session, FEW_ROWS if session.plan.has_few_rows else HELD_OUT_ROWS)
-                answer = self.call(island, "submit_evaluation", round_id, rows, self.evaluate(session, island, number))
+                metrics = self.evaluate(session, island, number) | self.score(session, island)
+                answer = self.call(island, "submit_evaluation", round_id, rows, metrics)
                 assert answer["status"] == "accepted", answer
         return True
 
@@ -313,6 +318,16 @@ class Driver:
             assert answer["status"] == "accepted", answer
         session.trainers.update(islands)
         self.coordinator.advance(session.id)
+
+    def score(self, session, island):
+        """Return the sums of an Island's answers, if its task asks for them."""
+        rival = session.plan.answers and self.call(island, "next_task", session.id)["score_against"]
+        if not rival:
+            return {}
+        session.rival = next(version for version in self.model.published if version.number == rival)
+        assert session.rival is session.base or session.rival.was_current, f"Version {rival} was never in use."
+        session.scorers.add(island)
+        return {"sums": score_sums(ANSWERS[session.plan.answers])}
 
     def protects_records(self, session):
         return self.model.is_private or session.plan.noise == "record"

@@ -46,7 +46,8 @@ def check_words(outcome, judgement):
     assert code != "not_evaluated" or not figure, "A version that was not evaluated has a figure."
     if code in ("better", "worse"):
         assert outcome["verdict"] == code, "The judgement denies the verdict."
-        assert not re.search({"better": "rose|stayed", "worse": "fell|stayed"}[code], figure["text"]), "Wrong figure."
+        must_rise = (code == "better") == (judgement["test"] == "score")
+        assert not re.search("fell|stayed" if must_rise else "rose|stayed", figure["text"]), "Wrong figure."
     assert judgement["tone"] != "good" or code == "better", "Only a gain is good."
     assert judgement["tone"] == "warn" or code not in ("worse", "no_better", "not_converged"), "A loss must warn."
 
@@ -88,6 +89,10 @@ def check_caveat(outcome, judgement, session, model):
 
 
 def check_change(judgement, session, model):
+    if verdict := session.score_verdict():
+        actual = judgement["code"], judgement["test"], judgement["score"]["compared_version"]
+        assert actual == (verdict, "score", session.rival.number), "The score must give the verdict."
+        return
     change = model.reported_loss(session) - session.base.loss
     direction = "lower" if change < 0 else "higher"
     if session.plan.has_few_rows or model.is_private:

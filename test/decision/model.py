@@ -26,6 +26,7 @@ class Plan:
     rounds: int = 1
     noise: str | None = None  # or slight, drowning, record
     has_few_rows: bool = False
+    answers: str | None = None  # or better, worse, unclear: the result's score against its rival
 
     def is_blind(self):
         """Return whether the Islands evaluate no other version than the result."""
@@ -89,6 +90,13 @@ class Session:
     can_stop: bool = True
     superseded: bool = False
     deleted: bool = False
+    rival: Version | None = None  # the version that the Islands have scored against
+    scorers: set = field(default_factory=set)
+
+    def score_verdict(self):
+        """Return the verdict of the score, if it is clear and covers enough persons and Islands."""
+        is_enough = len(self.scorers) >= 2 and 2 * len(self.scorers) > len(self.participants)
+        return self.plan.answers if is_enough and self.plan.answers != "unclear" else None
 
 
 def site_of(island):
@@ -103,6 +111,7 @@ class Model:
         self.islands, self.departed = islands, set()
         self.current = Version(1)
         self.published, self.sessions = [self.current], []
+        self.keepable = {self.current}  # the versions that have been current since the last forced move
         self.choice = None  # the workload's make_current
         self.is_chosen = False  # whether a rollback made the current version current
 
@@ -114,12 +123,13 @@ class Model:
             return self.published[0]
         return next((v for v in reversed(self.published) if name in ("newest", v.kind)), None)
 
-    def move(self, version, is_chosen=False):
+    def move(self, version, is_chosen=False, is_forced=True):
         if version is self.current:
             return
         for session in self.sessions:
             session.superseded = session.code is not None and (is_chosen or version is not session.result)
         self.current, self.is_chosen = version, is_chosen
+        self.keepable = {version} if is_forced else self.keepable | {version}
         version.was_current = True
 
     def import_version(self, number, original):
@@ -168,7 +178,7 @@ class Model:
         version.predecessor = version.predecessor or self.current
         if code in BECOMES_CURRENT:
             session.replaced = self.current
-            self.move(version)
+            self.move(version, is_forced=code == "always")
         session.code, session.result = code, version
         self.published.append(version)
 
@@ -186,6 +196,9 @@ class Model:
         # With record-level privacy, the sites evaluate no version besides the session's own.
         has_rival = not continues and not self.is_private
         has_comparison = loss is not None and (continues or has_rival)
+        is_scored = compares and is_compared and session.rival in (self.current, session.base)
+        score = session.score_verdict() if is_scored else None
+        compares_losses = has_rival and not lacks_current and not (score and session.rival is self.current)
         rules = {
             "fold": plan.kind == "fold",
             "validation": plan.kind != "training",
@@ -195,8 +208,9 @@ class Model:
             "experiment": not choice and (self.is_regression or not continues) and self.excludes_trainers(session),
             "superseded": session.superseded,
             "not_converged": choice != "always" and not version.converged,
-            "worse_than_base": loss and loss > session.base.loss,
-            "worse_than_current": loss and has_rival and not lacks_current and loss > self.current.loss,
+            "worse_score": score == "worse",
+            "worse_than_base": loss and not score and loss > session.base.loss,
+            "worse_than_current": loss and compares_losses and loss > self.current.loss,
             "not_compared": compares and (lacks_base or lacks_current),
             "worse_at_most_sites": loss and plan.result == "lopsided",
             "diverged": choice != "always" and plan.result == "rebounds" and not stopped_early,

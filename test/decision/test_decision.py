@@ -30,6 +30,7 @@ LIST = Action("run", base="first", sites="list", result="much_better")
 LIMIT = Action("run", base="first", sites="limit", result="much_better")
 DROWNED = Action("run", noise="drowning", result="silent")
 RECORD = Action("run", noise="record")
+COPY = Action("import_model", copy=True)
 TEST = Action("record_test")
 CHOOSE = Action("set_default", make_current="unless_worse")
 GAIN, LOSS = (Action("record_test", of="newest", change=change, rival="predecessor") for change in ("gain", "loss"))
@@ -52,7 +53,7 @@ EXAMPLES = [
     ("plain", "experiment", [DELETE, LIMIT]),
     ("group", "experiment", [DELETE, LIST]),
     ("group", "accepted", [ROLLBACK, LIST, DELETE, LIST]),
-    ("plain", "experiment", [Action("import_model", copy=True), LIST]),
+    ("plain", "experiment", [COPY, LIST]),
     ("plain", "experiment", [DEPART, LIST]),
     ("plain", "accepted", [DEPART, LIMIT]),
     ("plain", "accepted", [Action("run", base="first", sites="list", make_current="unless_worse")]),
@@ -97,9 +98,12 @@ EXAMPLES = [
     ("plain", "accepted", [Action("record_test", change="gain", rival="base"), RUN, LOSS, ROLLBACK, ROLL_FORWARD]),
     ("plain", "accepted", [Action("run", base="first"), Action("record_test", change="loss", rival="base"), GAIN]),
     ("plain", "worse_than_base", [Action("run", result="worse"), GAIN, LOSS, IMPORT, Action("review")]),
-    ("chat", "accepted", [Action("run", rounds=2)]),
-    ("chat", "worse_than_base", [Action("run", rounds=2, result="worse")]),
+    ("chat", "worse_score", [Action("run", rounds=2), Action("run", answers="worse")]),
+    ("chat", "worse_than_base", [Action("run", rounds=2, result="worse", answers="unclear")]),
     ("chat", "worse_than_current", [Action("run", rounds=2, base="first", result="same")]),
+    ("chat", "accepted", [Action("run", base="first", result="worse", answers="better")]),
+    ("chat", "worse_than_current", [Action("begin", result="worse", answers="better"), COPY, FINISH]),
+    ("chat", "worse_at_most_sites", [Action("run", result="lopsided", answers="better")]),
     ("plain", "no_result", [BEGIN, CANCEL]),
 ]
 
@@ -132,7 +136,10 @@ def random_plan(rng, workload):
         choices["rounds"] = [2]
         if workload != "epsilon":
             choices |= {"aggregation": ["median"], "has_liar": [True]}
-    return {key: rng.choice(values) for key, values in choices.items() if rng.random() < 0.5}
+    plan = {key: rng.choice(values) for key, values in choices.items() if rng.random() < 0.5}
+    if workload == "chat":
+        plan["answers"] = rng.choice(["better", "better", "worse", "unclear", None])
+    return plan
 
 
 def random_noisy_plan(rng):

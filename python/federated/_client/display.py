@@ -11,10 +11,12 @@ from collections.abc import Mapping
 from typing import Any
 
 from .._metrics import NON_METRICS
+from .._notes import aligned_rows
 from .._tables import Table, show
-from .._text import one_line, print_wrapped
+from .._text import one_line, print_wrapped, shortened
 
 WIDTH, HEIGHT, MARGIN = 560, 180, 36
+MAX_PATH_LENGTH = 26
 COLOURS = ("#2563eb", "#d97706", "#059669", "#db2777", "#7c3aed")
 NOT_METRICS = ("round", "version_id", "updates", "samples", *NON_METRICS)
 BORDER = "border:1px solid #8884;border-radius:6px;padding:4px 10px;margin:3px;display:inline-block"
@@ -102,6 +104,19 @@ def verdict_lines(judgement: Mapping[str, Any]) -> list[str]:
     return [one_line(line) for line in lines]
 
 
+def score_lines(judgement: Mapping[str, Any]) -> list[str]:
+    """Return the tables and the note of the sites' score, or nothing if they sent none."""
+    score = judgement.get("score")
+    if not score:
+        return []
+    lines = []
+    for table in score["tables"]:
+        rows = [[one_line(cell) for cell in row] for row in (table["header"], *table["rows"])]
+        lines.append(one_line(table["title"]))
+        lines += aligned_rows([[shortened(name, MAX_PATH_LENGTH), *cells] for name, *cells in rows], "  ")
+    return [*lines, one_line(score["note"])]
+
+
 def ending_lines(document: Mapping[str, Any]) -> list[str]:
     """Return the version in use and the next commands. A running session has neither."""
     ending = document.get("ending")
@@ -127,14 +142,20 @@ def shown_reason(document: Mapping[str, Any]) -> str | None:
     return "; ".join(part["text"] for part in document["reason_details"] if part["code"] != decision)
 
 
-def summary(document: dict[str, Any]) -> str:
+def summary_lines(document: dict[str, Any], with_score: bool = True) -> list[str]:
     """Describe the session in a line, which the verdict on its result follows."""
     reason = f": {text}" if (text := shown_reason(document)) else ""
     done = f"round {document['current_round']}/{document['total_rounds']}"
     there = len(document["participants"]) - len(lost(document))
     made = f", with {there} of {len(document['participants'])} Islands remaining" if lost(document) and there else ""
     state = one_line(f"{document['name']}: {document['status']}, {done}{made}{reason}")
-    return "\n".join([state, *verdict_lines(judgement_of(document)), *ending_lines(document)])
+    judgement = judgement_of(document)
+    score = score_lines(judgement) if with_score else []
+    return [state, *verdict_lines(judgement), *score, *ending_lines(document)]
+
+
+def summary(document: dict[str, Any]) -> str:
+    return "\n".join(summary_lines(document))
 
 
 def expected_end(document: Mapping[str, Any]) -> str:
@@ -176,7 +197,7 @@ class Screen:
             self.draw(document, rows)
         elif summary(document) != self.last and document["status"] not in ("training",):
             self.last = summary(document)
-            print_wrapped(self.last, file=sys.stderr, flush=True)
+            print_wrapped(*summary_lines(document), file=sys.stderr, flush=True)
         elif (end := expected_end(document)) and end not in self.noticed:
             self.noticed.add(end)
             print_wrapped(end, file=sys.stderr, flush=True)
@@ -196,19 +217,24 @@ def picture(document: dict[str, Any], rows: Table) -> str:
     curves = [(name, [(row["round"], row[name]) for row in rows if name in row]) for name in names]
     is_noisy = has_noisy_metrics(document)
     cards = "".join(card(participant, document) for participant in document["participants"])
-    title = html.escape(summary(document)).replace("\n", "<br>")
+    title = "<br>".join(map(html.escape, summary_lines(document, with_score=False)))
+    score = html.escape("\n".join(score_lines(judgement_of(document))))
+    tables = f"<pre>{score}</pre>" if score else ""
     if end := expected_end(document):
         title += f"<br>{html.escape(end)}"
     counted = [row for row in rows if "num_examples" in row and not is_noisy]
     newest = "".join(
         html.escape(f"after round {row['round']}: {words(row, is_noisy)}") + "<br>" for row in counted[-1:]
     )
-    return f"<div><b>{title}</b><br>{newest}{chart(curves, document['total_rounds'], is_noisy)}<br>{cards}</div>"
+    curve_chart = chart(curves, document["total_rounds"], is_noisy)
+    return f"<div><b>{title}</b><br>{tables}{newest}{curve_chart}<br>{cards}</div>"
 
 
 def shown_evaluation(participant: Mapping[str, Any], document: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return an Island's evaluation of the published version on the verdict's metric, or else its last evaluation."""
-    figure = judgement_of(document).get("figure")
+    judgement = judgement_of(document)
+    # A score is shown only as a total, and an Island's own exact_match is another measurement.
+    figure = {"metric": "loss"} if judgement.get("test") == "score" else judgement.get("figure")
     if not figure:
         return (participant.get("metrics") or {}).get("evaluation") or {}
     evaluation = participant["result_evaluation"] or {}

@@ -309,20 +309,32 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	veto CONSTANT jsonb := federated.worse_than('worse_than_base', 'the version that training began with',
-												federated.compare_with_base(session));
+	score CONSTANT jsonb := coalesce(
+		federated.deciding_score(session, (federated.current_version(session.workload_id)).id),
+		federated.deciding_score(session, federated.baseline_id(session)));
+	veto jsonb;
 BEGIN
+	-- The loss can rise while the answers improve.
+	IF score IS NOT NULL THEN
+		RETURN CASE score ->> 'change' WHEN 'worse' THEN federated.worse_score_reason(score) END;
+	END IF;
+	veto := federated.worse_than('worse_than_base', 'the version that training began with',
+								 federated.compare_with_base(session));
 	-- Two clamped values differ only by rounding.
 	RETURN CASE WHEN veto IS NOT NULL AND federated.base_obstacle(session) IS NULL THEN veto END;
 END
 $$;
-COMMENT ON FUNCTION federated.base_veto(federated.sessions) IS 'Object if a session''s result is worse than its base';
+COMMENT ON FUNCTION federated.base_veto(federated.sessions) IS
+	'Object if a session''s result has a clearly worse score or, without a deciding score, is worse than its base';
 
 CREATE OR REPLACE FUNCTION federated.rival_veto(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	IF federated.deciding_score(session, (federated.current_version(session.workload_id)).id) IS NOT NULL THEN
+		RETURN NULL;
+	END IF;
 	RETURN federated.worse_than('worse_than_current', 'the current version', federated.compare_with_rival(session));
 END
 $$;
@@ -369,7 +381,8 @@ BEGIN
 	END IF;
 	RETURN federated.message('worse_at_most_sites',
 		concat(brief, ' (' || nullif(federated.first_names(names), '') || ')',
-			   ', although the mean is not: check the data of the other sites'), names[:10], brief);
+			   CASE WHEN federated.deciding_score(session, current.id) IS NULL THEN ', although the mean is not'
+					ELSE ', although its score is not' END, ': check the data of the other sites'), names[:10], brief);
 END
 $$;
 COMMENT ON FUNCTION federated.majority_veto(federated.sessions) IS

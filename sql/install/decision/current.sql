@@ -186,7 +186,7 @@ DECLARE
 	caveat jsonb;
 BEGIN
 	-- A user should learn of a poor result even if an earlier rule or "always" has decided.
-	IF decision ->> 'code' NOT IN ('worse_than_base', 'worse_than_current', 'not_compared')
+	IF decision ->> 'code' NOT IN ('worse_score', 'worse_than_base', 'worse_than_current', 'not_compared')
 		AND session.id IS NOT NULL AND (veto IS NOT NULL OR NOT federated.guards_current(session)) THEN
 		caveat := coalesce(federated.convergence_veto(version),
 						   CASE cause WHEN 'session' THEN federated.base_veto(session) END,
@@ -221,10 +221,11 @@ BEGIN
 	previous := (federated.current_version(version.workload_id)).id;
 	decision := federated.decide_current(version, cause, session);
 	IF (decision -> 'current')::boolean AND version.id IS DISTINCT FROM previous THEN
-		INSERT INTO federated.head_moves (workload_id, from_version_id, to_version_id, reason, moved_by)
+		INSERT INTO federated.head_moves (workload_id, from_version_id, to_version_id, reason, moved_by, is_forced)
 		VALUES (version.workload_id, previous, version.id,
 				CASE cause WHEN 'import' THEN 'imported' WHEN 'rollback' THEN 'rolled_back' ELSE 'trained' END,
-				federated.current_actor());
+				federated.current_actor(),
+				cause NOT IN ('session', 'early_stopping') OR decision ->> 'code' = 'always');
 		INSERT INTO federated.workload_heads VALUES (version.workload_id, version.id, now(), federated.current_actor())
 		ON CONFLICT (workload_id) DO UPDATE
 			SET version_id = excluded.version_id, moved_at = excluded.moved_at, moved_by = excluded.moved_by;
@@ -235,3 +236,27 @@ END
 $$;
 COMMENT ON FUNCTION federated.publish_version(bigint, text, federated.sessions) IS
 	'Publish a ready version, make it current if the decision says so, and return the decision';
+
+-- A site may have been offline during a forced move, so every move since the version's own counts.
+CREATE OR REPLACE FUNCTION federated.may_keep(version_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	move CONSTANT federated.head_moves := (
+		SELECT m FROM federated.head_moves m WHERE m.to_version_id = version_id ORDER BY m.id DESC LIMIT 1);
+	version federated.model_versions;
+BEGIN
+	IF move.id IS NULL OR EXISTS (SELECT FROM federated.head_moves m
+								  WHERE m.workload_id = move.workload_id AND m.id > move.id
+									AND (m.is_forced OR m.reason <> 'trained')) THEN
+		RETURN false;
+	END IF;
+	version := federated.get_version(version_id);
+	RETURN version.status = 'ready' AND federated.knows_version(version);
+END
+$$;
+COMMENT ON FUNCTION federated.may_keep(bigint) IS
+	'Return whether a site may keep using a version that was current, if a later one is worse there. Views call this';
+GRANT EXECUTE ON FUNCTION federated.may_keep(bigint)
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;

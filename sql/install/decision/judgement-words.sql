@@ -176,6 +176,7 @@ BEGIN
 			THEN 'its masked mean scored below the base''s, although the two weight the Islands differently'
 		WHEN code = 'worse_than_base' AND verdict ->> 'code' <> 'worse'
 			THEN 'any step back, however small, keeps the current version'
+		WHEN code = 'worse_score' AND verdict ->> 'code' = 'worse' THEN NULL
 		WHEN code = 'worse_than_current' THEN 'it scored below the version that was current'
 		WHEN code NOT IN ('worse_than_base', 'not_converged', 'no_improvement', 'unknown') THEN decision ->> 'text' END;
 	RETURN jsonb_build_object('code', code, 'warns', code <> 'never', 'text', concat(

@@ -10,10 +10,16 @@ RETURN 30;
 COMMENT ON FUNCTION federated.fewest_examples() IS 'Return the fewest evaluated examples that can support a verdict';
 
 CREATE OR REPLACE FUNCTION federated.own_comparison(estimates jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE
-RETURN jsonb_path_query_first(estimates, '$[*].comparison');
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN coalesce(federated.score_verdict(jsonb_path_query_first(estimates, '$[*].score')),
+					jsonb_path_query_first(estimates, '$[*].comparison'));
+END
+$$;
 COMMENT ON FUNCTION federated.own_comparison(jsonb) IS
-	'Return the verdict against its base that a version''s own session has reached';
+	'Return the verdict that a version''s own session has reached: by its score if that decides, else against its base';
 
 CREATE OR REPLACE FUNCTION federated.judged_code(verdict jsonb) RETURNS text
 LANGUAGE plpgsql IMMUTABLE
@@ -46,8 +52,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	best CONSTANT jsonb := estimates -> 0;
-	on_base CONSTANT jsonb := federated.own_comparison(estimates)
-		|| jsonb_build_object('estimate', jsonb_path_query_first(estimates, '$[*] ? (exists(@.comparison))'));
+	on_base CONSTANT jsonb := federated.own_comparison(estimates) || jsonb_build_object(
+		'estimate', jsonb_path_query_first(estimates, '$[*] ? (exists(@.comparison) || exists(@.score))'));
 	on_constant CONSTANT jsonb := federated.verdict_on_constant(best);
 BEGIN
 	RETURN coalesce(
@@ -139,6 +145,7 @@ DECLARE
 		-- Two continuations of one session can choose the same round of it.
 		ORDER BY s.finished_at LIMIT 1);
 	decision CONSTANT jsonb := CASE WHEN session.id IS NOT NULL THEN federated.decision_of(session) END;
+	score CONSTANT jsonb := jsonb_path_query_first(estimates, '$[*].score');
 	best jsonb;
 	verdict jsonb;
 	caveats jsonb[];
@@ -156,16 +163,21 @@ BEGIN
 	verdict := verdict || jsonb_build_object('code', federated.judged_code(verdict),
 		'base', coalesce(federated.own_comparison(estimates) -> 'base', version.provenance -> 'base_version'));
 	best := coalesce(verdict -> 'estimate', best);
-	verdict := verdict || jsonb_build_object('interval', federated.deciding_interval(verdict, best));
-	figure := federated.main_figure(best, verdict);
 	caveats := ARRAY[federated.decision_caveat(version, session, decision, verdict),
-					 federated.newer_evidence(estimates, best, verdict, figure)]
-		|| ARRAY(SELECT federated.evidence_caveats(session, best, verdict, figure));
-	caveats := array_remove(caveats, NULL);
+					 federated.score_caveat(score, verdict)];
+	IF verdict ->> 'test' = 'score' THEN
+		-- The score's table shows the interval, and no other estimate has measured generated answers.
+		figure := federated.main_score(score);
+	ELSE
+		verdict := verdict || jsonb_build_object('interval', federated.deciding_interval(verdict, best));
+		figure := federated.main_figure(best, verdict);
+		caveats := caveats || federated.newer_evidence(estimates, best, verdict, figure);
+	END IF;
+	caveats := array_remove(caveats || ARRAY(SELECT federated.evidence_caveats(session, best, verdict, figure)), NULL);
 	judgement := jsonb_strip_nulls(federated.verdict_words(version, best, verdict) || jsonb_build_object(
 		'code', verdict -> 'code', 'against', verdict -> 'against', 'evidence', best -> 'kind', 'figure', figure,
 		'test', verdict -> 'test', 'tracked', federated.tracked_figure(version.workload_id, best),
-		'tone', CASE
+		'score', federated.shown_score(score), 'tone', CASE
 			WHEN verdict ->> 'code' IN ('worse', 'no_better', 'not_converged')
 			  OR verdict @> '{"code": "inconclusive", "against": "constant"}'
 			  OR verdict @> '{"code": "not_judged", "verdict": "worse"}'

@@ -176,11 +176,15 @@ BEGIN
 	THEN
 		versions := versions || federated.baseline_id(session);
 	END IF;
+	IF federated.lacks_score(session) THEN
+		versions := versions || federated.version_to_publish(session);
+	END IF;
 	RETURN versions;
 END
 $$;
 COMMENT ON FUNCTION federated.unmeasured_versions(federated.sessions) IS
-	'List the candidates and the baseline that a session has not evaluated on the rows of its final evaluation';
+	'List the candidates and the baseline that a session has not evaluated on the rows of its final evaluation,'
+	' and its result if that lacks a score';
 
 -- Under masks, an Island reveals its shares only once for the same weights in a session.
 CREATE OR REPLACE FUNCTION federated.can_measure(session federated.sessions, version_id bigint) RETURNS boolean

@@ -118,6 +118,7 @@ DECLARE
 BEGIN
 	RETURN jsonb_build_object(
 		'comparison', CASE WHEN frozen.is_final THEN frozen.comparison ELSE federated.verdict_on_base(session) END,
+		'score', federated.round_score(result.id),
 		'candidates', CASE WHEN is_first THEN federated.candidate_count(session) END,
 		'first_model', CASE WHEN is_first THEN jsonb_build_object('baseline_loss', result.evaluation -> 'baseline_loss',
 			'majority_accuracy', result.evaluation -> 'majority_accuracy') END)
@@ -127,7 +128,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.training_evidence(federated.sessions, federated.rounds) IS
-	'Return the verdict against the base, and the baselines of a first model, for the estimate of a training session';
+	'Return the verdict against the base, the score, and a first model''s baselines, for a training session''s estimate';
 
 CREATE OR REPLACE FUNCTION federated.first_model_verdict(estimates jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE

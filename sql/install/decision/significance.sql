@@ -187,17 +187,25 @@ COMMENT ON FUNCTION federated.change_test(jsonb, jsonb, numeric[], numeric[], bi
 	'Test the best of some candidates against its base, from sums or the Islands'' changes. Without a key "test",'
 	' none applies';
 
+CREATE OR REPLACE FUNCTION federated.evaluated_rounds(session federated.sessions) RETURNS bigint
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT greatest(1, count(*) - 1) FROM federated.rounds r
+			WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
+			  AND (federated.full_round(r)).evaluation <> '{}');
+END
+$$;
+COMMENT ON FUNCTION federated.evaluated_rounds(federated.sessions) IS
+	'Return the number of trained versions that a session and its earlier parts have evaluated, at least 1';
+
 CREATE OR REPLACE FUNCTION federated.candidate_count(session federated.sessions) RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF federated.selects_round(session) IS NOT TRUE THEN
-		RETURN 1;
-	END IF;
-	RETURN (SELECT greatest(1, count(*) - 1) FROM federated.rounds r
-			WHERE r.session_id = ANY (federated.session_parts(session)) AND r.state = 'closed' AND NOT r.compares
-			  AND (federated.full_round(r)).evaluation <> '{}');
+	RETURN CASE WHEN federated.selects_round(session) THEN federated.evaluated_rounds(session) ELSE 1 END;
 END
 $$;
 COMMENT ON FUNCTION federated.candidate_count(federated.sessions) IS

@@ -39,3 +39,12 @@ CREATE TABLE federated.judgements (
 );
 COMMENT ON TABLE federated.judgements IS 'Cached judgements of published versions. Read federated.versions.judgement';
 COMMENT ON COLUMN federated.judgements.is_shared IS 'Whether some evidence belongs to others than the version''s owner';
+
+CREATE TABLE federated.round_scores (
+	round_id	bigint PRIMARY KEY REFERENCES federated.rounds ON DELETE CASCADE,
+	rival_version integer NOT NULL,
+	score		jsonb
+);
+COMMENT ON TABLE federated.round_scores IS 'Evaluations that ask for a score. Read it in federated.versions.judgement';
+COMMENT ON COLUMN federated.round_scores.rival_version IS 'Number of the other version that the Islands answer with';
+COMMENT ON COLUMN federated.round_scores.score IS 'Figures over all Islands that sent one, once the round has closed';

@@ -58,6 +58,7 @@ BEGIN
 			('{session_list}', 'validation_run', 'Cross-validation that the session is a part of'),
 			(NULL, 'judgement', 'Verdict on the published version and its main figure, from its best evidence'),
 			('{versions}', 'kind', 'import, or the kind of its session; unknown if that was deleted without a record'),
+			('{versions}', 'may_keep', 'Whether a site may stay with this version if later ones are worse there'),
 			('{versions}', 'converged', 'Whether a regression has converged; NULL for other models'),
 			('{session_list}', 'result_version', 'Number of the version that the session has published'),
 			('{session_list}', 'current_version', 'Number of the workload''s version that is in use now'),

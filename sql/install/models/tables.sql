@@ -141,7 +141,8 @@ CREATE TABLE federated.head_moves (
 	to_version_id bigint NOT NULL REFERENCES federated.model_versions,
 	reason		text NOT NULL CHECK (reason IN ('imported', 'trained', 'rolled_back')),
 	moved_at	timestamptz NOT NULL DEFAULT now(),
-	moved_by	text NOT NULL
+	moved_by	text NOT NULL,
+	is_forced	boolean NOT NULL DEFAULT false
 );
 CREATE INDEX ON federated.head_moves (workload_id, id);
 CREATE INDEX ON federated.head_moves (from_version_id) WHERE from_version_id IS NOT NULL;
@@ -149,6 +150,7 @@ CREATE INDEX ON federated.head_moves (to_version_id);
 COMMENT ON TABLE federated.head_moves IS 'Every change of a workload''s current version, in order';
 COMMENT ON COLUMN federated.head_moves.from_version_id IS 'Version that was current before; NULL for a workload''s first';
 COMMENT ON COLUMN federated.head_moves.reason IS 'imported, trained (by a session that completed) or rolled_back';
+COMMENT ON COLUMN federated.head_moves.is_forced IS 'Whether every site must follow, whatever its own rows show';
 
 CREATE TABLE federated.version_tags (
 	workload_id	bigint NOT NULL REFERENCES federated.workloads ON DELETE CASCADE,

@@ -75,7 +75,8 @@ SELECT v.id AS version_id, w.name AS workload, v.workload_id, v.version, v.statu
 	   v.round_no AS round, v.parameters, coalesce(d.metrics, v.metrics) AS metrics, encode(v.digest, 'hex') AS digest,
 	   coalesce(jsonb_set(v.provenance, '{samples}', d.samples), v.provenance) AS provenance,
 	   v.owner_role, v.created_at, v.published_at, v.held_out, v.kind, v.converged,
-	   CASE WHEN v.published_at IS NOT NULL THEN federated.read_judgement(v.id) END AS judgement
+	   CASE WHEN v.published_at IS NOT NULL THEN federated.read_judgement(v.id) END AS judgement,
+	   v.published_at IS NOT NULL AND federated.may_keep(v.id) AS may_keep
 FROM federated.model_versions v
 JOIN federated.workloads w ON w.id = v.workload_id
 LEFT JOIN federated.version_details d ON d.version_id = v.id

@@ -33,6 +33,48 @@ RETURN greatest(epochs / timed_epochs, (epochs + evaluation) / (timed_epochs + e
 COMMENT ON FUNCTION federated.round_ratio(numeric, numeric, numeric) IS
 	'Return how many times as long a round takes as the timed one. All arguments count epochs of training';
 
+CREATE OR REPLACE FUNCTION federated.expected_islands(session federated.sessions) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+BEGIN
+	RETURN CASE WHEN session.started_at IS NULL THEN federated.eligible_for(session) ELSE ARRAY(
+		SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL) END;
+END
+$$;
+COMMENT ON FUNCTION federated.expected_islands(federated.sessions) IS
+	'List the Islands that take part in a session, or would if it started now';
+
+CREATE OR REPLACE FUNCTION federated.score_seconds(session federated.sessions) RETURNS numeric
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.score_metric(session.workload_id) IS NULL THEN
+		RETURN 0;
+	END IF;
+	RETURN (SELECT coalesce(max(federated.site_figure(session.workload_id, id, 'test_seconds')), 0)
+			FROM unnest(federated.scoring_islands(session, federated.expected_islands(session))) id
+			WHERE NOT federated.has_few_persons(session.workload_id, id));
+END
+$$;
+COMMENT ON FUNCTION federated.score_seconds(federated.sessions) IS
+	'Return the seconds that the slowest site should need to answer its test rows with both versions';
+
+CREATE OR REPLACE FUNCTION federated.longest_task(session federated.sessions, workload federated.workloads)
+RETURNS numeric
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN greatest((federated.round_times(session, workload)).first_seconds,
+					nullif(federated.score_seconds(session), 0));
+END
+$$;
+COMMENT ON FUNCTION federated.longest_task(federated.sessions, federated.workloads) IS
+	'Return the seconds that round_timeout must allow: for the first round, or for the score; NULL if unknown';
+
 -- A site has timed a round with the workload's config. A group reports one time for all its members, who take turns.
 -- A first round also loads the model and may embed all rows, however little it trains.
 -- The summary keeps the samples that were timed, whereas a site declares its samples again whenever its data change.
@@ -43,8 +85,7 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
-	among CONSTANT bigint[] := CASE WHEN session.started_at IS NULL THEN federated.eligible_for(session) ELSE ARRAY(
-		SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL) END;
+	among CONSTANT bigint[] := federated.expected_islands(session);
 	timed CONSTANT jsonb := CASE WHEN workload.training ? 'privacy' THEN session.config
 								 ELSE workload.training -> 'config' END;
 	-- A tenth of the rows is held out, and a forward pass takes half the time of training.
@@ -86,7 +127,7 @@ AS $$
 DECLARE
 	allowed CONSTANT numeric := session.config -> 'round_timeout';
 	needed CONSTANT numeric := (
-		SELECT (federated.round_times(session, w)).first_seconds FROM federated.workloads w
+		SELECT federated.longest_task(session, w) FROM federated.workloads w
 		WHERE w.id = session.workload_id AND w.training IS NOT NULL AND session.total_rounds > 0);
 BEGIN
 	IF needed > allowed THEN
@@ -126,7 +167,7 @@ BEGIN
 	  AND r.round_no BETWEEN session.current_round - 10 AND session.current_round - 1
 	  AND (r.round_no > 1 OR startup_seconds = 0);
 	seconds := coalesce(seconds, reported_seconds) * (session.total_rounds - session.current_round + 1)
-		+ CASE WHEN session.current_round = 1 THEN startup_seconds ELSE 0 END;
+		+ CASE WHEN session.current_round = 1 THEN startup_seconds ELSE 0 END + federated.score_seconds(session);
 	-- A short wait needs no forecast, and a site's absurd report must not overflow the timestamp.
 	IF seconds NOT BETWEEN 300 AND 1e9 THEN
 		RETURN NULL;
@@ -148,6 +189,7 @@ DECLARE
 	workload federated.workloads;
 	seconds numeric;
 	startup numeric;
+	scoring numeric;
 	total numeric;
 BEGIN
 	IF session.finished_at IS NOT NULL OR session.total_rounds = 0 OR federated.is_intermittent(session.config)
@@ -164,11 +206,14 @@ BEGIN
 	END IF;
 	-- Sites report whole seconds, and no round is instant.
 	seconds := greatest(1, seconds);
-	total := seconds * session.total_rounds + startup;
+	scoring := federated.score_seconds(session);
+	total := seconds * session.total_rounds + startup + scoring;
 	RETURN json_build_object('seconds', round(total), 'text', format(
-		'the session should take about %s, because its slowest site needs about %s for a round%s',
+		'the session should take about %s, because its slowest site needs about %s for a round%s%s',
 		federated.duration_words(total), federated.duration_words(seconds),
-		CASE WHEN startup > 0 THEN format(', and up to %s more for the first', federated.duration_words(startup)) END),
+		CASE WHEN startup > 0 THEN format(', and up to %s more for the first', federated.duration_words(startup)) END,
+		CASE WHEN scoring > 0 THEN format('. Answering the test rows at the end takes about %s of that',
+										  federated.duration_words(scoring)) END),
 		'end', federated.expected_end(session, seconds, startup));
 END
 $$;

@@ -125,7 +125,7 @@ COMMENT ON FUNCTION federated.test_step(federated.model_versions, federated.mode
 	'Return the command that tests a session''s result, and records its scores';
 
 CREATE OR REPLACE FUNCTION federated.use_step(result federated.model_versions, in_use federated.model_versions,
-											  is_worse boolean) RETURNS jsonb
+											  is_worse boolean, score jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -134,8 +134,10 @@ DECLARE
 	is_testable CONSTANT boolean := federated.is_testable(recipe);
 	workload CONSTANT text := federated.workload_argument(result.workload_id);
 	choice CONSTANT text := '--version ' || nullif(result.version, in_use.version);
+	is_tested CONSTANT boolean := result.held_out ? 'creator_test_rows'
+		OR (score -> 'persons')::integer >= federated.fewest_examples();
 BEGIN
-	IF is_testable AND result.held_out -> 'creator_test_rows' IS NULL THEN
+	IF is_testable AND is_tested IS NOT TRUE THEN
 		RETURN federated.test_step(result, in_use);
 	ELSIF recipe = 'regression' THEN
 		RETURN federated.command_step(format('To see the coefficients of version %s', result.version),
@@ -151,7 +153,7 @@ BEGIN
 		'fed model export', workload, format('version-%s.safetensors', result.version), choice);
 END
 $$;
-COMMENT ON FUNCTION federated.use_step(federated.model_versions, federated.model_versions, boolean) IS
+COMMENT ON FUNCTION federated.use_step(federated.model_versions, federated.model_versions, boolean, jsonb) IS
 	'Return the command that tests or uses a session''s result; NULL if it should not be exported';
 
 CREATE OR REPLACE FUNCTION federated.result_steps(session federated.sessions, result federated.model_versions,
@@ -165,7 +167,7 @@ DECLARE
 	replaced CONSTANT federated.model_versions := federated.replaced_version(result);
 	is_worse CONSTANT boolean := 'worse' IN (judgement ->> 'code', judgement ->> 'test_verdict') IS TRUE
 		OR federated.decision_of(session) ->> 'code' = 'worse_at_most_sites';
-	use CONSTANT jsonb := federated.use_step(result, in_use, is_worse);
+	use CONSTANT jsonb := federated.use_step(result, in_use, is_worse, judgement -> 'score');
 	promote CONSTANT jsonb := federated.rollback_step(session, 'To put version %s into use', result);
 	steps jsonb[] := ARRAY[use];
 BEGIN

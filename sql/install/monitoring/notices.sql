@@ -115,7 +115,8 @@ BEGIN
 		UNION ALL SELECT federated.consent_notice(session);
 		-- After the first round, left_out() names the actual stragglers. A fleet is too large to scan for each watcher.
 		IF session.id IS NULL OR session.current_round <= 1 AND NOT federated.is_intermittent(session.config) THEN
-			RETURN QUERY SELECT federated.deadline_notice(session);
+			RETURN QUERY SELECT federated.deadline_notice(session)
+			UNION ALL SELECT n FROM federated.score_notice(session) n WHERE n IS NOT NULL;
 		END IF;
 	END IF;
 	RETURN QUERY

@@ -308,7 +308,7 @@ BEGIN
 		OR 'round_timeout' = ANY (federated.given_settings(session, workload)) THEN
 		RETURN NULL;
 	END IF;
-	timeout := federated.sufficient_timeout((federated.round_times(session, workload)).first_seconds);
+	timeout := federated.sufficient_timeout(federated.longest_task(session, workload));
 	RETURN CASE WHEN timeout > (session.config -> 'round_timeout')::numeric THEN least(timeout, 64 * 3600) END;
 END
 $$;

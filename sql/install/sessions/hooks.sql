@@ -110,6 +110,8 @@ AS $$
 BEGIN
 	IF round.kind = 'train' AND federated.protects_records(session.config) THEN
 		PERFORM federated.charge_records(session, 0);
+	ELSIF round.kind = 'evaluate' THEN
+		PERFORM federated.ask_for_score(session, round);
 	END IF;
 	IF federated.masks_round(session, round.kind) THEN
 		PERFORM federated.begin_attempt(session, round, 1, '{}');
@@ -190,6 +192,8 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	-- A masked score is read from the attempt, which ends here.
+	PERFORM federated.store_score(session, round) WHERE round.kind = 'evaluate';
 	PERFORM federated.finish_attempt(round);
 	IF round.kind = 'train' THEN
 		PERFORM federated.release_fraction(round);

@@ -39,6 +39,7 @@ BEGIN
 		'given_keys', ARRAY(SELECT k FROM unnest('{local_epochs,batch_size}'::text[]) k WHERE session.given ? k),
 		'evaluate', federated.evaluates(session, round), 'active', federated.active_tensors(session, round),
 		'sum_slots', federated.offered_slots(session, island_id),
+		'score_against', CASE round.kind WHEN 'evaluate' THEN federated.score_against(round.id) END,
 		'old_split', federated.task_has_old_split(session, round, island_id),
 		'external', (SELECT p.is_external FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = task_document.island_id),
 		'correction', federated.correction_document(session, round), 'secagg', secagg,

@@ -28,7 +28,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT coalesce(jsonb_agg(t.figures || jsonb_build_object('host_id', t.host_id, 'external', t.external) ORDER BY t.host_id COLLATE "C"), '[]')
 	FROM (SELECT i.host_id, bool_and(p.is_external),
-				 federated.described_sums(federated.add_sums(array_agg(x.sums)), federated.mean_evaluation(array_agg(u.metrics -> 'evaluation')))
+				 federated.described_sums(federated.without_score(federated.add_sums(array_agg(x.sums))),
+										  federated.mean_evaluation(array_agg(u.metrics -> 'evaluation')))
 		  FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id JOIN federated.sessions s ON s.id = r.session_id
 		  JOIN federated.participants p ON p.session_id = s.id AND p.island_id = u.island_id JOIN federated.islands i ON i.id = u.island_id
 		  LEFT JOIN federated.update_sums x ON x.update_id = u.id
@@ -402,7 +403,7 @@ BEGIN
 			WHERE r.version = subject.version AND run ->> 'status' <> 'completed'),
 		'judgement', federated.judge(subject, estimates),
 		'estimates', ARRAY(
-			SELECT (e - '{comparison,first_model,candidates}'::text[])
+			SELECT (e - '{comparison,first_model,candidates,score}'::text[])
 				|| jsonb_build_object('table', federated.estimate_table(e), 'plots', federated.estimate_plots(e))
 			FROM jsonb_array_elements(estimates) e));
 END

@@ -7,17 +7,23 @@ CREATE OR REPLACE FUNCTION federated.sums_problem(sums jsonb) RETURNS text
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	problem text;
 BEGIN
 	IF jsonb_typeof(sums) <> 'object' OR sums -> '100' IS DISTINCT FROM '1' THEN
 		RETURN '"sums" must be an object whose slot "100" is 1';
 	END IF;
-	RETURN (SELECT format('slot "%s" of "sums" is not valid: slots 0 to 99 take numbers up to 1e57, and slots 100 to 16383 take counts',
-						  federated.one_line(s.key, 20))
-			FROM jsonb_each(sums) s
-			WHERE CASE WHEN s.key !~ '^(0|[1-9][0-9]{0,4})$' OR jsonb_typeof(s.value) <> 'number' THEN true
-					   WHEN s.key::integer < 100 THEN abs(s.value::numeric) > 1e57 OR scale(s.value::numeric) > 400
-					   ELSE s.key::integer > 16383 OR s.value::text !~ '^[0-9]{1,9}$' END
-			LIMIT 1);
+	SELECT format('slot "%s" of "sums" is not valid: slots 0 to 99 take numbers up to 1e57, and slots 100 to 16383 take'
+				  ' counts', federated.one_line(s.key, 20)) INTO problem
+	FROM jsonb_each(sums) s
+	WHERE CASE WHEN s.key !~ '^(0|[1-9][0-9]{0,4})$' OR jsonb_typeof(s.value) <> 'number' THEN true
+			   WHEN s.key::integer < 100 THEN abs(s.value::numeric) > 1e57 OR scale(s.value::numeric) > 400
+			   ELSE s.key::integer > 16383 OR s.value::text !~ '^[0-9]{1,9}$' END
+	LIMIT 1;
+	IF problem IS NULL AND federated.slot(sums, 76) <> 0 THEN
+		RETURN federated.score_problem(sums);
+	END IF;
+	RETURN problem;
 END
 $$;
 COMMENT ON FUNCTION federated.sums_problem(jsonb) IS 'Return why an Island''s sums are malformed, or NULL';
@@ -51,6 +57,19 @@ $$;
 COMMENT ON FUNCTION federated.sums_header(jsonb) IS
 	'Return the number of classes (0 for a regression), the positive class, and whether an Island merged its bins';
 
+CREATE OR REPLACE FUNCTION federated.allows_sums(session federated.sessions) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (federated.is_private(session.config) OR federated.protects_records(session.config)
+			OR session.config ->> 'secagg_metrics' = 'none'
+			OR session.config @> '{"secagg_metrics": "visible", "secagg_weights": "hidden"}') IS NOT TRUE;
+END
+$$;
+COMMENT ON FUNCTION federated.allows_sums(federated.sessions) IS
+	'Return whether a session may get exact sums: it has no noise, and hides neither metrics nor counts';
+
 CREATE OR REPLACE FUNCTION federated.slot_count(session federated.sessions, island_id bigint, with_pairs boolean)
 RETURNS integer
 LANGUAGE plpgsql STABLE
@@ -60,20 +79,25 @@ DECLARE
 	terms jsonb;
 	slots integer;
 BEGIN
-	IF federated.is_private(session.config) OR federated.protects_records(session.config) OR session.config ->> 'secagg_metrics' = 'none'
-		OR session.config @> '{"secagg_metrics": "visible", "secagg_weights": "hidden"}' THEN
+	IF NOT federated.allows_sums(session) THEN
 		RETURN 0;
 	END IF;
 	terms := federated.site_terms(session.workload_id, island_id);
 	slots := coalesce(jsonb_path_query_first(terms, '$.sum_slots ? (@ >= 104 && @ <= 16384)')::integer, 0);
 	IF with_pairs AND terms @> '{"pairs": true}' AND session.kind = 'training' AND slots < 16384 THEN
+		-- An Island with too few persons would make the masked total useless, after all others have worked for it.
+		IF slots = 0 AND federated.offers_score(session, terms) AND NOT (federated.masks_round(session, 'evaluate')
+			AND federated.has_few_persons(session.workload_id, island_id)) THEN
+			RETURN federated.score_slots();
+		END IF;
 		RETURN greatest(slots, 104) + 1;
 	END IF;
 	RETURN slots;
 END
 $$;
 COMMENT ON FUNCTION federated.slot_count(federated.sessions, bigint, boolean) IS
-	'Return the length of an Island''s sums in a session, or 0. One spare slot asks for paired sums';
+	'Return the length of an Island''s sums in a session, or 0. One spare slot asks for paired sums, and'
+	' score_slots() also leaves room for a score';
 
 CREATE OR REPLACE FUNCTION federated.offered_slots(session federated.sessions, island_id bigint) RETURNS integer
 LANGUAGE plpgsql STABLE
@@ -95,13 +119,20 @@ $$;
 COMMENT ON FUNCTION federated.common_slots(federated.sessions) IS
 	'Return the length of the sums if all present and future participants send them, or NULL';
 
-CREATE OR REPLACE FUNCTION federated.masked_sum_words(session federated.sessions) RETURNS integer
+CREATE OR REPLACE FUNCTION federated.masked_slots(session federated.sessions) RETURNS integer
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT coalesce((SELECT substring(convert_from(k.task_text, 'UTF8') FROM '(?n)^sum_slots=i:([0-9]+)$')::integer + 1100
-					 FROM federated.secagg_tasks k WHERE k.session_id = session.id AND session.config ->> 'secagg_metrics' = 'masked'), 0)
+	SELECT substring(convert_from(k.task_text, 'UTF8') FROM '(?n)^sum_slots=i:([0-9]+)$')::integer
+	FROM federated.secagg_tasks k WHERE k.session_id = session.id AND session.config ->> 'secagg_metrics' = 'masked'
 $$;
+COMMENT ON FUNCTION federated.masked_slots(federated.sessions) IS
+	'Return the length of a session''s masked sums, or NULL if it has none';
+
+CREATE OR REPLACE FUNCTION federated.masked_sum_words(session federated.sessions) RETURNS integer
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT coalesce(federated.masked_slots(session) + 1100, 0) $$;
 COMMENT ON FUNCTION federated.masked_sum_words(federated.sessions) IS
 	'Return how many auxiliary values carry the sums: twelve for each moment, and one for each count';
 
@@ -152,7 +183,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	session CONSTANT federated.sessions := (SELECT s FROM federated.sessions s WHERE s.id = round.session_id);
-	sums CONSTANT jsonb := federated.total_sums(session, round);
+	sums CONSTANT jsonb := federated.without_score(federated.total_sums(session, round));
 	figures CONSTANT jsonb := federated.figures(sums, means);
 	keeps_mean_auc boolean;
 BEGIN

@@ -1,0 +1,35 @@
+"""Writes the sums of a site's score from its rows, as docs/dev/statistics.md specifies them."""
+
+from collections import defaultdict
+
+SCORE_SLOTS = 430
+TASK = {"options": {"inputs": ["text"], "target": "fields"}, "answer": {"kind": "json"}}
+
+
+def offer(paths=(), **figures):
+    """Return the summary of a site that has agreed to send scores."""
+    terms = {"share": ["counts"], "pairs": True, "scores": {"metric": "exact_match", "paths": list(paths)}}
+    return {"terms": terms, **figures}
+
+
+def rows_of(wins, losses, both_right=0, rows_a_person=1):
+    """Return rows of a person, the result's score and the rival's."""
+    scores = [(1, 0)] * wins + [(0, 1)] * losses + [(1, 1)] * both_right
+    return [(number // rows_a_person, *pair) for number, pair in enumerate(scores)]
+
+
+def score_sums(rows, fields=()):
+    """Add up a site's rows. Each of the fields has the five counts of a path."""
+    persons = defaultdict(list)
+    for person, *scores in rows:
+        persons[person].append(scores)
+    sums = defaultdict(int, {100: 1, 76: 1})
+    for own in persons.values():
+        w, a, b = len(own), sum(a for a, _ in own), sum(b for _, b in own)
+        totals = {70: 1, 71: w, 72: w * w, 73: a, 74: w * a, 75: a * a, 60: b, 61: w * b, 62: b * b, 63: a * b}
+        totals |= {64: sum(a > b for a, b in own), 65: sum(a < b for a, b in own)}
+        for slot, total in totals.items():
+            sums[slot] += total
+    for place, counts in enumerate(fields):
+        sums.update(enumerate(counts, 105 + 5 * place))
+    return dict(sums)
