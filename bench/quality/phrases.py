@@ -19,8 +19,11 @@ from federated._bases.files import fetch
 from federated.recipes import describe
 from federated.recipes.chat.mask import IGNORED, Encoder, Tokens
 from federated.recipes.chat.redaction import phrases
-from federated.recipes.chat.redaction.masking import MaskedTalk
-from federated.recipes.chat.redaction.rule import Redaction, label_count, readers_of
+from federated._data.example import Example
+from federated._data.identifiers import Detector
+from federated.recipes.chat.redaction.protection import Masking
+from federated.recipes.chat.redaction.public import PublicAnswers
+from federated.recipes.chat.redaction.rule import Origins, Redaction, label_count, readers_of
 
 from lib.published import record
 from quality.options import common_parser, start_run
@@ -48,15 +51,15 @@ def sites_of(data: Path) -> Iterator[tuple[str, Talks]]:
 
 def by_words(encoder: Encoder, talks: Talks, real: int, length: int) -> tuple[float, list[Tokens]]:
     """Return the share of the real answers' tokens and surrogates with a loss, and the planted rows' sequences."""
-    unmasked = [MaskedTalk(talk) for talk in talks]
-    for talk in unmasked:
-        talk.original, talk.replacements = list(talk), set()
-    with patch.object(phrases, "PHRASE_WORDS", length):
-        rule, random = Redaction(encoder, unmasked, [range(len(talks))], (), ()), Random(0)
-        drawn = [rule.apply(talk, random) for talk in unmasked[:real]]
+    unmasked = [Example(line, list(talk)) for line, talk in enumerate(talks)]
+    # Without masking and expected words, only the length of a phrase decides.
+    masking, origins, random = Masking(Detector(), PublicAnswers()), Origins([range(len(talks))]), Random(0)
+    with patch.object(phrases, "PHRASE_WORDS", length), patch.object(masking, "draw", lambda talk, *_: talk):
+        rule = Redaction(encoder, masking, unmasked, origins, learns_expected_words=False)
+        drawn = [rule.draw(talk, random, ()) for talk in unmasked[:real]]
         kept = sum(label_count(talk.tokens or []) for talk in drawn)
         share = kept / sum(label_count(rule.encode(talk)) for talk in drawn)
-        planted = (rule.apply(talk, Random(SEED)).tokens for talk in unmasked[real:])
+        planted = (rule.draw(talk, Random(SEED), ()).tokens for talk in unmasked[real:])
         return share, [cast(list[Tokens], sequences)[0] for sequences in planted]
 
 

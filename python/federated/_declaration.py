@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -87,14 +86,6 @@ class Declaration:
     def exchange(self, cells: Sequence[str]) -> list[dict[str, Any]]:
         """Return the messages of a row whose last cell is the answer."""
         return [*self.prompt(cells[:-1]), {"role": "assistant", "content": cells[-1]}]
-
-    def texts_in(self, message: str) -> tuple[str, ...]:
-        """Return texts from which prompt() builds this user's message."""
-        if len(self.inputs) == 1:
-            return (message,)
-        parts = re.fullmatch("\n\n".join(f"{re.escape(name)}:\n(.*?)" for name in self.inputs), message, re.DOTALL)
-        assert parts, "the message is a prompt of this task"
-        return parts.groups()
 
     @property
     def form(self) -> str:

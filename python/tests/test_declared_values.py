@@ -219,7 +219,7 @@ def test_a_dataframe_gives_the_texts_of_its_parquet_file(tmp_path):
     texts = [("250000.1", str(ids[0]), '{"a": 2, "b": 1}'), ("", str(ids[1]), "{}")]
 
     def texts_in(sheet):
-        return [task.texts_in(one.messages[0]["content"]) for one in prompts_in(sheet, task)]
+        return [tuple(one.cells[name] for name in task.inputs) for one in prompts_in(sheet, task)]
 
     assert texts_in(read_declared(file, task.columns, {})) == texts
     assert texts_in(sheet_of_records(records_of(pd.read_parquet(file, dtype_backend="pyarrow")), {})) == texts

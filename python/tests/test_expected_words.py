@@ -3,6 +3,7 @@
 import re
 from dataclasses import replace
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 import torch
@@ -106,14 +107,27 @@ def test_a_limited_word_has_a_gradient_only_within_the_limit(chat, monkeypatch, 
     assert {costs[word] <= middle for word in costs} == {False, True}
     total = chat.example_losses(net, talks) @ torch.tensor([float(chat.example_weight(talk)) for talk in talks])
     trained = [one for one in net.parameters() if one.requires_grad]
-    torch.testing.assert_close(total, nats.sum())
+    excess = sum(max(0, cost - middle) for cost in costs.values())
+    torch.testing.assert_close(total, nats.sum() - excess)
     torch.testing.assert_close(torch.autograd.grad(total, trained), torch.autograd.grad(nats[is_taught].sum(), trained))
 
 
+@pytest.mark.parametrize("has_consent", [False, True])
+def test_words_that_are_never_taught_do_not_dominate_the_held_out_loss(chat, has_consent):
+    rebind(chat, learns_expected_words=has_consent)
+    data = examples_of(chat, [exchange(f"Q {n}", f"Yes {'zq' * 4}{letter}") for n, letter in enumerate("abcdefghijkl")])
+    net, talk = chat.build().eval(), data.held_out[0]
+    with torch.no_grad():
+        first, *rare, end = torch.nn.functional.cross_entropy(*chat.logits_and_labels(net, [talk]), reduction="none")
+        metrics = chat.session_metrics(net, SimpleNamespace(data=replace(data, held_out=[talk])))
+    assert sum(rare) > 2 * limit.MAX_NATS
+    assert metrics["loss"] == pytest.approx(float(first + limit.MAX_NATS + end) / (len(rare) + 2))
+
+
 def test_the_screen_states_both_shares(chat):
-    note = examples_of(chat, [exchange(f"a rash {n}", "Yes" + " today" * (n % 5)) for n in range(12)]).note
+    note = examples_of(chat, [*USUAL, *(exchange(f"And {n}?", "today it left it Yes") for n in range(4))]).note
     certain, limited, about = map(int, re.search(r"\((\d+)% of.*up to (\d+)% more.*about (\d+)%", note).groups())
-    assert certain <= about <= certain + limited
+    assert certain < about < certain + limited
     rebind(chat, learns_expected_words=False)
     assert "expects" not in examples_of(chat, USUAL).note
 

@@ -58,7 +58,7 @@ def test_fewer_than_one_person_in_200_keeps_a_full_name(chat, count):
         name, (seen, learned) = name_in[talk[0]["content"]], step(chat, talk)
         assert learned == f"{talk[1]['content']}<|end|>"
         kept += all(part in seen for part in name)
-        of_frequent_parts += all(part.lower() in talk.redaction.substitution.frequent for part in name)
+        of_frequent_parts += all(part.lower() in talk.protection.substitution.frequent for part in name)
     print(
         f"Of {len(trained):,} persons in training, {of_frequent_parts:,} have two frequent names, and {kept} keep both."
     )

@@ -24,8 +24,8 @@ VALUES = [
 
 def redacted(chat, *exchanges):
     """Return the texts of each exchange, as a site that has never seen their words would train on them."""
-    redaction = examples_of(chat, USUAL).trained[0].redaction
-    talks = [redaction.apply(chat._redactor.stored(exchange(*texts)), Random(0)) for texts in exchanges]
+    redaction = examples_of(chat, USUAL).trained[0].protection
+    talks = [redaction.draw(chat._redactor.stored(exchange(*texts)), Random(0), ()) for texts in exchanges]
     return [tuple(part["content"] for part in talk) for talk in talks]
 
 
@@ -36,10 +36,12 @@ def test_values_stay_in_questions_and_answers(chat):
     assert redacted(chat, *exchanges) == exchanges
 
 
-def test_a_rare_value_gets_no_loss(chat):
-    talk = examples_of(chat, [exchange(f"Is it ${n}?", f"Yes ${n}") for n in range(630, 645)]).trained[0]
-    seen, learned = step(chat, talk)
-    assert talk[0]["content"] in seen and learned == "Yes $<|end|>"
+def test_a_rare_value_gets_a_limited_loss_only_if_it_is_copied(chat):
+    talk = examples_of(chat, [exchange(f"Is it ${n}?", f"Yes ${n}, ${n + 99}") for n in range(630, 645)]).trained[0]
+    (seen, learned), (drawn,) = step(chat, talk), chat._redrawn([talk])
+    (copied,) = re.findall(r"\d+", talk[0]["content"])
+    assert talk[0]["content"] in seen and learned == f"Yes ${copied}, $<|end|>"
+    assert copied in (chat.tokenizer.decode(drawn.tokens[0].ids[at.start : at.stop]) for at in drawn.limited[0])
 
 
 def test_other_numbers_get_a_placeholder_even_if_they_are_copied(chat):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, overload
 
@@ -38,6 +38,10 @@ class Example(Sequence[Message]):
     replacements: frozenset[str] = frozenset()
     # The token sequences, if the protection decides which tokens get a loss.
     tokens: Sequence[Any] | None = None
+    # For each sequence, the token positions of the words whose loss is limited.
+    limited: Sequence[Sequence[range]] = ()
+    # The identifiers in the answer that are learned as they are, because they are frequent or public.
+    freed_codes: Collection[str] = ()
     # Whether the answer has a placeholder that the input lacks. No model's answer to this row counts as right.
     hides_value: bool = False
     # The protection that draws this example anew for each training step.

@@ -213,9 +213,9 @@ class TenantData(SiteData):
         errors = {true_id(tenant): error for tenant, error in self.errors.items()}
         yield from (*screen.listed(errors), *self.notes, *screen.terms(self.tenants))
         if self.site.settings.redacts and not self.recipe.privacy and not self.site.settings.requires_record_noise:
-            talks = [data.reading.examples.trained[0] for data in self.members.values()]
-            yield screen.redaction([talk.redaction.learned_share for talk in talks])
-            yield from talks[0].redaction.tenant_notes([talk.redaction for talk in talks])
+            rules = [data.reading.examples.trained[0].protection.text_rule for data in self.members.values()]
+            yield screen.redaction([rule.learned_share for rule in rules])
+            yield from rules[0].tenant_notes(rules)
             yield from self.field_notes()
 
     def field_notes(self) -> Iterator[str]:

@@ -17,7 +17,6 @@ from ..._data.example import Example, Message
 from ...errors import FederatedError
 from ..recipe import Recipe
 from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
-from .redaction.masking import MaskedTalk
 
 
 class TooLong(Unlearnable):
@@ -95,7 +94,7 @@ class ChatEncoding(Recipe):
 
     def sequences(self, messages: Sequence[Message]) -> list[Tokens]:
         """Return the tokens and labels of a conversation. It is tokenised once."""
-        if isinstance(messages, (Example, MaskedTalk)) and messages.tokens:
+        if isinstance(messages, Example) and messages.tokens:
             return list(messages.tokens)
         messages = list(messages)
         key = hashlib.sha256(repr(messages).encode()).digest()

@@ -11,7 +11,7 @@ from typing import Any
 from ..._data import Sheet
 from ..._data.conversations import missing_ids
 from ..._data.conversations.formats import conversations
-from ..._data.conversations.id_columns import IdColumn, candidates, columns_of
+from ..._data.conversations.id_columns import candidates, columns_of
 from ..._data.conversations.messages import learned, problem, with_system
 from ..._data.conversations.misreading import warn_of_misreading
 from ..._data.conversations.units import PERSON, stored_unit
@@ -26,7 +26,6 @@ from ..persons import person_key
 from .encoding import ChatEncoding, TooLong
 from .mask import Unlearnable
 from .passages import passages_of
-from .redaction.fields.protection import FieldProtection
 from .redaction.redactor import Redactor
 from .report import notes_on, system_notes
 from .sources.conversations import ConversationFinder
@@ -70,7 +69,7 @@ class ExampleMaker:
             parts[texts[line]] = [replace(document, messages=[{"role": "text", "content": text}]) for text in own]
         data.trained, data.groups = passages(data.trained, data.groups)
         data.held_out, data.held_out_groups = passages(data.held_out, data.held_out_groups)
-        data, protection = protect(self.recipe, self.redactor, sheet, data)
+        data, protection = self.redactor.protect(self.recipe, sheet, data)
         note = f"The documents are learned as {sum(map(len, parts.values())):,} passages."
         return replace(data, notes=[note, *protection.notes])
 
@@ -84,7 +83,7 @@ class ExampleMaker:
         data = self.recipe.hold_out(sheet, rows, reading.left_out | grouping.left_out | fitting.left_out)
         data.trained, data.held_out = ([fitted[one.line] for one in side] for side in (data.trained, data.held_out))
         held_lines = [one.line for one in data.held_out]
-        data, protection = protect(self.recipe, self.redactor, sheet, replace(data, sources=sources))
+        data, protection = self.redactor.protect(self.recipe, sheet, replace(data, sources=sources))
         if not self.recipe.protects_persons:
             # A session that chooses record-level privacy evaluates no chat model.
             is_evaluated = not self.recipe.privacy or bool(self.recipe._spec.privacy)
@@ -191,28 +190,14 @@ class ExampleMaker:
         return self.recipe.length_problem(self.redactor.stored(messages))
 
 
-def protect(recipe: ChatEncoding, redactor: Redactor, sheet: Sheet, data: Examples) -> tuple[Examples, Report]:
-    """Return the examples as a site that masks or redacts stores them, and the consent screen's lines on that."""
-    rows: dict[int, Any] = {one.line: one for one in (*data.trained, *data.held_out)}
-    lines, task = [one.line for one in data.trained], recipe._spec.declaration
-    notes = list(redactor.identifier_notes((*data.trained, *data.held_out), recipe.is_built_in))
-    trained, held_out = (list(map(redactor.stored, side)) for side in (data.trained, data.held_out))
-    data = replace(data, trained=trained, held_out=held_out)
-    notes += redactor.count_phrases(recipe, sheet, data, lines)
-    if task and redactor.context.masks and (fields := FieldProtection(recipe, redactor, task, data)).talks:
-        own = fields.apply(sheet, lines, rows, [IdColumn("", cells) for cells in data.sources.ids])
-        notes = own if len(fields.talks) == len(rows) else list(dict.fromkeys([*notes, *own]))
-    return data, Report(notes=notes)
-
-
 def without_trained_conversations(sheet: Sheet, data: Examples, needs_held_out: bool) -> Examples:
     """Leave out the held-out rows of a trained conversation. Training on them would widen what a site learns."""
     keys = data.sources.conversations
-    seen = {key for one in data.trained if (key := keys.get(one.original.line))}
-    dropped = {one.original.line: ALSO_TRAINED for one in data.held_out if keys.get(one.original.line) in seen}
+    seen = {key for one in data.trained if (key := keys.get(one.line))}
+    dropped = {one.line: ALSO_TRAINED for one in data.held_out if keys.get(one.line) in seen}
     if not dropped:
         return data
-    kept = [index for index, one in enumerate(data.held_out) if one.original.line not in dropped]
+    kept = [index for index, one in enumerate(data.held_out) if one.line not in dropped]
     if not kept and needs_held_out:
         sheet.warn(
             "every held-out row belongs to a conversation that is also trained on, so this site's figures are too good."

@@ -234,8 +234,9 @@ class Chat(ChatEncoding):
         for part in tracked(list(micro_batches(self, examples)), "evaluating"):
             logits, labels = self.logits_and_labels(net, part)
             losses = torch.nn.functional.cross_entropy(logits, labels, reduction="none").cpu()
-            loss += losses.sum().item()
-            for talk, scored in zip(part, losses.split([int(self.example_weight(one)) for one in part]), strict=True):
+            views = [self._redactor.evaluated(self, talk) for talk in part]
+            for talk, scored in zip(part, self._limited_losses(losses, views), strict=True):
+                loss += scored.sum().item()
                 means[id(talk)] = scored.sum().item() / max(1, len(scored))
             own = [(talk, length) for talk in part for length in self._answer_lengths(talk)]
             found = (logits.argmax(1) == labels).cpu().split([length for _, length in own])
@@ -284,12 +285,12 @@ class Chat(ChatEncoding):
 
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
         losses = torch.nn.functional.cross_entropy(*self.logits_and_labels(net, examples), reduction="none")
-        parts = losses.split([int(self.example_weight(messages)) for messages in examples])
-        means = []
-        for talk, part in zip(examples, parts, strict=True):
-            taught = within_limit(part, self.sequences(talk), getattr(talk, "limited", ()))
-            means.append(taught.sum() / max(1, len(taught)))
-        return torch.stack(means)
+        return torch.stack([part.sum() / max(1, len(part)) for part in self._limited_losses(losses, examples)])
+
+    def _limited_losses(self, losses: torch.Tensor, examples: Sequence[Any]) -> Iterator[torch.Tensor]:
+        """Split the losses of the scored tokens by example, and cap those of the words that redaction limits."""
+        for talk, part in zip(examples, losses.split([int(self.example_weight(one)) for one in examples]), strict=True):
+            yield within_limit(part, self.sequences(talk), talk.limited) if isinstance(talk, Example) else part
 
     def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor]:
         rows = [tokens for messages in examples for tokens in self.sequences(messages)]

@@ -90,8 +90,8 @@ def shareable_values(recipe: Any, sheet: Sheet) -> set[tuple[str, str]]:
     with reading_test_set():
         examples = redacted(recipe, sheet)
     allowed, refused = set[tuple[str, str]](), set[tuple[str, str]]()
-    for talk in (talk for talk in (examples.trained if examples else ()) if talk.field_rule):
-        for scalar, is_shareable in talk.field_rule.shareable(talk.original).items():
+    for talk in (talk for talk in (examples.trained if examples else ()) if talk.protection.field_rule):
+        for scalar, is_shareable in talk.protection.field_rule.shareable(talk.original).items():
             (allowed if is_shareable else refused).add((path_of(scalar.steps), scalar.text))
     return allowed - refused
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -31,7 +31,7 @@ def is_role(name: str) -> bool:
     return role_of(name) in (*ROLES, *HELPDESK_ROLES)
 
 
-def author_names(sheet: Sheet, talks: Iterable[list[Message]]) -> dict[str, set[str]]:
+def author_names(sheet: Sheet, talks: Iterable[Sequence[Message]]) -> dict[str, set[str]]:
     """Return the agents' names by the column or field that has them. The answer "author" names another column."""
     if (chosen := sheet.answers.get("author")) is not None:
         sheet.found["author"] = ""

@@ -45,7 +45,7 @@ def histories(keys: Sequence[int]) -> list[int]:
     return list(accumulate(keys, lambda before, key: hash((before, key))))
 
 
-def conversation_ids(talks: Sequence[list[Message]]) -> list[int]:
+def conversation_ids(talks: Sequence[Sequence[Message]]) -> list[int]:
     """Give copies the same ID, whatever their system message.
 
     Some exports have a row for each answer, with the conversation up to it or with its last turns. Those rows get the
@@ -93,7 +93,7 @@ def snapshot_ids(texts: Sequence[Sequence[str]]) -> list[int]:
     return ids
 
 
-def overlaps(talks: Sequence[list[Message]]) -> Iterator[dict[int, Hashable]]:
+def overlaps(talks: Sequence[Sequence[Message]]) -> Iterator[dict[int, Hashable]]:
     """Yield groups of rows, by index, that share too much to be different conversations. Short copies do not."""
     texts = [plain_texts(talk) for talk in talks]
     for ids in (conversation_ids(talks), snapshot_ids(texts)):
@@ -109,7 +109,7 @@ def overlaps(talks: Sequence[list[Message]]) -> Iterator[dict[int, Hashable]]:
     yield {index: one for index, one in beginnings.items() if sizes[one] <= MAX_BRANCHES}
 
 
-def shared_lengths(talks: Sequence[list[Message]]) -> Iterator[int]:
+def shared_lengths(talks: Sequence[Sequence[Message]]) -> Iterator[int]:
     """Yield how many messages of each conversation lead up to an answer that an earlier one has after the same turns.
 
     The branches of a conversation share their beginning, and copies share everything.
@@ -136,7 +136,7 @@ def ticket_column(sheet: Sheet) -> str | None:
     return None
 
 
-def origins(sheet: Sheet, talks: Sequence[list[Message]], lines: Sequence[int]) -> tuple[list[list[Hashable]], str]:
+def origins(sheet: Sheet, talks: Sequence[Sequence[Message]], lines: Sequence[int]) -> tuple[list[list[Hashable]], str]:
     """Return the origin of each training example by its text, and also by a column of IDs, which is returned too.
 
     `lines` are those of the training examples. The held-out ones follow them in `talks`, and may link two of them.

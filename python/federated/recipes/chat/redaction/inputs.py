@@ -5,15 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from ...._data.conversations.messages import Message
 from ...._data.conversations.units import PERSON
+from ...._data.example import Example
 from ...._data.field_paths import walk
 from ...._data.lists import parsed
 from ...._data.sheet import plain_name
 from ...._declaration import Declaration
 from ...._text import shell_words
 from ...table.column_names import hints_of
-from .masking import MaskedTalk
 from .names import WORDS
 from .phrases import MIN_SOURCES
 from .surrogates import words_of
@@ -21,10 +20,6 @@ from .surrogates import words_of
 # A text of at most so many words is a value, unless it ends as a sentence does.
 MAX_VALUE_WORDS = 4
 SENTENCE_END = re.compile(r" [a-z]+[.?!]$")
-
-
-def cells_of(task: Declaration, messages: list[Message]) -> dict[str, str]:
-    return dict(zip(task.inputs, task.texts_in(messages[-2]["content"]), strict=True))
 
 
 def is_value(text: str) -> bool:
@@ -36,20 +31,20 @@ def is_name_column(column: str) -> bool:
     return "identifier" in hints_of(column) and bool(re.search(r"name|\bnom", plain_name(column)))
 
 
-def possible_names(task: Declaration, messages: list[Message]) -> set[str]:
+def possible_names(task: Declaration, example: Example) -> set[str]:
     """Return the capitalised words of the values in a row's inputs, and all their words in a column of names."""
     found = set[str]()
-    for column, cell in cells_of(task, messages).items():
-        values = (text for _, text in walk(parsed(cell)) if isinstance(text, str) and is_value(text))
+    for column in task.inputs:
+        values = (text for _, text in walk(parsed(example.cells[column])) if isinstance(text, str) and is_value(text))
         words = {word for text in values for word in WORDS.findall(text) if len(word) > 1}
         found |= words if is_name_column(column) else {word for word in words if word != word.lower()}
     return found
 
 
-def name_warnings(task: Declaration, talks: Sequence[MaskedTalk]) -> Iterator[str]:
+def name_warnings(task: Declaration, talks: Sequence[Example]) -> Iterator[str]:
     """Warn of each column of names that has cells which these redacted rows still contain."""
     for column in filter(is_name_column, task.inputs):
-        names = [set(WORDS.findall(cells_of(task, talk.original)[column])) for talk in talks]
+        names = [set(WORDS.findall(talk.cells[column])) for talk in talks]
         kept = sum(bool(name) and name <= words_of(talk[-2:-1]) for name, talk in zip(names, talks, strict=True))
         if kept:
             yield (

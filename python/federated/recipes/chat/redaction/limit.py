@@ -21,19 +21,21 @@ LimitedWords = Sequence[Sequence[range]]
 
 
 def within_limit(losses: Tensor, sequences: Sequence[Tokens], limited: LimitedWords) -> Tensor:
-    """Return the losses of an example's scored tokens, without a gradient for the limited words that cost too much.
+    """Return the losses of an example's scored tokens, with each limited word capped at MAX_NATS.
 
-    The values stay, so that the reported training loss does not fall when the model gets worse.
+    A word above the cap has no gradient.
     """
     if not any(limited):
         return losses
-    costs, is_taught, offset = losses.tolist(), [True] * len(losses), 0
+    costs, scales, offset = losses.tolist(), [1.0] * len(losses), 0
     for tokens, words in zip(sequences, limited, strict=True):
         # The index in `losses` at which each position begins. Nothing predicts the first token.
         starts = [offset, *accumulate((label != IGNORED for label in tokens.labels[1:]), initial=offset)]
         for word in words:
             # A sequence may have been cut at the context length.
             first, end = (starts[min(position, len(starts) - 1)] for position in (word.start, word.stop))
-            is_taught[first:end] = [sum(costs[first:end]) <= MAX_NATS] * (end - first)
+            if (cost := sum(costs[first:end])) > MAX_NATS:
+                scales[first:end] = [MAX_NATS / cost] * (end - first)
         offset = starts[-1]
-    return torch.where(torch.tensor(is_taught, device=losses.device), losses, losses.detach())
+    is_capped = torch.tensor([scale < 1 for scale in scales], dtype=torch.bool, device=losses.device)
+    return torch.where(is_capped, losses.detach() * losses.new_tensor(scales), losses)

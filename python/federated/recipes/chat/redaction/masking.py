@@ -15,12 +15,13 @@ from random import Random
 from typing import Any
 
 from ...._data.conversations.messages import Message
+from ...._data.example import Example
 from ...._data.identifiers import CODES, KINDS, Detector, Known, Span, birth_dates, codes, plain, shaped_like, surrogate
 from ...._data.lists import parsed
 from ...._data.markup import without_markup
 from ...._data.sheet import WARNING
 from ...._notes import NoteCode, coded
-from ..mask import REASONING_FIELDS, Tokens
+from ..mask import REASONING_FIELDS
 from .public import NO_PUBLIC_ANSWERS, PublicAnswers
 from .values import DIGIT, is_value
 
@@ -36,25 +37,6 @@ ANSWERING = ("assistant", "text")
 AMBIGUOUS_KINDS = ("NUMBER", "CODE", "PRIVATE")
 ROUND_OR_DECIMAL = re.compile(r"[1-9]\d{2,5}00|\d{1,6}\.\d+|\d{1,3}(?:[ .]\d{3})*[ .]000")
 NUMBER_AND_WORD = re.compile(r"[1-9]\d{4,6} [^\W\d]+")
-
-
-class MaskedTalk(list[Message]):
-    """Holds a masked conversation, with the original from which other surrogates can be drawn."""
-
-    original: list[Message]
-    # The surrogates and placeholders, as they are spelled.
-    replacements: set[str]
-    # A conversation that is drawn for one step is not worth a place in the recipe's cache.
-    tokens: list[Tokens] | None = None
-    # For each of those sequences, the positions of the words that are taught only if the model nearly knows them.
-    limited: Sequence[Sequence[range]] = ()
-    # The Redaction that has the counts of this conversation's Island. Its module builds on this one.
-    redaction: Any = None
-    # The FieldRule that replaces it for a declared JSON answer or label, and the codes that this row keeps under it.
-    field_rule: Any = None
-    freed_codes: Collection[str] = ()
-    # Whether the answer has a placeholder that the input lacks. No model's answer to this row counts as right.
-    hides_value = False
 
 
 def rewritten(value: Any, change: Callable[[str, str], str], key: str = "") -> Any:
@@ -74,7 +56,7 @@ def rewritten(value: Any, change: Callable[[str, str], str], key: str = "") -> A
 
 
 def rewritten_messages(
-    messages: list[Message], change: Callable[[str, str, str], str], public: PublicAnswers = NO_PUBLIC_ANSWERS
+    messages: Sequence[Message], change: Callable[[str, str, str], str], public: PublicAnswers = NO_PUBLIC_ANSWERS
 ) -> list[Message]:
     """Apply `change(role, lead, text)` to all texts. The lead is a value's JSON key, or the end of the last message."""
 
@@ -92,7 +74,7 @@ def rewritten_messages(
 
 
 def identifiers(
-    messages: list[Message], detector: Detector, public: PublicAnswers = NO_PUBLIC_ANSWERS
+    messages: Sequence[Message], detector: Detector, public: PublicAnswers = NO_PUBLIC_ANSWERS
 ) -> dict[str, str]:
     """Return the kind of each identifier, which is spelled without its markup."""
     found = {}
@@ -144,7 +126,7 @@ def has_meaning(text: str, lead: str, span: Span, has_unit: bool = False) -> boo
     return not any(code.start == 0 for code in codes(CODES, near, len(before)))
 
 
-def possible_values(messages: list[Message], spans: Callable[[str, str], list[Span]]) -> set[str]:
+def possible_values(messages: Sequence[Message], spans: Callable[[str, str], list[Span]]) -> set[str]:
     """Return the identifiers on which an answer may depend, in their plain spelling."""
     values, ambiguous, answered = set[str](), set[str](), set[str]()
     # A word that follows a number in both the prompt and the answer may be its unit, in any language.
@@ -176,12 +158,12 @@ def with_valid_json(old: str, new: str) -> str:
 
 
 def masked(
-    messages: list[Message],
+    messages: Sequence[Message],
     detector: Detector,
     random: Random,
     hidden: Collection[str] = (),
     public: PublicAnswers = NO_PUBLIC_ANSWERS,
-) -> MaskedTalk:
+) -> Example:
     """Replace the identifiers of a conversation, and the strings in `hidden`."""
     known = Known(dict.fromkeys(hidden, "PRIVATE") | identifiers(messages, detector, public))
     replacements, spelled = Replacements(random), set[str]()
@@ -197,13 +179,13 @@ def masked(
             done = end
         return with_valid_json(text, "".join(parts) + text[done:])
 
-    talk = MaskedTalk(rewritten_messages(messages, mask, public))
-    talk.original, talk.replacements = messages, spelled
-    return talk
+    changed = rewritten_messages(messages, mask, public)
+    example = messages if isinstance(messages, Example) else Example(0, list(messages))
+    return example.protected(changed, replacements=frozenset(spelled))
 
 
 def masking_notes(
-    talks: Iterable[list[Message]], detector: Detector, masks: bool, redacts: bool = False, can_redact: bool = True
+    talks: Iterable[Sequence[Message]], detector: Detector, masks: bool, redacts: bool = False, can_redact: bool = True
 ) -> Iterator[str]:
     """Count the distinct identifiers for the consent screen. It may be a log, so it shows none of them."""
     kinds = Counter({plain(text): kind for one in talks for text, kind in identifiers(one, detector).items()}.values())

@@ -1,42 +1,34 @@
-"""Decides what one Island's training may see of its conversations."""
+"""Chooses the protection of each of an Island's examples, and draws the examples for the training steps."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from random import Random
-from typing import Any, cast
 
 from ...._data import Sheet
+from ...._data.conversations.messages import Message
 from ...._data.declared import answer_key
+from ...._data.example import Example, Report
 from ...._data.identifiers import Detector
 from ...._data.sheet import GROUP
-from ...._declaration import Declaration
 from ...context import SiteContext
 from ...examples import Examples
 from ..encoding import ChatEncoding
 from ..mask import Tokens
 from .authors import author_names
 from .copies import origins
-from .fields.rule import RowRule
+from .fields.protection import FieldMasking, FieldRedaction
 from .fields.scalars import has_fields
-from .fields.secrets import has_any, pattern_matches
-from .masking import MaskedTalk, masked, masking_notes
-from .phrases import Sources
+from .masking import masked, masking_notes
+from .protection import Masking, Protection, sparing_codes
 from .public import PublicAnswers
-from .rule import Redaction, readers_of, rule_notes
-
-
-def sources_of(sheet: Sheet, examples: Examples, lines: Sequence[int]) -> tuple[Sources, str]:
-    """Return the origins by which the training rows are counted, and the column that joins rows, if there is one."""
-    sources, column = origins(sheet, [talk.original for talk in (*examples.trained, *examples.held_out)], lines)
-    sources += [list(examples.groups)] if examples.groups else []
-    return sources + examples.sources.of(lines), column
+from .rule import Origins, Redaction
 
 
 class Redactor:
-    """Applies masking, the list of memorised strings and the rule of rare phrases, as far as the context asks for them.
+    """Applies the protection that a site's context asks for, and keeps the list of memorised strings.
 
     It keeps no reference to its recipe, so that dropping a tenant's recipe frees its caches at once.
     """
@@ -62,71 +54,105 @@ class Redactor:
         """Under record-level privacy the rule is off for updates, because it depends on other rows."""
         return self.context.redacts and (self.context.redacts_tuning if self.context.is_tuning else not self.is_private)
 
-    def identifier_notes(self, talks: Iterable[list[Any]], can_redact: bool) -> Iterator[str]:
-        return masking_notes(talks, self.detector, self.context.masks, self.context.redacts, can_redact)
+    def detector_for(self, talk: Sequence[Message]) -> Detector:
+        return sparing_codes(self.detector, talk, self.hidden) if isinstance(talk, Example) else self.detector
 
-    def stored(self, messages: list[Any]) -> list[Any]:
+    def stored(self, talk: Sequence[Message]) -> Example:
         """Mask with fixed surrogates, so that the evaluations of different rounds can be compared."""
-        return masked(messages, self.detector, Random(0), public=self.public) if self.context.masks else messages
+        return masked(talk, self.detector, Random(0), public=self.public)
 
-    def count_phrases(self, recipe: ChatEncoding, sheet: Sheet, examples: Examples, lines: Sequence[int]) -> list[str]:
-        """Give the examples the counts of their training rows, and return the consent screen's lines on them."""
-        context, talks, task = self.context, examples.trained, recipe._spec.declaration
-        if not self.drops_rare_phrases:
-            return ["Names and rare phrases are learned too. Only the noise protects them."] if context.redacts else []
-        sources, column = sources_of(sheet, examples, lines)
-        are_documents = all(talk[0]["role"] == "text" for talk in talks)
-        authors = None if are_documents else author_names(sheet, (talk.original for talk in talks))
-        if authors and task:
-            # A declared column of answers may be called "agent".
-            authors.pop(sheet.found[answer_key(task.target)], None)
+    def protect(self, recipe: ChatEncoding, sheet: Sheet, data: Examples) -> tuple[Examples, Report]:
+        """Return the examples as the site stores them, and the consent screen's lines on their protection."""
+        if not self.context.masks:
+            talks = (*data.trained, *data.held_out)
+            return data, Report(notes=[*masking_notes(talks, self.detector, False, can_redact=recipe.is_built_in)])
+        data = replace(data, trained=[*map(self.stored, data.trained)], held_out=[*map(self.stored, data.held_out)])
+        for_text, for_fields = self.counting(recipe, sheet, data) if self.drops_rare_phrases else self.by_row(recipe)
+        sides = [
+            [store(recipe, for_fields if for_fields and is_by_field(recipe, one) else for_text, one) for one in side]
+            for side in (data.trained, data.held_out)
+        ]
+        notes: list[str] = []
+        for protection in filter(None, (for_text, for_fields)):
+            trained, held_out = ([one for one in side if one.protection is protection] for side in sides)
+            if trained or held_out:
+                notes += protection.notes(trained, held_out)
+        if self.context.redacts and not self.drops_rare_phrases:
+            notes.append("Names, rare phrases and rare values are learned too. Only the noise protects them.")
+        return replace(data, trained=sides[0], held_out=sides[1]), Report(notes=list(dict.fromkeys(notes)))
+
+    def by_row(self, recipe: ChatEncoding) -> tuple[Masking, FieldMasking | None]:
+        """Return the protections for free text and for fields in which no row influences another."""
+        masking = Masking(self.detector, self.public, recipe._spec.declaration)
+        return masking, FieldMasking(recipe.encoder, masking) if masking.task else None
+
+    def counting(self, recipe: ChatEncoding, sheet: Sheet, data: Examples) -> tuple[Redaction, FieldRedaction | None]:
+        """Return the protections for free text and for fields that count the training rows."""
+        context, (masking, fields) = self.context, self.by_row(recipe)
+        by_field = [is_by_field(recipe, one) for one in (*data.trained, *data.held_out)]
+        found = origins_of(recipe, sheet, data)
         # A site's own model may sign with the site's names.
-        names = set[str]().union(*authors.values()) if authors and not context.is_tuning else set[str]()
-        answers = (talk.original[-1]["content"] for talk in (*talks, *examples.held_out))
-        has_prose = task is None or not all(has_fields(answer, task) for answer in answers)
+        names = set[str]() if context.is_tuning else set[str]().union(*(found.authors or {}).values())
         has_limit = context.learns_expected_words and not self.is_private
-        redaction = Redaction(
-            recipe.encoder, talks, sources, names, context.keep, self.public, task, has_prose, has_limit
-        )
-        for warning in redaction.name_warnings:
+        text = Redaction(recipe.encoder, masking, data.trained, found, names, not all(by_field), has_limit)
+        for warning in text.name_warnings:
             sheet.warn(warning)
-        # A fold of a cross-validation also trains on held-out rows.
-        for talk in (*talks, *examples.held_out):
-            talk.redaction = redaction
-            # Evaluation must not expect the names, or a model would look worse the better it learns to omit them.
-            if names and not recipe.length_problem(unsigned := redaction.substitution.without_own_names(talk)):
-                talk[:] = unsigned
-        unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
-        return [*redaction.notes(), *rule_notes(redaction, unit, authors, column)]
+        if not (fields and any(by_field)):
+            return text, None
+        unit = "persons" if sheet.found.get(GROUP) or data.sources.counted else "rows"
+        return text, FieldRedaction(text, data, context.freed_fields, unit)
 
-    def detector_for(self, talk: list[Any]) -> Detector:
-        """Return the detector that spares a stored row's frequent codes, unless a model has begun to memorise them."""
-        codes = [code for code in getattr(talk, "freed_codes", ()) if not has_any(self.hidden, code)]
-        return replace(self.detector, keep=(*self.detector.keep, *codes)) if codes else self.detector
-
-    def row_rule(self, recipe: ChatEncoding, talk: MaskedTalk, task: Declaration) -> RowRule:
-        return RowRule(task, self.detector_for(talk), self.public, readers_of(recipe.encoder)[1])
-
-    def draw(self, recipe: ChatEncoding, talk: MaskedTalk, random: Random) -> MaskedTalk:
-        task = recipe._spec.declaration
-        if task and has_fields(talk.original[-1]["content"], task):
-            rule = talk.field_rule if self.drops_rare_phrases else self.row_rule(recipe, talk, task)
-            assert isinstance(rule, RowRule), "examples() counts the values"
-            return rule.example(talk.original, self.hidden).draw(random).encoded(recipe.encoder)
-        own = pattern_matches(talk.original, task, self.detector.patterns) if task else set()
-        drawn = masked(talk.original, self.detector_for(talk), random, self.hidden | own, self.public)
+    def protection_of(self, recipe: ChatEncoding, example: Example) -> Protection:
+        """Return an example's protection. Counts never reach record-level privacy, whichever reading it is given."""
+        own: Protection = example.protection
         if self.drops_rare_phrases:
-            assert talk.redaction, "examples() counts the phrases"
-            return cast(Redaction, talk.redaction).apply(drawn, random)
-        return drawn
+            assert own.text_rule, "the examples were read for this rule"
+        elif own.text_rule:
+            for_text, for_fields = self.by_row(recipe)
+            return for_fields if for_fields and own.field_rule else for_text
+        return own
 
-    def redrawn(self, recipe: ChatEncoding, talk: list[Any], random: Random) -> list[Any]:
-        """Return a stored conversation as one step trains on it."""
-        if not isinstance(talk, MaskedTalk):
+    def evaluated(self, recipe: ChatEncoding, talk: Sequence[Message]) -> Sequence[Message]:
+        """Return a stored example as a session's held-out loss counts it."""
+        if not isinstance(talk, Example) or talk.protection is None:
             return talk
-        drawn = self.draw(recipe, talk, random)
-        if drawn.tokens or drawn != talk:
-            # A surrogate can have a few more tokens than the one whose length was checked.
-            end = None if math.isinf(recipe.context_length) else int(recipe.context_length)
-            drawn.tokens = [Tokens(ids[:end], labels[:end]) for ids, labels in drawn.tokens or recipe.encode(drawn)]
-        return drawn
+        return self.protection_of(recipe, talk).evaluated(talk)
+
+    def redrawn(self, recipe: ChatEncoding, talk: Sequence[Message], random: Random) -> Sequence[Message]:
+        """Return a stored example as one step trains on it."""
+        if not isinstance(talk, Example) or talk.protection is None:
+            return talk
+        drawn = self.protection_of(recipe, talk).draw(talk, random, self.hidden)
+        if not drawn.tokens and drawn == talk:
+            return drawn
+        # A surrogate can have a few more tokens than the one whose length was checked.
+        end = None if math.isinf(recipe.context_length) else int(recipe.context_length)
+        sequences = drawn.tokens or recipe.encode(drawn.messages)
+        return replace(drawn, tokens=[Tokens(ids[:end], labels[:end]) for ids, labels in sequences])
+
+
+def is_by_field(recipe: ChatEncoding, example: Example) -> bool:
+    task = recipe._spec.declaration
+    return task is not None and has_fields(example.original[-1]["content"], task)
+
+
+def store(recipe: ChatEncoding, protection: Protection, example: Example) -> Example:
+    """Give a masked example its protection and its fixed view, unless that view exceeds the context length."""
+    view = protection.stored(example)
+    if view is not example and max(len(one.ids) for one in recipe.sequences(view)) > recipe.context_length:
+        view = replace(view, messages=example.messages, tokens=None)
+    return replace(view, protection=protection)
+
+
+def origins_of(recipe: ChatEncoding, sheet: Sheet, data: Examples) -> Origins:
+    """Find the conversations, persons and authors behind the training rows."""
+    lines, originals = [one.line for one in data.trained], [one.original for one in (*data.trained, *data.held_out)]
+    sources, column = origins(sheet, originals, lines)
+    sources += [list(data.groups)] if data.groups else []
+    are_documents = all(one[0]["role"] == "text" for one in data.trained)
+    authors = None if are_documents else author_names(sheet, originals[: len(lines)])
+    if authors and (task := recipe._spec.declaration):
+        # A declared column of answers may be called "agent".
+        authors.pop(sheet.found[answer_key(task.target)], None)
+    unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
+    return Origins(sources + data.sources.of(lines), unit, column, authors)

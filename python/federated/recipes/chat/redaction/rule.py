@@ -9,24 +9,27 @@ from __future__ import annotations
 from array import array
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from enum import IntEnum, auto
 from functools import lru_cache
+from itertools import chain
 from random import Random
+from typing import NamedTuple
 
 from ...._data.birth_dates import FIRST_RECENT_YEAR
 from ...._data.conversations.messages import Message, learned
+from ...._data.example import Example
 from ...._data.identifiers import occurrences
 from ...._data.sheet import WARNING
-from ...._declaration import Declaration
 from ..mask import IGNORED, Encoder, Tokens
 from . import cost
 from .authors import name_pattern
 from .copies import SYSTEM_ROLES, shared_lengths
 from .inputs import name_warnings, possible_names
-from .masking import ANSWERING, MaskedTalk
+from .masking import ANSWERING
 from .names import WORDS, NameFinder, caseless_scripts, is_caseless
 from .phrases import MIN_SOURCES, Phrase, Sources, Speller, frequent, phrases, without_labels
-from .public import NO_PUBLIC_ANSWERS, PublicAnswers
+from .protection import Masking, Protection
 from .surrogates import Lexicon, Substitution, Texts, compound_key, searchable, texts_of, words_of
 
 # The share of learned tokens is measured on at most this many conversations. They are in the order of a hash.
@@ -46,51 +49,86 @@ class Loss(IntEnum):
     NEVER = auto()
 
 
+class Word(NamedTuple):
+    """Holds the positions of a word's tokens in their sequence, and its fate."""
+
+    positions: list[int]
+    loss: Loss
+
+
 @lru_cache(maxsize=1)
 def readers_of(encoder: Encoder) -> tuple[Speller, Lexicon]:
     """Share what depends only on the tokenizer among tenants and readings."""
     return Speller(encoder), Lexicon(encoder.tokenizer)
 
 
-class Redaction:
-    """Knows what is frequent among the training conversations of one Island.
+class Origins(NamedTuple):
+    """Says whom the training rows stem from."""
 
-    `names` are the site's own. The strings in `keep` and the public answers are always learned. Unless
-    `learns_expected_words` is true, no word is limited: it gets a loss always or never.
+    sources: Sources
+    # The screen's name for what is counted, and the column that joins rows, if there is one.
+    unit: str = "conversations"
+    column: str = ""
+    # The agents' names by their column. None if the data cannot have authors.
+    authors: Mapping[str, Collection[str]] | None = None
+
+
+class Redaction(Protection):
+    """Protects free text, given what is frequent among the masked training examples of one Island.
+
+    `names` are the site's own. Kept strings and public answers are always learned. Unless `learns_expected_words` is
+    true, no word is limited in training: it gets a loss always or never.
     """
 
     def __init__(
         self,
         encoder: Encoder,
-        talks: Sequence[MaskedTalk],
-        sources: Sources,
-        names: Collection[str],
-        keep: Sequence[str],
-        public: PublicAnswers = NO_PUBLIC_ANSWERS,
-        task: Declaration | None = None,
+        masking: Masking,
+        talks: Sequence[Example],
+        origins: Origins,
+        names: Collection[str] = (),
         has_prose: bool = True,
         learns_expected_words: bool = True,
     ) -> None:
-        self.learns_expected_words = learns_expected_words
-        self.encoder, self.keep, self.public, self.task = encoder, keep, public, task
+        self.encoder, self.masking, self.origins = encoder, masking, origins
+        self.has_prose, self.learns_expected_words = has_prose, learns_expected_words
+        self.keep, self.public, self.task = masking.detector.keep, masking.public, masking.task
         self.speller, lexicon = readers_of(encoder)
         shared = list(shared_lengths([talk.original for talk in talks]))
-        spellings, words = counted_words(talks, shared, sources)
+        spellings, words = counted_words(talks, shared, origins.sources)
         self.caseless_scripts = caseless_scripts(spellings)
-        finder, compounds = counted_compounds(talks, shared, sources, lexicon, keep)
+        finder, compounds = counted_compounds(talks, shared, origins.sources, lexicon, self.keep)
         self.substitution = Substitution(
             lexicon=lexicon,
             finder=finder,
             frequent=words,
             frequent_compounds=compounds,
             names=name_pattern(names, lambda word: word in spellings and word in lexicon.ordinary),
-            keep=keep,
-            public=public,
+            keep=self.keep,
+            public=self.public,
         )
-        random, hashes, sample = Random(0), [], list[tuple[MaskedTalk, list[Tokens]]]()
+        self.frequent, sample = self.count_phrases(talks, shared)
+        counts = Counter(loss for one in sample for words in self.judged(*one) for loss in token_losses(words))
+        always = sum(label_count(sequences) for _, sequences in sample) - counts.total()
+        total = sum(label_count(self.encode(drawn.original)) for drawn, _ in sample)
+        self.certain_share = min(1.0, always / total)
+        self.limited_share = min(1 - self.certain_share, counts[Loss.LIMITED] / total)
+        self.learned_share = self.certain_share + cost.TAUGHT_SHARE * self.limited_share
+        self.replaced_share = replaced_share([drawn for drawn, _ in sample])
+        self.name_warnings = list(name_warnings(self.task, [drawn for drawn, _ in sample])) if self.task else []
+
+    @property
+    def text_rule(self) -> Redaction:
+        return self
+
+    def count_phrases(
+        self, talks: Sequence[Example], shared: Sequence[int]
+    ) -> tuple[set[int], list[tuple[Example, list[Tokens]]]]:
+        """Return the hashes of the answers' frequent phrases and words, and a sample of the substituted examples."""
+        random, hashes, sample = Random(0), [], list[tuple[Example, list[Tokens]]]()
         for talk, start in zip(talks, shared, strict=True):
             # Only free text is redacted by its phrases, which are costly to count.
-            if not has_prose and len(sample) == SAMPLE:
+            if not self.has_prose and len(sample) == SAMPLE:
                 hashes.append(array("q"))
                 continue
             sequences = self.encode(drawn := self.substituted(talk, random))
@@ -99,16 +137,14 @@ class Redaction:
             hashes.append(array("q", {one.key for one in own} | {hash(one.word) for one in own}))
             if len(sample) < SAMPLE:
                 sample.append((drawn, sequences))
-        self.frequent = frequent(hashes, sources)
-        counts = Counter(loss for one in sample for losses, _ in self.judged(*one) for loss in losses.values())
-        total = sum(label_count(self.encode(drawn.original)) for drawn, _ in sample)
-        self.certain_share = min(1.0, counts[Loss.ALWAYS] / total)
-        self.limited_share = min(1 - self.certain_share, counts[Loss.LIMITED] / total)
-        self.learned_share = self.certain_share + cost.TAUGHT_SHARE * self.limited_share
-        self.replaced_share = replaced_share([drawn for drawn, _ in sample])
-        self.name_warnings = list(name_warnings(task, [drawn for drawn, _ in sample])) if task else []
+        return frequent(hashes, self.origins.sources), sample
 
-    def notes(self) -> Iterator[str]:
+    def notes(self, trained: Sequence[Example], held_out: Sequence[Example]) -> Iterator[str]:
+        yield from self.masking.notes(trained, held_out)
+        yield from self.surrogate_notes()
+        yield from rule_notes(self)
+
+    def surrogate_notes(self) -> Iterator[str]:
         """Say what the surrogates replace, and what they leave."""
         share = (
             "" if self.replaced_share is None else f" That changes {self.replaced_share:.1%} of your questions' words."
@@ -132,14 +168,14 @@ class Redaction:
             yield f"Redaction changes {min(shares):.1%} to {max(shares):.1%} of the words of a tenant's questions."
         yield from script_warnings({script for one in tenants for script in one.caseless_scripts})
 
-    def substituted(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
-        names = possible_names(self.task, talk.original) if self.task else ()
+    def substituted(self, talk: Example, random: Random) -> Example:
+        names = possible_names(self.task, talk) if self.task else ()
         return self.substitution.apply(talk, random, names, input_words(talk) if self.learns_expected_words else set())
 
-    def encode(self, talk: list[Message]) -> list[Tokens]:
-        return self.encoder.sequences(talk, self.encoder.prompt)
+    def encode(self, talk: Example) -> list[Tokens]:
+        return self.encoder.sequences(talk.messages, self.encoder.prompt)
 
-    def phrases(self, text: str, talk: MaskedTalk) -> Iterator[Phrase]:
+    def phrases(self, text: str, talk: Example) -> Iterator[Phrase]:
         return phrases(text, {*talk.replacements, *self.keep})
 
     def loss_of(self, phrase: Phrase, inputs: Collection[str]) -> Loss:
@@ -150,34 +186,38 @@ class Redaction:
             return Loss.NEVER
         return Loss.LIMITED if hash(phrase.word) in self.frequent or phrase.word in inputs else Loss.NEVER
 
-    def judged(self, talk: MaskedTalk, sequences: Sequence[Tokens]) -> Iterator[tuple[dict[int, Loss], list[range]]]:
-        """Yield for each sequence the loss at each position of its answers, and the positions of its limited words."""
+    def judged(self, talk: Example, sequences: Sequence[Tokens]) -> Iterator[list[Word]]:
+        """Yield for each sequence those words of its answers that are not always taught as they are."""
         # The sequences have each learned answer once, in the order of the messages.
         public, indexes, inputs, asked = self.public.indexes(talk), iter(learned(talk)), set[str](), 0
         for tokens in sequences:
-            losses, limited = dict[int, Loss](), list[list[int]]()
+            words: list[Word] = []
             for answer in self.speller.answers(tokens):
                 index = next(indexes, 0)
                 inputs, asked = inputs | input_words(talk[asked:index]), index
-                words = [(range(*one.span()), Loss.REPLACED) for one in occurrences(talk.replacements, answer.text)]
+                places = [(range(*one.span()), Loss.REPLACED) for one in occurrences(talk.replacements, answer.text)]
                 if index not in public:
-                    words += [(one.place, self.loss_of(one, inputs)) for one in self.phrases(answer.text, talk)]
-                losses |= dict.fromkeys(range(answer.start, answer.start + len(answer.places)), Loss.ALWAYS)
-                for place, loss in (word for word in words if word[1] is not Loss.ALWAYS):
-                    positions = answer.positions(place)
-                    losses |= {at: max(loss, losses[at]) for at in positions}
-                    if loss is Loss.LIMITED:
-                        limited.append(positions)
-            yield losses, joined(limited)
+                    places += [(one.place, self.loss_of(one, inputs)) for one in self.phrases(answer.text, talk)]
+                words += [Word(answer.positions(place), loss) for place, loss in places if loss is not Loss.ALWAYS]
+            yield words
 
-    def apply(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
-        """Return a conversation with new surrogates, and with tokens whose labels follow the rule."""
-        sequences = self.encode(drawn := self.substituted(talk, random))
-        drawn.tokens, drawn.limited = [], []
-        for tokens, (losses, limited) in zip(sequences, self.judged(drawn, sequences), strict=True):
-            drawn.tokens.append(without_labels(tokens, (at for at, loss in losses.items() if loss is Loss.NEVER)))
-            drawn.limited.append(limited)
-        return drawn
+    def stored(self, example: Example) -> Example:
+        """Hide the site's own names, or a model would look worse the better it learns to omit them."""
+        return self.substitution.without_own_names(example) if self.substitution.names else example
+
+    def evaluated(self, example: Example) -> Example:
+        """Limit every word that is not always taught. A model gets worse at such words while its answers improve."""
+        sequences = self.encode(example)
+        limited = [joined(words, Loss.LIMITED, Loss.NEVER) for words in self.judged(example, sequences)]
+        return replace(example, tokens=sequences, limited=limited)
+
+    def draw(self, example: Example, random: Random, hidden: Collection[str]) -> Example:
+        sequences = self.encode(drawn := self.substituted(self.masking.draw(example, random, hidden), random))
+        labelled, limited = [], []
+        for tokens, words in zip(sequences, self.judged(drawn, sequences), strict=True):
+            labelled.append(without_labels(tokens, chain(*joined(words, Loss.NEVER))))
+            limited.append(joined(words, Loss.LIMITED))
+        return replace(drawn, tokens=labelled, limited=limited)
 
 
 def input_words(messages: Iterable[Message]) -> set[str]:
@@ -186,16 +226,22 @@ def input_words(messages: Iterable[Message]) -> set[str]:
     return {one.word for text in texts for one in phrases(searchable(text, ()), ())}
 
 
-def joined(words: Iterable[list[int]]) -> list[range]:
-    """Return the positions of words as ranges. Words that share a token become one."""
+def joined(words: Iterable[Word], *losses: Loss) -> list[range]:
+    """Return the positions of the words that have one of these losses. Words that share a token become one."""
     found: list[range] = []
-    for first, *others in filter(None, words):
-        end = max([first, *others]) + 1
-        found.append(range(found.pop().start if found and first < found[-1].stop else first, end))
+    for positions in (word.positions for word in words if word.loss in losses and word.positions):
+        shares_token = found and positions[0] < found[-1].stop
+        start = found.pop().start if shares_token else positions[0]
+        found.append(range(start, positions[-1] + 1))
     return found
 
 
-def counted_words(talks: Sequence[MaskedTalk], shared: Sequence[int], sources: Sources) -> tuple[set[str], set[str]]:
+def token_losses(words: Iterable[Word]) -> Iterable[Loss]:
+    """Return the loss of each token of these words."""
+    return {at: word.loss for word in sorted(words, key=lambda word: word.loss) for at in word.positions}.values()
+
+
+def counted_words(talks: Sequence[Example], shared: Sequence[int], sources: Sources) -> tuple[set[str], set[str]]:
     """Return all words as they are spelled, and the frequent ones in lower case."""
     spellings, hashes = set[str](), []
     for talk, start in zip(talks, shared, strict=True):
@@ -206,7 +252,7 @@ def counted_words(talks: Sequence[MaskedTalk], shared: Sequence[int], sources: S
 
 
 def counted_compounds(
-    talks: Sequence[MaskedTalk], shared: Sequence[int], sources: Sources, lexicon: Lexicon, keep: Sequence[str]
+    talks: Sequence[Example], shared: Sequence[int], sources: Sources, lexicon: Lexicon, keep: Sequence[str]
 ) -> tuple[NameFinder, set[int]]:
     """Return the site's finder of names, and the keys of its frequent full names and old dates."""
     texts = (searchable(text, talk.replacements) for talk in talks for text in texts_of(talk))
@@ -218,7 +264,7 @@ def counted_compounds(
     return finder, frequent(compounds, sources)
 
 
-def replaced_share(talks: Sequence[MaskedTalk]) -> float | None:
+def replaced_share(talks: Sequence[Example]) -> float | None:
     """Return the share of the questions' words that are gone, or None if there are no questions."""
 
     def words(messages: Iterable[Message]) -> Counter[str]:
@@ -240,8 +286,9 @@ def label_count(sequences: Sequence[Tokens]) -> int:
     return sum(len(labels) - labels.count(IGNORED) for _, labels in sequences)
 
 
-def rule_notes(rule: Redaction, unit: str, names: Mapping[str, Collection[str]] | None, column: str) -> Iterator[str]:
-    """State the rule. It counts `unit`, and `column` joins rows. `names` is None if the data cannot have authors."""
+def rule_notes(rule: Redaction) -> Iterator[str]:
+    """State the rule and its price."""
+    _, unit, column, names = rule.origins
     share, condition = rule.learned_share, f"at least {MIN_SOURCES} {unit} have it after the same word"
     if rule.learns_expected_words:
         yield (

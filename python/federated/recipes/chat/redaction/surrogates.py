@@ -17,10 +17,11 @@ from typing import Any
 
 from ...._data.birth_dates import FULL_DATES
 from ...._data.conversations.messages import Message
+from ...._data.example import Example
 from ...._data.identifiers import blanked, occurrences, without_escapes
 from ...._data.ordinary import ORDINARY
 from ..mask import REASONING_FIELDS
-from .masking import ANSWERING, MaskedTalk, rewritten, with_valid_json
+from .masking import ANSWERING, rewritten, with_valid_json
 from .names import WORDS, NameFinder, Run, is_mid_sentence, preceding, script_of
 from .phrases import UNSPACED, WORD
 from .public import PublicAnswers
@@ -167,7 +168,7 @@ class Substitution:
     keep: Collection[str]
     public: PublicAnswers
 
-    def texts(self, talk: MaskedTalk) -> Texts:
+    def texts(self, talk: Example) -> Texts:
         return Texts(talk, {*talk.replacements, *self.keep}, self.lexicon.ordinary)
 
     def could_be_name(self, word: re.Match[str]) -> bool:
@@ -201,7 +202,7 @@ class Substitution:
             return set(words)
         return set() if compound_key(run[1:]) in self.frequent_compounds else set(words[1:])
 
-    def rare_words(self, talk: MaskedTalk, texts: Texts, possible_names: Collection[str] = ()) -> RareWords:
+    def rare_words(self, talk: Example, texts: Texts, possible_names: Collection[str] = ()) -> RareWords:
         found, prompted, answered = self.rare_compounds(texts), set[str](), set[str]()
         public, searched = self.public.indexes(talk), texts.without_values
         for part in (part for index, part in enumerate(talk) if index not in public):
@@ -221,15 +222,15 @@ class Substitution:
         found.names |= answered & found.name_parts
         return found
 
-    def ordinary_words(self, talk: MaskedTalk, texts: Texts, possible_names: Collection[str]) -> set[str]:
+    def ordinary_words(self, talk: Example, texts: Texts, possible_names: Collection[str]) -> set[str]:
         """Return the words that a conversation has in lower case, and nowhere as a name."""
         words = [word for text in texts_of(talk) for word in WORDS.finditer(texts.without_values[text])]
         names = {word[0].casefold() for word in words if self.could_be_name(word) or word[0] in possible_names}
         return ({word[0] for word in words} & self.lexicon.ordinary) - names - self.finder.proper
 
     def apply(
-        self, talk: MaskedTalk, random: Random, possible_names: Collection[str] = (), spared: Set[str] = frozenset()
-    ) -> MaskedTalk:
+        self, talk: Example, random: Random, possible_names: Collection[str] = (), spared: Set[str] = frozenset()
+    ) -> Example:
         """Replace the rare words, except the ordinary ones among `spared`.
 
         Those in `possible_names` are taken for names wherever they stand.
@@ -240,7 +241,7 @@ class Substitution:
             rare.prompted -= candidates & self.ordinary_words(talk, texts, possible_names)
         return Rewriter(self, talk, texts, random, rare).rewritten()
 
-    def without_own_names(self, talk: MaskedTalk) -> MaskedTalk:
+    def without_own_names(self, talk: Example) -> Example:
         """Replace only the site's own names, with fixed surrogates."""
         return Rewriter(self, talk, self.texts(talk), Random(0), RareWords()).rewritten()
 
@@ -248,7 +249,7 @@ class Substitution:
 class Rewriter:
     """Rewrites the texts of one conversation in their order, with one surrogate for each word."""
 
-    def __init__(self, site: Substitution, talk: MaskedTalk, texts: Texts, random: Random, rare: RareWords) -> None:
+    def __init__(self, site: Substitution, talk: Example, texts: Texts, random: Random, rare: RareWords) -> None:
         self.site, self.talk, self.texts, self.random, self.rare = site, talk, texts, random, rare
         self.hidden = rare.prompted | rare.names | rare.codes
         self.replacements = {*talk.replacements, NAME, CODE, NUMBER, DATE}
@@ -301,13 +302,12 @@ class Rewriter:
             end = max(end, old.end())
         return with_valid_json(text, "".join(pieces) + text[end:])
 
-    def rewritten(self) -> MaskedTalk:
-        result, public = MaskedTalk(), self.site.public.indexes(self.talk)
+    def rewritten(self) -> Example:
+        result, public = [], self.site.public.indexes(self.talk)
         for index, part in enumerate(self.talk):
             rewrite = partial(self.rewrite, is_answer=part["role"] in ANSWERING, is_public=index in public)
             result.append(changed(part, rewrite))
-        result.original, result.replacements = self.talk.original, self.replacements
-        return result
+        return self.talk.protected(result, replacements=frozenset(self.replacements))
 
 
 def is_reference(term: re.Match[str]) -> bool:

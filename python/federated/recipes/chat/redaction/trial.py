@@ -39,9 +39,9 @@ def redacted(recipe: Any, sheet: Sheet) -> Examples | None:
 def learned_share_of_text(recipe: Any, sheet: Sheet) -> float | None:
     """Return the share of the answers' tokens that redaction would leave, or None if it would work mostly by field."""
     examples = redacted(recipe, sheet)
-    if not examples or 2 * sum(talk.field_rule is not None for talk in examples.trained) > len(examples):
+    if not examples or 2 * sum(talk.protection.field_rule is not None for talk in examples.trained) > len(examples):
         return None
-    return float(examples.trained[0].redaction.learned_share)
+    return float(examples.trained[0].protection.text_rule.learned_share)
 
 
 def bounded_sample(sheet: Sheet, columns: Sequence[str]) -> Sheet:
@@ -67,9 +67,9 @@ def draft_notes(recipe: Any, sheet: Sheet) -> Iterator[str]:
         yield f"If a site had only {len(examples):,} of the sample's {len(sheet.rows):,} rows and redacted them:"
     else:
         yield f"If a site had only the sample's {len(examples):,} rows and redacted them:"
-    yield from (f"  {line}" for line in examples.note.splitlines() if is_about_shares(line))
+    yield from (f"  {line}" for line in examples.notes if is_about_shares(line))
     if recipe._spec.declaration.kind == TEXT:
-        yield from (f"  {line}" for line in text_notes(examples.trained[0].redaction.learned_share))
+        yield from (f"  {line}" for line in text_notes(examples.trained[0].protection.text_rule.learned_share))
 
 
 def text_notes(learned_share: float) -> Iterator[str]:

@@ -30,7 +30,7 @@ class Order:
         return min(depths, default=0)
 
     def changes(self, edits: Mapping[range, str]) -> dict[range, Magnitude]:
-        found = {}
+        found: dict[range, Magnitude] = {}
         for place, text in edits.items():
             if old := [at for at in self.current if at.start in place]:
                 pairs = zip(old, CopyFinder(text).magnitudes.values(), strict=False)

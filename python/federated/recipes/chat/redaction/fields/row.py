@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from random import Random
 from typing import TYPE_CHECKING
 
-from ....._data.conversations.messages import Message
+from ....._data.example import Example
 from ....._data.field_paths import Steps
 from ....._data.identifiers import Detector, occurrences, plain
 from ....._data.schema import parsed_schema
@@ -29,14 +29,15 @@ MAX_PREFIX_DIGITS = 5
 class FieldRow:
     """Holds an unredacted row. All places refer to `text`, which has each input after its name, and then the answer."""
 
-    def __init__(self, messages: list[Message], task: Declaration, detector: Detector) -> None:
+    def __init__(self, messages: Example, task: Declaration, detector: Detector) -> None:
         self.messages, self.task, answer = messages, task, messages[-1]["content"]
         # The task's own system message is public. A site's is masked with fixed surrogates.
         self.system = messages[:-2] if task.system or len(messages) < 3 else masked(messages[:-2], detector, Random(0))
         self.cells: dict[str, range] = {}
         # No value can match a name in `input`. A short cell follows on the same line, where a capital marks a name.
         self.question = self.input = ""
-        for name, cell in zip(task.inputs, task.texts_in(messages[-2]["content"]), strict=True):
+        for name in task.inputs:
+            cell = messages.cells[name]
             gap = "\n\n" if self.cells else ""
             self.question += f"{gap}{name}:\n{cell}"
             self.input += gap + "\0" * len(name) + (": " if is_short(cell) else ":\n") + cell

@@ -12,7 +12,7 @@ from array import array
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from ....._data.conversations.messages import Message
+from ....._data.example import Example
 from ....._data.field_paths import Steps, path_of
 from ....._data.identifiers import Detector, Span, Strings, merged, plain
 from ....._declaration import Declaration
@@ -42,7 +42,7 @@ class RowRule:
     own_names: re.Pattern[str] | None = None
     teaches_placeholders = True
 
-    def row_of(self, messages: list[Message]) -> FieldRow:
+    def row_of(self, messages: Example) -> FieldRow:
         return FieldRow(messages, self.task, self.detector)
 
     def judge(self, row: FieldRow) -> RowJudgement:
@@ -53,7 +53,7 @@ class RowRule:
         copied = {one for one in row.contained if row.identifiers[one] or (one.is_distinct and not one.is_key)}
         return RowJudgement(set(row.scalars), exempt, copied, codes)
 
-    def example(self, messages: list[Message], hidden: Collection[str] = ()) -> FieldExample:
+    def example(self, messages: Example, hidden: Collection[str] = ()) -> FieldExample:
         """Decide all that the views of a row have in common. `hidden` has the strings that a model has memorised."""
         judged = self.judge(row := self.row_of(messages))
         quantities = self.quantities(row, hidden)
@@ -143,7 +143,7 @@ class FieldRule(RowRule):
         self,
         rule: RowRule,
         substitution: Substitution,
-        talks: Sequence[list[Message]],
+        talks: Sequence[Example],
         sources: Sources,
         ids: Mapping[str, Collection[str]],
         freed_fields: Collection[str],
@@ -243,7 +243,7 @@ class FieldRule(RowRule):
     def may_teach(self, fact: int) -> bool:
         return fact in self.frequent
 
-    def shareable(self, messages: list[Message]) -> dict[Scalar, bool]:
+    def shareable(self, messages: Example) -> dict[Scalar, bool]:
         """Return whether five persons have each value of a row at its path, and it is no secret."""
         secrets = self.judge(row := self.row_of(messages)).secrets
         return {one: path_identity(one) in self.frequent and one not in secrets for one in row.values}

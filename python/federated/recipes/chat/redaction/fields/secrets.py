@@ -12,6 +12,7 @@ from functools import lru_cache
 from ....._data.birth_dates import BORN
 from ....._data.conversations.helpdesk import field_name
 from ....._data.conversations.messages import Message
+from ....._data.example import Example
 from ....._data.identifiers import Detector, occurrences, plain
 from ....._data.ordinary import YEAR
 from ....._data.passwords import NAME as PASSWORD
@@ -45,19 +46,20 @@ NON_VALUES = ("", "yes", "no", "true", "false", "unknown", "na")
 NEUTRAL_CODE = re.compile(r"(?i)((?:pass|access|door|entry|alarm|security|login|unlock|verification|sort)[ _-]?)?code")
 
 
-def pattern_matches(messages: list[Message], task: Declaration, patterns: Sequence[str]) -> set[str]:
+def pattern_matches(example: Example, task: Declaration, patterns: Sequence[str]) -> set[str]:
     """Return what a site's patterns match in a row, and in each of its inputs and values by itself."""
     if not patterns:
         return set()
-    question, answer = (str(part["content"]) for part in messages[-2:])
-    texts = [question, answer, *task.texts_in(question), *(one.text for one in scalars_of(answer, task) or ())]
+    question, answer = (str(part["content"]) for part in example[-2:])
+    inputs = (example.cells[name] for name in task.inputs)
+    texts = [question, answer, *inputs, *(one.text for one in scalars_of(answer, task) or ())]
     return {text[start:end] for text in texts for start, end in pattern_places(patterns, text)}
 
 
 class RowSecrets:
     """Holds the identifiers of one row. `question` has each of its inputs after its name."""
 
-    def __init__(self, messages: list[Message], question: str, task: Declaration, detector: Detector) -> None:
+    def __init__(self, messages: Example, question: str, task: Declaration, detector: Detector) -> None:
         self.keep = set(map(plain, detector.keep))
         self.own = pattern_matches(messages, task, detector.patterns)
         self.found = identifiers(messages, detector)

@@ -6,10 +6,11 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 
 from ....._data.birth_dates import FULL_DATES
+from ....._data.example import Example
 from ....._data.identifiers import Detector, Known, Span, blanked
 from ....._data.markup import without_markup
 from ..inputs import possible_names
-from ..masking import LEAD, MaskedTalk
+from ..masking import LEAD
 from ..names import WORDS
 from ..surrogates import TERMS, Substitution, searchable
 from .matching import amounts
@@ -70,8 +71,7 @@ def rare_spans(row: FieldRow, site: Substitution, identifiers: Iterable[Span]) -
     skipped = (span[:2] for span in identifiers if span.kind not in ("NAME", "PRIVATE"))
     rest = blanked(row.input + row.text[len(row.input) :], skipped)
     question, answer = rest[: len(row.input)], rest[row.answer.start :]
-    talk = MaskedTalk([{"role": "user", "content": question}, {"role": "assistant", "content": answer}])
-    talk.replacements = set()
+    talk = Example(0, [{"role": "user", "content": question}, {"role": "assistant", "content": answer}])
     texts = site.texts(talk)
     rare = site.rare_words(talk, texts, possible_names(row.task, row.messages))
     hidden, searched = rare.prompted | rare.names | rare.codes, texts.without_values

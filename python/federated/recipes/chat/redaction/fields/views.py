@@ -8,15 +8,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from random import Random
 from typing import NamedTuple
 
+from ....._data.example import Example
 from ....._data.field_paths import Steps
 from ....._data.identifiers import Span, plain
 from ...mask import Encoder
-from ..masking import MaskedTalk
 from ..rule import readers_of
 from ..surrogates import Lexicon
 from .order import Edits, Order
@@ -47,11 +47,11 @@ class RowJudgement(NamedTuple):
 class View(NamedTuple):
     """Holds a redacted row, the keys and values that get a loss in it, and the places in its answer that get none."""
 
-    talk: MaskedTalk
+    talk: Example
     learned: Collection[Scalar]
     excluded: list[range]
 
-    def encoded(self, encoder: Encoder) -> MaskedTalk:
+    def encoded(self, encoder: Encoder) -> Example:
         """Return the row with its tokens, which have no label at the excluded places."""
         answer = self.talk[-1]["content"]
 
@@ -62,9 +62,10 @@ class View(NamedTuple):
             shift = text.index(answer.strip()) - answer.index(answer.strip())
             return [range(max(0, one.start + shift), min(len(text), one.stop + shift)) for one in self.excluded]
 
-        sequences, (speller, _) = encoder.sequences(self.talk, encoder.prompt), readers_of(encoder)
-        self.talk.tokens = [speller.without_loss(one, places_in) for one in sequences] if self.excluded else sequences
-        return self.talk
+        sequences, (speller, _) = encoder.sequences(self.talk.messages, encoder.prompt), readers_of(encoder)
+        if self.excluded:
+            sequences = [speller.without_loss(one, places_in) for one in sequences]
+        return replace(self.talk, tokens=sequences)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -211,9 +212,8 @@ class FieldExample:
             margin = 0 if places[one] else len(one.quote)
             excluded.append(range(places[one].start - margin, places[one].stop + margin))
         question = row.task.prompt([edited(row.text, cell, edits) for cell in row.cells.values()])[-1]
-        talk = MaskedTalk([*row.system, question, {**row.messages[-1], "content": answer}])
-        talk.original, talk.replacements = row.messages, set(edits.values())
-        return View(talk, learned, excluded)
+        messages = [*row.system, question, {**row.messages[-1], "content": answer}]
+        return View(row.messages.protected(messages, replacements=frozenset(edits.values())), learned, excluded)
 
 
 def same_size_placeholder(text: str) -> str:
