@@ -92,7 +92,8 @@ def test_a_value_that_any_branch_lists_is_public(read):
 def test_a_null_answer_is_redacted_by_field(read):
     rows = [(f"{(own := name(Random(n)))} came.", {"name": own} if n % 2 else None) for n in range(24)]
     site = read(rows, schema=json.dumps({"type": ["object", "null"], "properties": {"name": {"type": "string"}}}))
-    assert all(talk.field_rule for talk in site.examples.trained) and "null" in all_learned(site).split("\n")
+    assert all(talk.protection.field_rule for talk in site.examples.trained)
+    assert "null" in all_learned(site).split("\n")
 
 
 def test_a_value_beside_a_hidden_number_is_uncertain(read):
