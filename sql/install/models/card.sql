@@ -225,6 +225,30 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.card_thresholds(jsonb) IS 'Write test_thresholds() in Markdown; NULL if there are none';
 
+CREATE OR REPLACE FUNCTION federated.card_row(cells jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT '| ' || string_agg(CASE place WHEN 1 THEN federated.markdown_field(cell)
+										 ELSE federated.markdown_prose(cell) END, ' | ' ORDER BY place) || ' |'
+	FROM jsonb_array_elements_text(cells) WITH ORDINALITY listed (cell, place)
+$$;
+COMMENT ON FUNCTION federated.card_row(jsonb) IS 'Write a row of a Markdown table, whose first cell may be a path';
+
+CREATE OR REPLACE FUNCTION federated.card_score(score jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT string_agg(concat_ws(E'\n',
+			federated.markdown_prose(t ->> 'title') || E'\n', federated.card_row(t -> 'header'),
+			repeat('|---', jsonb_array_length(t -> 'header')) || '|',
+			(SELECT string_agg(federated.card_row(cells), E'\n' ORDER BY line)
+			 FROM jsonb_array_elements(t -> 'rows') WITH ORDINALITY lines (cells, line))), E'\n\n' ORDER BY place)
+		|| E'\n\n' || federated.markdown_prose(score ->> 'note')
+	FROM jsonb_array_elements(score -> 'tables') WITH ORDINALITY listed (t, place)
+$$;
+COMMENT ON FUNCTION federated.card_score(jsonb) IS 'Write the score of a judgement in Markdown; NULL if there is none';
+
 CREATE OR REPLACE FUNCTION federated.card_evaluation(facts jsonb) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -233,7 +257,7 @@ AS $$
 		SELECT e, place, (e -> 'original')::boolean AS original,
 			   (SELECT string_agg(federated.markdown(i #>> '{}'), ', ') FROM jsonb_path_query(e, '$.islands[*] ? (@ != null)') i) AS islands
 		FROM jsonb_array_elements(facts -> 'evaluations') WITH ORDINALITY evaluations (e, place))
-	SELECT concat_ws(E'\n\n', '## Evaluation',
+	SELECT concat_ws(E'\n\n', '## Evaluation', federated.card_score(facts #> '{judgement,score}'),
 		federated.card_estimate(facts -> 'validated') || ' ' || federated.markdown_prose(facts #>> '{validated,method}')
 			|| CASE WHEN facts #> '{validated,kind}' = facts #> '{judgement,evidence}'
 					THEN ' Quote this estimate, and not the figures below.' ELSE '' END,

@@ -64,7 +64,8 @@ BEGIN
 	IF FOUND THEN
 		RETURN true;
 	END IF;
-	RETURN EXISTS (SELECT FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
+	RETURN federated.scores_against(me, version_id)
+		OR EXISTS (SELECT FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
 				   WHERE v.id = version_id AND federated.caller_is('federated_creator')
 					 AND federated.caller_name() IN (v.owner_role, w.owner_role))
 		OR EXISTS (SELECT FROM federated.sessions s
