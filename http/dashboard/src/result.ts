@@ -18,7 +18,9 @@ export const toneOf = ({ tone, routine }: Pick<Judgement, 'tone' | 'routine'>, i
 
 export const hasFailedTest = (judgement?: Judgement | null): boolean => judgement?.test_verdict === 'worse';
 
-export const headlineMetric = ({ outcome }: Session): string | undefined => outcome?.judgement?.figure?.metric;
+// A score has no value by round or by Island, so charts and cards then show the loss.
+export const headlineMetric = ({ outcome }: Session): string | undefined =>
+  outcome?.judgement?.score?.decides ? 'loss' : outcome?.judgement?.figure?.metric;
 
 // Beside a verdict's figure, a card must describe the same version, which need not be the last one.
 export function cardMetrics(session: Session, who: Participant): { metrics: Metrics; isTraining: boolean } {

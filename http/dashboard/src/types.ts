@@ -27,6 +27,13 @@ export interface TrackedFigure {
   short: string;
 }
 
+// The sites' score of a version's answers, worded by the coordinator.
+export interface Score {
+  decides: boolean;
+  tables: { title: string; header: string[]; rows: string[][] }[];
+  note: string;
+}
+
 // The coordinator's one verdict on a version, from its best evidence. Islands get none.
 export interface Judgement {
   headline: string;
@@ -39,6 +46,7 @@ export interface Judgement {
   test_verdict?: 'better' | 'worse'; // present if the creator's test leads the headline
   interval?: { text?: string }; // the one that decided the verdict
   tracked?: TrackedFigure;
+  score?: Score;
   caveat?: { code: string; text: string };
   details: string[];
 }

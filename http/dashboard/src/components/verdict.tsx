@@ -3,13 +3,41 @@ import type { ComponentChildren } from 'preact';
 import { trackedWords } from '../history';
 import { hasNoisyMetrics } from '../record-privacy';
 import { toneOf } from '../result';
-import type { Judgement, Version } from '../types';
+import type { Judgement, Score, Version } from '../types';
 import { Icon, toneIcon } from './icon';
 import { MetricWords } from './metric-words';
 
+function ScoreTables({ score }: { score: Score }) {
+  return (
+    <div data-testid="score">
+      {score.tables.map(({ title, header, rows }) => (
+        <div key={title}>
+          <p class="muted">{title}</p>
+          <div class="estimate-table" role="group" aria-label={title} tabIndex={0}>
+            <table>
+              <thead>
+                <tr>{header.map((name) => (name ? <th key={name} scope="col">{name}</th> : <td key="" />))}</tr>
+              </thead>
+              <tbody>
+                {rows.map(([name, ...cells]) => (
+                  <tr key={name}>
+                    <th scope="row">{name}</th>
+                    {cells.map((cell, place) => <td key={place}>{cell}</td>)}
+                  </tr>
+                ))}
+              </tbody>
+            </table>
+          </div>
+        </div>
+      ))}
+      <p class="muted">{score.note}</p>
+    </div>
+  );
+}
+
 // The children join the lesser evidence under the details.
 export function Verdict({ judgement, children }: { judgement: Judgement; children?: ComponentChildren }) {
-  const { headline, figure, interval, caveat, creator_test, test_verdict, details } = judgement;
+  const { headline, figure, interval, caveat, creator_test, test_verdict, score, details } = judgement;
   const tone = toneOf(judgement);
   const test = creator_test && <p data-testid="creator-test">{creator_test.text}.</p>;
   return (
@@ -23,6 +51,7 @@ export function Verdict({ judgement, children }: { judgement: Judgement; childre
       {interval?.text && <p class="muted" data-testid="interval">{interval.text}.</p>}
       {caveat && <p class="muted" data-testid="caveat">{caveat.text}</p>}
       {!test_verdict && test}
+      {score && <ScoreTables score={score} />}
       {(details.length > 0 || children) && (
         <details>
           <summary>Details</summary>
