@@ -63,9 +63,9 @@ def join_notes(notes: Iterable[str]) -> JoinedNotes:
     return joined
 
 
-def split_notes(text: str) -> list[str]:
+def split_notes(text: str | Sequence[str]) -> list[str]:
     """Return the lines of a text, with the codes that they had before they were joined."""
-    notes = text.notes if isinstance(text, JoinedNotes) else [text]
+    notes = text.notes if isinstance(text, JoinedNotes) else [text] if isinstance(text, str) else text
     return [with_text(note, line) for note in notes for line in note.splitlines()]
 
 

@@ -85,8 +85,7 @@ def noisy_sum(
 
 
 def conversation_of(example: Any) -> Hashable:
-    original = getattr(example, "original", None)
-    return original.conversation if isinstance(original, Example) else None
+    return example.conversation if isinstance(example, Example) else None
 
 
 def units_of(examples: Sequence[Any], groups: Sequence[Any], unit: str) -> list[Unit]:

@@ -122,4 +122,4 @@ def notes_on(columns: Sequence[EncodedColumn], lines: Array, is_used: Array) -> 
     ):
         chosen = ((line, c.remark) for line, c in first.values() if c.is_outside and c.is_missing == is_missing)
         if causes := by_cause(chosen, counts):
-            yield "\n    ".join([title, *causes])
+            yield from (title, *(f"    {cause}" for cause in causes))
