@@ -20,7 +20,6 @@ from .._data.memory import memory_errors_explained
 from .._data.numbers import is_missing
 from .._data.sheet import GROUP
 from .._data.summary import by_cause
-from .._notes import split_notes
 from .._text import one_line, short_list
 from ..recipes.protocol import ExactFit, TableRecipe
 
@@ -171,7 +170,7 @@ def account(sheet: Sheet, examples: Examples) -> Iterator[str]:
     lines += [f"    {cause}" for cause in causes[:20]]
     if len(causes) > 20:
         lines.append(f"    and {len(causes) - 20:,} other causes")
-    lines += [*sheet.notes, *split_notes(examples.note)]
+    lines += [*sheet.notes, *examples.notes]
     found = set(sheet.found.values())
     # A custom recipe may take its columns without asking the sheet for them.
     if used := [column for column in sheet.columns if column in found]:

@@ -155,7 +155,7 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
     elif private and settings.redacts:
         from ...recipes.chat.redaction.fields.report import private_session_notes
 
-        notes += private_session_notes(private.reading.examples.note)
+        notes += private_session_notes(private.reading.examples.notes)
         notes.append("Sessions with dp_mode record replace only identifiers, not names. There the model will see:")
         notes += indented(private.recipe.show(private.reading.examples.trained[0]).split("\n"))
     has_epsilon = settings.is_always_noisy or "record_epsilon" in gate.rules

@@ -222,7 +222,7 @@ class TenantData(SiteData):
         from ...recipes.chat.redaction.fields.report import tenant_notes
 
         others = (data for data in self.members.values() if data is not self.largest)
-        return tenant_notes({true_id(name_of(data)): data.reading.examples.note for data in others})
+        return tenant_notes({true_id(name_of(data)): data.reading.examples.notes for data in others})
 
     def accept(self) -> None:
         for data in self.members.values():
