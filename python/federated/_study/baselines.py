@@ -31,7 +31,7 @@ def concatenated(parts: Sequence[Examples]) -> Examples:
         reduce(join, [getattr(part, name) for part in parts])
         for name in ("trained", "held_out", "groups", "held_out_groups")
     )
-    return Examples(trained, held_out, {}, "", groups, held_out_groups)
+    return Examples(trained, held_out, {}, (), groups, held_out_groups)
 
 
 def tempered(found: Predictions, temperature: float) -> Predictions:

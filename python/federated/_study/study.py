@@ -20,7 +20,7 @@ from .._data.numbers import decimal_sign, is_missing
 from .._data.sheet import GROUP, NO_GROUP, WARNING
 from .._declaration import JSON, LABEL
 from .._evaluate.training import weights_of
-from .._notes import NoteCode, has_code, split_notes
+from .._notes import NoteCode, has_code
 from .._results.forms import BASE_FILE
 from .._results.training_file import COLUMNS
 from .._site import dataset
@@ -142,7 +142,7 @@ class Study:
             self.sites[name] = reading = self.read(sheet, f"site {name}")
         except FederatedError as error:
             raise FederatedError(*with_source_lines([f'at the site "{name}": {error}'], sheet)) from None
-        notes = [*reading.sheet.notes, *split_notes(reading.examples.note)]
+        notes = [*reading.sheet.notes, *reading.examples.notes]
         say(f"  {name}: {counts_text(reading.examples)}")
         self.notes.say(with_source_lines((note for note in notes if note.startswith(WARNING)), sheet), site=name)
         for note in notes:
