@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import string
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from random import Random
 from typing import NamedTuple
 
@@ -167,9 +167,17 @@ class Detector:
     keep: Sequence[str] = ()
     # Redaction spares amounts, dates, versions, product names and labels such as change_pin. Masking replaces them.
     is_sparing: bool = False
+    # The hashes of the texts in which the built-in rules found nothing. Reading and training search each many times.
+    clean_texts: set[int] = field(default_factory=set, compare=False, repr=False)
 
     def candidates(self, text: str, lead: str) -> Iterator[Span]:
         yield from (Span(*place, "PRIVATE") for place in pattern_places(self.patterns, text))
+        if (key := hash((text, lead, self.is_sparing))) not in self.clean_texts:
+            if not (found := list(self.built_in_candidates(text, lead))):
+                self.clean_texts.add(key)
+            yield from found
+
+    def built_in_candidates(self, text: str, lead: str) -> Iterator[Span]:
         text, lead = folded(without_escapes(text)), folded(lead)
         whole, offset = lead + text, len(lead)
         if re.search(AT, text):
@@ -217,6 +225,8 @@ class Detector:
                 Span(starts[one.start], ends[one.end - 1], one.kind) for one in search(shown, without_markup(lead))
             ]
             kept += [(starts[match.start()], ends[match.end() - 1]) for match in occurrences(self.keep, shown)]
+        if not found:
+            return []
         rest, spellings = blanked(text, kept), set(map(plain, self.keep))
         return [
             span

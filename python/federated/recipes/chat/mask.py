@@ -52,6 +52,7 @@ class Encoder:
         self.knows_reasoning = "<think>" in str(tokenizer.chat_template) or "</think>" in str(tokenizer.chat_template)
         special = [token.content for token in tokenizer.added_tokens_decoder.values() if token.special]
         self.control_tokens = [token for token in {*special, self.end} - {"<think>", "</think>"} if token]
+        self.anchors = {anchor: self.ids(anchor) for anchor in ("\n", "|", "0", "a")}
 
     def verify(self) -> None:
         """Raises Unlearnable unless the loss covers exactly the answers of a sample conversation, and their ends."""
@@ -94,8 +95,8 @@ class Encoder:
 
     def continuation(self, text: str) -> list[int]:
         """The tokens of a text in the middle of a sequence. At the start, SentencePiece would add a space."""
-        for anchor in ("\n", "|", "0", "a"):
-            before, whole = self.ids(anchor), self.ids(anchor + text)
+        for anchor, before in self.anchors.items():
+            whole = self.ids(anchor + text)
             if before and whole[: len(before)] == before:
                 return whole[len(before) :]
         return self.ids(text)
