@@ -8,7 +8,7 @@ import pytest
 from chat_bases import TEMPLATES, write_base
 from field_steps import GAP, Steps, fields_of, name
 
-from federated._notes import NoteCode, has_code, split_notes
+from federated._notes import NoteCode, has_code
 from federated.recipes.chat.memorisation.probes import ProbeFinder
 from federated.recipes.chat.redaction.fields.report import private_session_notes
 
@@ -39,7 +39,7 @@ def all_learned(site, count=2):
 
 
 def lost_fields(site):
-    return [line for line in split_notes(site.note) if has_code(line, NoteCode.LOST_FIELDS)]
+    return [line for line in site.examples.notes if has_code(line, NoteCode.LOST_FIELDS)]
 
 
 def schema_of(**properties):
@@ -149,7 +149,7 @@ def test_a_placeholder_is_learned_only_for_the_same_value(read):
     site = read(rows, "epsilon")
     assert set(all_learned(site, 1).split("\n")) == {f'{{"icd_code": "{GAP * 6}"}}', '{"todo": "reset PIN [CODE] now"}'}
     assert {talk.hides_value for talk in site.examples.trained if "icd" in talk[-1]["content"]} == {True}
-    shares, *warnings = private_session_notes(site.note)
+    shares, *warnings = private_session_notes(site.examples.notes)
     assert "in sessions with dp_mode record: " in shares and "icd_code 0%" in shares
     assert any("icd_code. Their values look like identifiers" in line and '"enum"' in line for line in warnings)
     assert all(has_code(line, NoteCode.LOST_FIELDS) for line in warnings)
