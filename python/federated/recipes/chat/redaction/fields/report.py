@@ -10,7 +10,7 @@ from enum import Enum, auto
 from ....._data.field_paths import path_of
 from ....._data.identifiers import KINDS
 from ....._data.sheet import WARNING
-from ....._notes import NoteCode, coded, split_notes, with_text
+from ....._notes import NoteCode, coded, with_text
 from ....._text import short_list, shortened
 from ..phrases import MIN_SOURCES
 from ..rule import LOW_SHARE
@@ -214,13 +214,13 @@ def value_notes(values: Iterable[str], freed_codes: Iterable[str]) -> Iterator[s
         )
 
 
-def qualified(note: str, start: str, qualifier: str) -> list[str]:
-    """Return the lines of a note that have this start, each with words that say where it applies."""
-    lines = (line for line in split_notes(note) if line.startswith(start))
+def qualified(notes: Iterable[str], start: str, qualifier: str) -> list[str]:
+    """Return the notes that have this start, each with words that say where it applies."""
+    lines = (line for line in notes if line.startswith(start))
     return [with_text(line, line.replace(start, f"{start[:-1]}, {qualifier}:", 1)) for line in lines]
 
 
-def tenant_notes(notes: Mapping[str, str]) -> Iterator[str]:
+def tenant_notes(notes: Mapping[str, Sequence[str]]) -> Iterator[str]:
     """Repeat the codes and lost fields from the notes of further tenants, because a screen has only one tenant's."""
     for start in (CODES, LISTED, LOST, UNCERTAIN):
         found = [own for name, note in notes.items() if (own := qualified(note, start, f'for tenant "{name:.80}"'))]
@@ -229,10 +229,10 @@ def tenant_notes(notes: Mapping[str, str]) -> Iterator[str]:
             yield f"The same holds for other codes or fields of {len(found) - MAX_TENANTS:,} more tenants."
 
 
-def private_session_notes(note: str) -> Iterator[str]:
+def private_session_notes(notes: Sequence[str]) -> Iterator[str]:
     """Repeat the shares and lost fields of a reading for record-level privacy, beside those of other sessions."""
     for start in (SHARES, LISTED, LOST, UNCERTAIN):
-        yield from qualified(note, start, "in sessions with dp_mode record")
+        yield from qualified(notes, start, "in sessions with dp_mode record")
 
 
 def is_about_shares(line: str) -> bool:
