@@ -113,7 +113,7 @@ VISIT = {
 }
 VISIT_DIGESTS = {
     "none": "92b6a7dacaffcdd0",
-    "redact": "352ff9f4c48a137d",
+    "redact": "a2f19ba600d83c78",
     "mask": "e5148e6994a779c9",
     "epsilon": "e5148e6994a779c9",
 }

@@ -88,7 +88,7 @@ def test_a_terminal_asks_for_ratings_and_redaction(shop, monkeypatch):
     screen = unwrapped(shop.fed("join", *shop.invitation()))
     assert 'Which values of "rating" mark good answers?' in screen and "Redact your rows" in screen
     # The badly rated answer is left out of both figures.
-    lost, left = re.search(r"replace (\d+)% of your.* leaves (\d+)%", screen).groups()
+    lost, left = re.search(r"replace about (\d+)% of your.* leaves about (\d+)%", screen).groups()
     assert int(lost) + int(left) == 100 and int(lost) > 0
     assert "Redacted before training (e-mail addresses: 1)" in screen and len(prompts) == 3
     assert shop.site.settings.redacts and shop.site.settings.summary["left_out"] == 1
