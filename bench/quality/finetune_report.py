@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from federated._study.plots import BLUE, ORANGE
+from federated._evaluate.plots import BLUE, ORANGE
 from scipy.stats import binomtest
 
 from lib.published import record

@@ -9,7 +9,7 @@ import federated
 import numpy as np
 import pandas as pd
 import torch
-from federated._evaluate.report import comparison
+from federated._evaluate.held_out import comparison
 from federated._evaluate.scores import Scores as ExampleScores
 from federated._evaluate.training import Alone, recipe_trainer, weights_of
 from federated._models.adapters import module_model

@@ -9,8 +9,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import torch
-from federated._evaluate.folds import compare_folds
-from federated._evaluate.report import comparison
+from federated._evaluate.held_out import compare_folds, tuned_fold
 from federated._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from federated._models.adapters import module_model
 from federated._models.model import Arrays
@@ -69,12 +68,11 @@ class Study:
     def held_out_verdict(self, trainer: LocalTrainer, versions: Sequence[Arrays]) -> dict[str, float]:
         """Judge the version with the lowest held-out loss, which a session publishes."""
         joint = min(versions, key=lambda weights: trainer.scores(weights).mean_losses[0])
-        tuned, more = trainer.tune(joint)
-        alone = self.train_alone(trainer, len(versions) + more)
-        return verdict_scores(comparison(alone, trainer.scores(joint), trainer.scores(tuned), trainer.held_out_groups))
+        return self.folds_verdict([trainer], [joint], len(versions))
 
     def folds_verdict(self, trainers: Sequence[LocalTrainer], joint: Sequence[Arrays], rounds: int) -> dict[str, float]:
-        return verdict_scores(compare_folds(zip(trainers, joint), lambda trainer, more: self.train_alone(trainer, rounds + more)))
+        folds = list(map(tuned_fold, trainers, joint))
+        return verdict_scores(compare_folds(folds, lambda trainer, more: self.train_alone(trainer, rounds + more)))
 
 
 def verdict_scores(report: Mapping[str, Any]) -> dict[str, float]:

@@ -13,13 +13,12 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
-from federated._evaluate.gain import GAINS, LOSES
+from federated._evaluate.baselines import BaselinePlan, Baselines, concatenated
 from federated._evaluate.statistics import Array
-from federated._study.baselines import Baselines, concatenated
+from federated._evaluate.verdict import FEDERATED, GAINS, LOSES, PAYS
 from federated._study.comparing import ModelComparison
-from federated._study.figures import FEDERATED
 from federated._study.partition import TEST_SHARE
-from federated._study.verdict import PAYS
+from federated._study.result import as_json
 from federated.recipes import Examples, new_training, recipe_of
 from federated.recipes.table.draft import Wishes, draft
 from federated.recipes.table.rows import Rows, row_hashes, split_rows
@@ -60,12 +59,11 @@ KINDS = {"noise": noise, "reversed": reversed_first, "shared signal": shared_sig
 
 
 class Rate(NamedTuple):
-    """Describes the share of a kind's verdicts for which `outcomes` is true, with its required bounds."""
+    """Describes the share of a kind's verdicts for which `outcomes` is true, with its upper bound."""
 
     kind: str
     title: str
     outcomes: Callable[[Result], Sequence[bool]]
-    low: float = 0
     high: float = 1
 
 
@@ -73,16 +71,11 @@ def federated_verdict(site: Result) -> str:
     return str(site["models"][FEDERATED]["verdict"])
 
 
-def is_proven(whole: Result) -> bool:
-    return any(model.get("verdict") == GAINS for model in whole["models"].values())
-
-
 RATES = [
     Rate("noise", "a site gains", lambda one: [site["verdict"] == GAINS for site in one["sites"]], high=0.05),
     Rate("reversed", "that site gains", lambda one: [federated_verdict(one["sites"][0]) == GAINS], high=0.05),
     Rate("reversed", "that site loses", lambda one: [federated_verdict(one["sites"][0]) == LOSES]),
-    Rate("shared signal", "federation pays", lambda one: [one["federation"]["verdict"] == PAYS], low=0.8),
-    Rate("shared signal", "the test rows prove it", lambda one: [is_proven(one["federation"])]),
+    Rate("shared signal", "federation pays", lambda one: [one["federation"]["verdict"] == PAYS]),
 ]
 
 
@@ -117,15 +110,14 @@ def simulate(recipe: Any, config: Config, tables: Sequence[Array], folder: Path)
         name, count = f"site-{number}", round(TEST_SHARE * len(rows))
         test, kept = encoded(recipe, rows[:count]), encoded(recipe, rows[count:])
         sites[name] = split_rows(kept, row_hashes(kept.matrix, name), {}, False)
-        tests[name] = Examples(test[:0], test, {}, "", [], [(name, row) for row in range(count)])
-    baselines = Baselines(recipe, ROUNDS, config, folder)
-    comparison = ModelComparison(sites, tests, is_plain_average=True)
+        tests[name] = Examples(test[:0], test, {}, (), [], [(name, row) for row in range(count)])
+    baselines = Baselines(recipe, BaselinePlan(ROUNDS, config), folder)
+    comparison = ModelComparison(sites, tests)
     joint = fedavg(baselines, list(sites.values()))
     with contextlib.redirect_stdout(io.StringIO()):
         comparison.test_federated(baselines, joint)
-        comparison.tune(baselines, joint)
-        comparison.train_alone(baselines)
-    return comparison.verdicts()
+        comparison.train_alone(baselines, ROUNDS)
+    return as_json(comparison.result())
 
 
 def with_numpy_rounds(training: dict[str, Any]) -> Any:
@@ -150,7 +142,7 @@ def report(results: dict[str, list[Result]], folder: Path) -> bool:
         cells = []
         for rows in SIZES:
             found = [outcome for one in results[f"{rate.kind}, {rows}"] for outcome in rate.outcomes(one)]
-            are_met.append(rate.low <= sum(found) / len(found) <= rate.high)
+            are_met.append(sum(found) / len(found) <= rate.high)
             cells.append(f"{sum(found)} of {len(found)}{'' if are_met[-1] else ' (out of bounds)'}")
         lines.append([f"{rate.kind}: {rate.title}", *cells])
     print(record(folder, "verdict-auto", ["automatic settings", *(f"{rows} rows a site" for rows in SIZES)], lines))

@@ -25,8 +25,8 @@ import federated
 from federated import FederatedError
 from federated import _commands as commands
 from federated._evaluate.audit import audit, memorisation, memorisation_note
-from federated._evaluate.folds import compare_folds
-from federated._evaluate.report import advice, comparison, table, untested_note, verdict
+from federated._evaluate.held_out import compare_folds, comparison, tuned_fold
+from federated._evaluate.report import advice, table, untested_note, verdict
 from federated._evaluate.scores import TEMPERATURES, Scores, recipe_scores
 from federated._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from federated._simulation.datasets import split, take
@@ -296,10 +296,10 @@ def test_after_cross_validation_the_verdict_uses_all_rows(ward: Any) -> None:
         return alone
 
     trainers = [ward.trainer(fold_of(ward.data, fold, 3)) for fold in (1, 2, 3)]
-    report = compare_folds([(one, one.one_round("joint", ward.base, 1, 1)) for one in trainers], train_alone)
+    report = compare_folds([tuned_fold(one, one.one_round("joint", ward.base, 1, 1)) for one in trainers], train_alone)
     assert (report["examples"], report["groups"]) == (300, 60) and report["verdict"] != "paid"
     assert report["models"]["alone"]["rounds"] == 1 + report["models"]["tuned"]["rounds"]
-    assert "300 cross-validated examples" in next(table("", report))
+    assert "300 cross-validated examples" in next(table("", {**report, "folds": 3}))
 
 
 def test_untested_labels_are_named(ward: Any) -> None:

@@ -1,6 +1,5 @@
 """Runs the README's two commands of scripts/demo --simulate."""
 
-import json
 import os
 import re
 import subprocess
@@ -27,7 +26,6 @@ def test_a_table_with_noise_and_secure_aggregation(patients):  # noqa: F811
     patients.to_csv("patients.csv", index=False)
     said = demo(TABLE, "--rounds=1", "--epsilon=3", "--config=secure_aggregation=true")
     assert len(check_result("result")) == 5 and '"secure_aggregation": true' in Path("result/README.md").read_text()
-    assert not json.loads(Path("result/comparison.json").read_text())["federation"]["is_plain_average"]
     for text in ("spends record-level epsilon 3", "was trained with noise", "--like PUBLIC_SAMPLE", "fed keys"):
         assert text in said
 

@@ -15,11 +15,11 @@ from test_gate_sites import RECORD, WITHIN_EPSILON
 
 from federated import FederatedError
 from federated import _commands as commands
+from federated._evaluate.baselines import Baselines
 from federated._site.consent.dry_run import DryRunTask
 from federated._site.data import SiteData
 from federated._site.model import tune
 from federated._site.site import open_site
-from federated._study.baselines import Baselines
 from federated.recipes import Examples, describe, new_training, public, recipe_of, with_privacy
 from federated.recipes.loop import mean_loss
 from federated.recipes.privacy import PrivateTrainer
@@ -235,7 +235,7 @@ def test_the_baselines_of_a_simulation_start_from_the_examples(recipe, llama, be
         base, file, data = llama, write("faq.jsonl", FAQ), write("rows.jsonl", rows)
     else:
         base, file, data = bert, labelled("faq.jsonl", DESCRIPTIONS), labelled("rows.jsonl", test_text.notes(0, 300))
-    train, has_start = Baselines.train_and_test, []
+    train, has_start = Baselines.train, []
 
     def watched(self, *arguments):
         self.model.load(self.start)
@@ -243,7 +243,7 @@ def test_the_baselines_of_a_simulation_start_from_the_examples(recipe, llama, be
         has_start.append(any(tensors[key].any() for key in tensors if "lora_B" in key or "public.weight" in key))
         return train(self, *arguments)
 
-    monkeypatch.setattr(Baselines, "train_and_test", watched)
+    monkeypatch.setattr(Baselines, "train", watched)
     words = [str(data), "--sites=2", "--rounds=1", "--epsilon=8", f"--recipe={recipe}", f"--base={base}"]
     assert commands.run(["simulate", *words, f"--public-examples={file}"]) == 0
     assert has_start == [True] * 3 and f"--public-examples {file}" in capsys.readouterr().out

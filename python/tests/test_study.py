@@ -25,9 +25,13 @@ from support.waiting import until
 
 from federated._client.versions import Version
 from federated._commands import run, simulate
-from federated._study import figures, partition, saving, verdict
+from federated._evaluate import losses
+from federated._evaluate.statistics.intervals import accuracy_figure, auc_figure, mean_figure
+from federated._evaluate.verdict import direction
+from federated._study import partition, saving
 from federated._study.consortium import Consortium
 from federated._study.forks import Fork
+from federated._study.loss_report import figure_text
 
 HOSPITALS = "patients.csv --by hospital --target died"
 
@@ -143,7 +147,7 @@ def test_accuracy_has_wilsons_interval_and_copies_add_nothing():
     correct = np.arange(50.0) < 41
     expected = pytest.approx([0.82, *stats.binomtest(41, 50).proportion_ci(method="wilson")], abs=1e-4)
     for copies in (1, 4):
-        assert [*figures.accuracy_figure(correct.repeat(copies), np.arange(50).repeat(copies)).values()] == expected
+        assert [*accuracy_figure(correct.repeat(copies), np.arange(50).repeat(copies)).values()] == expected
 
 
 def test_auc_has_delongs_interval_with_ties():
@@ -152,7 +156,7 @@ def test_auc_has_delongs_interval_with_ties():
     wins = (np.sign(scores[positive, None] - scores[~positive]) + 1) / 2
     auc, error = roc_auc_score(positive, scores), np.hypot(stats.sem(wins.mean(0)), stats.sem(wins.mean(1)))
     bounds = stats.logistic.cdf(stats.norm.interval(0.95, stats.logistic.ppf(auc), error / auc / (1 - auc)))
-    assert [*figures.auc_figure(scores, positive, np.arange(80)).values()] == pytest.approx([auc, *bounds], abs=1e-4)
+    assert [*auc_figure(scores, positive, np.arange(80)).values()] == pytest.approx([auc, *bounds], abs=1e-4)
 
 
 @pytest.mark.parametrize("effect", [0, 1.5])
@@ -167,9 +171,9 @@ def test_intervals_cover_the_truth(persons, cases, visits, effect):
         noise = 0.9**0.5 * draw.normal(size=persons)[groups] + 0.1**0.5 * draw.normal(size=len(groups))
         scores = effect * positive + noise
         found = (
-            figures.auc_figure(scores, positive, groups),
-            figures.accuracy_figure((scores > effect / 2) == positive, groups),
-            figures.mean_figure(noise**2, np.ones(len(groups)), groups),
+            auc_figure(scores, positive, groups),
+            accuracy_figure((scores > effect / 2) == positive, groups),
+            mean_figure(noise**2, np.ones(len(groups)), groups),
         )
         covered.append([one["low"] <= truth <= one["high"] for one, truth in zip(found, truths, strict=True)])
     assert min(np.mean(covered, axis=0)) > 0.92
@@ -181,10 +185,10 @@ def test_a_gain_counts_persons_and_is_usually_right(persons, gain, expected):
     ones = np.ones(len(groups))
     for _ in range(400):
         alone, federated = (
-            figures.Tested(draw.gamma(4, 0.25, persons)[groups] + shift, ones, ones * np.nan, None)
+            losses.Tested(draw.gamma(4, 0.25, persons)[groups] + shift, ones, ones * np.nan, None)
             for shift in (gain, 0)
         )
-        right += verdict.direction(verdict.gain_over(alone, federated, groups), 1) == expected
+        right += direction(losses.gain_over(alone, federated, groups), 1) == expected
     assert right > 0.92 * 400
 
 
@@ -229,9 +233,8 @@ def test_the_manuals_command_scores_the_saved_model_on_unseen_persons(patients, 
         found = [site["models"][name]["loss"]["value"] for name in ("federated", "trivial")]
         assert site["test_rows"] == is_own.sum() and found == pytest.approx(expected, abs=0.002)
     assert comparison["test_groups"] == pytest.approx(unseen.patient_id.nunique())
-    assert comparison["federation"]["is_plain_average"]
     (quote,) = re.findall('(?s)<section class="quote">.*?</section>', report)
-    assert figures.figure_text(models["federated"]["auc"]) in quote
+    assert figure_text(models["federated"]["auc"]) in quote
     plots = [ElementTree.fromstring(svg).get("aria-label") for svg in re.findall("(?s)<svg.*?</svg>", report)]
     assert plots == ["Gain by site, with 95% intervals", "Calibration", "ROC curve"]
     again = "patients.csv --by hospital --target died --option columns=@result/columns.json"

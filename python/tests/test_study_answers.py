@@ -4,7 +4,9 @@ import json
 import os
 import re
 import shlex
+from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import numpy as np
 import pandas as pd
@@ -13,11 +15,12 @@ from chat_bases import TEMPLATES, write_base
 from test_study import fed, leftovers, workspace  # noqa: F401 - a fixture
 
 from federated._commands import workload
-from federated._results.predictions import Prediction
+from federated._evaluate.comparison import Scoreboard
+from federated._results.scoring.thresholds import threshold_scores
 from federated._site.data import SiteData
-from federated._study import capacity, task_comparison, task_page, task_report, timeline
+from federated._study import capacity, comparing, language, task_report, timeline
+from federated._study.answer_scorer import Answered, AnswerScorer
 from federated._study.forecast import Forecast, Speed
-from federated._study.task_verdict import AnswerKey, overall_verdict, site_verdict
 from federated.recipes import Examples, loop
 
 STATES = {"north": ["left", "today"], "south": ["left", "No"]}
@@ -60,6 +63,7 @@ def test_the_command_makes_the_case(rows, monkeypatch, capsys):
         return size, [(len(batch), round(task.learning_rate, 6)) for batch in batches]
 
     calls = record_calls(monkeypatch, loop, "steps", describe)
+    monkeypatch.setattr(language, "write_result", saved := Mock(wraps=language.write_result))
     # Without auto_settings the forecast also offers fewer rounds, which on a fast machine save more than --compare no.
     settings = "--config auto_settings=true --config local_steps=25 --config learning_rate=0.01 --rounds 4"
     assert (
@@ -97,11 +101,8 @@ def test_the_command_makes_the_case(rows, monkeypatch, capsys):
         assert text in page
     assert not any(value in page for value in ("parcel", "today", "state")) and found["is_complete"]
     assert "columns: request. Its answer column: answer." in page and "needs at least 150 independent rows" in page
-    forgetful = {**found, "chat": {**found["chat"], "forgetting": {"questions": 16, "base": 13, "joint": 3}}}
-    assert "general ability" in task_page.page(forgetful) and "general ability" not in page
-    # A site's name appears in the tables and in the chart.
-    renamed = task_page.page(json.loads(json.dumps(found).replace("north", "<i>n</i>")))
-    assert "<i>" not in renamed and "&lt;i&gt;n&lt;/i&gt;</td>" in renamed and "&lt;i&gt;n&lt;/i&gt;</text>" in renamed
+    forgetful = replace(saved.call_args.args[0], chat={"forgetting": {"questions": 16, "base": 13, "joint": 3}})
+    assert "general ability" in task_report.task_page(forgetful) and "general ability" not in page
     creation = workload.parser().parse_args(shlex.split(said.splitlines()[-1])[3:])
     assert workload.recipe_options(creation)["schema"] and "schema=@result/schema.json" in creation.option
     assert "today" in json.loads(Path("result/schema.json").read_text())["properties"]["state"]["enum"]
@@ -113,8 +114,8 @@ def test_sites_take_turns_and_an_interruption_keeps_the_results(rows, monkeypatc
             raise KeyboardInterrupt
         return original(self, name, *arguments)
 
-    original = task_comparison.TaskComparison.train
-    monkeypatch.setattr(task_comparison.TaskComparison, "train", train)
+    original = comparing.ModelComparison.train
+    monkeypatch.setattr(comparing.ModelComparison, "train", train)
     monkeypatch.setattr(capacity, "available_memory", lambda: 1000)
     record_calls(monkeypatch, SiteData, "load_net", lambda _: "holds")
     calls = record_calls(monkeypatch, SiteData, "release", lambda *_: "released")
@@ -186,28 +187,26 @@ def test_a_missing_device_is_refused_first(monkeypatch, capsys):
 
 
 def verdicts(federated, alone, sites=3, kind="json", expected=None):
-    """Judge models that are right on the marked examples. Return the scores, the overall verdict and the sites'."""
-    count = len(federated)
-    expected = expected or ['{"a": 1}'] * count
-    places = dict(enumerate(np.array_split(np.arange(count), sites)))
-    key = AnswerKey([[text] for text in expected], np.arange(count), places, kind)
-    own, rival = (
-        [Prediction(text if mark else "{}", "") for text, mark in zip(expected, marks, strict=True)]
-        for marks in (federated, alone)
-    )
-    whole = key.compared_at_home(own, dict.fromkeys(places, rival))
-    each = [key.compared(own, rival, rows) for rows in places.values()]
-    return whole, overall_verdict(whole, each, key.main_score), [site_verdict(one, key.main_score) for one in each]
+    """Judge models that are right on the marked examples. Return the whole result, its verdict and the sites'."""
+    expected = expected or ['{"a": 1}'] * len(federated)
+    persons = {f"site {number}": rows for number, rows in enumerate(np.array_split(range(len(federated)), sites))}
+    board = Scoreboard(AnswerScorer("accuracy" if kind == "label" else "exact_match", kind), persons, persons)
+    for name, marks in {"federated": federated, **{f"{site} alone": alone for site in persons}}.items():
+        cases = [(text if mark else "{}", [text]) for text, mark in zip(expected, marks, strict=True)]
+        board.models[name] = Answered(cases)
+    found = board.evaluation()
+    return found.whole, found.verdict, [site.verdict for site in found.sites.values()]
 
 
 def test_the_gain_is_a_paired_difference():
     alone = np.arange(300) % 2 == 0
     federated = alone | (np.arange(300) % 20 == 1)
     whole, verdict, _ = verdicts(federated, alone)
-    gain, error = whole["gain"]["exact_match"], (federated * 1.0 - alone).std(ddof=1) / 300**0.5
+    gain, error = whole.gains["federated"].over_alone, (federated * 1.0 - alone).std(ddof=1) / 300**0.5
     assert [*gain.values()] == pytest.approx([0.05, 0.05 - 1.96 * error, 0.05 + 1.96 * error], abs=0.006)
     # The models' own intervals overlap.
-    assert verdict == "pays" and whole["alone"]["exact_match"]["high"] > whole["federated"]["exact_match"]["low"]
+    assert whole.figures["alone"]["exact_match"]["high"] > whole.figures["federated"]["exact_match"]["low"]
+    assert verdict == "pays"
     assert verdicts(alone, federated)[1] == verdicts(alone, alone)[1] == "does not pay"
 
 
@@ -228,9 +227,8 @@ def test_no_verdict_rests_on_few_rows_or_on_models_without_skill():
 
 
 def test_answers_are_accepted_from_the_lowest_safe_threshold():
-    key = AnswerKey([["yes"]] * 100, np.arange(100), {}, "label")
-    answers = [Prediction("yes", "", probability=0.97)] * 40 + [Prediction("no", "", probability=0.85)] * 60
-    line = task_report.review_line({"models": [{"model": "federated", "thresholds": key.thresholds(answers)}]})
+    thresholds = threshold_scores([0.97] * 40 + [0.85] * 60, np.arange(100) < 40, np.arange(100))
+    line = task_report.review_line(thresholds)
     assert line.startswith("40.0% (30.9 to 49.8) of the answers can be accepted") and "at least 0.9," in line
 
 

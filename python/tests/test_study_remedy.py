@@ -9,7 +9,7 @@ from sklearn import datasets
 from test_study import workspace  # noqa: F401 - a fixture
 
 from federated._commands import simulate
-from federated._study.baselines import Baselines, concatenated
+from federated._evaluate.baselines import BaselinePlan, concatenated
 from federated._study.consortium import Consortium
 from federated._study.saving import ResultFolder
 
@@ -33,8 +33,9 @@ def test_the_remedy_for_missing_classes(name):
         consortium = Consortium(stack, simulate.WORKLOAD)
         study = simulate.prepare_study(args, simulate.read_sites(args), {}, ResultFolder(Path.cwd()), consortium)
         simulate.start_sites(args, study, consortium)
-        baselines, test = Baselines(study.recipe, 10, {}, study.folder), concatenated([*study.tests.values()]).held_out
-        found = {"pooled": baselines.train_and_test(concatenated([one.examples for one in study.sites.values()]), test)}
+        baselines, test = study.model(BaselinePlan(10, {})), concatenated([*study.tests.values()]).held_out
+        weights, temperature = baselines.train(baselines.trainer(concatenated([*study.examples.values()])), 10)
+        found = {"pooled": baselines.test(weights, test, temperature)}
         for title, (rounds, config) in SESSIONS.items():
             run = consortium.start(rounds, config)
             consortium.wait_until(

@@ -11,12 +11,25 @@ import pytest
 from scipy.special import expit
 from sklearn.metrics import log_loss
 
-from federated._study import figures, verdict
-from federated._study.homogeneity import are_alike
-from federated._study.verdict import ALONE, GAINS, LOSES, PAYS, TRIVIAL, TUNED, SiteTest
+from federated._evaluate import losses
+from federated._evaluate.comparison import POOLED, Scoreboard, alone_name, compare
+from federated._evaluate.verdict import (
+    ALONE,
+    CANNOT_TELL,
+    FEDERATED,
+    GAINS,
+    LOSES,
+    PAYS,
+    PAYS_FOR_SOME,
+    TRIVIAL,
+    TUNED,
+    Gain,
+    overall_verdict,
+)
+from federated._study import loss_report
+from federated._study.result import StudyResult
 from federated.recipes.sums import Predictions
 
-FEDERATED = figures.FEDERATED
 TABLES = 200
 
 
@@ -73,14 +86,27 @@ def fit(inputs, outcomes, start=0, penalty=1.0):
 def scored(scores, outcomes):
     ones = np.ones(len(outcomes))
     if outcomes.dtype != int:
-        losses = (scores - outcomes) ** 2
-        return figures.Tested(losses, ones, ones * np.nan, Predictions(losses, scores, outcomes, scaled=outcomes))
+        errors = (scores - outcomes) ** 2
+        return losses.Tested(errors, ones, ones * np.nan, Predictions(errors, scores, outcomes, scaled=outcomes))
     shares = expit(np.c_[-scores, scores])
-    losses = -np.log(shares[np.arange(len(outcomes)), outcomes])
-    return figures.Tested(losses, ones, (scores > 0) == outcomes, Predictions(losses, shares, outcomes))
+    errors = -np.log(shares[np.arange(len(outcomes)), outcomes])
+    return losses.Tested(errors, ones, (scores > 0) == outcomes, Predictions(errors, shares, outcomes))
 
 
-def by_regression(sites, is_plain_average=True):
+def scoreboard(tests):
+    """Enter the models of each site, which have results only on its own rows. A site without test rows has None."""
+    tested = {name: models for name, models in tests.items() if models}
+    persons = {name: [(name, row) for row in range(len(models[ALONE].losses))] for name, models in tested.items()}
+    board = Scoreboard(losses.LossScorer(), tests, persons)
+    joined = {
+        role: losses.Tested.joined([models[role] for models in tested.values()]) for role in (TRIVIAL, ALONE, FEDERATED)
+    }
+    board.models = {**joined, POOLED: joined[FEDERATED], **{alone_name(name): joined[ALONE] for name in tests}}
+    board.own = {name: {role: models[role] for role in (TRIVIAL, TUNED)} for name, models in tested.items()}
+    return board
+
+
+def by_regression(sites):
     trained = [(inputs[len(inputs) // 5 :], outcomes[len(inputs) // 5 :]) for inputs, outcomes in sites]
     pooled = [*map(np.concatenate, zip(*trained, strict=True))]
     joint, tests = fit(*pooled), {}
@@ -89,12 +115,10 @@ def by_regression(sites, is_plain_average=True):
         weights = {ALONE: fit(*own), FEDERATED: joint, TUNED: fit(*own, joint, 20)}
         models = {name: scored(inputs @ one[:-1] + one[-1], outcomes) for name, one in weights.items()}
         seen = scored(np.zeros(len(own[1])), own[1]).predictions
-        models[TRIVIAL] = figures.constant_model(seen, models[ALONE].predictions)
-        tests[f"site-{number}"] = SiteTest(models, 100 * number + np.arange(len(outcomes)))
-    fitted = scored(pooled[0] @ joint[:-1] + joint[-1], pooled[1]).predictions
-    return verdict.verdicts_of(
-        tests, are_alike(pooled[0], fitted, [len(outcomes) for _, outcomes in trained]), is_plain_average
-    )
+        models[TRIVIAL] = losses.constant_model(seen, models[ALONE].predictions)
+        tests[f"site-{number}"] = models
+    board = scoreboard(tests)
+    return board.whole_result(), [board.site_result(name) for name in tests]
 
 
 def simulations(kind, share=1):
@@ -107,65 +131,99 @@ def shares(verdicts):
     return Counter({name: count / counts.total() for name, count in counts.items()})
 
 
+def site_shares(results):
+    return shares(site.verdict for _, sites in results for site in sites)
+
+
+def overall_shares(results):
+    return shares(overall_verdict(whole.gains, [site.gains for site in sites]) for whole, sites in results)
+
+
 def test_no_site_gains_from_noise():
     results = simulations(noise)
-    assert shares(site["verdict"] for one in results for site in one["sites"])[GAINS] <= 0.05
-    assert shares(one["federation"]["verdict"] for one in results)[PAYS] <= 0.05
+    found = overall_shares(results)
+    assert site_shares(results)[GAINS] <= 0.05 and found[PAYS] + found[PAYS_FOR_SOME] <= 0.05
 
 
 def test_a_site_with_the_opposite_relation_does_not_gain():
-    found = shares(one["sites"][0]["models"][FEDERATED]["verdict"] for one in simulations(reversed_first))
+    found = shares(sites[0].gains[FEDERATED].verdict for _, sites in simulations(reversed_first))
     assert found[GAINS] <= 0.05 and found[LOSES] > 0.3
 
 
-def test_federation_pays_for_small_sites_with_a_shared_signal():
-    assert shares(one["federation"]["verdict"] for one in simulations(shared_signal))[PAYS] >= 0.8
-
-
-def test_alike_sites_need_a_proven_gain_unless_the_session_is_a_plain_average():
-    tables = [shared_signal(np.random.default_rng(seed)) for seed in range(10)]
-    plain, noisy = ([by_regression(one, flag)["federation"] for one in tables] for flag in (True, False))
-    is_proven = [any(one["models"][name]["verdict"] == GAINS for name in (FEDERATED, TUNED)) for one in noisy]
-    assert [one["verdict"] == PAYS for one in noisy] == is_proven
-    assert sum(one["verdict"] == PAYS for one in plain) > sum(is_proven)
-
-
-def test_noise_and_discarded_updates_are_no_plain_average():
-    from federated._study.study import is_plain_average
-
-    usual = {"aggregation": "mean", "weighting": "samples", "min_participants": 3, "server_optimizer": "scaffold"}
-    assert is_plain_average({}, usual, 3) and not is_plain_average({"privacy": {"epsilon": 3}}, usual, 3)
-    changes = {"dp_sigma": 1, "epsilon_budget": 3, "aggregation": "krum", "weighting": "uniform"}
-    changes |= {"update_encoding": "top_k", "participation_fraction": 0.5, "min_participants": 2}
-    assert [key for key, value in changes.items() if is_plain_average({}, {**usual, key: value}, 3)] == []
+def test_the_rows_of_all_sites_prove_a_shared_signal_more_often_than_those_of_one():
+    results = simulations(shared_signal, 0.5)
+    assert overall_shares(results)[PAYS] >= 0.3 > site_shares(results)[GAINS]
 
 
 def test_federation_does_not_pay_for_sites_that_differ_enough_to_lose():
-    assert shares(one["federation"]["verdict"] for one in simulations(different_slopes, 0.25))[PAYS] <= 0.05
+    assert overall_shares(simulations(different_slopes, 0.25))[PAYS] <= 0.05
 
 
 @pytest.mark.parametrize("kind", [rare_noise, tiny_noise, numeric_noise])
 def test_no_site_gains_from_noise_in_other_tables(kind):
-    results = simulations(kind, 0.25)
-    assert shares(site["verdict"] for one in results for site in one["sites"])[GAINS] <= 0.05
+    assert site_shares(simulations(kind, 0.25))[GAINS] <= 0.05
+
+
+def test_a_narrow_gain_at_one_of_many_sites_is_put_down_to_chance():
+    def gains(low, verdict):
+        return {FEDERATED: Gain({"value": 1, "low": low, "high": 2 - low}, verdict)}
+
+    narrow, clear, unclear = gains(0.1, GAINS), gains(0.5, GAINS), gains(-1, CANNOT_TELL)
+    assert overall_verdict(unclear, [narrow] + [unclear] * 9) == CANNOT_TELL
+    assert overall_verdict(unclear, [clear] + [unclear] * 9) == PAYS_FOR_SOME
 
 
 def test_the_trivial_baseline_predicts_the_frequencies_of_the_training_rows():
     seen, unseen = (scored(np.zeros(len(one)), np.array(one)).predictions for one in ([0] * 8 + [1], [0, 0, 1]))
-    found = figures.constant_model(seen, unseen)
+    found = losses.constant_model(seen, unseen)
     assert found.losses.mean() == pytest.approx(log_loss([0, 0, 1], [0.15] * 3)) and [*found.correct] == [1, 1, 0]
 
 
 def constant_site(outcomes, **risks):
     logits = {name: np.full(len(outcomes), np.log(risk / (1 - risk))) for name, risk in risks.items()}
-    models = {name: scored(one, np.array(outcomes)) for name, one in logits.items()}
-    return SiteTest(models, np.arange(len(outcomes)))
+    return {name: scored(one, np.array(outcomes)) for name, one in logits.items()}
+
+
+def result_of(tests):
+    evaluation = scoreboard(tests).evaluation()
+    return StudyResult(dict.fromkeys(evaluation.figures, 0), TRIVIAL, evaluation, None, {}, [], facts={"notes": []})
 
 
 def test_rows_without_the_rare_class_do_not_reward_a_lower_risk():
     test = constant_site([0] * 20, trivial=0.08, alone=0.08, federated=0.02, tuned=0.15)
-    found = verdict.judged(test)["models"]
-    assert found[FEDERATED]["verdict"] == found[TUNED]["verdict"] == "cannot tell"
+    gains = compare(losses.LossScorer(), test, np.arange(20)).gains
+    assert gains[FEDERATED].verdict == gains[TUNED].verdict == CANNOT_TELL
+
+
+@pytest.mark.parametrize(
+    ("lead", "opening", "ending"),
+    [
+        (0.03, "This cannot tell whether federation pays: 200 test rows", "cannot rule one out."),
+        (0.08, "Federation pays: on the sites' own rows", "clear on these rows together, but not at any single site."),
+    ],
+)
+def test_federation_pays_only_if_a_test_shows_it(lead, opening, ending):
+    def tested(errors):
+        return losses.Tested(errors, np.ones(20), np.full(20, np.nan), None)
+
+    federated = tested(0.5 - lead + np.tile([-0.3, 0.3], 10))
+    models = {
+        TRIVIAL: tested(np.full(20, 2.0)),
+        ALONE: tested(np.full(20, 0.5)),
+        FEDERATED: federated,
+        TUNED: federated,
+    }
+    result = result_of({f"site-{number}": models for number in range(10)})
+    assert {site.verdict for site in result.losses.sites.values()} == {CANNOT_TELL}
+    assert any(line.startswith(opening) and line.endswith(ending) for line in loss_report.loss_summary(result))
+
+
+def test_the_page_escapes_a_name_in_its_tables_its_chart_and_its_advice():
+    site = constant_site([0] * 90 + [1] * 10, trivial=0.1, alone=0.1, federated=0.6, tuned=0.5)
+    page, escaped = loss_report.loss_page(result_of({"<i>n</i>": site})), "&lt;i&gt;n&lt;/i&gt;"
+    assert "<i>" not in page and all(
+        text in page for text in (f"{escaped}</td>", f"{escaped}</text>", f"At {escaped},")
+    )
 
 
 def test_the_words_name_the_sites_and_their_remedy():
@@ -176,9 +234,9 @@ def test_the_words_name_the_sites_and_their_remedy():
         "east": constant_site(outcomes, trivial=0.1, alone=0.4, federated=0.1, tuned=0.1),
         "west": None,
     }
-    found = {**verdict.verdicts_of(tests), "trivial": {"model": "trivial baseline"}}
-    assert [site["verdict"] for site in found["sites"]] == [LOSES, LOSES, "cannot tell", "cannot tell"]
-    assert verdict.headline(found).startswith("Federation does not pay")
-    tuning, declining = verdict.advice_to_losers(found)
+    found = result_of(tests)
+    assert [site.verdict for site in found.losses.sites.values()] == [LOSES, LOSES, CANNOT_TELL, CANNOT_TELL]
+    assert any(line.startswith("Federation does not pay") for line in loss_report.loss_summary(found))
+    tuning, declining = loss_report.caveats(found)
     assert "At north," in tuning and "--use tuned" in tuning and "At south," in declining
-    assert [row["site"] for row in verdict.site_table(found)] == [*tests, "all sites"]
+    assert [row["site"] for row in loss_report.site_table(found)] == [*tests, "all sites"]

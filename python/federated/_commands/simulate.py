@@ -8,8 +8,9 @@ import itertools
 import os
 import signal
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, nullcontext, suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -49,6 +50,7 @@ from .simulate_steps import CELL_BOUNDS, MASK_LISTS, ROUNDS, SCHEMA, WORKLOAD, n
 
 if TYPE_CHECKING:
     from .._study.language import LanguageStudy
+    from .._study.result import StudyResult
     from .._study.study import Study
     from ..recipes.public import PublicExamples, Reader
 
@@ -502,7 +504,7 @@ def simulate(
     else:
         consortium.follow(session := consortium.start(args.rounds, config))
         save_result(args, study, session, out)
-        compare_losses(args, study, session, config, out.path, consortium.settings_note)
+        compare_losses(args, study, session, config, out.path, consortium.settings_note, Timeline({}))
     return bool(study.tests)
 
 
@@ -525,7 +527,7 @@ def simulate_language(
     if language.questions:
         language.compare_answers(session, session.best(), timeline, out.path)
     else:
-        compare_losses(args, language.study, session, config, out.path, consortium.settings_note, timeline.begin)
+        compare_losses(args, language.study, session, config, out.path, consortium.settings_note, timeline)
 
 
 def save_result(args: argparse.Namespace, study: Study, session: Run, out: ResultFolder) -> None:
@@ -552,27 +554,35 @@ def compare_losses(
     config: dict[str, Any],
     out: Path,
     note: dict[str, Any],
-    begin: Callable[[str], None] = lambda _: None,
+    timeline: Timeline,
 ) -> None:
     """Compare with the baselines, or without test rows print the sites' own evaluation."""
-    from .._study.report import save_comparison
+    from .._evaluate.baselines import BaselinePlan
+    from .._study.comparing import ModelComparison
+    from .._study.loss_report import loss_page, loss_summary
+    from .._study.result import write_result
     from .._study.study import held_out_metrics
 
     version = session.best()
     if study.tests:
         # With epsilon, the session's settings suit only clipped and noisy gradients.
         baseline_config = dict(study.recipe.config) if args.epsilon else {**note.get("chosen", {}), **config}
-        comparison, plots = study.compare(version, args.rounds, baseline_config, session.document["config"], begin)
-        save_comparison({**comparison, "notes": [*remedies(args, comparison, session, version)]}, plots, out)
+        comparison = ModelComparison(study.examples, study.tests, timeline=timeline)
+        result = study.compare(comparison, version, BaselinePlan(args.rounds, baseline_config), args.rounds)
+        notes = list(remedies(args, result, session, version))
+        result = replace(result, warnings=study.notes.warnings, facts={"notes": notes})
+        say(*loss_summary(result))
+        write_result(result, loss_page(result), out)
     elif not args.descriptor.is_exact:
         say("", *held_out_metrics(session, version))
 
 
-def remedies(args: argparse.Namespace, comparison: dict[str, Any], session: Run, version: Version) -> Iterator[str]:
+def remedies(args: argparse.Namespace, result: StudyResult, session: Run, version: Version) -> Iterator[str]:
     """Say what may give a better federated model."""
-    from .._study.report import gap_to_pooled
+    from .._evaluate.comparison import POOLED
+    from .._study.loss_report import standing
 
-    config, is_behind = session.document["config"], gap_to_pooled(comparison) < 0
+    config, is_behind = session.document["config"], standing(result, POOLED) < 0
     if args.epsilon or config.get("dp_sigma"):
         yield "Only the federated model was trained with noise."
     elif is_behind:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
 
 import numpy as np
 
-from .._models.model import Arrays
+from .._models.model import Arrays, Model
 from .protection import Protection
 from .scores import Scores
 from .statistics.means import effective_groups, numbered
@@ -41,6 +41,41 @@ def audit(trainer: LocalTrainer, joint: Arrays, held_out: Scores) -> dict[str, A
     sides = [trainer.groups[row] for row in rows], trainer.held_out_groups
     groups = [effective_groups(numbered(side), np.ones(len(side))) for side in sides]
     return memorisation(trainer.scores(joint, rows), held_out, *groups)
+
+
+class Recital(NamedTuple):
+    """Holds the rare strings and the rare labels of one site that a chat model has memorised."""
+
+    is_tested: bool
+    strings: set[str]
+    labels: set[str]
+
+
+def recital(recipe: Any, model: Model, examples: Sequence[Any]) -> Recital:
+    from ..recipes.chat.memorisation.recital import RecitalTest, leaks_and_labels
+
+    test = RecitalTest(recipe, examples)
+    probes = test.watched(model.target, test.all_probes())
+    return Recital(bool(probes), *leaks_and_labels(test.losses(model.target, probes)))
+
+
+def with_recitals(found: Mapping[str, Any], recitals: Sequence[Recital]) -> dict[str, Any]:
+    """Add the outcome to that of `audit`. The result can be shared, so it has neither strings nor counts."""
+    if any(one.strings for one in recitals):
+        return {**found, "recital": "detected", "alarm": True}
+    return {**found, "recital": "none detected" if any(one.is_tested for one in recitals) else "not tested"}
+
+
+def forgetting(recipe: Any, model: Model, examples: Sequence[Any], weights: Mapping[str, Arrays]) -> dict[str, int]:
+    """Count the general questions that the base answers, and those that it answers with each set of weights."""
+    from ..recipes.chat.memorisation.forgetting import QUESTIONS, general_answers
+
+    found = {"questions": len(QUESTIONS), "base": general_answers(recipe, model.target, examples, as_base=True)}
+    if found["base"] >= MIN_GENERAL_ANSWERS:
+        for name, arrays in weights.items():
+            model.load(arrays)
+            found[name] = general_answers(recipe, model.target, examples)
+    return found
 
 
 def memorisation_note(found: Mapping[str, Any], owner: str = "this site", protection: Protection | None = None) -> str:
@@ -81,3 +116,8 @@ def forgetting_note(found: Mapping[str, int]) -> str:
         f"Warning: forgetting is large: {figures.format(**found)}."
         " Use the model only for your task, or train it with fewer rounds or a lower learning rate."
     )
+
+
+def chat_notes(found: Mapping[str, Any]) -> list[str]:
+    protection = Protection(**found["protection"])
+    return [memorisation_note(found["memorisation"], "the sites", protection), forgetting_note(found["forgetting"])]

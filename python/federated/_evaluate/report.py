@@ -1,4 +1,4 @@
-"""The result of a comparison, as JSON and as text. It has means over examples, and nothing of a single one."""
+"""Words a site's stored comparison, for fed status and simulate()."""
 
 from __future__ import annotations
 
@@ -6,68 +6,11 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-import numpy as np
-
 from .._notes import aligned_rows
-from .gain import (
-    CANNOT_TELL,
-    MIN_CASES,
-    MIN_GROUPS,
-    NO_GAIN,
-    PAID,
-    RELEVANT,
-    Z_GAIN,
-    gain_on_held_out_rows,
-    rarer_cases,
-)
-from .scores import TEMPERATURES, Scores
-from .statistics.means import numbered
-from .training import Alone
+from .held_out import MIN_CASES, MIN_GROUPS, NO_GAIN, PAID
+from .verdict import CANNOT_TELL, RELEVANT
 
 NAMES = {"base": "base model", "alone": "trained alone", "joint": "joint model", "tuned": "joint model, tuned here"}
-
-
-def comparison(alone: Alone, joint: Scores, tuned: Scores, held_out_groups: Any) -> dict[str, Any]:
-    """The metrics of each model, and the verdict: joining has paid if the joint or the tuned model shows a gain."""
-    number, temperature = alone.best
-    groups, models = numbered(held_out_groups), {"joint": joint, "tuned": tuned}
-    with np.errstate(invalid="ignore"):
-        gains = {
-            name: gain_on_held_out_rows(one, alone.held_out, alone.best, groups, Z_GAIN[name], alone.variation)
-            for name, one in models.items()
-        }
-    verdicts = {one["verdict"] for one in gains.values()}
-    base = metrics(alone.held_out[0])
-    if np.isfinite(joint.labels).all():
-        base["majority_accuracy"] = float(np.unique(joint.labels, return_counts=True)[1].max() / len(groups))
-    how: dict[str, float] = {"rounds": len(alone.validation), "best_round": number}
-    how |= {"temperature": TEMPERATURES[temperature]} if joint.losses.shape[1] > 1 else {}
-    found = {
-        "verdict": next(verdict for verdict in (PAID, CANNOT_TELL, NO_GAIN) if verdict in verdicts),
-        "examples": len(groups),
-        "groups": int(groups.max()) + 1,
-        "rarer_cases": rarer_cases(joint, groups),
-        "models": {
-            "base": base,
-            "alone": {**metrics(alone.held_out[number], temperature), **how},
-            **{name: {**metrics(scores), **gains[name]} for name, scores in models.items()},
-        },
-    }
-    return dict(for_json(found))
-
-
-def metrics(scores: Scores, temperature: int = 0) -> dict[str, float]:
-    accuracy = {"accuracy": float(scores.correct.mean())} if np.isfinite(scores.correct).all() else {}
-    return {"loss": float(scores.mean_losses[temperature]), **accuracy}
-
-
-def for_json(value: Any) -> Any:
-    """JSON has neither NaN nor infinity."""
-    if isinstance(value, dict):
-        return {key: for_json(part) for key, part in value.items()}
-    if isinstance(value, list):
-        return list(map(for_json, value))
-    return None if isinstance(value, float) and not math.isfinite(value) else value
 
 
 def examples_of(report: Mapping[str, Any]) -> str:

@@ -140,8 +140,7 @@ class LocalTrainer:
         """A round without the validation examples. Returns the weights, and the validation loss by temperature."""
         weights = self.one_round(name, weights, number, total, np.flatnonzero(~self.is_validation))
         losses = self.scores(rows=np.flatnonzero(self.is_validation)).mean_losses
-        penalty = (np.log(TEMPERATURES[: len(losses)]) / TEMPERATURE_PRIOR) ** 2 / 2
-        return weights, losses + penalty / self.is_validation.sum()
+        return weights, with_prior(losses, self.is_validation.sum())
 
     def tune(self, joint: Arrays) -> tuple[Arrays, int]:
         """The tuned weights, which the model keeps, and their rounds: one, and more while a twin's loss falls.
@@ -207,6 +206,12 @@ def recipe_trainer(
         rounds,
         recipe._tuning_rate or type(recipe).config.get("learning_rate", math.inf),
     )
+
+
+def with_prior(losses: Array, examples: int) -> Array:
+    """Add the temperatures' prior to the mean losses of so many examples."""
+    penalty: Array = (np.log(TEMPERATURES[: len(losses)]) / TEMPERATURE_PRIOR) ** 2 / 2
+    return losses + penalty / examples
 
 
 def stopping_point(losses: Sequence[Array], groups: float) -> tuple[int, int]:

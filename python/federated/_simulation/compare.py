@@ -14,7 +14,8 @@ import numpy as np
 
 from .._client.run import Run
 from .._evaluate.audit import audit, memorisation_note
-from .._evaluate.report import comparison, table, verdict
+from .._evaluate.held_out import compare_folds, tuned_fold
+from .._evaluate.report import table, verdict
 from .._evaluate.scores import Scores
 from .._evaluate.training import DEFAULTS, Alone, LocalTask, LocalTrainer, recipe_trainer, weights_of
 from .._island.worker import takes_task
@@ -27,7 +28,7 @@ from ..errors import FederatedError
 from .datasets import Split, has_columns, take
 from .sites import SimulatedSite
 
-Scorer = Callable[[Any, Any], Scores]
+ExampleScorer = Callable[[Any, Any], Scores]
 NO_LOSS = (
     'compare=True needs the loss of each example: let evaluate(net, task) return the mean "loss" on task.data,'
     " or pass a PyTorch module and examples of the form (x, y)"
@@ -75,12 +76,12 @@ def by_trainer(trainer: Any, examples: Any) -> Scores:
     return Scores.of_losses([float(trainer.prediction_step(net, batch, True)[0]) for batch in batches])
 
 
-def scorer(site: SimulatedSite, data: Split, config: dict[str, Any], folder: Path) -> Scorer:
+def scorer(site: SimulatedSite, data: Split, config: dict[str, Any], folder: Path) -> ExampleScorer:
     """The user's own loss decides. Logits are faster and allow calibration, so they are used if they give the same."""
     if is_a(site.model.target, "transformers", "Trainer"):
         return by_trainer
     sample = take(data.trained, range(min(16, count(data.trained))))
-    own: Scorer = partial(by_evaluate, site, data, config, folder)
+    own: ExampleScorer = partial(by_evaluate, site, data, config, folder)
     logits = losses = None
     if is_a(site.model.target, "torch.nn", "Module"):
         with contextlib.suppress(Exception):
@@ -177,12 +178,13 @@ def restored(site: SimulatedSite, file: Path, names: list[str]) -> Arrays:
 def compare_site(
     trainer: LocalTrainer, base: Arrays, joint: Arrays, rounds: int, patience: int | None
 ) -> dict[str, Any]:
+    def train_alone(trainer: LocalTrainer, tuning: int) -> Alone:
+        alone = Alone.start(trainer, base)
+        list(alone.train(trainer, rounds + tuning, (patience or rounds) + tuning))
+        return alone
+
     scores = trainer.scores(joint)
     if len(scores.losses) > 1 and np.ptp(scores.losses[:, 0]) == 0 and scores.losses[0, 0] != 0:
         raise FederatedError("compare=True got the same loss for every example; evaluate() must use task.data")
-    tuned, tuning_rounds = trainer.tune(joint)
-    alone = Alone.start(trainer, base)
-    list(alone.train(trainer, rounds + tuning_rounds, (patience or rounds) + tuning_rounds))
-    report = comparison(alone, scores, trainer.scores(tuned), trainer.held_out_groups)
-    report["models"]["tuned"]["rounds"] = tuning_rounds
+    report = compare_folds([tuned_fold(trainer, joint)], train_alone)
     return {**report, "memorisation": audit(trainer, joint, scores)}

@@ -5,20 +5,24 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Mapping
 from typing import Any
 
-import numpy as np
-
 from .._data.sheet import GROUP, text_of_cell
-from .._evaluate.statistics import Array
-from .._evaluate.statistics.means import numbered
+from .._declaration import LABEL
+from .._evaluate.comparison import Scoreboard
+from .._evaluate.verdict import FEDERATED
+from .._results.answer_scores import exact_matches, holds_structure
 from .._results.chat_predictor import ChatPredictor
 from .._results.predict_options import PredictOptions
 from .._results.predictions import Prediction
 from .._results.prompts import PromptReader
 from .._results.scoring.answer_scorecard import AnswerScorecard
 from .._results.scoring.scorecard import MISSING
+from .._results.scoring.thresholds import threshold_scores
 from .._site.dataset import Reading
+from .answer_scorer import Answered, AnswerScorer
+from .effort import Effort
 from .reading import FORMAT_ANSWERS
-from .task_verdict import AnswerKey
+from .result import TaskResult
+from .timeline import Timeline
 
 
 class SiteQuestions:
@@ -45,18 +49,33 @@ class SiteQuestions:
         return [predictions.get(line, MISSING) for line in self.scorecard.references]
 
 
-def places_of(sizes: Mapping[str, int]) -> dict[str, Array]:
-    """Return the indexes of each site's examples among those of all sites."""
-    ends = np.cumsum(list(sizes.values()))
-    return dict(zip(sizes, np.split(np.arange(ends[-1]), ends[:-1]), strict=True))
+class TaskTest:
+    """Collects each model's answers to the test files of the sites that have one."""
 
+    def __init__(self, sites: Iterable[str], questions: Mapping[str, SiteQuestions], kind: str | None) -> None:
+        self.questions = list(questions.values())
+        self.references = [texts for one in self.questions for texts in one.scorecard.references.values()]
+        schema = self.questions[0].scorecard.schema
+        has_json = any(holds_structure(text, kind, schema) for texts in self.references for text in texts)
+        main_score = "accuracy" if kind == LABEL else "exact_match" if has_json else "rouge_l"
+        self.scorer = AnswerScorer(main_score, kind, schema)
+        self.board = Scoreboard(self.scorer, sites, {site: one.groups() for site, one in questions.items()})
+        self.thresholds: list[dict[str, Any]] = []
 
-def answer_key(sites: Mapping[str, SiteQuestions], kind: str | None) -> AnswerKey:
-    references = [texts for one in sites.values() for texts in one.scorecard.references.values()]
-    groups = numbered([group for one in sites.values() for group in one.groups()])
-    rows = places_of({name: len(one.scorecard.references) for name, one in sites.items()})
-    schema = next((one.scorecard.schema for one in sites.values()), "")
-    return AnswerKey(references, groups, rows, kind, schema)
+    def answer(self, name: str, net: Any, timeline: Timeline) -> None:
+        predictions = []
+        for number, site in enumerate(self.questions, 2):
+            timeline.advance(number, len(self.questions) + 1)
+            predictions += site.answer(net)
+        cases = [(one.value, texts) for one, texts in zip(predictions, self.references, strict=True)]
+        self.board.models[name] = Answered(cases)
+        probabilities = [one.probability for one in predictions]
+        if name == FEDERATED and any(one is not None for one in probabilities):
+            is_right = exact_matches(cases, self.scorer.kind, self.scorer.schema)
+            self.thresholds = threshold_scores(probabilities, is_right, self.board.groups)
+
+    def result(self, efforts: Mapping[str, Effort]) -> TaskResult:
+        return TaskResult(self.scorer.main_score, self.board.evaluation(), self.thresholds, efforts)
 
 
 def token_counts(sites: Iterable[SiteQuestions]) -> list[tuple[int, int]]:

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import chain, islice, zip_longest
 from typing import Any, cast
 
 from .._data.conversations.messages import learned
-from .._evaluate.audit import MIN_GENERAL_ANSWERS, audit, forgetting_note, memorisation_note
+from .._evaluate.audit import audit, chat_notes, forgetting, recital, with_recitals
+from .._evaluate.baselines import Baselines, concatenated
 from .._evaluate.protection import Protection
 from .._evaluate.scores import Scores
 from .._models.model import Arrays
 from .._notes import NoteCode, coded
 from .._text import say
 from ..recipes import Examples
-from ..recipes.chat.memorisation.forgetting import QUESTIONS, general_answers, greedy_answers
-from ..recipes.chat.memorisation.recital import RecitalTest, leaks_and_labels
-from .baselines import Baselines, concatenated
+from ..recipes.chat.memorisation.forgetting import greedy_answers
 
 SHOWN_ANSWERS, MAX_NEW_TOKENS = 3, 48
 LABELS = {"question": "question", "before": "before", "after": "after", "expected": "in the data"}
@@ -54,33 +54,6 @@ def answer_lines(sample: Mapping[str, str]) -> Iterator[str]:
         yield coded(NoteCode.MODEL_ANSWER, line) if key in ("before", "after") else line
 
 
-def memorisation_of(
-    baselines: Baselines, joint: Arrays, sites: Sequence[Examples], test: Examples, scores: Scores
-) -> dict[str, Any]:
-    """Run a site's tests: one of whole examples against the test rows, and one of each site's rare strings."""
-    data, net = concatenated(sites), baselines.model.target
-    data.held_out_groups = test.held_out_groups
-    found = audit(baselines.trainer(data), joint, scores)
-    is_tested = is_detected = False
-    for site in sites:
-        recital = RecitalTest(cast(Any, baselines.recipe), site.trained)
-        probes = recital.watched(net, recital.all_probes())
-        is_tested = is_tested or bool(probes)
-        leaks, _ = leaks_and_labels(recital.losses(net, probes))
-        is_detected = is_detected or bool(leaks)
-    result = "detected" if is_detected else "none detected" if is_tested else "not tested"
-    return {**found, "recital": result, "alarm": found["alarm"] or is_detected}
-
-
-def forgetting_of(baselines: Baselines, joint: Arrays, examples: Sequence[Any]) -> dict[str, int]:
-    recipe, net = cast(Any, baselines.recipe), baselines.model.target
-    baselines.model.load(joint)
-    found = {"questions": len(QUESTIONS), "base": general_answers(recipe, net, examples, as_base=True)}
-    if found["base"] >= MIN_GENERAL_ANSWERS:
-        found["joint"] = general_answers(recipe, net, examples)
-    return found
-
-
 def examine(
     baselines: Baselines, joint: Arrays, sites: Mapping[str, Examples], tests: Mapping[str, Examples], scores: Scores
 ) -> dict[str, Any]:
@@ -88,16 +61,14 @@ def examine(
     answers, test = sample_answers(baselines, joint, tests), concatenated(list(tests.values()))
     for sample in answers:
         say(*answer_lines(sample))
+    data = replace(concatenated(list(sites.values())), held_out_groups=test.held_out_groups)
+    memorisation = audit(baselines.trainer(data), joint, scores)
+    recitals = [recital(baselines.recipe, baselines.model, site.trained) for site in sites.values()]
     found = {
         "answers": answers,
-        "memorisation": memorisation_of(baselines, joint, list(sites.values()), test, scores),
+        "memorisation": with_recitals(memorisation, recitals),
         "protection": Protection.of(baselines.recipe._spec, baselines.recipe._site_context.redacts)._asdict(),
-        "forgetting": forgetting_of(baselines, joint, test.held_out),
+        "forgetting": forgetting(baselines.recipe, baselines.model, test.held_out, {"joint": joint}),
     }
     say(*(f"  {note}" for note in chat_notes(found)))
     return found
-
-
-def chat_notes(found: Mapping[str, Any]) -> list[str]:
-    protection = Protection(**found["protection"])
-    return [memorisation_note(found["memorisation"], "the sites", protection), forgetting_note(found["forgetting"])]

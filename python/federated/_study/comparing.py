@@ -3,129 +3,160 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
-from functools import cached_property
-from typing import Any, cast
+from dataclasses import dataclass, field, replace
+from typing import Any
 
-import numpy as np
-
+from .._evaluate.baselines import Baselines, concatenated
+from .._evaluate.comparison import BASE, POOLED, Scoreboard, alone_name
+from .._evaluate.losses import LossScorer
+from .._evaluate.plots import model_plots
 from .._evaluate.scores import Scores
-from .._evaluate.statistics import Array
-from .._evaluate.statistics.means import numbered
 from .._evaluate.training import DEFAULTS
+from .._evaluate.verdict import FEDERATED, TRIVIAL, TUNED
 from .._models.model import Arrays
 from .._text import say
 from .._training import descriptor_of
 from ..recipes import Examples
-from ..recipes.examples import all_held_out
-from .baselines import Baselines, concatenated
-from .effort import pooled_config
-from .figures import BASE, FEDERATED, POOLED, Tested, alone_name, comparison_of, figures_of, figures_text
-from .homogeneity import MAX_ROWS, are_alike
-from .timeline import CHECKING, TUNING, answering_stage, training_stage
-from .verdict import ALONE, TRIVIAL, TUNED, SiteTest, verdicts_of
+from .answering import TaskTest
+from .effort import Effort, effort_of, pooled_config
+from .loss_report import figures_text
+from .result import StudyResult
+from .task_report import model_line, site_line
+from .timeline import CHECKING, TUNING, Timeline, answering_stage, training_stage
 
 TRIVIAL_BASELINE = "trivial baseline"
 
 
+def unredacted(data: Examples) -> Examples:
+    trained, held_out = ([talk.original for talk in part] for part in (data.trained, data.held_out))
+    return replace(data, trained=trained, held_out=held_out)
+
+
 @dataclass
 class ModelComparison:
-    """Holds each site's training examples and test examples. A site may have none of the latter."""
+    """Holds each site's training examples and test examples. A site may have none of the latter.
+
+    Every model is scored by its loss. With a declared `task`, it also answers the test rows, and the answers decide.
+    """
 
     sites: Mapping[str, Examples]
     tests: Mapping[str, Examples]
-    # Whether the federated model has learned from all rows alike, and without noise.
-    is_plain_average: bool
-    # Receives the name of each stage as it begins.
-    begin: Callable[[str], None] = lambda _: None
+    task: TaskTest | None = None
+    timeline: Timeline = field(default_factory=lambda: Timeline({}))
+    # Receives a task's result after each model, because answering takes long enough to be interrupted.
+    save: Callable[[StudyResult], None] = lambda _: None
 
     def __post_init__(self) -> None:
         self.test = concatenated(list(self.tests.values()))
-        self.groups = numbered(self.test.held_out_groups)
-        # The results on the rows of all sites, and on each site's own.
-        self.models: dict[str, Tested] = {}
-        self.own: dict[str, dict[str, Tested]] = {name: {} for name in self.tests}
+        persons = {site: test.held_out_groups for site, test in self.tests.items()}
+        self.losses = Scoreboard(LossScorer(), self.sites, persons)
+        self.trivial_name = TRIVIAL_BASELINE
         self.tuning_rounds: dict[str, int] = {}
-        self.are_alike = False
+        self.efforts: dict[str, Effort] = {}
+        self.chat: dict[str, Any] = {}
 
-    @cached_property
-    def rows(self) -> dict[str, Array]:
-        """The places of each site's test examples among all."""
-        ends = np.cumsum([len(test.held_out) for test in self.tests.values()])
-        return dict(zip(self.tests, np.split(np.arange(ends[-1]), ends[:-1]), strict=True))
+    def prepared(self, data: Examples) -> Examples:
+        """Give a task's baselines and tests the rows as they are, since training alone would need no redaction."""
+        return unredacted(data) if self.task else data
 
-    def test_federated(self, baselines: Baselines, joint: Arrays) -> None:
-        self.begin(answering_stage(FEDERATED))
-        self.models[FEDERATED] = federated = baselines.test(joint, self.test.held_out)
-        say(f"  on {len(self.groups):,} test rows: {figures_text(figures_of(federated, self.groups))}")
-        parts = [all_held_out(data) for data in self.sites.values()]
-        rows, recipe = concatenated(parts).held_out, cast(Any, baselines.recipe)
-        if descriptor_of(recipe.training).is_tabular and len(rows) <= MAX_ROWS:
-            inputs, found = recipe.tensors_of(rows)[0].cpu().numpy(), baselines.model.measure(recipe._predictions, rows)
-            self.are_alike = are_alike(inputs, found, [len(part.held_out) for part in parts])
+    def score(self, name: str, models: Baselines, weights: Arrays, temperature: int = 0) -> None:
+        self.timeline.begin(answering_stage(name))
+        self.losses.models[name] = models.test(weights, self.prepared(self.test).held_out, temperature)
+        if self.task:
+            self.task.answer(name, models.model.target, self.timeline)
+            self.save(self.result())
+            say(f"  {model_line(name, self.task.scorer.main_score, self.task.board.figures(name))}")
 
-    def examine_chat(self, baselines: Baselines, joint: Arrays) -> dict[str, Any]:
+    def test_federated(self, models: Baselines, joint: Arrays) -> None:
+        """Do all that needs the federated model, whose layers may differ from those of the baselines."""
+        self.timeline.begin(answering_stage(FEDERATED))
+        self.test_trivial(models)
+        self.score(FEDERATED, models, joint)
+        if not self.task:
+            say(f"  on {len(self.losses.groups):,} test rows: {figures_text(self.losses.figures(FEDERATED))}")
+        if models.recipe.is_built_in and descriptor_of(models.recipe.training).generates_text:
+            self.examine_chat(models, joint)
+        if self.task:
+            self.save(self.result())
+        else:
+            self.tune(models, joint)
+
+    def test_trivial(self, models: Baselines) -> None:
+        examples = self.prepared(self.test).held_out
+        is_constant = models.outcomes(examples[:1]) is not None
+        if not is_constant:
+            self.trivial_name = BASE if descriptor_of(models.recipe.training).generates_text else "untrained model"
+        self.losses.models[self.trivial_name] = trivial = models.trivial(concatenated([*self.sites.values()]), examples)
+        for site, rows in self.losses.rows.items():
+            own = models.trivial(self.sites[site], self.tests[site].held_out) if is_constant else trivial.take(rows)
+            self.losses.own[site][TRIVIAL] = own
+
+    def examine_chat(self, models: Baselines, joint: Arrays) -> None:
         from .chat import examine
 
-        self.begin(CHECKING)
-        return examine(baselines, joint, self.sites, self.tests, Scores.of_losses(self.models[FEDERATED].losses))
+        self.timeline.begin(CHECKING)
+        federated = self.losses.models[FEDERATED]
+        if self.task and models.recipe._site_context.masks:
+            # The test for memorisation compares examples as the sites have trained on them.
+            federated = models.test(joint, self.test.held_out)
+        self.chat = examine(models, joint, self.sites, self.tests, Scores.of_losses(federated.losses))
 
-    def tune(self, baselines: Baselines, joint: Arrays) -> None:
+    def tune(self, models: Baselines, joint: Arrays) -> None:
         """Tune the federated model at each site, as fed join --use tuned does."""
-        self.begin(TUNING)
-        for name, test in self.tests.items():
-            data, tuned, rounds, harm = self.sites[name], joint, 0, ""
+        say("Training for the comparison:")
+        self.timeline.begin(TUNING)
+        for site, test in self.tests.items():
+            data, tuned = self.sites[site], joint
             # Tuning validates on whole groups, so it needs two.
             if len(set(data.groups)) != 1:
-                tuned, rounds = (trainer := baselines.trainer(data)).tune(joint)
-                harm = trainer.tuning_harm(joint, tuned)
-            if harm:
-                tuned = joint
-                say(f"  {name} keeps the federated model, because {harm}")
-            self.own[name][TUNED], self.tuning_rounds[name] = baselines.test(tuned, test.held_out), rounds
-            say(f"  federated, tuned at {name}: {self.loss_text(name, TUNED)}")
+                tuned, self.tuning_rounds[site] = (trainer := models.trainer(data)).tune(joint)
+                if harm := trainer.tuning_harm(joint, tuned):
+                    tuned = joint
+                    say(f"  {site} keeps the federated model, because {harm}")
+            self.losses.own[site][TUNED] = found = models.test(tuned, test.held_out)
+            say(f"  federated, tuned at {site}: loss {found.mean_loss:#.3g} on its own test rows")
 
-    def loss_text(self, site: str, model: str) -> str:
-        found = self.own[site][model]
-        return f"loss {found.losses @ found.weights / found.weights.sum():#.3g} on its own test rows"
+    def train_alone(self, baselines: Baselines, rounds: int) -> None:
+        for site, data in self.sites.items():
+            # A site alone also gets the rounds of tuning, so that more training is not taken for a gain.
+            self.train(alone_name(site), baselines, data, rounds + self.tuning_rounds.get(site, 0))
+            if site not in self.tests:
+                continue
+            if self.task:
+                say(f"    {site_line(self.task.board.site_result(site))}")
+            else:
+                own = self.losses.models[alone_name(site)].take(self.losses.rows[site])
+                say(f"  {site} alone: loss {own.mean_loss:#.3g} on its own test rows")
 
-    def site_test(self, name: str) -> SiteTest | None:
-        if name not in self.tests:
-            return None
-        models = {key: self.own[name][key] for key in (TRIVIAL, ALONE, FEDERATED, TUNED)}
-        return SiteTest(models, self.groups[self.rows[name]])
-
-    def train_alone(self, baselines: Baselines) -> str:
-        """Score the trivial baseline and each site alone, and return the name of that baseline."""
-        examples, federated = self.test.held_out, self.models.pop(FEDERATED)
-        is_constant = baselines.outcomes(examples[:1]) is not None
-        generates_text = descriptor_of(baselines.recipe.training).generates_text
-        trivial_name = TRIVIAL_BASELINE if is_constant else BASE if generates_text else "untrained model"
-        self.models[trivial_name] = trivial = baselines.trivial(concatenated(list(self.sites.values())), examples)
-        for name, data in self.sites.items():
-            self.begin(training_stage(alone_name(name)))
-            alone = baselines.train_and_test(data, examples, self.tuning_rounds.get(name, 0))
-            self.models[alone_name(name)] = alone
-            if (rows := self.rows.get(name)) is not None:
-                own = baselines.trivial(data, self.tests[name].held_out) if is_constant else trivial.take(rows)
-                self.own[name] |= {TRIVIAL: own, ALONE: alone.take(rows), FEDERATED: federated.take(rows)}
-                say(f"  {name} alone: {self.loss_text(name, ALONE)}")
-        self.models[FEDERATED] = federated
-        return trivial_name
-
-    def verdicts(self) -> dict[str, Any]:
-        return verdicts_of({name: self.site_test(name) for name in self.sites}, self.are_alike, self.is_plain_average)
-
-    def train_baselines(self, baselines: Baselines) -> dict[str, Any]:
-        """Train each site alone and all data pooled, and return the content of comparison.json."""
-        trivial_name = self.train_alone(baselines)
-        self.begin(training_stage(POOLED))
-        data, config = concatenated(list(self.sites.values())), baselines.config
-        if "local_steps" in config:
+    def train_pooled(self, baselines: Baselines, rounds: int) -> None:
+        config = baselines.plan.config
+        if self.task or "local_steps" in config:
             # With the same steps and batches as one site, the pooled model would see only a part of the examples.
             config = pooled_config({**DEFAULTS, **baselines.recipe.config, **config}, map(len, self.sites.values()))
-        self.models[POOLED] = baselines.train_and_test(data, self.test.held_out, 0, config)
-        sizes = {alone_name(name): len(data) + len(data.held_out) for name, data in self.sites.items()}
-        sizes |= dict.fromkeys((FEDERATED, POOLED, TRIVIAL_BASELINE), sum(sizes.values()))
-        sizes.setdefault(trivial_name, 0)
-        return {**comparison_of(self.models, sizes, self.groups, trivial_name), **self.verdicts()}
+        self.train(POOLED, baselines, concatenated(list(self.sites.values())), rounds, config)
+
+    def train(
+        self, name: str, baselines: Baselines, data: Examples, rounds: int, config: Mapping[str, Any] | None = None
+    ) -> None:
+        def on_round(number: int) -> None:
+            self.timeline.begin(training_stage(name), number, rounds)
+
+        if self.task:
+            self.efforts[name] = effort_of(config or baselines.plan.config, len(data), rounds)
+        trainer = baselines.trainer(self.prepared(data), config)
+        self.score(name, baselines, *baselines.train(trainer, rounds, on_round))
+
+    def result(self) -> StudyResult:
+        sizes = {alone_name(site): len(data) + len(data.held_out) for site, data in self.sites.items()}
+        total = sum(sizes.values())
+        trivial = total if self.trivial_name == TRIVIAL_BASELINE else 0
+        sizes = {self.trivial_name: trivial, **sizes, FEDERATED: total, POOLED: total}
+        plots = model_plots(self.losses.models[FEDERATED], self.losses.models[self.trivial_name], self.trivial_name)
+        return StudyResult(
+            training_rows={name: size for name, size in sizes.items() if name in self.losses.models},
+            trivial=self.trivial_name,
+            losses=self.losses.evaluation(),
+            task=self.task.result(self.efforts) if self.task else None,
+            chat=self.chat,
+            plots=list(filter(None, plots)),
+        )

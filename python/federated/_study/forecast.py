@@ -10,7 +10,10 @@ from typing import Any
 
 from .._bases.loading import device_memory, device_name
 from .._bases.memory import recording_peak, resident_memory
+from .._evaluate.baselines import Baselines, concatenated
+from .._evaluate.comparison import POOLED, alone_name
 from .._evaluate.training import SAMPLE
+from .._evaluate.verdict import FEDERATED
 from .._results.answers import Answerer
 from .._results.generation.running import BATCH_ROWS, BATCH_TOKENS
 from .._site.consent.dry_run import DryRunTask
@@ -18,10 +21,8 @@ from .._site.consent.timing import timed, typical_batch
 from .._text import duration, size_text
 from ..recipes import Examples
 from ..recipes.chat.memorisation import forgetting
-from .baselines import Baselines, concatenated
 from .chat import MAX_NEW_TOKENS
 from .effort import effort_of, pooled_config
-from .figures import FEDERATED, POOLED, alone_name
 from .timeline import CHECKING, SAVING, SESSION, TUNING, answering_stage, training_stage
 
 TIMED_ROWS, TIMED_TOKENS = 8, 6
@@ -53,7 +54,7 @@ def measure_speed(
 ) -> Speed:
     """Time the model that will train the baselines. `lengths` has the tokens of each test prompt and its answer."""
     recipe, net, data = baselines.recipe, baselines.model.target, concatenated(sites)
-    config, weights, peaks = baselines.config, sum(one.nbytes for one in net.parameters()), dict[str, int]()
+    config, weights, peaks = baselines.plan.config, sum(one.nbytes for one in net.parameters()), dict[str, int]()
 
     def training_seconds(own: Mapping[str, Any]) -> float:
         batch, scale = typical_batch(recipe, data.trained, own["batch_size"])
@@ -77,7 +78,7 @@ def measure_speed(
 
 
 def take_step(baselines: Baselines, batch: Sequence[Any]) -> None:
-    config = {"batch_size": len(batch), "learning_rate": baselines.config["learning_rate"], "local_epochs": 1}
+    config = {"batch_size": len(batch), "learning_rate": baselines.plan.config["learning_rate"], "local_epochs": 1}
     task: Any = DryRunTask(Examples(batch, [], {}), config)
     baselines.model.begin_training()
     baselines.recipe.train(baselines.model.target, task)

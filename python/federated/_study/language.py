@@ -2,50 +2,44 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from .._bases.memory import free_memory
 from .._client.run import Run
 from .._client.versions import Version
-from .._files import replacing
+from .._evaluate.baselines import BaselinePlan, KeptRound
 from .._progress import hiding_progress, progress
 from .._text import say
-from ..recipes import recipe_in
-from .answering import SiteQuestions, token_counts
-from .baselines import Baselines
+from .answering import SiteQuestions, TaskTest, token_counts
+from .comparing import ModelComparison, unredacted
 from .effort import effort_of
 from .forecast import Forecast, measure_speed
-from .study import Study, is_plain_average
-from .task_comparison import TaskComparison, unredacted
-from .task_page import page
-from .task_report import summary_lines
+from .result import StudyResult, write_result
+from .study import Study
+from .task_report import task_page, task_summary
 from .timeline import Timeline
 
 
 class LanguageStudy:
-    """Holds the one model that times the machine, trains the baselines and answers. `plan` is the coordinator's."""
+    """Times the machine, and plans the baselines after `plan`, which is the coordinator's plan of the session."""
 
     def __init__(self, study: Study, plan: Mapping[str, Any], rounds: int, takes_turns: bool) -> None:
         self.study, self.plan, self.rounds, self.takes_turns = study, plan, rounds, takes_turns
-        self.sites = {name: reading.examples for name, reading in study.sites.items()}
+        self.sites = study.examples
         self.task, self.recipe = study.recipe._spec.declaration, study.recipe
         # With noise for each record, the session's settings suit only clipped and noisy gradients.
         self.has_record_noise = "dp_record" in plan["config"]
         self.config = {**study.recipe.config, **({} if self.has_record_noise else plan["config"])}
         self.keeps_best = not self.task or plan["config"].get("publish") == "best"
-        self.baselines: Baselines | None = None
+        kept = KeptRound.BEST if self.keeps_best else KeptRound.LAST
+        self.baseline_plan = BaselinePlan(rounds, self.config, kept)
         self.questions: dict[str, SiteQuestions] = {}
         self.cost: dict[str, float] = {}
 
-    def load_baselines(self) -> Baselines:
-        self.baselines = self.baselines or Baselines(self.recipe, self.rounds, self.config, self.study.folder)
-        return self.baselines
-
     def forecast(self) -> Forecast:
-        study, baselines = self.study, self.load_baselines()
+        study, baselines = self.study, self.study.model(self.baseline_plan)
         if self.task:
             net = baselines.model.target
             self.questions = {name: SiteQuestions(self.recipe, study.test_readings[name], net) for name in study.tests}
@@ -67,12 +61,8 @@ class LanguageStudy:
         self.cost = {name: round(seconds, 1) for name, seconds in forecast.parts().items()} | {"memory": int(memory)}
         say(*forecast.lines(self.recipe.device, memory))
         if not (self.study.shares_base and self.questions):
-            self.release()
+            self.study.release()
         return Timeline(forecast.stages())
-
-    def release(self) -> None:
-        self.baselines = None
-        free_memory()
 
     def session_facts(self, session: Run, version: Version) -> dict[str, Any]:
         """Describe the federation's training and protection, for the part "session" of comparison.json."""
@@ -99,41 +89,19 @@ class LanguageStudy:
 
     def compare_answers(self, session: Run, version: Version, timeline: Timeline, out: Path) -> None:
         """Compare a declared task's models. The folder always has the results so far."""
-        study, facts = self.study, self.session_facts(session, version)
-        is_plain = is_plain_average(version.training, session.document["config"], len(self.sites))
+        study, session_facts = self.study, self.session_facts(session, version)
 
-        def completed(content: dict[str, Any]) -> dict[str, Any]:
-            content.get("federation", {})["is_plain_average"] = is_plain
+        def completed(result: StudyResult) -> StudyResult:
             times = {"forecast": self.cost, "seconds": round(timeline.elapsed, 1)}
-            remarks = {"warnings": study.notes.warnings, "test_lines": study.test_lines}
-            return {**content, "session": facts, **times, **remarks}
+            facts = {"session": session_facts, **times, "test_lines": study.test_lines}
+            return replace(result, warnings=study.notes.warnings, facts=facts)
+
+        def save(result: StudyResult) -> None:
+            result = completed(result)
+            write_result(result, task_page(result), out)
 
         assert self.task
-        comparison = TaskComparison(
-            self.sites, study.tests, self.questions, self.task.kind, timeline, lambda found: save(completed(found), out)
-        )
-        comparison.test_federated(self.federated_model(version))
-        baselines = self.load_baselines()
-        if study.load_start:
-            baselines.start_from(study.load_start)
-        comparison.train_baselines(baselines, facts["rounds"], self.keeps_best)
-        say(*summary_lines(completed(comparison.content())))
-
-    def federated_model(self, version: Version) -> Baselines:
-        """Load the session's result. With epsilon it may have other layers."""
-        if "privacy" in version.training:
-            self.release()
-            recipe = recipe_in(self.study.recipe._site_context, version.training)
-            models = Baselines(recipe, self.rounds, self.config, self.study.folder)
-        else:
-            models = self.load_baselines()
-        version.load(models.model.target)
-        return models
-
-
-def save(comparison: Mapping[str, Any], out: Path) -> None:
-    """Replace both files in one step each, so that an interruption leaves none of them half written."""
-    texts = {"comparison.json": json.dumps(comparison, indent=2) + "\n", "report.html": page(comparison)}
-    for name, text in texts.items():
-        with replacing(out / name) as new:
-            new.write_text(text, "utf-8", errors="replace")
+        task = TaskTest(self.sites, self.questions, self.task.kind)
+        comparison = ModelComparison(self.sites, study.tests, task, timeline, save)
+        result = study.compare(comparison, version, self.baseline_plan, session_facts["rounds"])
+        say(*task_summary(completed(result)))

@@ -19,7 +19,9 @@ from .._data.dates import first_part
 from .._data.numbers import decimal_sign, is_missing
 from .._data.sheet import GROUP, NO_GROUP, WARNING
 from .._declaration import JSON, LABEL
+from .._evaluate.baselines import BaselinePlan, Baselines
 from .._evaluate.training import weights_of
+from .._evaluate.verdict import FEDERATED
 from .._notes import NoteCode, has_code
 from .._results.forms import BASE_FILE
 from .._results.training_file import COLUMNS
@@ -31,16 +33,13 @@ from ..errors import FederatedError
 from ..recipes import Examples, Recipe, recipe_in
 from ..recipes.context import rebind
 from ..recipes.examples import all_held_out, reading_test_set
-from ..recipes.loop import EXACT_MEAN
-from .baselines import Baselines
 from .comparing import ModelComparison
 from .doubts import raise_open_doubt
-from .figures import FEDERATED
 from .forks import can_fork
 from .notes import Notes
 from .partition import LINES, with_source_lines, write_part
-from .plots import Plot, model_plots
 from .reading import IDENTITY, group_column
+from .result import StudyResult
 
 ROW_GROUP = "group of the test row"
 # The answers that name the columns of a chat model's prompts and answers.
@@ -66,6 +65,11 @@ class Study:
     # The user's answers that every site gets.
     answers: Mapping[str, str] = field(default_factory=dict)
     has_epsilon: bool = False
+    loaded: Baselines | None = None
+
+    @property
+    def examples(self) -> dict[str, Examples]:
+        return {name: reading.examples for name, reading in self.sites.items()}
 
     @property
     def shares_base(self) -> bool:
@@ -207,49 +211,36 @@ class Study:
             for name, one in self.sites.items()
         }
 
-    def compare(
-        self,
-        version: Version,
-        rounds: int,
-        config: Mapping[str, Any],
-        session_config: Mapping[str, Any],
-        begin: Callable[[str], None] = lambda _: None,
-    ) -> tuple[dict[str, Any], list[Plot]]:
-        """Return the content of comparison.json and the federated model's plots. `config` is for the baselines."""
-        sites = {name: reading.examples for name, reading in self.sites.items()}
-        comparison = ModelComparison(
-            sites, self.tests, is_plain_average(version.training, session_config, len(sites)), begin
-        )
-        # With epsilon the model may have other layers than the baselines have.
-        recipe = (
-            recipe_in(self.recipe._site_context, version.training) if "privacy" in version.training else self.recipe
-        )
-        baselines = Baselines(recipe, rounds, config, self.folder)
-        version.load(baselines.model.target)
-        joint = weights_of(baselines.model, baselines.initial)
-        comparison.test_federated(baselines, joint)
-        is_chat = recipe.is_built_in and descriptor_of(recipe.training).generates_text
-        chat = {"chat": comparison.examine_chat(baselines, joint)} if is_chat else {}
-        say("Training for the comparison:")
-        comparison.tune(baselines, joint)
-        if recipe is not self.recipe:
-            del baselines
+    def model(self, plan: BaselinePlan, recipe: Recipe | None = None) -> Baselines:
+        """Return the one model that this process holds, which is built again only if its settings change."""
+        recipe = recipe or self.recipe
+        if not self.loaded or self.loaded.recipe is not recipe or self.loaded.plan != plan:
+            self.release()
+            self.loaded = Baselines(recipe, plan, self.folder)
+        return self.loaded
+
+    def release(self) -> None:
+        if self.loaded:
+            self.loaded = None
             free_memory()
-            baselines = Baselines(self.recipe, rounds, config, self.folder)
+
+    def test_federated(self, comparison: ModelComparison, version: Version, plan: BaselinePlan) -> None:
+        # With epsilon the model may have other layers than the baselines have.
+        is_private = "privacy" in version.training
+        recipe = recipe_in(self.recipe._site_context, version.training) if is_private else None
+        models = self.model(plan, recipe)
+        version.load(models.model.target)
+        comparison.test_federated(models, weights_of(models.model, models.initial))
+
+    def compare(self, comparison: ModelComparison, version: Version, plan: BaselinePlan, rounds: int) -> StudyResult:
+        """Score a session's version, and baselines that train for so many rounds."""
+        self.test_federated(comparison, version, plan)
+        baselines = self.model(plan)
         if self.load_start:
             baselines.start_from(self.load_start)
-        found = {**comparison.train_baselines(baselines), **chat, "warnings": self.notes.warnings}
-        trivial = found["trivial"]["model"]
-        return found, list(filter(None, model_plots(comparison.models[FEDERATED], comparison.models[trivial], trivial)))
-
-
-def is_plain_average(training: Mapping[str, Any], config: Mapping[str, Any], sites: int) -> bool:
-    """Return whether each round of a session averages the exact updates of all sites, weighted by their rows."""
-    plain = {**EXACT_MEAN, "epsilon_budget": (), "weighting": ("samples",), "participation_fraction": (1,)}
-    # The optimizer only decides how the average is applied.
-    del plain["server_optimizer"]
-    is_exact = all(config.get(key) in (None, *values) for key, values in plain.items())
-    return is_exact and "privacy" not in training and config.get("min_participants", sites) >= sites
+        comparison.train_alone(baselines, rounds)
+        comparison.train_pooled(baselines, rounds)
+        return comparison.result()
 
 
 def with_row_groups(sheet: Sheet, site: int) -> Sheet:

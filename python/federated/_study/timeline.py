@@ -38,7 +38,9 @@ class Timeline:
         self.done = self.current = 0.0
 
     def begin(self, stage: str, number: int = 1, rounds: int = 1) -> None:
-        """Mark the start of a stage, or of one of its rounds."""
+        """Mark the start of a stage, or of one of its rounds. Without a forecast there is nothing to follow."""
+        if not self.stages:
+            return
         names = list(self.stages)
         self.label = f"{stage}, round {number} of {rounds}" if rounds > 1 else stage
         self.current, self.marked = self.stages[stage] / rounds, time.monotonic()

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
+from typing import Any
 
 import numpy as np
 
@@ -11,35 +13,38 @@ from .distributions import Z_95
 from .means import paired
 from .ranks import midranks
 
+# A figure has the keys "value", "low" and "high". A part that is not finite is None.
+Figure = dict[str, Any]
+Figures = Mapping[str, Figure]
 # With fewer persons in the rarer class, DeLong's interval is too narrow: with 5, its coverage is about 85%.
 MIN_AUC_CASES = 20
 
 
-def figure(value: float, low: float, high: float) -> dict[str, float | None]:
+def figure(value: float, low: float, high: float) -> Figure:
     parts = {"value": value, "low": low, "high": high}
     return {name: float(part) if math.isfinite(part) else None for name, part in parts.items()}
 
 
-def mean_figure(values: Array, weights: Array, groups: Array) -> dict[str, float | None]:
+def mean_figure(values: Array, weights: Array, groups: Array) -> Figure:
     found = paired(values, weights, groups)
     return figure(found.mean, found.low, found.high)
 
 
-def wilson(share: float, count: float) -> dict[str, float | None]:
+def wilson(share: float, count: float) -> Figure:
     shift = Z_95**2 / count
     spread = Z_95 * math.sqrt(share * (1 - share) / count + shift / count / 4)
     low, high = ((share + shift / 2 + side) / (1 + shift) for side in (-spread, spread))
     return figure(share, low if share > 0 else 0, high if share < 1 else 1)
 
 
-def accuracy_figure(correct: Array, groups: Array) -> dict[str, float | None]:
+def accuracy_figure(correct: Array, groups: Array) -> Figure:
     """Return Wilson's interval for the number of independent rows that would have the same variance."""
     share = float(correct.mean())
     variance = float(np.square(np.bincount(groups, correct - share) / len(correct)).sum())
     return wilson(share, min(len(correct), share * (1 - share) / variance) if variance else groups.max() + 1)
 
 
-def auc_figure(scores: Array, is_positive: Array, groups: Array) -> dict[str, float | None]:
+def auc_figure(scores: Array, is_positive: Array, groups: Array) -> Figure:
     """Return the AUC with DeLong's variance for clusters (Obuchowski 1997), on the logit scale."""
     if np.isnan(scores).any():
         return figure(math.nan, math.nan, math.nan)

@@ -14,7 +14,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 import torch
 from safetensors.numpy import load_file
@@ -22,9 +22,9 @@ from safetensors.numpy import load_file
 from ..._bases.memory import free_memory
 from ..._collector import defer_full_collections
 from ..._connections.coordinator import Coordinator
-from ..._evaluate.audit import MIN_GENERAL_ANSWERS, audit, forgetting_note, memorisation_note
-from ..._evaluate.folds import compare_folds
-from ..._evaluate.report import comparison, shortfall, verdict
+from ..._evaluate.audit import audit, forgetting, forgetting_note, memorisation_note, recital, with_recitals
+from ..._evaluate.held_out import Fold, compare_folds, tuned_fold
+from ..._evaluate.report import shortfall, verdict
 from ..._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from ..._models.adapters import module_model
 from ..._models.model import Arrays
@@ -196,7 +196,7 @@ class MemberTraining:
             self.save(forgetting=self.forgetting({"joint": self.local.joint, "tuned": tuned}))
             self.say(forgetting_note(self.state["forgetting"]))
         if must_compare and not self.local.to_install:
-            result = self.compare_folds() if self.cross_validation else self.compare_held_out(tuned)
+            result = self.cross_validate() if self.cross_validation else self.compare_held_out(tuned)
             if generates_text:
                 self.score_answers()
             self.save(result=result, basis=self.basis, untested=self.untested_labels(), progress=None)
@@ -204,28 +204,14 @@ class MemberTraining:
             self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
 
     def with_recital(self, found: dict[str, Any]) -> dict[str, Any]:
-        """Test all examples for recital. The result can be shared, so it has neither strings nor counts."""
-        from ...recipes.chat.memorisation.recital import RecitalTest, leaks_and_labels
-
-        test = RecitalTest(cast(Any, self.data.recipe), self.data.reading.examples.trained)
-        probes = test.watched(self.model.target, test.all_probes())
-        strings, labels = leaks_and_labels(test.losses(self.model.target, probes))
-        add_strings(self.member.folder, KNOWN, strings)
-        add_strings(self.member.folder, SHARED, labels)
-        recital = "detected" if strings else "none detected" if probes else "not tested"
-        return {**found, "recital": recital, "alarm": found["alarm"] or bool(strings)}
+        """Test all examples for recital, and keep the memorised strings for the owner."""
+        recited = recital(self.data.recipe, self.model, self.data.reading.examples.trained)
+        add_strings(self.member.folder, KNOWN, recited.strings)
+        add_strings(self.member.folder, SHARED, recited.labels)
+        return with_recitals(found, [recited])
 
     def forgetting(self, models: Mapping[str, Arrays]) -> dict[str, int]:
-        from ...recipes.chat.memorisation.forgetting import QUESTIONS, general_answers
-
-        count = partial(
-            general_answers, cast(Any, self.data.recipe), self.model.target, self.data.reading.examples.trained
-        )
-        found = {"questions": len(QUESTIONS), "base": count(as_base=True)}
-        for name, weights in models.items() if found["base"] >= MIN_GENERAL_ANSWERS else ():
-            self.model.load(weights)
-            found[name] = count()
-        return found
+        return forgetting(self.data.recipe, self.model, self.data.reading.examples.trained, models)
 
     def score_answers(self) -> None:
         """Score generated answers. After a cross-validation alone, no model was trained on the usual split here."""
@@ -272,21 +258,16 @@ class MemberTraining:
         return [name for name in recipe.class_names if name not in tested] if tested else []
 
     def compare_held_out(self, tuned: Arrays) -> dict[str, Any]:
-        local, tuning = self.local, self.state["tuning_rounds"]
-        patience = (local.config.get("patience") or local.rounds) + tuning
-        alone = self.train_alone(self.trainer, local.earlier_rounds + local.rounds + tuning, patience)
-        scores = self.trainer.scores(local.joint), self.trainer.scores(tuned)
-        result = comparison(alone, *scores, self.trainer.held_out_groups)
-        result["models"]["tuned"]["rounds"] = tuning
-        return result
+        local, trainer = self.local, self.trainer
+        fold = Fold(trainer, trainer.scores(local.joint), trainer.scores(tuned), self.state["tuning_rounds"])
+        patience = local.config.get("patience") or local.rounds
+        return compare_folds([fold], partial(self.train_alone, local.earlier_rounds + local.rounds, patience))
 
-    def compare_folds(self) -> dict[str, Any]:
-        rounds = self.cross_validation["rounds"]
-        return compare_folds(
-            self.folds(), lambda trainer, more: self.train_alone(trainer, rounds + more, rounds + more)
-        )
+    def cross_validate(self) -> dict[str, Any]:
+        folds, rounds = list(self.folds()), self.cross_validation["rounds"]
+        return {**compare_folds(folds, partial(self.train_alone, rounds, rounds)), "folds": len(folds)}
 
-    def folds(self) -> Iterator[tuple[LocalTrainer, Arrays]]:
+    def folds(self) -> Iterator[Fold]:
         count, rounds, member = self.cross_validation["folds"], self.cross_validation["rounds"], self.member
         for fold in range(1, count + 1):
             if len((examples := fold_of(self.data.reading.examples, fold, count)).held_out):
@@ -294,15 +275,15 @@ class MemberTraining:
                 trainer = recipe_trainer(
                     self.data.recipe, self.model, examples, self.local.config, member.host_id, folder, rounds
                 )
-                yield trainer, load_file(fold_model(member.folder, fold))
+                yield tuned_fold(trainer, load_file(fold_model(member.folder, fold)))
 
-    def train_alone(self, trainer: LocalTrainer, rounds: int, patience: int) -> Alone:
+    def train_alone(self, rounds: int, patience: int, trainer: LocalTrainer, tuning: int) -> Alone:
         """Continue from the checkpoint, so that a later session on the same data only adds its rounds."""
         file = trainer.folder / "alone.npz"
         alone = Alone.load(file, self.key) or Alone.start(trainer, self.local.base, self.local.replica)
-        for done in alone.train(trainer, rounds, patience):
+        for done in alone.train(trainer, rounds + tuning, patience + tuning):
             alone.save(file, self.key)
-            self.save(progress=[done, rounds])
+            self.save(progress=[done, rounds + tuning])
         return alone
 
 

@@ -4,21 +4,22 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 
-from .._evaluate.statistics import Array
-from .figures import FEDERATED, Tested
-from .verdict import TUNED
+from .comparison import Evaluation
+from .losses import Tested
+from .statistics import Array
+from .statistics.intervals import Figure
+from .verdict import FEDERATED, TUNED
 
 BLUE, ORANGE = "#0072b2", "#d55e00"
 THICK = {"stroke-width": "1.8"}
 MAX_POINTS = 1000
 # A point of the calibration plot has at least this many rows.
 BIN_ROWS = 20
-# A value with the ends of its interval.
-Gain = Mapping[str, Any]
+SERIES = {FEDERATED: (BLUE, "federated"), TUNED: (ORANGE, "federated, tuned")}
 
 
 class Shape(NamedTuple):
@@ -114,19 +115,15 @@ def model_plots(federated: Tested, trivial: Tested, trivial_name: str) -> Iterat
     yield square_plot("Loss of each test row", (trivial_name.capitalize(), "Federated model"), points)
 
 
-def gain_chart(comparison: Mapping[str, Any]) -> Plot:
-    """Draw each site's gain over training alone with its interval, for the federated and the tuned model."""
-    sites = [site for site in comparison["sites"] if site["models"]]
-    sites.append({**comparison["federation"], "site": "all sites"})
-    titles = {FEDERATED: (BLUE, "federated"), TUNED: (ORANGE, "federated, tuned")}
-    series = [(*titles[name], [site["models"][name]["gain"] for site in sites]) for name in titles]
-    axis = "Gain: the loss alone minus the model's loss. Right of 0, federation is better."
-    return interval_chart([site["site"] for site in sites], series, axis)
-
-
-def interval_chart(sites: Sequence[str], series: Sequence[tuple[str, str, Sequence[Gain]]], axis: str) -> Plot:
-    """Draw a row for each site. A series has a colour, a title for the legend, and each site's gain."""
-    ends = [0, *(end or 0 for _, _, gains in series for gain in gains for end in gain.values())]
+def gain_chart(evaluation: Evaluation, axis: str, unit: float = 1) -> Plot:
+    """Draw each site's gain over training alone with its interval. The axis counts in multiples of `unit`."""
+    sites = [name for name, _ in evaluation.tested]
+    series: dict[str, list[Figure]] = {}
+    for _, result in evaluation.tested:
+        for role, gain in result.gains.items():
+            scaled = {key: None if part is None else part / unit for key, part in gain.over_alone.items()}
+            series.setdefault(role, []).append(scaled)
+    ends = [0, *(end or 0 for gains in series.values() for gain in gains for end in gain.values())]
     ticks, bottom = ticks_of(min(ends), max(ends)), 32 + 26 * len(sites)
 
     def place(value: float) -> float:
@@ -138,13 +135,14 @@ def interval_chart(sites: Sequence[str], series: Sequence[tuple[str, str, Sequen
         parts.append(label(place(tick), bottom + 14, f"{tick:g}"))
     for row, site in enumerate(sites):
         parts.append(label(140, 49 + 26 * row, site if len(site) <= 22 else "…" + site[-21:], "end"))
-    for number, (colour, title, gains) in enumerate(series):
-        if title:
+    for number, (role, gains) in enumerate(series.items()):
+        colour, title = SERIES[role]
+        if len(series) > 1:
             parts.append(label(290 + 90 * number, 16, f"● {title}", "start", {"fill": colour}))
-        for row, gain in enumerate(gains):
+        for row, interval in enumerate(gains):
             y = 45 + 26 * row + 8 * number - 4 * (len(series) - 1)
-            if None not in gain.values():
-                parts.append(line(f"M{place(gain['low']):.1f} {y}H{place(gain['high']):.1f}", colour, THICK))
-            if gain["value"] is not None:
-                parts.append(dot(place(gain["value"]), y, 3.5, colour))
+            if None not in interval.values():
+                parts.append(line(f"M{place(interval['low']):.1f} {y}H{place(interval['high']):.1f}", colour, THICK))
+            if interval["value"] is not None:
+                parts.append(dot(place(interval["value"]), y, 3.5, colour))
     return Plot("Gain by site, with 95% intervals", 640, bottom + 44, parts)

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping, Sequence
+from enum import Enum, auto
 from functools import reduce
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
 
-from .._evaluate.scores import TEMPERATURES, recipe_scores
-from .._evaluate.statistics import Array
-from .._evaluate.training import TEMPERATURE_PRIOR, LocalTrainer, recipe_trainer, stopping_point, weights_of
 from .._models.adapters import module_model
 from .._models.model import Arrays
 from .._training import descriptor_of
@@ -20,7 +19,25 @@ from ..recipes import Examples, Recipe
 from ..recipes.examples import ExampleArray, all_held_out
 from ..recipes.memory import build
 from ..recipes.sums import Predictions
-from .figures import Tested, constant_model
+from .losses import Tested, constant_model
+from .scores import TEMPERATURES, recipe_scores
+from .statistics import Array
+from .training import LocalTrainer, recipe_trainer, stopping_point, weights_of, with_prior
+
+
+class KeptRound(Enum):
+    """Says which round of its training a baseline keeps. Its own held-out rows decide which is the best."""
+
+    LAST = auto()
+    BEST = auto()
+    LAST_UNLESS_CLEARLY_WORSE = auto()
+
+
+class BaselinePlan(NamedTuple):
+    # The rounds over which the session's learning rate is scheduled.
+    rounds: int
+    config: Mapping[str, Any]
+    kept: KeptRound = KeptRound.LAST_UNLESS_CLEARLY_WORSE
 
 
 def concatenated(parts: Sequence[Examples]) -> Examples:
@@ -45,8 +62,8 @@ def tempered(found: Predictions, temperature: float) -> Predictions:
 class Baselines:
     """Trains one copy of the model without a coordinator and without noise."""
 
-    def __init__(self, recipe: Recipe, rounds: int, config: Mapping[str, Any], folder: Path) -> None:
-        self.recipe, self.rounds, self.config, self.folder = recipe, rounds, config, folder
+    def __init__(self, recipe: Recipe, plan: BaselinePlan, folder: Path) -> None:
+        self.recipe, self.plan, self.folder = recipe, plan, folder
         torch.manual_seed(0)
         self.model = module_model(build(recipe))
         self.initial = self.start = weights_of(self.model, self.model.travels())
@@ -58,8 +75,8 @@ class Baselines:
         self.start = weights_of(self.model, self.initial)
 
     def trainer(self, data: Examples, config: Mapping[str, Any] | None = None) -> LocalTrainer:
-        config = config or self.config
-        return recipe_trainer(self.recipe, self.model, data, config, "baseline", self.folder, self.rounds)
+        config = config or self.plan.config
+        return recipe_trainer(self.recipe, self.model, data, config, "baseline", self.folder, self.plan.rounds)
 
     def test(self, weights: Arrays, examples: Sequence[Any], temperature: int = 0) -> Tested:
         self.model.load(weights)
@@ -69,30 +86,29 @@ class Baselines:
             found = tempered(found, TEMPERATURES[temperature])
         return Tested(scores.losses[:, temperature], scores.weights, scores.correct, found)
 
-    def train_and_test(
-        self, data: Examples, examples: Sequence[Any], extra_rounds: int = 0, config: Mapping[str, Any] | None = None
-    ) -> Tested:
-        """Keep the round and the temperature that suit the data's own held-out rows, as a session keeps its best.
-
-        The extra rounds match those of tuning, so that more training is not taken for a gain from federation.
-        """
-        trainer = self.trainer(data, config)
+    def train(
+        self, trainer: LocalTrainer, rounds: int, on_round: Callable[[int], None] = lambda _: None
+    ) -> tuple[Arrays, int]:
+        """Return the weights and the index of the temperature. Rounds beyond the session's go on while they help."""
         weights = best = self.start
         history: list[Array] = []
-        groups = len(set(trainer.held_out_groups))
         # A session never calibrates a language model, so a tuned temperature would favour the baselines.
         temperatures = 1 if descriptor_of(self.recipe.training).generates_text else len(TEMPERATURES)
-        for number in range(1, self.rounds + extra_rounds + 1):
-            weights = trainer.one_round("baseline", weights, number, max(number, self.rounds))
-            losses = trainer.scores().mean_losses[:temperatures]
-            losses += (np.log(TEMPERATURES[: len(losses)]) / TEMPERATURE_PRIOR) ** 2 / 2 / len(data.held_out)
-            history.append(losses)
+        for number in range(1, rounds + 1):
+            on_round(number)
+            weights = trainer.one_round("baseline", weights, number, max(number, self.plan.rounds))
+            if self.plan.kept is KeptRound.LAST:
+                continue
+            history.append(with_prior(trainer.scores().mean_losses[:temperatures], len(trainer.held_out_groups)))
             if np.min(history, axis=1).argmin() == number - 1:
                 best = weights
-            elif number >= self.rounds:
+            elif number >= self.plan.rounds:
                 break
+        if not history:
+            return weights, 0
+        groups = math.inf if self.plan.kept is KeptRound.BEST else len(set(trainer.held_out_groups))
         chosen, temperature = stopping_point(history, groups)
-        return self.test(weights if chosen == len(history) else best, examples, temperature)
+        return weights if chosen == len(history) else best, temperature
 
     def outcomes(self, examples: Sequence[Any]) -> Predictions | None:
         """Return the outcomes as part of any predictions, or None if the examples have none, as conversations."""
