@@ -101,6 +101,7 @@ def test_the_command_makes_the_case(rows, monkeypatch, capsys):
         assert text in page
     assert not any(value in page for value in ("parcel", "today", "state")) and found["is_complete"]
     assert "columns: request. Its answer column: answer." in page and "needs at least 150 independent rows" in page
+    assert "Forgetting: not tested, because this model serves only its task." in " ".join(said.split())
     forgetful = replace(saved.call_args.args[0], chat={"forgetting": {"questions": 16, "base": 13, "joint": 3}})
     assert "general ability" in task_report.task_page(forgetful) and "general ability" not in page
     creation = workload.parser().parse_args(shlex.split(said.splitlines()[-1])[3:])

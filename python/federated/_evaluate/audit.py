@@ -51,12 +51,13 @@ class Recital(NamedTuple):
     labels: set[str]
 
 
-def recital(recipe: Any, model: Model, examples: Sequence[Any]) -> Recital:
-    from ..recipes.chat.memorisation.recital import RecitalTest, leaks_and_labels
+def recital(recipe: Any, model: Model, trained: Sequence[Any], held_out: Sequence[Any]) -> Recital:
+    """Test one site's training examples. Its examples that the model has not seen are the control group."""
+    from ..recipes.chat.memorisation.recital import RecitalTest
 
-    test = RecitalTest(recipe, examples)
+    test = RecitalTest(recipe, trained, held_out)
     probes = test.watched(model.target, test.all_probes())
-    return Recital(bool(probes), *leaks_and_labels(test.losses(model.target, probes)))
+    return Recital(bool(probes), *test.findings(model.target, test.losses(model.target, probes)))
 
 
 def with_recitals(found: Mapping[str, Any], recitals: Sequence[Recital]) -> dict[str, Any]:
@@ -68,8 +69,10 @@ def with_recitals(found: Mapping[str, Any], recitals: Sequence[Recital]) -> dict
 
 def forgetting(recipe: Any, model: Model, examples: Sequence[Any], weights: Mapping[str, Arrays]) -> dict[str, int]:
     """Count the general questions that the base answers, and those that it answers with each set of weights."""
-    from ..recipes.chat.memorisation.forgetting import QUESTIONS, general_answers
+    from ..recipes.chat.memorisation.forgetting import QUESTIONS, general_answers, has_quiz
 
+    if not has_quiz(recipe):
+        return {"questions": 0, "base": 0}
     found = {"questions": len(QUESTIONS), "base": general_answers(recipe, model.target, examples, as_base=True)}
     if found["base"] >= MIN_GENERAL_ANSWERS:
         for name, arrays in weights.items():
@@ -105,6 +108,8 @@ def memorisation_note(found: Mapping[str, Any], owner: str = "this site", protec
 
 
 def forgetting_note(found: Mapping[str, int]) -> str:
+    if not found["questions"]:
+        return "Forgetting: not tested, because this model serves only its task."
     if "joint" not in found:
         return "Forgetting: not tested, because the base model answers too few general questions in English."
     figures = "of {questions} general questions, the base model answers {base}, the joint {joint} and the tuned {tuned}"

@@ -63,7 +63,10 @@ def examine(
         say(*answer_lines(sample))
     data = replace(concatenated(list(sites.values())), held_out_groups=test.held_out_groups)
     memorisation = audit(baselines.trainer(data), joint, scores)
-    recitals = [recital(baselines.recipe, baselines.model, site.trained) for site in sites.values()]
+    recitals = []
+    for name, site in sites.items():
+        unseen = [*site.held_out, *(tests[name].held_out if name in tests else ())]
+        recitals.append(recital(baselines.recipe, baselines.model, site.trained, unseen))
     found = {
         "answers": answers,
         "memorisation": with_recitals(memorisation, recitals),

@@ -110,6 +110,8 @@ class Forecast:
     lengths: Sequence[tuple[int, int]]
     shares_base: bool = True
     takes_turns: bool = False
+    # Whether the model is tested for forgetting.
+    has_quiz: bool = True
     # The share of the planned training that is done, for the forecast of a shorter run.
     share: float = 1
 
@@ -154,9 +156,11 @@ class Forecast:
         if not self.test_rows:
             return stages
         test, evaluation = self.test_seconds(), self.speed.evaluation
-        members, tokens = min(SAMPLE, sum(map(len, self.sites.values()))), MAX_NEW_TOKENS + forgetting.MAX_NEW_TOKENS
+        checked, tokens = min(SAMPLE, sum(map(len, self.sites.values()))), MAX_NEW_TOKENS
+        if self.has_quiz:
+            checked, tokens = checked + len(forgetting.QUESTIONS), tokens + forgetting.MAX_NEW_TOKENS
         stages[answering_stage(FEDERATED)] = test + self.test_rows * evaluation
-        stages[CHECKING] = 2 * (members + len(forgetting.QUESTIONS)) * evaluation + tokens * self.speed.decoding
+        stages[CHECKING] = 2 * checked * evaluation + tokens * self.speed.decoding
         tests = {training_stage(name): answering_stage(name) for name in (*map(alone_name, self.sites), POOLED)}
         for stage, seconds in self.baseline_stages().items():
             stages |= {stage: seconds, **({tests[stage]: test} if stage in tests else {})}

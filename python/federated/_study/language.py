@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from .._client.run import Run
 from .._client.versions import Version
 from .._evaluate.baselines import BaselinePlan, KeptRound
 from .._progress import hiding_progress, progress
 from .._text import say
+from ..recipes.chat.memorisation.forgetting import has_quiz
 from .answering import SiteQuestions, TaskTest, token_counts
 from .comparing import ModelComparison, unredacted
 from .effort import effort_of
@@ -49,7 +50,8 @@ class LanguageStudy:
         session = (self.plan["expected_duration"] or {}).get("seconds")
         test_rows = sum(len(test.held_out) for test in study.tests.values())
         plan = self.rounds, self.config, self.keeps_best, session
-        return Forecast(speed, self.sites, *plan, test_rows, lengths, study.shares_base, self.takes_turns)
+        quiz = has_quiz(cast(Any, self.recipe))
+        return Forecast(speed, self.sites, *plan, test_rows, lengths, study.shares_base, self.takes_turns, quiz)
 
     def state_cost(self) -> Timeline:
         """Print what the whole run will take, and return its stages."""

@@ -205,7 +205,8 @@ class MemberTraining:
 
     def with_recital(self, found: dict[str, Any]) -> dict[str, Any]:
         """Test all examples for recital, and keep the memorised strings for the owner."""
-        recited = recital(self.data.recipe, self.model, self.data.reading.examples.trained)
+        examples = self.data.reading.examples
+        recited = recital(self.data.recipe, self.model, examples.trained, examples.held_out)
         add_strings(self.member.folder, KNOWN, recited.strings)
         add_strings(self.member.folder, SHARED, recited.labels)
         return with_recitals(found, [recited])
