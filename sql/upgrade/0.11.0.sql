@@ -40,4 +40,6 @@ CREATE TABLE federated.round_scores (
 	score		jsonb
 );
 ALTER TABLE federated.head_moves ADD COLUMN is_forced boolean NOT NULL DEFAULT false;
+
+-- An ending offers no further test of a version that the sites have scored.
 DROP FUNCTION IF EXISTS federated.use_step;

@@ -1,8 +1,10 @@
 """These classes call the server that the PG* variables name, as its creators and Islands do."""
 
+import atexit
 import json
 import os
 import sys
+from functools import cache
 
 import numpy
 
@@ -81,6 +83,14 @@ class Coordinator(federation.Server):
         return {name for name, in self.run(
             "SELECT i.host_id FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id"
             " WHERE p.session_id = %s", session)}
+
+
+@cache
+def shared_coordinator():
+    """Return the one coordinator of all test files, because it creates roles."""
+    coordinator = Coordinator()
+    atexit.register(coordinator.db.close)
+    return coordinator
 
 
 class Workload:

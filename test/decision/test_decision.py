@@ -11,7 +11,7 @@ from pathlib import Path
 
 from psycopg import errors
 
-from coordinator import TRAINING, Coordinator
+from coordinator import TRAINING, shared_coordinator
 from driver import Action, Driver
 from endings import CONSTANT, CURVES, ISLANDS, MASKED, NOISES, ROUNDS, Story, Training, random_story
 from federation import Player
@@ -189,8 +189,7 @@ def documented_codes():
 class DecisionTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.coordinator = Coordinator()
-        cls.addClassCleanup(cls.coordinator.db.close)
+        cls.coordinator = shared_coordinator()
         cls.coordinator.admit(ISLANDS, Player)
         cls.coordinator.admit(SITES, Site)
 
