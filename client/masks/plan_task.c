@@ -94,15 +94,16 @@ put_round(json_t *object, json_t *config, const FedPlan *plan, const FedTask *ta
 	return ok;
 }
 
-/* Copies a flag that differs between Islands, so that the text cannot have it. */
+/* Copies a flag or an integer that differs between Islands or rounds, so that the text cannot have it. */
 static bool
-put_flag(json_t *object, const FedTask *task, const char *name)
+put_own(json_t *object, const FedTask *task, const char *name)
 {
 	json_t	   *document = json_loads(task->document, 0, NULL);
-	bool		is_set = json_is_true(json_object_get(document, name));
+	json_t	   *value = json_object_get(document, name);
+	bool		ok = !(json_is_true(value) || json_is_integer(value)) || json_object_set(object, name, value) == 0;
 
 	json_decref(document);
-	return !is_set || json_object_set_new(object, name, json_true()) == 0;
+	return ok;
 }
 
 char *
@@ -122,8 +123,8 @@ fed_plan_task(const FedPlan *plan, const FedTask *task, uint32_t round, FedError
 		ok = is_for_checks(entry->name) || (value != NULL && put(is_outside(entry->name) ? object : config, entry->name, value));
 		json_decref(value);
 	}
-	ok = ok && put_flag(object, task, "old_split");
-	ok = ok && (task->evaluate_only ? put_flag(object, task, "external") :
+	ok = ok && put_own(object, task, "old_split");
+	ok = ok && (task->evaluate_only ? put_own(object, task, "external") && put_own(object, task, "score_against") :
 				put_round(object, config, plan, task, round, err));
 	text = ok ? json_dumps(object, JSON_INDENT(1)) : NULL;
 	json_decref(object);

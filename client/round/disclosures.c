@@ -14,9 +14,9 @@
 #define M FED_MASK
 #define O FED_OMIT
 #define D FED_DECLINE
-#define CELLS(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p) {a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p}
+#define CELLS(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r) {a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r}
 
-_Static_assert(FED_SAFEGUARDS == 16, "CELLS needs one argument for each safeguard");
+_Static_assert(FED_SAFEGUARDS == 18, "CELLS needs one argument for each safeguard");
 
 /*
  *                                  LACKS_NOISE
@@ -34,42 +34,47 @@ _Static_assert(FED_SAFEGUARDS == 16, "CELLS needs one argument for each safeguar
  *                                  |  |  |  |  |  |  |  |  |  |  |  |  SMALL_CELL
  *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  UNADJUSTED
  *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  HIDES_LABELS
- *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  NOT_AGREED
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  ANY_NOISE
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  FEW_PERSONS
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  NOT_AGREED
  */
-#define FOR_weights           CELLS(D, D, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_hessian           CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, _, D, D)
-#define FOR_adjusted_sums     CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, D, D, D)
-#define FOR_residual_sums     CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, D, D, D)
-#define FOR_class_means       CELLS(D, D, _, _, D, _, M, _, _, _, _, _, _, _, D, D)
-#define FOR_word_counts       CELLS(D, D, _, _, D, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_samples           CELLS(D, _, _, _, O, _, M, O, _, _, _, _, _, _, _, _)
-#define FOR_steps             CELLS(D, O, _, _, _, _, M, _, _, _, O, _, _, _, _, O)
-#define FOR_settings          CELLS(D, O, _, _, O, _, _, _, _, _, O, _, _, _, _, O)
-#define FOR_training_metrics  CELLS(D, O, _, _, O, _, _, _, M, O, O, _, _, _, O, O)
-#define FOR_metrics           CELLS(D, _, _, _, O, _, _, _, M, O, O, _, _, _, O, O)
-#define FOR_answer_scores     CELLS(D, _, _, _, O, _, _, _, M, O, O, _, _, _, _, O)
-#define FOR_evaluated         CELLS(D, _, _, _, O, _, M, O, M, O, O, _, _, _, _, O)
-#define FOR_counts            CELLS(D, _, O, O, O, O, M, O, M, O, O, _, _, _, O, O)
-#define FOR_calibration       CELLS(D, D, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_noisy_accuracy    CELLS(D, _, _, _, _, _, _, _, M, O, O, _, _, _, O, O)
-#define FOR_noisy_evaluated   CELLS(D, _, _, _, _, _, M, O, M, O, O, _, _, _, _, O)
-#define FOR_validation        CELLS(D, _, D, D, D, D, _, _, M, D, _, _, _, _, _, D)
-#define FOR_folds             CELLS(D, D, D, D, D, D, _, _, M, D, _, _, _, _, _, D)
-#define FOR_site_results      CELLS(D, _, D, D, D, D, _, _, D, D, _, _, _, _, _, D)
-#define FOR_row_counts        CELLS(_, _, _, _, O, _, O, _, _, _, _, _, _, _, _, O)
-#define FOR_labels            CELLS(_, _, O, _, O, O, O, _, _, _, _, _, _, _, _, O)
-#define FOR_missing           CELLS(_, _, O, O, O, O, O, _, _, _, _, _, _, _, _, O)
-#define FOR_round_time        CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
-#define FOR_tenant_count      CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
-#define FOR_conditions        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, O)
-#define FOR_pseudonyms        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_reason            CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _)
-#define FOR_trainer_error     CELLS(_, _, _, _, O, _, _, _, _, _, _, O, _, _, _, O)
+#define FOR_weights           CELLS(D, D, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_hessian           CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, _, D, _, _, D)
+#define FOR_adjusted_sums     CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, D, D, _, _, D)
+#define FOR_residual_sums     CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, D, D, _, _, D)
+#define FOR_class_means       CELLS(D, D, _, _, D, _, M, _, _, _, _, _, _, _, D, _, _, D)
+#define FOR_word_counts       CELLS(D, D, _, _, D, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_samples           CELLS(D, _, _, _, O, _, M, O, _, _, _, _, _, _, _, _, _, _)
+#define FOR_steps             CELLS(D, O, _, _, _, _, M, _, _, _, O, _, _, _, _, _, _, O)
+#define FOR_settings          CELLS(D, O, _, _, O, _, _, _, _, _, O, _, _, _, _, _, _, O)
+#define FOR_training_metrics  CELLS(D, O, _, _, O, _, _, _, M, O, O, _, _, _, O, _, _, O)
+#define FOR_metrics           CELLS(D, _, _, _, O, _, _, _, M, O, O, _, _, _, O, _, _, O)
+#define FOR_answer_scores     CELLS(D, _, _, _, O, _, _, _, M, O, O, _, _, _, _, _, _, O)
+#define FOR_evaluated         CELLS(D, _, _, _, O, _, M, O, M, O, O, _, _, _, _, _, _, O)
+#define FOR_counts            CELLS(D, _, O, O, O, O, M, O, M, O, O, _, _, _, O, _, _, O)
+#define FOR_task_scores       CELLS(D, O, O, O, O, O, M, O, M, O, O, _, _, _, O, O, O, O)
+#define FOR_calibration       CELLS(D, D, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_noisy_accuracy    CELLS(D, _, _, _, _, _, _, _, M, O, O, _, _, _, O, _, _, O)
+#define FOR_noisy_evaluated   CELLS(D, _, _, _, _, _, M, O, M, O, O, _, _, _, _, _, _, O)
+#define FOR_validation        CELLS(D, _, D, D, D, D, _, _, M, D, _, _, _, _, _, _, _, D)
+#define FOR_folds             CELLS(D, D, D, D, D, D, _, _, M, D, _, _, _, _, _, _, _, D)
+#define FOR_site_results      CELLS(D, _, D, D, D, D, _, _, D, D, _, _, _, _, _, _, _, D)
+#define FOR_row_counts        CELLS(_, _, _, _, O, _, O, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_labels            CELLS(_, _, O, _, O, O, O, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_missing           CELLS(_, _, O, O, O, O, O, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_round_time        CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_test_size         CELLS(_, O, O, O, O, O, O, _, _, O, O, _, _, _, _, O, _, O)
+#define FOR_tenant_count      CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_conditions        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_pseudonyms        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_reason            CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _)
+#define FOR_trainer_error     CELLS(_, _, _, _, O, _, _, _, _, _, _, O, _, _, _, _, _, O)
 
 #define CONTENT(name) #name, FOR_##name
 
 #define IN_ROUNDS "in each round"
 #define IN_EVALUATIONS "in each evaluation"
+#define IN_TESTS "at the end of a session without noise"
 #define AT_THE_END "at the end of a session with epsilon"
 #define IN_VALIDATIONS "in a validation"
 #define AT_CONSENT "when you agree or switch to another file"
@@ -156,6 +161,15 @@ const FedDisclosure fed_disclosures[] = {
 		.share = "counts", .includes = {"metrics", "evaluated"},
 	},
 	{
+		CONTENT(task_scores), FED_AS_METRIC, {"scores"},
+		IN_TESTS, "the scores of generated answers",
+		.note = "The result and the current version each answer up to 200 of your held-out and test rows, unredacted."
+		" You send only sums: of rows, of exact answers or ROUGE-L, of wins and losses between the two, of the errors"
+		" in each field of the schema, and of the squares by person that an interval needs. With fewer than ten"
+		" persons, you send none.",
+		.share = "counts",
+	},
+	{
 		CONTENT(calibration), FED_AS_UPDATE, {"holds.calibration"},
 		AT_THE_END, "noisy counts by predicted risk and outcome",
 		.note = "They replace the last round's weights, and are within epsilon.",
@@ -211,6 +225,11 @@ const FedDisclosure fed_disclosures[] = {
 		CONTENT(round_time), FED_IN_THE_OPEN, {"summary.seconds_a_round"},
 		AT_CONSENT, "the time of a round",
 		.is_total = true,
+	},
+	{
+		CONTENT(test_size), FED_IN_THE_OPEN, {"summary.test_persons", "summary.test_seconds"},
+		AT_CONSENT, "the size and time of your test",
+		.share = "counts", .is_total = true,
 	},
 	{
 		CONTENT(tenant_count), FED_IN_THE_OPEN, {"summary.tenants"},

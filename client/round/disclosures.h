@@ -34,6 +34,8 @@ typedef enum FedSafeguard
 	FED_SMALL_CELL,				/* the result has a cell below --min-class-rows */
 	FED_UNADJUSTED,				/* the site does not offer the sums that adjust for site (--adjust) */
 	FED_HIDES_LABELS,			/* its screen said that no tenant's label counts leave; the loss is exempt */
+	FED_ANY_NOISE,				/* the session has dp_sigma, or the policy demands noise, whatever --share says */
+	FED_FEW_PERSONS,			/* the scores cover fewer than FED_MIN_SCORED_PERSONS */
 	FED_NOT_AGREED,				/* the stored consent lacks the content */
 	FED_SAFEGUARDS
 } FedSafeguard;
@@ -64,6 +66,10 @@ typedef struct FedDisclosure
 
 /* The last entry has no name. */
 extern const FedDisclosure fed_disclosures[];
+
+/* The slot of the scores that counts their persons, and its minimum. */
+#define FED_SCORED_PERSONS_SLOT "70"
+#define FED_MIN_SCORED_PERSONS 10
 
 /* A persistent trainer can also decline with this reason. */
 #define FED_REASON_NO_VALIDATION "the site has not agreed to validation"

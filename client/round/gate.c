@@ -119,6 +119,11 @@ applies(const FedGate *gate, FedSafeguard safeguard, const Field *field)
 			return consent->unadjusted;
 		case FED_HIDES_LABELS:
 			return consent->hides_labels && field->key != NULL && strcmp(field->key, "loss") != 0;
+		case FED_ANY_NOISE:
+			return config(gate, "dp_sigma") != NULL || fed_policy_demands_noise(gate->policy);
+		case FED_FEW_PERSONS:
+			return field->value != NULL &&
+				json_number_value(json_object_get(field->value, FED_SCORED_PERSONS_SLOT)) < FED_MIN_SCORED_PERSONS;
 		case FED_NOT_AGREED:
 			return lacks(consent->agreed, field->content->name);
 		case FED_SAFEGUARDS:

@@ -29,7 +29,7 @@ static void
 warn_of_unknown_keys(const json_t *result)
 {
 	static const char *const known[] = {
-		"num_samples", "update", "evaluation", "training", "sums", "record_privacy", "fed_holds", "batch_size"
+		"num_samples", "update", "evaluation", "training", "sums", "scores", "record_privacy", "fed_holds", "batch_size"
 	};
 	const char *key;
 	json_t	   *value;
@@ -84,9 +84,11 @@ message_of(const json_t *result, int64_t samples)
 	json_t	   *evaluation = clean_metrics(result, "evaluation");
 	json_t	   *training = clean_metrics(result, "training");
 	json_t	   *sums = json_object_get(result, "sums") == NULL ? NULL : clean_metrics(result, "sums");
+	json_t	   *scores = json_object_get(result, "scores") == NULL ? NULL : clean_metrics(result, "scores");
 
-	return json_pack("{s:O*, s:I, s:o, s:o, s:o*}", "holds", json_object_get(result, "fed_holds"),
-					 "num_samples", (json_int_t) samples, "evaluation", evaluation, "training", training, "sums", sums);
+	return json_pack("{s:O*, s:I, s:o, s:o, s:o*, s:o*}", "holds", json_object_get(result, "fed_holds"),
+					 "num_samples", (json_int_t) samples, "evaluation", evaluation, "training", training,
+					 "sums", sums, "scores", scores);
 }
 
 bool
@@ -101,6 +103,9 @@ fed_result_release(FedResult *result, const FedGate *gate, FedError *err)
 		result->num_samples = gate->record_privacy ? 1 : -1;
 	json_object_update(json_object_get(message, "evaluation"), json_object_get(message, "noisy"));
 	json_object_del(message, "noisy");
+	/* Scores are a content of their own at the gate, but are sent in slots of the sums. */
+	json_object_update(json_object_get(message, "sums"), json_object_get(message, "scores"));
+	json_object_del(message, "scores");
 	json_object_del(message, "holds");
 	json_object_del(message, "num_samples");
 	result->metrics = fed_json_shortest(message);

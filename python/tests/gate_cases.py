@@ -12,9 +12,11 @@ from federated._site.options import apply_options, with_default_share
 from federated._site.settings import Bounds, Tenancy, read_settings, write_settings
 
 ALL = ("counts", "validation", "site-results", "cohort")
+DECLARATION = {"inputs": ["in"], "target": "out"}
 # Each recipe has its `training`, and the contents of its updates without and with epsilon.
 RECIPES = {
     "chat": ({"recipe": "chat", "base": {"name": "base"}}, "", ""),
+    "task": ({"recipe": "chat", "recipe_revision": 2, "base": {"name": "base"}, "options": DECLARATION}, "", ""),
     "image": ({"recipe": "image", "base": {"name": "base"}}, "class_means", ""),
     "text": ({"recipe": "text", "recipe_revision": 3, "base": {"name": "base"}}, "class_means", ""),
     "ngrams": ({"recipe": "text", "recipe_revision": 3}, "word_counts", ""),
@@ -36,7 +38,7 @@ CONSENTS = {
     "narrow": ("current", ALL),
 }
 # The narrow consent lacks these, although the site's other terms may allow them.
-NOT_AGREED = {"counts", "labels", "folds", "word_counts", "trainer_error"}
+NOT_AGREED = {"counts", "labels", "folds", "word_counts", "trainer_error", "task_scores", "test_size"}
 POLICIES = {
     "no policy": {},
     "hidden": {"secagg_weights": "hidden"},
@@ -63,6 +65,7 @@ TASKS = {
     # The session has chosen dp_mode record.
     "record training": ("train", 2, {}),
     "record evaluation": ("evaluate", 2, {}),
+    "evaluation with dp_sigma": ("evaluate", 2, {"dp_sigma": 1}),
 }
 # Each mode says whether the round is masked, and has the session's secagg_weights and secagg_metrics.
 MODES = [
@@ -82,10 +85,13 @@ EVALUATION = {
     "metrics/auc": "evaluation.auc",
     "evaluated": "evaluation.num_examples",
     "counts": "sums",
+    "task_scores": "scores",
 }
 NOISY = {"noisy_accuracy": "noisy.accuracy", "noisy_evaluated": "noisy.num_examples"}
 ROW_COUNTS = {f"row_counts/{key}": f"summary.{key}" for key in ("examples", "left_out", "samples", "startup_seconds")}
+TEST_SIZE = {f"test_size/{key}": f"summary.{key}" for key in ("test_persons", "test_seconds")}
 SUMMARY = ROW_COUNTS | {
+    **TEST_SIZE,
     "labels": "summary.labels",
     "missing": "summary.missing",
     "round_time": "summary.seconds_a_round",
@@ -160,7 +166,7 @@ class Case:
         message = {}
         for path in self.fields.values():
             part, _, key = path.rpartition(".")
-            (message.setdefault(part, {}) if part else message)[key] = 40
+            (message.setdefault(part, {}) if part else message)[key] = {"70": 40} if key == "scores" else 40
         if not self.task:
             return {"message": message}
         kind, rounds, config = TASKS[self.task]
@@ -183,6 +189,9 @@ def sites():
         # fed join refuses --share with epsilon.
         if not epsilon or consent in ("0.4.0", "0.5.0", "default"):
             yield Case(consent, policy, epsilon, list(RECIPES)[(i + j) % len(RECIPES)], (i + j // 2) % 2 == 0)
+        # Only a declared task has scores, so the rotation would seldom reach them.
+        if not epsilon and (consent == "all" or policy == "no policy"):
+            yield Case(consent, policy, epsilon, "task", tenants=False)
 
 
 def settings_of(site, folder):
@@ -196,7 +205,7 @@ def settings_of(site, folder):
         tenants=Tenancy("00", 5, "ward") if site.tenants else None,
         file="rows.csv",
         split_salt="risk/north",
-        summary={} if site.recipe == "chat" else {"labels": {"yes": 20, "no": 20}},
+        summary={} if site.recipe in ("chat", "task") else {"labels": {"yes": 20, "no": 20}},
     )
     if not site.is_before_gate:
         options = {"--share": share, "--validate-only": site.consent == "validate only" or None}

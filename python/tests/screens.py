@@ -24,6 +24,7 @@ FROM federated.islands i WHERE %s IN (host_id, group_name)
 """
 SUMMARY = {"examples": "row_counts", "left_out": "row_counts", "labels": "labels", "missing": "missing"}
 SUMMARY |= {"seconds_a_round": "round_time", "tenants": "tenant_count", "samples": "samples"}
+SUMMARY |= dict.fromkeys(("test_persons", "test_seconds"), "test_size")
 SUMMARY |= {"startup_seconds": "row_counts", "conditions": "conditions"}
 TRAINING = {"local_steps": "steps", "loss": "training_metrics"}
 NOISY = {"accuracy": "noisy_accuracy", "num_examples": "noisy_evaluated"}

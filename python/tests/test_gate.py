@@ -15,6 +15,7 @@ from gate_cases import (
     POLICIES,
     RECIPES,
     ROW_COUNTS,
+    TEST_SIZE,
     Case,
     ask,
     decide_all,
@@ -29,9 +30,11 @@ from federated._site.gate import Gate
 from federated._site.options import apply_options
 
 LOSSES = {"metrics/loss", "training_metrics/loss"}
-SIZES = {"evaluated", "noisy_evaluated", "counts"}
+SIZES = {"evaluated", "noisy_evaluated", "counts", "task_scores"}
 LABEL_COUNTS = {"counts", "metrics/auc", "training_metrics/recall"}
 METRICS = {*LOSSES, *SIZES, *ANSWER_SCORES, *LABEL_COUNTS, "noisy_accuracy"}
+SCORES = {"task_scores", *TEST_SIZE}
+CHAT = ("chat", "task")
 COHORT = {"labels", "missing"}
 WITHIN_EPSILON = {*NOISY, "calibration", "steps", "conditions", "pseudonyms", "reason"}
 # A task implies these, so no field has them.
@@ -77,7 +80,10 @@ def promised(case):
         (case.is_noisy or case.policy == "record noise", fields - WITHIN_EPSILON),
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"} if case.is_before_share else COHORT),
-        (case.recipe != "custom" and (case.recipe != "chat" or case.is_before_gate), ANSWER_SCORES),
+        (case.recipe != "custom" and (case.recipe not in CHAT or case.is_before_gate), ANSWER_SCORES),
+        (case.recipe != "task" or case.is_before_gate or case.consent in ("narrow", "validate only"), SCORES),
+        ("counts" not in share or case.policy.startswith("noise") or "dp_sigma" in case.task, SCORES),
+        (case.policy in ("hidden", "no metrics", "loss only"), set(TEST_SIZE)),
         (case.consent == "narrow", NOT_AGREED),
         (case.is_before_gate, {"conditions"}),
         (case.hides_samples and not case.is_masked, {"samples"}),
@@ -107,7 +113,7 @@ def released_by_0_5_0(case):
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"}),
         # No built-in recipe computed these. A new chat site agrees to them on its screen.
-        (case.recipe != "custom" and (case.recipe != "chat" or case.is_before_gate), ANSWER_SCORES),
+        (case.recipe != "custom" and (case.recipe not in CHAT or case.is_before_gate), ANSWER_SCORES),
         # No site stated these. A new one agrees to that on its screen.
         (case.is_before_gate, {"conditions"}),
         # clean_metrics, withhold and fed_accept_workload
@@ -165,7 +171,8 @@ def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
         if case.policy == "record noise":
             # Version 0.5.0 refuses the folder of such a site.
             continue
-        old = released_by_0_5_0(case)
+        # No site computed scores then. A new one agrees to them on its screen.
+        old, new = released_by_0_5_0(case) - SCORES, new - SCORES
         if case.metrics == "none":
             # Neither version sends metrics in such a session.
             old, new = old - METRICS, new - METRICS
@@ -231,6 +238,13 @@ def test_an_unknown_field_is_refused(part):
 def test_a_hessian_with_a_small_cell_is_declined(terms, least):
     assert "message" in release({"holds": {"hessian": least}}, **terms)
     assert "--min-class-rows" in release({"holds": {"hessian": least - 1}}, **terms)["declined"]
+
+
+def test_the_scores_of_fewer_than_ten_persons_are_withheld(tmp_path):
+    gate = Gate(settings_of(Case("default", "no policy", False, "task", False), tmp_path))
+    scores = [{"70": 10, "71": 10}, {"70": 9, "71": 200}, {"71": 200}]
+    replies = gate.ask_all(*({"message": {"scores": one}} for one in scores))
+    assert [reply["message"] for reply in replies] == [{"scores": scores[0]}, {}, {}]
 
 
 @pytest.mark.parametrize("content", ["hessian", "class_means", "word_counts"])
