@@ -61,8 +61,10 @@ def make_parser() -> Parser:
         metavar="COLUMN",
         help="column that identifies the patient or customer, so that their rows are not split up; or none",
     )
+    add("--test", metavar="FILE", help="further labelled rows, which are only evaluated, and never trained on")
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="also train alone, to show whether joining paid")
     add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
+    add("--accept-version", metavar="N", type=version, help="install version N even if it is worse on your rows")
     add("--on-version", metavar="COMMAND", help="shell command to run after each installation and rollback")
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps; GPUs are untested")
     add("--share", metavar="LIST", type=shares, help=f"all (the default), none, or some of {','.join(SHARES)}")
@@ -136,6 +138,12 @@ def epochs(text: str) -> int:
     return int(text)
 
 
+def version(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f'must be the number of a version, but is "{text}"')
+    return int(text)
+
+
 def row_count(text: str) -> int:
     if not text.isdecimal():
         raise argparse.ArgumentTypeError(f'must be an integer of at least 0, but is "{text}"')
@@ -163,6 +171,8 @@ def command(arguments: list[str]) -> int:
         is_address = args.resume is not None and ":" in str(args.file)
         advice = ". To give the coordinator's new address, use --address" * is_address
         raise FederatedError(f'there is no file "{args.file}"{advice}')
+    if args.test and not os.path.exists(args.test):
+        raise FederatedError(f'there is no test file "{args.test}"')
     try:
         with WARNING_FILTER:
             take_part(args)
@@ -223,7 +233,7 @@ def request_of(args: argparse.Namespace, url: str) -> Request:
     if "none" in (required := set(args.require or ())) and len(required) > 1:
         raise FederatedError("--require none cannot be combined with another --require")
     # Settings take the other options as they were parsed.
-    paths = {"FILE": args.file, "--policy": args.policy, "--tenant-list": args.tenant_list}
+    paths = {"FILE": args.file, "--test": args.test, "--policy": args.policy, "--tenant-list": args.tenant_list}
     converted = {
         **{name: os.path.realpath(path) for name, path in paths.items() if path},
         "--require": args.require and tuple(sorted(required - {"none"})),

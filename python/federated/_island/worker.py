@@ -162,6 +162,8 @@ class Worker:
             result["fed_holds"] = task._holds
         if task._sums:
             result["sums"] = task._sums
+        if task._scores:
+            result["scores"] = task._scores
         if self.model.batch_size:
             result["batch_size"] = self.model.batch_size
         result["num_samples"] = self.model.used or self.samples

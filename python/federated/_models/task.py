@@ -72,6 +72,7 @@ class Task:
         self._confirmed: dict[str, Any] = {}
         self._holds: dict[str, int | bool] = {}
         self._sums: dict[str, float] | None = None
+        self._scores: dict[str, float] | None = None
         # The file in which a built-in recipe keeps the round across a restart of its site.
         self._checkpoint: Path | None = None
         self._state = Path(files["FED_STATE"])

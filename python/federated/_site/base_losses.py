@@ -16,13 +16,18 @@ KEPT_SESSIONS = 8
 
 
 def store(file: Path, losses: Array) -> None:
+    store_recent(file, losses.tolist())
+
+
+def store_recent(file: Path, value: object) -> None:
+    """Write a file, and delete all but the newest ones in its folder."""
     # A full disk costs the session its paired test, but not the site its round.
     with contextlib.suppress(OSError):
         file.parent.mkdir(parents=True, exist_ok=True)
         newest_first = sorted(file.parent.iterdir(), key=lambda other: other.stat().st_mtime_ns, reverse=True)
         for old in newest_first[KEPT_SESSIONS - 1 :]:
             old.unlink()
-        write_file(file, json.dumps(losses.tolist()))
+        write_file(file, json.dumps(value))
 
 
 def load(file: Path, persons: int) -> Array | None:

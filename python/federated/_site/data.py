@@ -6,6 +6,7 @@ import contextlib
 import copy
 import json
 import math
+import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from .._bases.loading import choose_device
 from .._bases.memory import free_memory
+from .._client.versions import training_at
 from .._collector import freeze_imports
 from .._connections.coordinator import Coordinator
 from .._data import Sheet
@@ -31,15 +33,16 @@ from .._text import one_line, say
 from ..errors import FederatedError
 from ..recipes import recipe_in
 from ..recipes.context import rebind
-from . import checkpoints, dataset, guesses, new_rows
+from . import checkpoints, dataset, guesses, new_rows, testset
 from .budget import accounts, readiness
 from .consent import units
 from .consent.changes import data_changes, usable
 from .context import context_of, layout_of
 from .doubts import InDoubt, refuse_doubtful
-from .gate import Gate
+from .gate import Gate, scored_task
 from .members import Member
 from .memorised import MASKED, strings_of
+from .score_sums import MIN_PERSONS, published_paths, score_sums
 from .settings import Settings
 from .site import Site
 from .status import CostlyGuess, Readiness, State, read_status, update_status
@@ -52,6 +55,7 @@ if TYPE_CHECKING:
     from .consent.dry_run import DryRun
     from .guard import RecitalGuard
     from .shared_model import SharedModel
+    from .task_test import TaskTest
 
 MAX_WARNINGS = 10
 
@@ -89,7 +93,7 @@ class MemberData:
     def read_privately(self) -> MemberData:
         recipe, sheet = self.recipe._with_privacy(), copy.copy(self.reading.sheet)
         sheet.notes, sheet.doubts, sheet.found, sheet.layout = [], [], dict(sheet.found), {}
-        reading = replace(self.reading, sheet=sheet, examples=dataset.examples_of(recipe, sheet))
+        reading = replace(self.reading, sheet=sheet, examples=dataset.examples_of(recipe, sheet), test=None)
         # A safe reading that depends on other rows, such as that of suspected notes, is not available here.
         if stopping := [doubt for doubt in sheet.doubts if doubt.stops]:
             raise InDoubt(stopping)
@@ -157,6 +161,8 @@ class SiteData:
         # The state of the file and the answers at the last reading.
         self.last_source: object = None
         self.declared_samples: int | None = None
+        # The coordinator's row of the workload, as it was last checked against the consent.
+        self.workload: Mapping[str, Any] = {}
         self.is_released = self.has_tried_model = False
         # By host id. The final evaluation depends on all of a member's turns, whatever was read in between.
         self.paid: defaultdict[str, Paid] = defaultdict(dict)
@@ -242,12 +248,27 @@ class SiteData:
         else:
             reading = dataset.Reading(file, *dataset.load(self.recipe, file, answers))
             refuse_doubtful(self.recipe, reading, member.folder, self.has_epsilon)
+        reading = testset.with_test_rows(reading, self.recipe, self.site.settings)
         self.members = {member.host_id: MemberData(member, self.recipe, reading)}
         self.last_source = stamp, dict(answers)
 
-    def summary(self, seconds: float) -> dict[str, Any]:
+    def summary(self, seconds: float, test_seconds: float) -> dict[str, Any]:
         readings = [data.reading for data in self.members.values()]
-        return dataset.summary_of(readings, self.recipe, seconds)
+        summary = dataset.summary_of(readings, self.recipe, seconds)
+        if persons := self.test_persons:
+            summary |= {"test_persons": persons, "test_seconds": round(test_seconds)}
+        return summary
+
+    def task_test(self, data: MemberData) -> TaskTest:
+        from .task_test import TaskTest
+
+        return TaskTest(self.site.settings, data.recipe, data.reading.evaluated, data.member.folder.scores)
+
+    @property
+    def test_persons(self) -> int | None:
+        """The persons whose rows the site would answer at a session's end. Tenants have no common number."""
+        has_test = scored_task(self.site.settings) and not self.site.settings.tenants
+        return self.task_test(self.largest).persons if has_test else None
 
     def with_layout(self, settings: Settings) -> Settings:
         """Return the settings with the last reading's layout, which then holds for all later ones."""
@@ -274,7 +295,7 @@ class SiteData:
 
         self.has_tried_model = True
         (turn := DeviceTurn()).acquire()
-        found = dry_run(self.recipe, self.largest.reading.examples, settings=self.site.settings)
+        found = dry_run(self.recipe, self.largest.reading.evaluated, settings=self.site.settings)
         if turn.is_held:
             free_memory()
             turn.release()
@@ -296,8 +317,10 @@ class SiteData:
         """Journal the members' data once for a start or a session. Readings in between get no line."""
         for data in (one for one in members if session_id not in one.journaled):
             facts = {"file": self.site.settings.file, "sha256": data.reading.digest, **data.reading.counts}
-            notes = {"session_id": session_id, "declined": bool(data.changes)}
+            notes: dict[str, Any] = {"session_id": session_id, "declined": bool(data.changes)}
             notes["conversation"] = data.reading.examples.sources.conversation_key
+            if test := data.reading.test:
+                notes["test"] = {"file": str(test.file), "sha256": test.digest, "used": len(test.examples.held_out)}
             data.member.journal.record("data", **facts, **{name: value for name, value in notes.items() if value})
             data.journaled.add(session_id)
 
@@ -316,6 +339,7 @@ class SiteData:
         identity, text = self.announcement()
         if identity != self.last_announced:
             say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")
+            say(*testset.account(self.largest.reading))
             self.announce_warnings()
         self.last_announced = identity
         self.record_readiness()
@@ -374,7 +398,7 @@ class SiteData:
     def announcement(self) -> tuple[object, str]:
         """Return what identifies the last reading for the owner, and a description of it."""
         reading = self.largest.reading
-        return reading.digest, "{examples:,} examples, {left_out:,} left out".format(**reading.counts)
+        return reading.evaluated_digest, "{examples:,} examples, {left_out:,} left out".format(**reading.counts)
 
     def is_due(self) -> bool:
         """Return whether the data are to be read although no session begins."""
@@ -463,10 +487,33 @@ class SiteData:
             worker.train = checkpoints.resumable(worker.train, turn.settings, turn.folder, data.reading, task)
         else:
             checkpoints.remove(turn.folder)
-        worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(evaluate)
+        score = partial(self.score, worker, data, turn.model)
+        worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(evaluate, score)
         worker.data = turn.examples()
         worker.samples = len(worker.data)
         return True
+
+    def score(self, worker: Worker, data: MemberData, weights: Path, rival: int) -> dict[str, float] | None:
+        """Return the sums that compare the worker's model with another version, or None if there are none to send."""
+        if not self.gate.offers_scores or not worker.fetch or (test := self.task_test(data)).persons < MIN_PERSONS:
+            return None
+
+        def load_rival() -> Any:
+            # The next task must fetch its own version's fixed tensors again.
+            worker.completed = ""
+            worker.model.restore(file)
+            return worker.model.target
+
+        try:
+            with tempfile.TemporaryDirectory(prefix="download-", dir=self.site.folder.path) as folder:
+                worker.fetch(file := Path(folder, "model.safetensors"), rival)
+                result = test.scores(weights, self.site.settings.training, lambda: worker.model.target)
+                other = test.scores(file, training_at(self.workload, rival), load_rival)
+        except (FederatedError, OSError) as error:
+            # The other metrics are still sent, so the loss can decide.
+            say(one_line(f"Warning: {data.member.host_id} sends no scores against version {rival}: {error}"))
+            return None
+        return score_sums(result, other, published_paths(test.task))
 
     def for_each(self, members: list[Member], work: Callable[[MemberData], None]) -> None:
         """Do the local training of some members."""

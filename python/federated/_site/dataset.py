@@ -86,6 +86,24 @@ class Reading:
     examples: Examples
     # The digest of the rows, if they are only a part of the file.
     sha256: str = ""
+    # The site's test file. Its held-out side is evaluated, and the other side has the rows that this file also has.
+    test: Reading | None = None
+
+    @cached_property
+    def evaluated(self) -> Examples:
+        """The examples, with the test rows among the held-out ones. Nothing may divide them anew for training."""
+        from ..recipes.examples import ExampleArray
+
+        if self.test is None:
+            return self.examples
+        own, test = self.examples.held_out, self.test.examples.held_out
+        held_out = own.followed_by(test) if isinstance(own, ExampleArray) else [*own, *test]
+        groups = [*self.examples.held_out_groups, *self.test.examples.held_out_groups]
+        return replace(self.examples, held_out=held_out, held_out_groups=groups)
+
+    @property
+    def evaluated_digest(self) -> str:
+        return self.digest + (self.test.digest if self.test else "")
 
     @property
     def counts(self) -> dict[str, int]:

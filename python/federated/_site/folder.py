@@ -60,7 +60,7 @@ class Folder:
         self.memorised, self.new_rows = path / "memorised.json", path / "new-rows"
         self.tuned_weights = self.comparison / "tuned.safetensors"
         self.evaluations, self.folds = path / "evaluations", self.comparison / "folds"
-        self.base_losses = self.evaluations / "base-losses"
+        self.base_losses, self.scores = self.evaluations / "base-losses", self.evaluations / "scores"
         self.checkpoint = path / "checkpoint"
 
     def create(self) -> None:

@@ -14,11 +14,13 @@ from typing import Any
 
 from .. import _program
 from .._connections.coordinator import Coordinator
+from .._declaration import Declaration
 from .._training import RECIPE_CONTENTS
 from .._version import VERSION
 from ..errors import FederatedError
 from .consent import policy, units
 from .folder import Folder, write_json
+from .score_sums import offer_of
 from .settings import SHARES, Settings
 
 
@@ -62,6 +64,11 @@ class Tables:
 def has_only_loss_sums(settings: Settings) -> bool:
     """Return whether the site's recipe reports paired losses, but no counts."""
     return not settings.spec.is_custom and settings.spec.descriptor.generates_text
+
+
+def scored_task(settings: Settings) -> Declaration | None:
+    """Return the task whose generated answers the site can score, if its workload declares one."""
+    return settings.spec.declaration if has_only_loss_sums(settings) else None
 
 
 def offers_pairs(settings: Settings) -> bool:
@@ -124,6 +131,7 @@ class Gate:
         spec = self.settings.spec
         foreign = set() if spec.is_custom else RECIPE_CONTENTS - set(spec.contents)
         foreign |= set() if spec.is_custom or spec.descriptor.generates_text else {"answer_scores"}
+        foreign |= set() if scored_task(self.settings) else {"task_scores", "test_size"}
         return {one.name: one for one in self.tables.general if one.is_sent and one.name not in foreign}
 
     @property
@@ -131,6 +139,11 @@ class Gate:
         """Return the words of --share that take effect."""
         words = {one.share for one in self.contents.values()} & set(self.settings.share or ())
         return [word for word in SHARES if word in words]
+
+    @property
+    def offers_scores(self) -> bool:
+        """Return whether the scores of generated answers can leave. They are sent within the other sums."""
+        return {"task_scores", "counts"} <= self.contents.keys()
 
     @property
     def reports_times(self) -> bool:
@@ -204,6 +217,8 @@ class Gate:
         terms = {"share": self.shared, "sum_slots": slots, "validate_only": self.settings.validate_only}
         if "counts" in self.shared and offers_pairs(self.settings):
             terms["pairs"] = True
+        if self.offers_scores and (task := scored_task(self.settings)):
+            terms["scores"] = offer_of(task)
         if evaluations_used is not None and "validation" in self.shared:
             # With this, a cross-validation need not stop halfway.
             terms["evaluations_left"] = max(0, self.settings.max_evaluations - evaluations_used)

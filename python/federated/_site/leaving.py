@@ -20,7 +20,8 @@ def leave(site: Site) -> str | None:
         raise FederatedError(f"{site.name} is running; stop it with Ctrl-C before you run fed leave")
     site.folder.cache.unlink(missing_ok=True)
     for member in site.members.known():
-        for folder in (member.folder.new_rows, member.folder.base_losses, member.folder.checkpoint):
+        own = member.folder
+        for folder in (own.new_rows, own.base_losses, own.scores, own.checkpoint):
             shutil.rmtree(folder, ignore_errors=True)
     is_new = site.status.state is not State.LEFT
     site.update_status(state=State.LEFT, leave_pending=True, problem=None, outdated=None)

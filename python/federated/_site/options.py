@@ -44,6 +44,7 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
     for name in ("--min-class-rows", "--min-rows-per-term", "--adjust"):
         if name in given and not new.spec.descriptor.is_exact:
             raise FederatedError(f'{name} needs the recipe "regression", but the recipe is "{new.spec.recipe}"')
+    check_test(new)
     check_sharing(new, options)
     check_conversations(new, options)
     if new.requires_record_noise:
@@ -68,6 +69,20 @@ def with_own_epsilon(settings: Settings, saved: Budget) -> Settings:
     else:
         budget = replace(budget, session_epsilon=epsilon)
     return replace(settings, budget=saved if replace(budget, max_epsilon=None) == saved else budget)
+
+
+def check_test(settings: Settings) -> None:
+    if not settings.test:
+        return
+    if settings.tenants:
+        raise FederatedError("--test cannot be used with --by: each tenant is evaluated on its own held-out rows")
+    if settings.is_always_noisy:
+        raise FederatedError(
+            '--test cannot be used with record-level privacy, which allows no exact figures. Remove it with --test "",'
+            " and test the model here with fed ask --file"
+        )
+    if settings.split_salt is None:
+        raise FederatedError("--test cannot be used at this site, whose split cannot recognise rows in another file")
 
 
 def check_record_noise(settings: Settings) -> None:

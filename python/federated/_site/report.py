@@ -15,7 +15,7 @@ from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
 from . import guesses, keys, leaving, lifecycle, memorised, new_rows, runner, service
 from .budget import accounts, describe, readiness, repair
-from .consent import fields, gaps, guarantees, wording
+from .consent import fields, gaps, guarantees, offers, wording
 from .consent.changes import workload_change
 from .gate import Gate
 from .joining.review import waiting_notice
@@ -23,6 +23,7 @@ from .members import Member
 from .model.compare import Comparison, pending_comparisons
 from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
 from .model.install import installed
+from .model.keeping import keeping_notice
 from .model.report import own_evaluation
 from .settings import SECURE_AGGREGATION
 from .site import Site
@@ -191,7 +192,9 @@ class SiteReport:
         if self.model:
             self.outdated = change or why_outdated(coordinator, workload, self.model)
             self.is_current = not self.outdated
-            if self.outdated not in (None, NO_TRAINED_VERSION) and current and continues and can_install:
+            if not change and (declined := self.status.declined) and declined.version == current:
+                self.news = self.alert(keeping_notice(self.site, declined, self.model["version"]))
+            elif self.outdated not in (None, NO_TRAINED_VERSION) and current and continues and can_install:
                 self.news = f"The current version, {current}, is about to be installed."
         elif can_install and (version := fetch_version(coordinator, workload, current)).get("parent_id"):
             when = "is on its way" if self.is_running else "will be installed when the Island starts"
@@ -277,6 +280,10 @@ class SiteReport:
             # The Island reports a schema that cannot be used here.
             with contextlib.suppress(FederatedError):
                 yield from fields.reminders(site.name, site.settings)
+            # It also reports a policy that cannot be read. A site that waits for consent has been told what to run.
+            with contextlib.suppress(FederatedError, OSError):
+                if self.current_state not in (State.NEEDS_CONSENT, State.CLOSED):
+                    yield from offers.describe(site.name, offers.open_terms(site.settings))
         yield from repair.stale_ledger(site)
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
         if site.status.state is not State.LEFT:
@@ -307,6 +314,7 @@ class SiteReport:
             "running": self.is_running,
             "version": model.get("version"),
             "folder": model.get("folder"),
+            "declined_version": self.status.declined and self.status.declined.version,
             "comparison": Comparison(site, own, model).shareable() if own and model else None,
             "answer_scores": Comparison(site, own, model).state.get("answer_scores") if own and model else None,
             "privacy": own and accounts.account(site.settings, own.dataset),

@@ -202,7 +202,7 @@ class CheckedTasks(Conversation):
         self.island = site.connection.island(site.host_id, **terms, **files, **data.fed_options())
         self.worker = data.make_worker()
         self.worker.outlasts_full_disk = True
-        self.follower = Follower(site, partial(data.release, self.worker))
+        self.follower = Follower(site, partial(data.release, self.worker), data)
         self.checked_sessions: set[str] = set()
         self.budgeted_round: tuple[str, str] | None = None
         self.current_task: dict[str, str] | None = None
@@ -334,6 +334,7 @@ class CheckedTasks(Conversation):
         if change := workload_change(site.settings, workload):
             self.update_status(state=State.NEEDS_CONSENT, reason=change, outdated=change, workload_changed=True)
             raise NeedsConsent(site, change)
+        self.data.workload = workload
         if site.settings.workload_id is None:
             site.save(replace(site.settings, workload_id=workload["id"]))
         return workload

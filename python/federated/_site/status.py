@@ -45,6 +45,18 @@ class CostlyGuess:
 
 
 @dataclass(frozen=True)
+class DeclinedVersion:
+    """Records a current version that the site has not installed, because it is clearly worse on the site's rows."""
+
+    version: int
+    # The finding holds for these digests: of that version, of the one that stays in use, and of the rows.
+    digest: str
+    kept_digest: str
+    rows: str
+    reason: str
+
+
+@dataclass(frozen=True)
 class Status:
     state: State = State.JOINED
     # The change that needs consent.
@@ -61,6 +73,7 @@ class Status:
     comparison_problem: str | None = None
     # Why the model is not the current version.
     outdated: str | None = None
+    declined: DeclinedVersion | None = None
     # The site has left, but the coordinator does not know yet.
     leave_pending: bool | None = None
     last_member: str | None = None

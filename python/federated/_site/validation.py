@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
@@ -24,9 +24,10 @@ from . import base_losses
 from .consent.policy import in_force
 from .dataset import Reading, file_digest
 from .folder import Folder, read_json, write_file
-from .gate import offers_pairs
+from .gate import has_only_loss_sums, offers_pairs
 from .model.folds import keep_fold
 from .model.splits import note_session
+from .score_sums import SLOT_COUNT, decoys
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -35,6 +36,8 @@ if TYPE_CHECKING:
 
 YEAR_SECONDS = 365 * 86400
 MAX_FOLDS = 20
+# Returns the sums that compare the task's model with the version of this number, if there are any.
+Score = Callable[[int], dict[str, float] | None]
 
 
 def evaluations_this_year(folder: Folder) -> int:
@@ -99,20 +102,21 @@ class Turn:
 
     @cached_property
     def answer_file(self) -> Path:
-        state = json.dumps([self.reading.digest, self.settings.answers, self.recipe.given], sort_keys=True)
+        state = json.dumps([self.reading.evaluated_digest, self.settings.answers, self.recipe.given], sort_keys=True)
         return self.folder.evaluations / f"{file_digest(self.model, hashlib.sha256(state.encode()).digest())}.json"
 
     def examples(self) -> Examples:
         from ..recipes.examples import all_held_out, fold_of
 
-        data = self.reading.examples
+        # A fold trains on held-out rows too, so it must not get the test rows.
+        data = self.reading.examples if self.fold else self.reading.evaluated
         uses_all_rows = self.is_external or (isinstance(self.recipe, ExactFit) and not self.trains)
         data = fold_of(data, *self.fold) if self.fold else all_held_out(data) if uses_all_rows else data
         if not len(data):
             raise Declined("data")
         return data
 
-    def evaluation(self, evaluate: Evaluate) -> Evaluate | None:
+    def evaluation(self, evaluate: Evaluate, score: Score = lambda _: None) -> Evaluate | None:
         """Return the task's evaluation function. A fold's rows stay unseen until its training has ended."""
 
         def evaluate_with_sums(net: Any, task: Task) -> Any:
@@ -121,9 +125,24 @@ class Turn:
                 return evaluate(net, task)
             answer = (self.answer_once if self.validates else self.answer)(evaluate, net, task)
             task._sums = answer.get("sums" if self.is_masked else "merged_sums") if wants_sums else None
+            if task._sums and self.has_room_for_scores:
+                self.add_scores(task, score)
             return answer["metrics"]
 
         return None if (self.fold or isinstance(self.recipe, ExactFit)) and self.trains else evaluate_with_sums
+
+    @property
+    def has_room_for_scores(self) -> bool:
+        is_final = not self.trains and not self.validates
+        return is_final and has_only_loss_sums(self.settings) and self.document.get("sum_slots") == SLOT_COUNT
+
+    def add_scores(self, task: Task, score: Score) -> None:
+        """Score the answers if the task asks for it. If the gate releases the scores, they replace the decoys."""
+        if type(rival := self.document.get("score_against")) is int and not self.has_old_split:
+            task._scores = score(rival)
+        if self.is_masked:
+            task._sums = {**decoys(), **(task._sums or {})}
+            task._scores = task._scores and dict.fromkeys(decoys(), 0) | task._scores
 
     def answer(self, evaluate: Evaluate, net: Any, task: Task) -> dict[str, Any]:
         from ..recipes.sums import header, sums_of
@@ -148,7 +167,7 @@ class Turn:
         """Return whether the task has a spare slot for paired sums. A masked task has one only if all sites pair."""
         from ..recipes.sums import FIRST_COUNT
 
-        is_asked = self.document.get("sum_slots") == self.settings.summary.get("sum_slots", FIRST_COUNT) + 1
+        is_asked = (self.document.get("sum_slots") or 0) > self.settings.summary.get("sum_slots", FIRST_COUNT)
         return is_asked and offers_pairs(self.settings) and not self.validates and not self.recipe.privacy
 
     def pairs(self, data: Examples, found: Predictions | None) -> dict[str, float]:
@@ -161,7 +180,8 @@ class Turn:
             weights = np.array([self.recipe.example_weight(one) for one in data.held_out])
             result = by_person(np.array(cast(Any, self.recipe)._evaluated_losses), data.held_out_groups, weights)
         # Losses on other rows must not be paired.
-        state = json.dumps([self.document["session_id"], self.reading.digest, self.settings.answers], sort_keys=True)
+        rows = self.reading.evaluated_digest
+        state = json.dumps([self.document["session_id"], rows, self.settings.answers], sort_keys=True)
         file = self.folder.base_losses / hashlib.sha256(state.encode()).hexdigest()
         if self.trains and self.document["round"] == 1:
             base_losses.store(file, result.losses)

@@ -119,6 +119,8 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
     shared = () if saved.has_record_privacy else saved.share or ()
     added = [what for what in now.share or () if what not in shared and not now.has_record_privacy]
     added += ["weight updates"] * (saved.validate_only and not now.validate_only)
+    if now.test and not saved.test:
+        added.append("results on the rows of a test file")
     has_lower_bound = now.min_class_rows < saved.min_class_rows or now.min_rows_per_term < saved.min_rows_per_term
     added += ["sums over fewer rows"] * has_lower_bound
     adjusts_more = now.adjusts and (not saved.adjusts or (now.adjust and not saved.adjust))

@@ -21,11 +21,13 @@ from ..._terminal import terminal_size
 from ..._text import duration, one_line, say, size_text
 from ..._training import RECIPE_CONTENTS, TrainingSpec
 from ...errors import FederatedError
+from .. import testset
 from ..budget import accounts, describe, readiness, repair
 from ..data import SiteData
 from ..dataset import ALL_COLUMNS_USED, Reading, account, startup_of
 from ..gate import Gate
 from ..joining.proposal import Proposal
+from ..score_sums import MIN_PERSONS
 from ..settings import Settings
 from . import fields, gaps, local_training, policy, public, wording
 from .forms import closing, detail, full_form, screen_line, short_form, sorted_lines, summary, terminal_form
@@ -112,7 +114,7 @@ def terms(proposal: Proposal, sent: Sent) -> dict[str, list[str]]:
         ],
         "You also agree to each of these. To choose, pass --share with a list, or none:": list(sent.shares()),
         "Protections, and whether this machine guarantees them:": list(protections(proposal, sent)),
-        "On this machine:": list(local_work(settings, recipe, proposal.trial)),
+        "On this machine:": [*local_work(settings, recipe, proposal.trial), *test_cost(settings, sent)],
     }
 
 
@@ -162,6 +164,7 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
     for line in account(data.largest.reading.sheet, shown.reading.examples):
         is_needless = line == ALL_COLUMNS_USED or (line == NO_UNIT_NOTE and not has_epsilon)
         yield detail(line) if is_needless else line
+    yield from testset.account(data.largest.reading)
     yield from (*fields.describe(settings), *example(shown.recipe, shown.reading), *notes)
 
 
@@ -201,6 +204,20 @@ def round_cost(found: DryRun) -> str:
     if found.first_seconds > max(5, seconds) or startup_of(found.first_seconds):
         line += f" The first one after the Island starts takes {duration(found.first_seconds)} longer."
     return line
+
+
+def test_cost(settings: Settings, sent: Sent) -> Iterator[str]:
+    if not sent.has("task_scores") or not (persons := settings.summary.get("test_persons")):
+        return
+    if persons < MIN_PERSONS:
+        yield (
+            f"A score needs held-out rows of {MIN_PERSONS} persons, but you have {persons}."
+            " Add labelled rows with --test FILE."
+        )
+    else:
+        yield detail(
+            f"Answering your held-out rows takes {duration(settings.summary['test_seconds'])} in each session."
+        )
 
 
 def local_work(settings: Settings, recipe: Recipe, found: DryRun) -> Iterator[str]:

@@ -11,7 +11,7 @@ from ..._text import size_text
 from ..._training import DESCRIPTORS, RECIPE_CONTENTS
 from ...recipes.protocol import ExactFit
 from ..data import SiteData
-from ..gate import Disclosure, Gate, has_only_loss_sums, offers_pairs
+from ..gate import Disclosure, Gate, has_only_loss_sums, offers_pairs, scored_task
 from ..settings import Settings
 from .forms import closing, detail
 
@@ -27,13 +27,14 @@ LOSS_SUMS_NOTE = (
     "Each evaluation sends sums of your held-out examples' losses and relative lengths, and paired sums of the changes"
     " in loss since the session began. With few examples they can reveal a single one's loss, but no text."
 )
+SCORE_SUMS = "sums of right answers, wins, losses and errors by field, with their squares by person"
 PAIRS_NOTE = (
     "It also sends paired sums of the changes in loss since the session began. With few held-out rows or persons, they"
     " can reveal each one's change."
 )
 # The words for each key of the terms that a site sends with its summary. An unknown key fails the screen.
 TERMS = {
-    **dict.fromkeys(("share", "sum_slots", "validate_only", "pairs"), "your terms (such as --share)"),
+    **dict.fromkeys(("share", "sum_slots", "validate_only", "pairs", "scores"), "your terms (such as --share)"),
     "evaluations_left": "how many evaluations are left",
     "epsilon_left": "your limit on epsilon, as the most that is left",
     "split_changed_at": "when your split changed",
@@ -64,9 +65,9 @@ def tensor_contents(recipe: Recipe) -> set[str]:
 
 def details(data: SiteData, found: DryRun, gate: Gate) -> dict[str, str | bool]:
     """Return the amount of each content at this site, or else whether the site has it. It has all that are not here."""
-    settings, recipe, examples = gate.settings, data.recipe, data.largest.reading.examples
+    settings, recipe, examples = gate.settings, data.recipe, data.largest.reading.evaluated
     summary, total = settings.summary, len(examples) + len(examples.held_out)
-    uses_all = settings.validate_only or not examples.held_out
+    uses_all = settings.validate_only or not data.largest.reading.examples.held_out
     evaluated = f"all {total:,}" if uses_all else f"{len(examples.held_out):,} held out"
     held, is_noisy = tensor_contents(recipe), settings.is_always_noisy
     return {
@@ -81,6 +82,8 @@ def details(data: SiteData, found: DryRun, gate: Gate) -> dict[str, str | bool]:
         "answer_scores": any(name in found.metrics for name in ANSWER_SCORES),
         "evaluated": "num_examples" in found.metrics and evaluated,
         "counts": recipe._has_sums or has_only_loss_sums(settings),
+        "task_scores": scored_task(settings) is not None and SCORE_SUMS,
+        "test_size": "test_persons" in summary,
         "calibration": calibration_cells(found) > 0,
         "row_counts": "and the number of training examples of each" if settings.tenants else True,
         "labels": "labels" in summary,

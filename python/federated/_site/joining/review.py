@@ -13,7 +13,7 @@ from ..._data.decoding import sample_line
 from ..._data.sheet import GROUP
 from ..._text import one_line
 from .. import encoding, new_rows, runner, service
-from ..consent import local_training, units
+from ..consent import local_training, offers, units
 from ..consent.changes import sharing_changes, source_changes, workload_change
 from ..gate import not_agreed
 from ..settings import Settings
@@ -90,8 +90,8 @@ class Review:
         if request.seeks_changes and not request.is_dry_run and self.losses:
             changes.append(Change("its new rows lose more than the rows that you agreed to"))
         # Any consent screen lists these contents, so the owner has to hear of them whenever there is one.
-        if self.withheld and (self.of_terms or changes or request.seeks_changes):
-            changes.append(Change(f"it would also send {', '.join(self.withheld)}"))
+        if (self.of_terms or changes or request.seeks_changes) and (withheld := not_agreed(self.proposal.terms)):
+            changes.append(Change(f"it would also send {', '.join(withheld)}"))
         return changes
 
     def of_split(self, stored: Settings) -> Iterator[Change]:
@@ -114,11 +114,6 @@ class Review:
             yield Change(one_line(text), needs_deliberation=True, options=given)
 
     @cached_property
-    def withheld(self) -> list[str]:
-        """The contents that only the lack of consent holds back."""
-        return not_agreed(self.proposal.terms)
-
-    @cached_property
     def losses(self) -> list[str]:
         """The alerts about new rows. They do not stop a site."""
         members = self.proposal.data.members.values()
@@ -135,11 +130,7 @@ class Review:
             yield units.offer(name)
         if self.needs_screen:
             return
-        if self.withheld:
-            yield (
-                f"{name} does not send {', '.join(self.withheld)}, because your consent does not cover that."
-                f" To agree, run fed join --resume {name} --accept-changes"
-            )
+        yield from offers.describe(name, offers.open_terms(terms))
         if request.options.get("--compare") is not None or request.options.get("--use"):
             yield from local_training.describe(terms)
 

@@ -14,7 +14,7 @@ from ..._data.folders import files_in
 from ..._results.predictor import load
 from ..._training import descriptor_of
 from ...errors import FederatedError
-from .. import dataset
+from .. import dataset, testset
 from ..context import context_of
 from ..settings import Settings
 from .splits import OLD_SPLIT, has_old_split
@@ -24,10 +24,14 @@ LEAST_ROWS = 10
 
 
 def fingerprint(settings: Settings) -> str:
-    """Return a digest of the site's file and of how it is read. A query is not run for this."""
+    """Return a digest of the site's files and of how they are read. A query is not run for this."""
     how = json.dumps([settings.file, settings.answers, settings.connection or {}], sort_keys=True).encode()
+    own = digest_of(Path(settings.file), how)
+    return digest_of(Path(settings.test), own.encode()) if settings.test else own
+
+
+def digest_of(path: Path, how: bytes) -> str:
     try:
-        path = Path(settings.file)
         return hashlib.sha256(how + listing(path)).hexdigest() if path.is_dir() else dataset.file_digest(path, how)
     except OSError:
         return hashlib.sha256(how).hexdigest()
@@ -48,7 +52,9 @@ def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
         predictor = load(model)
         # Nothing is sent, so no cell is too small.
         predictor._recipe._bind_context(replace(context_of(settings), small_cells=(0, 0)))
-        _, examples = dataset.load(predictor._recipe, Path(settings.file), settings.answers)
+        file = Path(settings.file)
+        reading = dataset.Reading(file, *dataset.load(predictor._recipe, file, settings.answers))
+        examples = testset.with_test_rows(reading, predictor._recipe, settings).evaluated
     except (FederatedError, OSError) as error:
         return {"error": str(error), "data": data}
     report: dict[str, Any] = predictor._report(examples.held_out or examples.trained)

@@ -30,12 +30,14 @@ from ..._text import one_line, say
 from ...errors import FederatedError
 from ..consent import guarantees
 from ..consent.changes import definition
+from ..data import SiteData
 from ..dataset import is_query
 from ..settings import Settings, write_settings
 from ..site import Site
 from .compare import BackgroundTraining, wants_tuned_model
 from .hook import VersionHook
 from .install import ModelFile, install, installed, refresh
+from .keeping import VersionTrial, keeping_notice, may_keep
 from .splits import note_version
 
 # Seconds before a failed installation is repeated. The pause doubles, because each attempt may load the base model.
@@ -80,6 +82,12 @@ def fetch_version(coordinator: Coordinator, workload: Mapping[str, Any], number:
     """Return a version's row, or an empty one if the site may not read it."""
     rows = [] if number is None else coordinator.rows("versions", workload_id=workload["id"], version=number)
     return next(iter(rows), {})
+
+
+def own_version(coordinator: Coordinator, workload: Mapping[str, Any], model: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the row of a site's model, or an empty one. A restored coordinator reuses numbers."""
+    version = fetch_version(coordinator, workload, model["version"])
+    return version if model.get("digest") in (None, version.get("digest")) else {}
 
 
 def data_size(file: str) -> float:
@@ -159,10 +167,12 @@ def install_in_child(folder: Path, file: ModelFile, settings: Settings) -> str:
 
 
 class Follower:
-    """Installs the current version whenever it is not the site's."""
+    """Installs the current version whenever it is not the site's, unless the site's `data` show it to be worse."""
 
-    def __init__(self, site: Site, release_base: Callable[[], None] = lambda: None) -> None:
-        self.site, self.release_base = site, release_base
+    def __init__(
+        self, site: Site, release_base: Callable[[], None] = lambda: None, data: SiteData | None = None
+    ) -> None:
+        self.site, self.release_base, self.data = site, release_base, data
         # The version whose installation failed last, and when it is repeated.
         self.failed: int | None = None
         self.pause = self.retry_at = 0.0
@@ -186,15 +196,19 @@ class Follower:
             site.update_status(install_problem=None, comparison_problem=None)
             return
         if not version or not (self.is_wanted(version, model) or (not model and self.is_trained(coordinator, version))):
-            site.update_status(install_problem=None)
+            site.update_status(install_problem=None, declined=None)
             self.background.resume(coordinator)
             return
         number = version["version"]
         if number == self.failed and time.monotonic() < self.retry_at:
             return
-        self.background.stop()
-        self.release_base()
         try:
+            if model and self.keeps(coordinator, workload, version, model):
+                site.update_status(install_problem=None)
+                self.background.resume(coordinator)
+                return
+            self.background.stop()
+            self.release_base()
             use = self.install(coordinator, version, training_at(workload, number))
         except (FederatedError, OSError) as error:
             self.postpone(number, one_line(f"version {number} could not be installed: {error}"))
@@ -202,10 +216,38 @@ class Follower:
         self.failed = None
         guarantees.keep(coordinator, site.folder, version)
         site.journal.record("installed", workload=workload["name"], version=number, digest=version["digest"])
-        site.update_status(outdated=None, install_problem=None)
+        site.update_status(outdated=None, install_problem=None, declined=None)
         say(f"{site.name} uses version {number} now: {use}")
         self.background.retry_at = 0
         self.background.resume(coordinator)
+
+    def keeps(
+        self,
+        coordinator: Coordinator,
+        workload: Mapping[str, Any],
+        version: Mapping[str, Any],
+        model: Mapping[str, Any],
+    ) -> bool:
+        """Return whether the site's model stays in use in place of the current version, and record why."""
+        site, own = self.site, own_version(coordinator, workload, model)
+        if self.data is None or own.get("digest") == version["digest"] or not may_keep(site, workload, version, own):
+            site.update_status(declined=None)
+            return False
+        known = site.status.declined
+        # A second trial, on changed rows, waits until it delays no round.
+        if (
+            known
+            and (known.digest, known.kept_digest) == (version["digest"], own["digest"])
+            and (known.rows == self.data.largest.reading.evaluated_digest or site.is_in_session(coordinator))
+        ):
+            return True
+        self.background.stop()
+        self.release_base()
+        site.update_status(declined=(declined := VersionTrial(self.data, coordinator).declined(version, own)))
+        if declined:
+            site.journal.record("kept", workload=workload["name"], version=own["version"], current=version["version"])
+            say(keeping_notice(site, declined, own["version"]))
+        return declined is not None
 
     def is_wanted(self, version: Mapping[str, Any], model: Mapping[str, Any] | None) -> bool:
         if model is None:

@@ -1,0 +1,77 @@
+"""Reduces the scores of two versions on a site's rows to sums, from which the coordinator tests their difference.
+
+docs/dev/statistics.md specifies the slots. Neither recipes/sums.py nor recipes/pairs.py uses them.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from random import SystemRandom
+from typing import Any
+
+import numpy as np
+
+from .._data.schema import parsed_schema
+from .._declaration import JSON, LABEL, Declaration
+
+# An Island answers at most so many rows. fed's gate withholds the scores of fewer persons.
+MAX_ROWS, MIN_PERSONS = 200, 10
+# Each slot has the sum over persons of rows**i * own**j * rival**k, where these are a person's totals.
+MOMENT_SLOTS = {
+    **{70: (0, 0, 0), 71: (1, 0, 0), 72: (2, 0, 0), 73: (0, 1, 0), 74: (1, 1, 0), 75: (0, 2, 0)},
+    **{60: (0, 0, 1), 61: (1, 0, 1), 62: (0, 0, 2), 63: (0, 1, 1)},
+}
+WINS, LOSSES, SCORING_ISLANDS = 64, 65, 76
+# Each published path has a count for each outcome. One more set of counts is for all other paths together.
+OUTCOMES = ("right", "missing", "invented", "wrong", "not_in_input")
+FIRST_PATH_SLOT, MAX_PATHS, MAX_PATH_LENGTH = 105, 64, 200
+# A task with this many slots has room for scores.
+SLOT_COUNT = FIRST_PATH_SLOT + len(OUTCOMES) * (MAX_PATHS + 1)
+DECOY_RANGE = 10**9
+
+
+@dataclass(frozen=True)
+class RowScores:
+    """Holds one version's score on each row, the number of each row's person, and its fields' outcomes by path."""
+
+    values: Sequence[float]
+    persons: Sequence[int]
+    paths: Mapping[str, Mapping[str, int]]
+
+
+def metric_of(task: Declaration) -> str:
+    return "exact_match" if task.kind == JSON else "accuracy" if task.kind == LABEL else "rouge_l"
+
+
+def published_paths(task: Declaration) -> list[str]:
+    """Return the paths that the workload's schema names. Any other key comes from the rows, and may be a value."""
+    paths = parsed_schema(task.schema).value_paths if task.schema and task.kind == JSON else []
+    return [path for path in paths if len(path) <= MAX_PATH_LENGTH][:MAX_PATHS]
+
+
+def offer_of(task: Declaration) -> dict[str, Any]:
+    """Return what the coordinator needs to read the sums. Nothing in it depends on the site's rows."""
+    return {"metric": metric_of(task), "paths": published_paths(task)}
+
+
+def score_sums(result: RowScores, rival: RowScores, paths: Sequence[str]) -> dict[str, float]:
+    own, other = np.array(result.values), np.array(rival.values)
+    rows, own_totals, other_totals = (np.bincount(result.persons, one) for one in (np.ones(len(own)), own, other))
+    sums = {slot: float(np.sum(rows**i * own_totals**j * other_totals**k)) for slot, (i, j, k) in MOMENT_SLOTS.items()}
+    sums |= {WINS: int(np.sum(own > other)), LOSSES: int(np.sum(own < other)), SCORING_ISLANDS: 1}
+    counts = Counter[int]()
+    for path, outcomes in result.paths.items():
+        first = FIRST_PATH_SLOT + len(OUTCOMES) * (paths.index(path) if path in paths else len(paths))
+        counts.update({first + place: outcomes[name] for place, name in enumerate(OUTCOMES)})
+    return {str(slot): total for slot, total in {**sums, **+counts}.items()}
+
+
+def decoys() -> dict[str, float]:
+    """Return random sums for a masked round in which this Island sends no scores.
+
+    With zeros, the total could be that of a single other site. The coordinator ignores a partial total.
+    """
+    slots = (*MOMENT_SLOTS, WINS, LOSSES, *range(FIRST_PATH_SLOT, SLOT_COUNT))
+    return {str(slot): SystemRandom().randrange(DECOY_RANGE) for slot in slots}

@@ -1,0 +1,157 @@
+"""Lets model versions answer a site's held-out and test rows of a declared task, and scores them as fed ask does."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import math
+import time
+import unicodedata
+from collections import Counter
+from collections.abc import Callable, Container, Hashable, Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from safetensors.numpy import load_file
+
+from .._data import Row, Sheet
+from .._data.cells import Array
+from .._declaration import JSON, LABEL
+from .._progress import progress
+from .._results.adapter_files import is_trained_adapter
+from .._results.answer_scores import exact_matches
+from .._results.chat_predictor import ChatPredictor
+from .._results.generation.running import batch_limits
+from .._results.predict_options import PredictOptions
+from .._results.prompts import with_system
+from .._results.scoring.answer_scorecard import AnswerScorecard
+from .._results.scoring.texts import rouge_l
+from .._version import VERSION
+from . import base_losses
+from .consent.changes import definition
+from .folder import read_json
+from .score_sums import MAX_ROWS, RowScores
+from .settings import Settings
+
+if TYPE_CHECKING:
+    from ..recipes import Examples
+
+# A forecast times this many prompts, once with one new token and once with this many more.
+TIMED_ROWS, TIMED_TOKENS = 16, 4
+# The tokens of an untrained model's answer that show whether it can still become exact.
+OPENING_TOKENS = 2
+
+
+@dataclass(frozen=True)
+class HeldOutRow:
+    """Holds a row's cells by their declared names, without any redaction, and its person."""
+
+    cells: Mapping[str, str]
+    person: Hashable
+
+
+def rows_of(examples: Examples) -> list[HeldOutRow]:
+    """Choose the rows to answer. The persons take turns, so that a few with many rows cannot fill the sample."""
+    turns, ranked = Counter[Hashable](), []
+    for example, group in zip(examples.held_out, examples.held_out_groups, strict=True):
+        row = HeldOutRow(example.original.cells, example.original.person or group)
+        turns[row.person] += 1
+        ranked.append((turns[row.person], group, row))
+    return [row for _, _, row in sorted(ranked, key=lambda one: one[:2])[:MAX_ROWS]]
+
+
+def initial(text: str) -> str:
+    """Return the first visible character, without case or accents."""
+    return unicodedata.normalize("NFD", text.strip().casefold())[:1]
+
+
+class TaskTest:
+    """Tests versions on the same rows. With a folder it keeps their scores there, but no text."""
+
+    def __init__(self, settings: Settings, recipe: Any, examples: Examples, folder: Path | None = None) -> None:
+        assert settings.spec.declaration, "only a declared task has a score"
+        self.settings, self.task, self.recipe, self.folder = settings, settings.spec.declaration, recipe, folder
+        self.rows, self.options = rows_of(examples), PredictOptions(system=settings.system)
+
+    @property
+    def persons(self) -> int:
+        return len({row.person for row in self.rows})
+
+    def scores(self, weights: Path, training: Mapping[str, Any], load: Callable[[], Any]) -> RowScores:
+        """Score a version that was trained under `training`. `load` returns its model, if it has yet to answer."""
+        file = self.folder and self.folder / self.key(weights, training)
+        with contextlib.suppress(OSError, TypeError, ValueError):
+            if file and (stored := read_json(file)):
+                return RowScores(**stored)
+        with progress(f"answering {len(self.rows):,} held-out rows"):
+            scores = self.answer(load(), training, is_trained_adapter(weights))
+        if file:
+            base_losses.store_recent(file, asdict(scores))
+        return scores
+
+    def key(self, weights: Path, training: Mapping[str, Any]) -> str:
+        """Identify all that scores depend on. A task's file and a download of one version differ in their metadata."""
+        rows = [(dict(row.cells), row.person) for row in self.rows]
+        terms = [VERSION, rows, definition(training), definition(self.settings.training), self.settings.system]
+        digest = hashlib.sha256(json.dumps(terms, sort_keys=True, default=str).encode())
+        for name, values in sorted(load_file(weights).items()):
+            digest.update(name.encode() + values.tobytes())
+        return digest.hexdigest()
+
+    def answer(self, net: Any, training: Mapping[str, Any], is_trained: bool) -> RowScores:
+        """Take the rows through the steps of fed ask --compare, in which today's task defines the right answers."""
+        task, tokenizer = self.task, self.recipe.tokenizer
+        sheet = self.sheet()
+        card = AnswerScorecard(task.target, kind=task.kind)
+        card.prepare(sheet, ChatPredictor(self.settings.training, net, tokenizer), self.options)
+        predictor = ChatPredictor(training, net, tokenizer)
+        may_ramble = not is_trained and task.kind in (JSON, LABEL)
+        asked = self.sheet(self.promising_lines(predictor, card.references)) if may_ramble else sheet
+        card.score(sheet, {"model": predictor._predict_file(asked, self.options, "model")})
+        cases = card.cases("model")
+        if task.kind in (JSON, LABEL):
+            values = exact_matches(cases, task.kind, task.schema).astype(float).tolist()
+        else:
+            values = [max((rouge_l(text or "", one) for one in expected), default=0.0) for text, expected in cases]
+        numbers: dict[Hashable, int] = {}
+        persons = [numbers.setdefault(self.rows[line - 1].person, len(numbers)) for line in card.references]
+        return RowScores(values, persons, card.scores["model"].get("paths", {}) if task.kind == JSON else {})
+
+    def sheet(self, lines: Container[int] | None = None) -> Sheet:
+        rows = [Row(line, dict(row.cells)) for line, row in enumerate(self.rows, 1)]
+        return Sheet(list(self.task.columns), [row for row in rows if lines is None or row.line in lines])
+
+    def promising_lines(self, predictor: ChatPredictor, references: Mapping[int, Sequence[str]]) -> set[int]:
+        """Return the lines whose answers begin as an exact one could. An untrained model would ramble in the others."""
+        options = replace(self.options, max_new_tokens=OPENING_TOKENS)
+        openings = predictor._predict_file(self.sheet(references), options, "model")
+        return {
+            line
+            for line, expected in references.items()
+            # An answer may begin with white space or a code fence.
+            if initial(openings[line].value or "") in ("", "`", *map(initial, expected))
+        }
+
+    def forecast(self, net: Any) -> float:
+        """Estimate the seconds in which two versions answer, if their answers are as long as the expected ones."""
+        predictor = ChatPredictor(self.settings.training, net, self.recipe.tokenizer)
+        answerer = predictor._answerer
+        prompts = predictor._prompts(self.sheet(), self.options)[0].values()
+        encoded = [answerer.encode(with_system(one.messages, self.options.system)) for one in prompts]
+        lengths: Array = np.array([len(self.recipe.encoder.ids(one.expected)) for one in prompts])
+        sample = dict(enumerate(encoded[:TIMED_ROWS]))
+
+        def timed(tokens: int) -> float:
+            start = time.monotonic()
+            list(answerer.answers(sample, tokens))
+            return time.monotonic() - start
+
+        # A model's first batch also tries whether it can be batched.
+        list(answerer.answers(dict(enumerate(encoded[:2])), 1))
+        reading = timed(1)
+        step = max(0.0, timed(1 + TIMED_TOKENS) - reading) / TIMED_TOKENS
+        steps = lengths.mean() * math.ceil(len(encoded) / batch_limits(net)[0])
+        return 2 * float(reading * sum(map(len, encoded)) / sum(map(len, sample.values())) + step * steps)

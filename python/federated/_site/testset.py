@@ -1,0 +1,93 @@
+"""Reads the file of `fed join --test`, whose rows are evaluated beside the held-out ones and never trained on."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from .._data import Question
+from .._data.cells import Array
+from .._data.example import Example
+from .._data.sheet import WARNING
+from .._data.summary import by_cause
+from .._text import one_line
+from ..errors import FederatedError
+from . import dataset
+from .dataset import Reading
+from .doubts import InDoubt
+from .settings import Settings
+
+if TYPE_CHECKING:
+    from ..recipes import Examples, Recipe
+
+MAX_CAUSES = 5
+
+
+def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings) -> Reading:
+    """Return the reading with the rows of the site's test file, if it has one."""
+    from ..recipes.examples import all_held_out, divided, reading_test_set
+    from ..recipes.recipe import copy_of
+
+    if not settings.test:
+        return reading
+    # Reading changes what a recipe has counted and cached, which must keep describing the training file.
+    reader, file = copy_of(recipe), Path(settings.test)
+    reader.cache_file = None
+    if not file.exists():
+        raise FederatedError(f'there is no test file "{file}": restore it, or pass --test FILE or --test ""')
+    try:
+        with reading_test_set():
+            sheet, examples = dataset.load(reader, file, settings.answers)
+        if stopping := [doubt for doubt in sheet.doubts if doubt.stops]:
+            raise InDoubt(stopping)
+    except (Question, InDoubt) as error:
+        # An answer would apply to the training file too.
+        raise FederatedError(f'the test file "{file}" needs the same form as the training file: {error}') from None
+    except FederatedError as error:
+        raise FederatedError(f'the test file "{file}" cannot be used: {error}') from None
+    whole = all_held_out(examples)
+    return replace(reading, test=Reading(file, sheet, divided(whole, ~overlap(recipe, whole, reading.examples))))
+
+
+def overlap(recipe: Recipe, test: Examples, own: Examples) -> Array:
+    """Return a mask of the test rows whose person or content is in the training file.
+
+    Its held-out rows count too. A cross-validation trains on them, and a copy would be evaluated twice.
+    """
+    from ..recipes.examples import ExampleArray
+
+    if len(test.held_out_groups) != len(test.held_out) or len(own.groups) != len(own.trained):
+        raise FederatedError("--test needs a recipe that splits with hold_out(), to find the rows that are trained on")
+    groups = {*own.groups, *own.held_out_groups}
+    is_known = np.array([group in groups for group in test.held_out_groups])
+    # In a table, equal rows of two persons are two observations. A row without a person has its content as its group.
+    if isinstance(test.held_out, ExampleArray):
+        return is_known
+    known = {trace for traces in traces_of(recipe, [*own.trained, *own.held_out]) for trace in traces}
+    is_known |= [not known.isdisjoint(traces) for traces in traces_of(recipe, list(test.held_out))]
+    return is_known
+
+
+def traces_of(recipe: Recipe, examples: list[Any]) -> Iterator[list[str]]:
+    """Yield the texts by which each example is recognised: its content, and any person that the split ignores."""
+    originals = [getattr(one, "original", one) for one in examples]
+    for example, key in zip(originals, recipe.split_keys(originals), strict=True):
+        persons = [example.person] if isinstance(example, Example) and example.person else []
+        yield [json.dumps([key], default=str), *persons]
+
+
+def account(reading: Reading) -> Iterator[str]:
+    """Yield the lines that tell a site what became of its test file."""
+    if (test := reading.test) is None:
+        return
+    rows = test.examples
+    total, left_out = test.counts["examples"], len(rows.left_out) + len(rows.trained)
+    yield one_line(f"Your test file {test.file.name}: {total:,} examples, {left_out:,} left out. None is trained on.")
+    yield from (one_line(f"    {cause}") for cause in by_cause(rows.left_out.items())[:MAX_CAUSES])
+    if known := len(rows.trained):
+        yield f"{WARNING}test rows are left out if your training file has the same row or person: {known:,}."
