@@ -33,7 +33,10 @@ half_secagg() {
 
 part_algorithms() { run_unittest algorithms test/algorithms "${@:-test_algorithms}"; }
 
-part_decision() { run_unittest decision test/decision test_decision; }
+part_decision() {
+	if [ $# = 0 ]; then set -- test_decision test_score; fi
+	run_unittest decision test/decision "$@"
+}
 
 part_fleet() { run_unittest fleet test/fleet test_fleet; }
 
