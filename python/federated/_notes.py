@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from enum import Enum, auto
 
 WARNING = "Warning: "
@@ -34,12 +34,6 @@ class Note(str):
     cells: Sequence[str]
 
 
-class JoinedNotes(str):
-    """Several notes as the text that `Examples.note` holds."""
-
-    notes: list[str]
-
-
 def coded(code: NoteCode, text: str, column: str | None = None, cells: Sequence[str] = ()) -> Note:
     note = Note(text)
     note.code, note.column, note.cells = code, column, cells
@@ -54,19 +48,6 @@ def has_code(note: str, code: NoteCode, column: str | None = None) -> bool:
 def with_text(note: str, text: str) -> str:
     """Return the text with the code of the note, if that has one."""
     return coded(note.code, text, note.column, note.cells) if isinstance(note, Note) else text
-
-
-def join_notes(notes: Iterable[str]) -> JoinedNotes:
-    notes = list(notes)
-    joined = JoinedNotes("\n".join(notes))
-    joined.notes = notes
-    return joined
-
-
-def split_notes(text: str | Sequence[str]) -> list[str]:
-    """Return the lines of a text, with the codes that they had before they were joined."""
-    notes = text.notes if isinstance(text, JoinedNotes) else [text] if isinstance(text, str) else text
-    return [with_text(note, line) for note in notes for line in note.splitlines()]
 
 
 def aligned_rows(rows: Sequence[Sequence[str]], indent: str = "") -> list[str]:

@@ -1,30 +1,24 @@
 """Checks that the program recognises a note by its code, whatever its words are."""
 
 import copy
-import json
 import pickle
 
 from federated._data import Row, Sheet
 from federated._data.conversations import missing_ids
-from federated._notes import NoteCode, coded, has_code, join_notes, split_notes
+from federated._notes import NoteCode, coded, has_code
 from federated._site.consent.units import is_about_unit
 from federated._study.notes import Notes
 from federated._study.partition import by_column
 from federated._text import one_line
 
 
-def test_a_code_survives_joining_copying_and_sanitising():
-    joined = join_notes(["plain\ntext", coded(NoteCode.TEXT_COLUMN, "any\x1bwords", "body")])
-    assert json.loads(json.dumps(joined)) == "plain\ntext\nany\x1bwords"
-    for text in (joined, copy.deepcopy(joined), pickle.loads(pickle.dumps(joined))):
-        lines = list(map(one_line, split_notes(text)))
-        assert lines == ["plain", "text", "any words"]
-        assert [has_code(line, NoteCode.TEXT_COLUMN, "body") for line in lines] == [False, False, True]
-        assert not has_code(lines[2], NoteCode.TEXT_COLUMN, "title")
-
-
-def test_a_custom_recipe_keeps_its_plain_note():
-    assert split_notes("one\ntwo") == ["one", "two"]
+def test_a_code_survives_copying_and_sanitising():
+    notes = ["plain", coded(NoteCode.TEXT_COLUMN, "any\x1bwords", "body")]
+    for own in (notes, copy.deepcopy(notes), pickle.loads(pickle.dumps(notes))):
+        lines = list(map(one_line, own))
+        assert lines == ["plain", "any words"]
+        assert [has_code(line, NoteCode.TEXT_COLUMN, "body") for line in lines] == [False, True]
+        assert not has_code(lines[1], NoteCode.TEXT_COLUMN, "title")
 
 
 def test_a_column_name_cannot_defer_a_warning():

@@ -19,7 +19,6 @@ import numpy as np
 from .._data.cells import Array
 from .._data.example import Example
 from .._data.summary import by_cause
-from .._notes import join_notes
 from ..errors import FederatedError
 
 # Of the 256 values of a digest's first byte.
@@ -75,7 +74,7 @@ class Examples:
     @property
     def note(self) -> str:
         """The notes as one text."""
-        return join_notes(self.notes)
+        return "\n".join(self.notes)
 
 
 class ExampleArray(Sequence[Any]):
