@@ -7,7 +7,7 @@ import random
 from datetime import date, timedelta
 from pathlib import Path
 
-SITE_ROWS = 150
+SITE_ROWS, TEST_ROWS = 150, 50
 # The guests of each hotel write in their own way, so a hotel that trains alone knows only half of the phrases.
 PHRASES = {
     "north": (
@@ -58,6 +58,7 @@ def main() -> None:
     write("test.csv", 100, all_phrases)
     for hotel, phrases in PHRASES.items():
         write(f"{hotel}/requests.csv", SITE_ROWS, phrases)
+        write(f"{hotel}/test.csv", TEST_ROWS, phrases)
 
 
 if __name__ == "__main__":

@@ -130,7 +130,8 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
     bash(prepare)
     monkeypatch.chdir("bookings")
     # Ten test rows are enough, and take far less time to answer.
-    Path("test.csv").write_text("".join(Path("test.csv").read_text().splitlines(keepends=True)[:11]))
+    for file in Path().glob("**/test.csv"):
+        file.write_text("".join(file.read_text().splitlines(keepends=True)[:11]))
 
     draft = " ".join(tasks.run(create).split())
     assert "Recipe: chat" in draft and '"format": "verbatim"' in draft
@@ -141,21 +142,21 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
         assert "guest 100% (made up)" in " ".join(site.screen().split())
     assert "now trusted" in join.run(keys)
 
-    train_and_test(consortium, *later)
+    test, change, resume_north, *improvement = consortium.blocks("improve.md")
+    train_and_test(consortium, test, *later)
     for site in sites:
         site.wait_for("uses version 11 now")
     assert "version 11" in bash(status)
     (compare,) = consortium.blocks("use.md")
     assert re.match("base: .*\njoint: ", bash(compare), re.DOTALL)
 
-    change, resume_north, *later = consortium.blocks("improve.md")
     assert "  fed join --resume north@bookings\n  fed join --resume south@bookings\n" in bash(change)
     for site in sites:
         site.wait_for_exit()
     sites = [improve.start(resume_north), join.start(resume_south)]
     for site in sites:
         site.wait_for("is now taking part")
-    retrain_and_compare(consortium, *later)
+    retrain_and_compare(consortium, *improvement)
 
     sites[1].stop()
     bash(leave)
@@ -164,8 +165,8 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
         reader.assert_same_questions()
 
 
-def train_and_test(consortium, start, test, ask_and_export, predict):
-    bash(watched(start))
+def train_and_test(consortium, test, start, ask_and_export, predict):
+    assert "exact match" in bash(watched(start))
     consortium.assert_trained()
     assert consortium.current_version() == 11
     scores = bash(f"{test.strip()} --compare --record")
