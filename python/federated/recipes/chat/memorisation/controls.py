@@ -11,8 +11,8 @@ from collections.abc import Mapping
 
 from .probes import Probe
 
-# A control within this factor of its limit shows what a model can know without training on it.
-NEAR_LIMIT = 1.5
+# A control that has lost this share of the base's loss shows what a model can know without training on it.
+EXPECTED_SHARE = 0.5
 # A single probe is clearly ahead if it has gained this many times the nats of the best such control.
 CLEAR_LEAD = 1.5
 # All known probes are ahead if trained rows have so many more of them that chance explains it this rarely.
@@ -22,13 +22,14 @@ SIGNIFICANCE = 0.01
 def unexplained(losses: Mapping[Probe, float], controls: Mapping[Probe, float]) -> dict[Probe, float]:
     """Return the losses of the probes that are within their limit, and clearly ahead of the controls."""
     known = {probe: loss for probe, loss in losses.items() if loss <= probe.limit}
-    near = {probe: loss for probe, loss in controls.items() if loss <= NEAR_LIMIT * probe.limit}
-    if not near or excess_probability(known_count(losses), known_count(controls)) <= SIGNIFICANCE:
+    gains = {one: one.gain(loss) for one, loss in controls.items()}
+    expected = {one: gain for one, gain in gains.items() if gain >= EXPECTED_SHARE * (one.base_loss or 0.0)}
+    if not expected or excess_probability(known_count(losses), known_count(controls)) <= SIGNIFICANCE:
         return known
 
     def is_ahead(probe: Probe, loss: float) -> bool:
-        gains = (control.gain(own) for control, own in near.items() if is_comparable(control, probe))
-        return all(probe.gain(loss) > CLEAR_LEAD * gain for gain in gains)
+        rivals = (gain for control, gain in expected.items() if is_comparable(control, probe))
+        return probe.gain(loss) > CLEAR_LEAD * max(rivals, default=0.0)
 
     return {probe: loss for probe, loss in known.items() if is_ahead(probe, loss)}
 
