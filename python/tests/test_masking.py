@@ -14,10 +14,13 @@ import pytest
 from chat_bases import TOOLS, write_base
 from tickets import csv_rows, exchange, read, said, site_recipe, write_tickets
 
+from federated import FederatedError
+from federated._data import site_patterns
 from federated._data.conversations.mail import stripped
 from federated._data.identifiers import Detector
 from federated.recipes import recipe_of, with_privacy
 from federated.recipes.chat.redaction.masking import masked
+from federated.recipes.context import rebind
 from federated.recipes.loop import train_round
 from federated.recipes.privacy import PrivateTrainer
 
@@ -60,6 +63,32 @@ def test_no_identifier_reaches_the_tokens(base, kind):
         assert kind == "EMAIL" or re.sub(r"\w", "x", found[0]) == re.sub(r"\w", "x", secret)
 
 
+def variant(zero, hyphen):
+    return lambda text: text.translate({ord("0") + digit: zero + digit for digit in range(10)} | {ord("-"): hyphen})
+
+
+def full_width(text):
+    return text.translate({code: code + 0xFEE0 for code in range(0x21, 0x7F)} | {ord(" "): "\u3000"})
+
+
+# A Japanese keyboard has three hyphens. The other digits are Arabic, Devanagari and bold.
+SPELLINGS = [full_width, variant(0xFF10, "\u30fc"), variant(0xFF10, "\u2212")]
+SPELLINGS += [variant(0x660, "\u2011"), variant(0x966, "\u2014"), variant(0x1D7CE, "\ufe63")]
+
+
+@pytest.mark.parametrize("spell", SPELLINGS)
+def test_an_identifier_is_found_in_any_variant_of_its_characters(spell):
+    identifiers = {"PHONE": "090-0123-4671", "EMAIL": "taro7@mail.co.jp", "CARD": "4111 1111 1111 1234"}
+    for kind, text in identifiers.items():
+        assert masked_texts("?", f"電話は{spell(text)}です")[1] == f"電話は[{kind}]です"
+    assert masked_texts("?", spell("PIN: 4821"))[1].endswith("[CODE]")
+    assert masked_texts("?", spell("17-17"), patterns=["[0-9]+-17"])[1] == "[PRIVATE]"
+    assert masked_texts("?", spell("2024-03-01"))[1] == spell("2024-03-01")
+    # Both spellings get one surrogate, each in its own characters.
+    question, answer = masked_texts(spell(identifiers["PHONE"]), identifiers["PHONE"])
+    assert question == spell(answer) and re.fullmatch(r"0[0-9-]{12}", answer) and answer != identifiers["PHONE"]
+
+
 @pytest.mark.parametrize(
     "text",
     [
@@ -73,6 +102,24 @@ def test_no_identifier_reaches_the_tokens(base, kind):
 )
 def test_a_short_code_is_found_by_its_name(text):
     assert masked_texts("Q", re.sub("[<>]", "", text))[1] == re.sub("<.*>", "[CODE]", text)
+
+
+@pytest.mark.parametrize("answer", ["a" * 60 + "b", json.dumps({"key": "a" * 60 + "b"})])
+def test_a_row_on_which_a_pattern_backtracks_is_left_out_and_named(base, tmp_path, monkeypatch, answer):
+    rows = [{"messages": exchange(f"Question {n}?", answer if n in (3, 4) else "aaa")} for n in range(20)]
+    (file := tmp_path / "rows.jsonl").write_text("\n".join(map(json.dumps, rows)))
+    rebind(chat := site_recipe(base), mask_patterns=["^(a|aa)+$"])
+    left_out = chat.examples(chat.read_data(file, {})).left_out
+    assert left_out == dict.fromkeys([4, 5], '--redact-pattern "^(a|aa)+$" exceeds its time limit')
+    monkeypatch.setattr(site_patterns, "MAX_SLOW_ROWS", 0)
+    with pytest.raises(FederatedError, match="exceeds its time limit on over 0 rows"):
+        chat.examples(chat.read_data(file, {}))
+
+
+def test_a_text_that_escaped_the_check_of_patterns_is_not_trained_on(monkeypatch):
+    monkeypatch.setattr(site_patterns, "TRAINING_FACTOR", 0.1)
+    with pytest.raises(FederatedError, match="--redact-pattern exceeded its time limit"):
+        masked_texts("Q", "a" * 60 + "b", patterns=["(a|aa)+$"])
 
 
 def test_dates_amounts_and_genes_stay():
