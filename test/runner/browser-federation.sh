@@ -97,7 +97,8 @@ browse() {
 		export FED_WORKLOAD=$workload FED_ISLAND=island-a FED_FOLDER=$dir FEDERATED_PYTHON=$work/fed-python
 		export FED_KILL_ISLAND=$dir/kill-island FED_START_ISLAND=$dir/start-island FED_SQL=$dir/sql FED_TRUST_FILE=$dir/islands/island-a/trust
 		FED_CHROMIUM=$(command -v chromium-headless-shell)
-		export FED_CHROMIUM
+		FED_PYTHON=$(find_package_environment)/bin/python
+		export FED_CHROMIUM FED_PYTHON
 		cd "$top/test/browser" || exit
 		with_fork_server "$cpu_time" stamp npx playwright test --pass-with-no-tests --output "$dir/playwright" "$@"
 	)
