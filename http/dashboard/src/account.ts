@@ -2,6 +2,7 @@
 // The server decides what is allowed; this only hides what cannot work.
 import { SITE } from './route';
 import { Store } from './store';
+import type { Workload } from './types';
 
 export interface Account {
   token: string;
@@ -44,6 +45,8 @@ function accountOf(token: string | null): Account | null {
   }
 }
 
+export const signInNotice = new Store<string | null>(null); // why the sign-in form is shown
+
 // The link that federated-setup prints has a token behind "#", where browsers send it to nobody. It counts more than
 // the one that this tab has kept, which may have ended.
 function takeFromLink(): Account | null {
@@ -52,6 +55,7 @@ function takeFromLink(): Account | null {
   history.replaceState(null, '', location.pathname);
   const who = accountOf(token);
   if (who) sessionStorage.setItem(STORAGE_KEY, who.token);
+  else signInNotice.set('The token in this link is incomplete. Copy the whole link, or paste a token.');
   return who;
 }
 
@@ -59,10 +63,9 @@ function takeFromLink(): Account | null {
 export const VISITOR: Account = { token: '', subject: 'Visitor', role: 'viewer', expiresAt: null };
 
 export const account = new Store<Account | null>(typeof location === 'undefined' ? null : (takeFromLink() ?? accountOf(sessionStorage.getItem(STORAGE_KEY))));
-export const farewell = new Store<string | null>(null); // why one was signed out
 
 // Tabs of this site tell each other who is signed in: a link that is opened in a new one does not ask for the token.
-type Message = { ask: true } | { token: string } | { left: string };
+type Message = { ask: true } | { token: string } | { left: string; reason: string | null };
 const tabs = typeof location === 'undefined' ? null : new BroadcastChannel(`federated ${SITE}`);
 let isNew = account.get() === null; // has asked the others, and nobody has signed in or out here
 const tell = (message: Message): void => tabs?.postMessage(message);
@@ -70,20 +73,20 @@ const tell = (message: Message): void => tabs?.postMessage(message);
 export function signIn(who: Account): void {
   isNew = false;
   sessionStorage.setItem(STORAGE_KEY, who.token);
-  farewell.set(null);
+  signInNotice.set(null);
   account.set(who);
 }
 
 function leave(reason: string | null): void {
   isNew = false;
   sessionStorage.removeItem(STORAGE_KEY);
-  farewell.set(reason);
+  signInNotice.set(reason && `You were signed out. ${reason}`);
   account.set(null);
 }
 
 export function signOut(reason: string | null = null): void {
   const token = account.get()?.token;
-  if (token !== undefined) tell({ left: token });
+  if (token !== undefined) tell({ left: token, reason });
   leave(reason);
 }
 
@@ -91,7 +94,7 @@ function hear(message: Message): void {
   const token = account.get()?.token;
   if ('ask' in message && token !== undefined) tell({ token });
   if ('token' in message && isNew) signIn(message.token === '' ? VISITOR : readToken(message.token));
-  if ('left' in message && message.left === token) leave(null);
+  if ('left' in message && message.left === token) leave(message.reason);
 }
 
 tabs?.addEventListener('message', ({ data }: MessageEvent<Message>) => hear(data));
@@ -111,11 +114,19 @@ export const mayCreate = (who: Account): boolean => who.role === 'creator' || wh
 export const maySteer = (who: Account, { owner }: { owner: string }): boolean =>
   who.role === 'admin' || (who.role === 'creator' && who.subject === owner);
 
+export const mayTrain = (who: Account, workload: Workload): boolean =>
+  maySteer(who, workload) ||
+  (who.role === 'creator' && (workload.shared_with_all || (workload.shared_with ?? []).includes(who.subject)));
+
 // Whoever owns the workload, or has trained this version.
 export const mayDownload = (who: Account, version: { owner: string }, workload: { owner: string }): boolean =>
   maySteer(who, version) || maySteer(who, workload);
 
 export const mayAdminister = (who: Account): boolean => who.role === 'admin';
 
-// Islands, and how the server is.
-export const mayWatch = (who: Account): boolean => who.role === 'viewer' || who.role === 'admin';
+export const maySeeHealth = (who: Account): boolean => who.role === 'viewer' || who.role === 'admin';
+
+// These roles see all Islands and all sessions.
+export const mayWatch = (who: Account): boolean => maySeeHealth(who) || who.role === 'auditor';
+
+export const isIsland = (who: Account): boolean => who.role === 'island';

@@ -8,10 +8,11 @@ const BUTTONS = new Map([
   ['reinstate_island', 'a button on the Islands page'],
   ['invite_island', 'a button on the Islands page'],
   ['import_model', 'SQL'],
+  ['version_islands', 'its panel “Departed sites”'],
 ]);
 
 const SQL_CALL = /(?:SELECT )?federated_(\w+)\([^)]*\)/g;
-const HTTP_CALL = /POST \/api\/v1\/federated\/rpc\/(\w+)(?: \([^)]*\))?/g;
+const HTTP_CALL = /(?:GET|POST) \/api\/v1\/federated\/(?:rpc\/)?(\w+)(?: \([^)]*\))?/g;
 const buttonFor = (call: string, name: string): string => BUTTONS.get(name) ?? call;
 
 // Replaces calls of SQL functions and their routes, whose names are stable.
@@ -27,7 +28,7 @@ export interface Advice {
 
 // These replace a hint in SQL, by the name of the check.
 const REMEDIES = new Map<string, [action: string, sessions?: SessionStatus]>([
-  ['failed sessions', ['A session’s page gives the cause, and has “Start again”.', 'failed']],
+  ['failed sessions', ['A session’s page gives the cause, and offers “Continue” or “Start again”.', 'failed']],
   ['waiting sessions', ['Fix the cause, then press “Resume” on the session’s page.', 'paused']],
   ['cluster', ['If the other cluster no longer runs them, press “Resume” on each session’s page.', 'paused']],
   ['sessions', ['Each session’s page shows its error.', 'training']],

@@ -5,6 +5,7 @@ import { Header } from './components/header';
 import { ActionWarnings, Announcer, ConnectionNotice } from './components/notices';
 import { PageTitle } from './components/page-title';
 import { Compare } from './pages/compare';
+import { CompareVersions } from './pages/compare-versions';
 import { CreditsPage } from './pages/credits';
 import { Islands } from './pages/islands';
 import { SessionPage } from './pages/session';
@@ -42,6 +43,8 @@ function Page({ at, who }: { at: Route; who: Account }) {
       return <WorkloadPage key={at.id} id={at.id} who={who} />;
     case 'version':
       return <VersionPage key={`${at.id} ${at.version}`} workloadId={at.id} number={at.version} who={who} />;
+    case 'versions':
+      return <CompareVersions key={`${at.id} ${at.versions.join()}`} workloadId={at.id} numbers={at.versions} />;
     case 'islands':
       return <Islands who={who} />;
     case 'credits':

@@ -15,6 +15,7 @@ import type {
   Estimate, Fit, FedEvent,
   IslandMetrics,
   IslandOverview,
+  OpenInvitation,
   Participant,
   ParticipantPrivacy,
   Preset,
@@ -90,6 +91,9 @@ export const listSessions = ({ status, workload, search, order, limit }: ListQue
     },
     signal,
   );
+
+export const listUnfinished = (signal: AbortSignal): Promise<{ id: string }[]> =>
+  getRows(`${API}/sessions`, MANY, { finished_at: 'is.null', select: 'id' }, signal);
 
 // Answers 401 for a token that is not accepted.
 export const tryToken = (token: string): Promise<unknown> => get(`${API}/sessions`, { query: { select: 'id', limit: 1 }, token });
@@ -203,6 +207,13 @@ export const getCard = (versionId: number): Promise<string> => getText(`${API}/v
 export const workloadOwner = async (workloadId: number, signal: AbortSignal): Promise<string | undefined> =>
   (await get<{ owner: string }[]>(`${API}/workloads`, { query: { id: `eq.${workloadId}`, select: 'owner' }, signal }))[0]?.owner;
 
+// Returns the names of the sites whose updates are in a version, and that no longer take part.
+export async function listDeparted(versionId: number, signal: AbortSignal): Promise<string[]> {
+  const query = { version_id: `eq.${versionId}`, departed: 'is.true', select: 'host_id,group_name', limit: PAGE };
+  const rows = await get<{ host_id: string; group_name: string | null }[]>(`${API}/version_islands`, { query, signal });
+  return [...new Set(rows.map(({ host_id, group_name }) => group_name ?? host_id))].sort();
+}
+
 export const rollBack = (workloadId: number, version: number): Promise<Version> =>
   post('/rpc/rollback', JSON.stringify({ workload_id: workloadId, version }));
 
@@ -294,7 +305,20 @@ export const listEligible = (workloadId: number, signal: AbortSignal): Promise<E
 export const listSiteData = (workloadId: number, signal: AbortSignal): Promise<{ host_id: string; data: Record<string, unknown> }[]> =>
   get('/rpc/site_data', { query: { workload_id: workloadId }, signal });
 
-export const listInvited = (workloadId: number, signal: AbortSignal): Promise<{ host_id: string }[]> => get('/rpc/invited_sites', { query: { workload_id: workloadId }, signal });
+export const listInvited = (workloadId: number, signal: AbortSignal): Promise<OpenInvitation[]> =>
+  get('/rpc/invited_sites', { query: { workload_id: workloadId }, signal });
+
+export const mayInvite = async (workloadId: number, signal: AbortSignal): Promise<boolean> =>
+  (await get<{ may_invite: boolean }>('/rpc/workload', { query: { workload_id: workloadId }, signal })).may_invite;
+
+export const revokeInvitation = (workloadId: number, hostId: string): Promise<unknown> =>
+  post('/rpc/revoke_invitation', JSON.stringify({ workload_id: workloadId, host_id: hostId }));
+
+// A null creator stands for all creators.
+export function changeSharing(action: 'share' | 'unshare', workloadId: number, creator: string | null) {
+  const grantee = creator === null ? { all_creators: true } : { creator };
+  return post(`/rpc/${action}_workload`, JSON.stringify({ workload_id: workloadId, ...grantee }));
+}
 
 export const getAddress = (): Promise<Address> => get('/rpc/public_address');
 
@@ -319,11 +343,12 @@ export async function listHealth(signal: AbortSignal): Promise<Check[]> {
   return checks;
 }
 
-// Says what an invitation would do to an Island that is in use. A null workload stands for inviteIsland().
+// Says what an invitation would do to an Island that is in use. A null workload stands for any.
 export const getInvitationNotice = (workloadId: number | null, hostId: string): Promise<{ notice: string | null }> =>
-  post('/rpc/invitation_notice', JSON.stringify({ workload_id: workloadId, host_id: hostId }));
+  readByPost('/rpc/invitation_notice', JSON.stringify({ workload_id: workloadId, host_id: hostId }));
 
-export const inviteIsland = (hostId: string): Promise<{ invite: string }> => post('/rpc/invite_island', JSON.stringify({ host_id: hostId }));
+export const inviteIsland = (workloadId: number | null, hostId: string): Promise<{ invite: string }> =>
+  post('/rpc/invite_island', JSON.stringify({ workload_id: workloadId, host_id: hostId }));
 
 export const inviteSite = (workloadId: number, hostId: string): Promise<{ code: string }> =>
   post('/rpc/invite_site', JSON.stringify({ workload_id: workloadId, host_id: hostId }));

@@ -39,17 +39,24 @@ export interface BriefEvent extends FedEvent {
   times?: number;
 }
 
-// Merges the events of one cause into the newest, and omits the reasons that the top of the page gives.
+const secondOf = ({ at }: FedEvent): number => Math.floor(Date.parse(at) / 1000);
+
+// Merges the events that have the same cause, and omits the reasons that the top of the page gives. A line has one
+// time, so Islands share a line only if they left in the same second.
 export function briefEvents(events: FedEvent[], session: Session): BriefEvent[] {
   const atTop = [...mainCauses(session).map(({ text }) => text), isActive(session) && session.last_error];
   const causeIn = ({ detail }: FedEvent) => causeOf(String(detail.reason ?? detail.message));
   return events.flatMap((event): BriefEvent[] => {
     if (/^session_(failed|completed)$/.test(event.kind)) return [{ ...event, detail: {} }];
     if (!/^(participant_(dropped|uninvited)|step_failed)$/.test(event.kind)) return [event];
-    const same = events.filter((other) => other.kind === event.kind && causeIn(other) === causeIn(event));
+    const isRetry = event.kind === 'step_failed';
+    const same = events
+      .filter((other) => other.kind === event.kind && causeIn(other) === causeIn(event))
+      .filter((other) => isRetry || secondOf(other) === secondOf(event));
     if (same[0] !== event) return [];
-    const hosts = [...new Set(same.map(({ detail }) => String(detail.host_id)))].sort();
-    const detail = { ...(atTop.includes(causeIn(event)) ? {} : event.detail), host_id: someNames(hosts) };
-    return [{ ...event, detail, ...(same.length > hosts.length ? { times: same.length } : {}) }];
+    const detail = atTop.includes(causeIn(event)) ? {} : event.detail;
+    if (isRetry) return [{ ...event, detail, ...(same.length > 1 ? { times: same.length } : {}) }];
+    const hosts = [...new Set(same.map((other) => String(other.detail.host_id)))].sort();
+    return [{ ...event, detail: { ...detail, host_id: someNames(hosts) } }];
   });
 }

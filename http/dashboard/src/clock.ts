@@ -1,5 +1,6 @@
 // The server's time, so that countdowns are right on a machine whose clock is not.
 import { useEffect, useState } from 'preact/hooks';
+import { useIsStale } from './connection';
 import { Store } from './store';
 
 let offset = 0; // milliseconds that the server is ahead of us
@@ -17,12 +18,14 @@ export const serverNow = (): number => Date.now() + offset;
 export const today = new Store(new Date().toDateString());
 if (typeof document !== 'undefined') setInterval(() => today.set(new Date().toDateString()), 60_000);
 
-// The server's time in milliseconds, anew every second.
-export function useNow(): number {
+// Returns the server's time in milliseconds, anew every second. Without fresh data it returns null, because a clock
+// that runs against an old state gives wrong conclusions.
+export function useNow(): number | null {
+  const isStale = useIsStale();
   const [now, setNow] = useState(serverNow);
   useEffect(() => {
     const timer = setInterval(() => setNow(serverNow()), 1000);
     return () => clearInterval(timer);
   }, []);
-  return now;
+  return isStale ? null : now;
 }

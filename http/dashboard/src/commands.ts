@@ -47,9 +47,6 @@ export interface WorkloadKind {
   command: (name: string, values: string[]) => string; // with quoted arguments
 }
 
-const createWithBase = (name: string, recipe: string, base = ''): string =>
-  `fed workload create ${name} --recipe ${recipe} --base ${base} --upload-base`;
-
 export const uploadBaseCommand = (name: string, url: string): string =>
   `fed workload upload-base ${quoted(name)} --url ${url}`;
 
@@ -57,10 +54,11 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
   {
     id: 'table',
     title: 'Tables',
-    text: 'Predicts one column from the others. The sample stays on your machine, but every invited site sees its column names, ranges and classes. If it has no header, add --columns with the names. A site whose columns have other names joins with --map.',
+    text: 'Predicts one column from the others. If it holds JSON or free text, a language model learns to write it.'
+      + ' The sample stays on your machine, but every invited site sees its column names, ranges and classes. If it has'
+      + ' no header, add --columns with the names.',
     fields: [['Sample file', 'sample.csv'], ['Column to predict', 'outcome']],
-    command: (name, [sample, target]) =>
-      `fed workload create ${name} --recipe table --like ${sample} --target ${target}`,
+    command: (name, [sample, target]) => `fed workload create ${name} --like ${sample} --target ${target}`,
   },
   {
     id: 'regression',
@@ -72,23 +70,28 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
   {
     id: 'text',
     title: 'Labelled texts',
-    text: 'Classifies texts with a pretrained encoder. For long documents, remove --base, its value and --upload-base from the command.',
-    fields: [['Labels', 'billing,delivery,returns'], ['Base model', 'sentence-transformers/all-MiniLM-L6-v2']],
-    command: (name, [labels, base]) => `${createWithBase(name, 'text', base)} --option labels=${labels}`,
+    text: 'Classifies texts with a pretrained encoder. The sample needs an example of each label.',
+    fields: [
+      ['Sample file', 'sample.csv'],
+      ['Column to predict', 'label'],
+      ['Base model', 'sentence-transformers/all-MiniLM-L6-v2'],
+    ],
+    command: (name, [sample, target, base]) =>
+      `fed workload create ${name} --like ${sample} --target ${target} --base ${base}`,
   },
   {
     id: 'image',
     title: 'Images',
-    text: 'Classifies images with a pretrained encoder. Each site has a folder of images for each label.',
-    fields: [['Labels', 'benign,malignant'], ['Base model', 'facebook/dinov2-small']],
-    command: (name, [labels, base]) => `${createWithBase(name, 'image', base)} --option labels=${labels}`,
+    text: 'Classifies images with a pretrained encoder. The sample and each site have a folder for each label.',
+    fields: [['Sample folder', 'samples/'], ['Base model', 'facebook/dinov2-small']],
+    command: (name, [sample, base]) => `fed workload create ${name} --like ${sample} --base ${base}`,
   },
   {
     id: 'chat',
     title: 'Conversations',
     text: 'Fine-tunes a language model with LoRA. Sites redact identifiers and rare phrases, which is no guarantee.',
-    fields: [['Base model', 'HuggingFaceTB/SmolLM2-135M-Instruct']],
-    command: (name, [base]) => `${createWithBase(name, 'chat', base)} --option redact=true`,
+    fields: [['Base model', 'ibm-granite/granite-4.0-350m']],
+    command: (name, [base]) => `fed workload create ${name} --base ${base}`,
   },
   {
     id: 'own',

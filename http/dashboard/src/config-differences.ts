@@ -8,7 +8,7 @@ interface Difference {
 }
 
 // A seed is drawn for each session and says nothing. The base version has its own row, whether it was given or not.
-const IGNORED = ['seed', 'base_version', 'continues'];
+const IGNORED = ['seed', 'base_version'];
 
 export function differences(sessions: Pick<Session, 'config' | 'given'>[]): Difference[] {
   const keys = [...new Set(sessions.flatMap(({ config }) => Object.keys(config)))].filter((key) => !IGNORED.includes(key)).sort();

@@ -39,14 +39,28 @@ function arrayOf(text: string): string {
   return JSON.stringify(itemsOf(text));
 }
 
-// A field's text as JSON. A number keeps its digits, however many; what is no
-// number goes as it is, so that the server says what it wants.
+function isAllowed({ type, minimum, maximum, exclusive }: ConfigKey, value: number): boolean {
+  if (type === 'integer' && !Number.isInteger(value)) return false;
+  const isLargeEnough = minimum === null || (exclusive ? value > minimum : value >= minimum);
+  return isLargeEnough && value <= (maximum ?? Infinity);
+}
+
+// The coordinator refuses one value at a time, so the form checks all numbers against the coordinator's ranges.
+function numberOf(rule: ConfigKey, text: string): string {
+  const json = readNumber(text, rule.maximum ?? Infinity);
+  if (json !== null && isAllowed(rule, Number(json))) return json;
+  const range = rangeWords(rule).replace(/^at least/, 'of at least');
+  const wanted = `${rule.type === 'integer' ? 'an integer' : 'a number'} ${range}`.trim();
+  throw new Unreadable(`The value must be ${wanted}, but is “${text}”.`);
+}
+
+// A field's text as JSON. A number keeps its digits, however many.
 export function jsonOf(rule: ConfigKey, text: string): string {
   const value = text.trim();
   switch (rule.type) {
     case 'integer':
     case 'number':
-      return readNumber(value, rule.maximum ?? Infinity) ?? JSON.stringify(value);
+      return numberOf(rule, value);
     case 'boolean':
       return value;
     case 'array':

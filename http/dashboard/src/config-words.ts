@@ -25,7 +25,7 @@ const VALUES: Record<string, Record<string, string>> = {
 };
 
 // Users chose these names, so they keep their spelling.
-const VERBATIM = ['base_version', 'continues', 'best_metric', 'trusted_island', 'hyperparameters'];
+const VERBATIM = ['base_version', 'best_metric', 'trusted_island', 'hyperparameters'];
 
 const spaced = (name: string): string => name.replaceAll('_', ' ');
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
@@ -48,6 +48,7 @@ export function applicableConfig(config: Config, recipe?: string): Config {
   const isIdle = (key: string, value: unknown): boolean =>
     value === null ||
     key === 'secagg_derived' ||
+    key === 'continues' || // the summary links to that session
     (isObject(value) && Object.keys(value).length === 0) ||
     (key === 'proximal_mu' && value === 0) ||
     unmetDependency(key, (other) => String(config[other] ?? '')) !== null ||

@@ -1,24 +1,54 @@
-// Which polls get no answer at the moment; the notice on top of the page follows this.
-import { Store } from './store';
+// Whether the page has fresh data. While any poll gets no answer, everything on the page is only the last known state.
+import { Store, useStore } from './store';
 
 export interface Trouble {
   message: string;
-  since: number; // milliseconds: when the first of them failed
+  since: number; // the time of the last answer before the first failure, in milliseconds
 }
 
 export const trouble = new Store<Trouble | null>(null);
 
-const failing = new Map<object, string>();
-let since = 0;
+export const useIsStale = (): boolean => useStore(trouble) !== null;
 
-export function noteFailure(poll: object, message: string): void {
-  if (failing.size === 0) since = Date.now();
+export const RELOAD = 'federated:reload';
+export const reloads = new EventTarget();
+
+// Makes every poll of the page ask at once.
+export const reloadAll = (): void => void reloads.dispatchEvent(new Event(RELOAD));
+
+const failing = new Map<object, string>();
+let lastAnswer = Date.now();
+let lastFailure = -Infinity;
+let isDown = false;
+
+// Only the poll that has failed first needs to retry often, because its success reloads all others.
+export const isProbe = (poll: object): boolean => failing.keys().next().value === poll;
+
+export const secondsSinceOutage = (): number => (Date.now() - lastFailure) / 1000;
+
+export function noteDelay(poll: object, message: string): void {
   failing.set(poll, message);
-  if (trouble.get()?.message !== message) trouble.set({ message, since });
+  const before = trouble.get();
+  if (before?.message !== message) trouble.set({ message, since: before?.since ?? lastAnswer });
 }
 
-export function noteSuccess(poll: object): void {
+export function noteFailure(poll: object, message: string): void {
+  isDown = true;
+  lastFailure = Date.now();
+  noteDelay(poll, message);
+}
+
+export function forget(poll: object): void {
   if (!failing.delete(poll)) return;
-  const [next] = failing.values();
-  trouble.set(next === undefined ? null : { message: next, since });
+  const [message] = failing.values();
+  trouble.set(message === undefined ? null : { message, since: trouble.get()!.since });
+}
+
+// A poll that has never failed reloads nothing, or one broken panel would be retried at the pace of all the others.
+export function noteAnswer(poll: object, hadFailed: boolean): void {
+  lastAnswer = Date.now();
+  forget(poll);
+  if (!hadFailed || !isDown) return;
+  isDown = false;
+  reloadAll();
 }

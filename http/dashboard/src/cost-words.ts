@@ -5,7 +5,7 @@ import type { PlannedCredits, PlannedPrivacy, SessionPlan } from './types';
 
 const sure = (posterior: number): string => (posterior > 0.999 ? 'more than 99.9%' : formatShare(posterior));
 
-export function privacyCost(cost: PlannedPrivacy, { participants }: SessionPlan, rounds: number): string[] {
+export function privacyCost(cost: PlannedPrivacy, { participants, total_rounds: rounds }: SessionPlan): string[] {
   return [
     `${plural(cost.rounds, 'round')} with ${plural(participants, 'Island')} will spend epsilon ${formatEpsilon(cost.epsilon)}. Lower values mean stronger privacy.`,
     ...(cost.rounds < rounds ? [`The session will end after ${cost.rounds} of ${plural(rounds, 'round')}, because another round would exceed the epsilon budget.`] : []),
@@ -13,7 +13,7 @@ export function privacyCost(cost: PlannedPrivacy, { participants }: SessionPlan,
   ];
 }
 
-export function creditsCost(cost: PlannedCredits, { participants }: SessionPlan, rounds: number): string[] {
+export function creditsCost(cost: PlannedCredits, { participants, total_rounds: rounds }: SessionPlan): string[] {
   return [
     `Islands earn ${priceWords(cost.price)}.`,
     `${plural(cost.rounds, 'round')} with ${plural(participants, 'Island')} can cost up to ${formatCredits(cost.expected)} credits.`,

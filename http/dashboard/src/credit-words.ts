@@ -28,5 +28,18 @@ const KINDS: Record<string, string> = {
 export function lineWords(line: StatementLine): string {
   const round = line.round === null ? '' : `, round ${line.round}`;
   const host = line.host_id === null ? '' : ` to ${line.host_id}`;
-  return `${KINDS[line.kind] ?? line.kind}${host}${round}${line.note ? `: ${line.note}` : ''}`;
+  const kind = line.kind === 'grant' && line.credits < 0 ? 'Withdrawal' : (KINDS[line.kind] ?? line.kind);
+  return `${kind}${host}${round}${line.note ? `: ${line.note}` : ''}`;
+}
+
+// Returns the cost of each ended session whose reservation is among the lines. A refund is newer than its reservation,
+// so a list of the newest lines that has the one also has the other.
+export function sessionCosts(lines: StatementLine[], unfinished: string[]): Record<string, number> {
+  const costs: Record<string, number> = {};
+  for (const { kind, session_id: id, credits } of lines) {
+    if (kind !== 'reserve' || id === null || unfinished.includes(id)) continue;
+    const refund = lines.find((line) => line.kind === 'refund' && line.session_id === id);
+    costs[id] = -credits - (refund?.credits ?? 0);
+  }
+  return costs;
 }

@@ -2,16 +2,25 @@
 import { participantCount } from './counts';
 import { sortMetrics } from './evaluation';
 import { roundsTrained } from './metrics';
+import { save } from './save';
 import type { Fit, Session } from './types';
 
-function cell(value: string | number | null | undefined): string {
-  if (typeof value !== 'string') return String(value ?? '');
+type Cell = string | number | null | undefined;
+
+function cellText(value: Cell, decimalMark: string): string {
+  if (typeof value !== 'string') return String(value ?? '').replace('.', decimalMark);
   const text = /^\s*[=+@-]/.test(value) ? `'${value}` : value; // a spreadsheet would run it as a formula
-  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  return /[",;\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
-const csvOf = (rows: Parameters<typeof cell>[0][][]): string =>
-  rows.map((row) => `${row.map(cell).join(',')}\r\n`).join('');
+// Excel assumes UTF-8 only after a byte order mark. Where the decimal mark is a comma, it expects semicolons.
+function csvOf(rows: Cell[][]): string {
+  const [decimalMark, separator] = (0.5).toLocaleString().includes(',') ? [',', ';'] : ['.', ','];
+  const lines = rows.map((row) => row.map((value) => cellText(value, decimalMark)).join(separator));
+  return `\uFEFF${lines.join('\r\n')}\r\n`;
+}
+
+export const saveCsv = (csv: string, name: string): void => save(new Blob([csv], { type: 'text/csv' }), `${name}.csv`);
 
 export function evaluationsCsv(sessions: Session[]): string {
   const evaluated = sessions.flatMap((session) => session.rounds.filter(({ evaluation }) => Object.keys(evaluation).length > 0).map((round) => ({ session, round })));
@@ -37,5 +46,5 @@ export function coefficientsCsv({ coefficients, adjusted, notes }: Fit): string 
     const own = adjusted?.find(({ term }) => term === pooled.term);
     return [pooled.term, ...keys.map((key) => pooled[key]), ...more.map((key) => own?.[key]), notes.join(' ')];
   });
-  return `\uFEFF${csvOf([['term', ...keys, ...more.map((key) => `adjusted_${key}`), 'fit_notes'], ...rows])}`;
+  return csvOf([['term', ...keys, ...more.map((key) => `adjusted_${key}`), 'fit_notes'], ...rows]);
 }

@@ -4,6 +4,7 @@ import { SITE, type Route } from './route';
 const GUIDES: Record<Route['page'], string> = {
   sessions: 'sql.html#the-dashboard',
   compare: 'sql.html#the-dashboard',
+  versions: 'reference/models.html#history',
   session: 'sessions.html',
   start: 'sessions.html',
   workloads: 'tasks.html',

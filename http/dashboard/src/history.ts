@@ -1,5 +1,5 @@
 // A workload's history: its versions with the current one first, and their places in the chart of its one metric.
-import { formatScore } from './format';
+import { formatScore, plural } from './format';
 import { visibleRange } from './metrics';
 import type { TrackedFigure, Version } from './types';
 
@@ -21,6 +21,12 @@ const MOST_TICKS = 5;
 
 export const currentFirst = (versions: Version[]): Version[] =>
   [...versions].sort((a, b) => Number(b.current) - Number(a.current) || b.version - a.version);
+
+// An import has no rounds. The number of participants is hidden if they were sampled in secret.
+export function trainingWords({ round, provenance: { participants } }: Version): string {
+  if (round == null) return '';
+  return plural(round, 'round') + (participants == null ? '' : ` with ${plural(participants, 'Island')}`);
+}
 
 export const trackedWords = ({ short, low, high }: TrackedFigure): string =>
   low == null || high == null ? short : `${short} (95% CI ${formatScore(low)} to ${formatScore(high)})`;

@@ -39,10 +39,11 @@ export function fewerReportsWords(participants: Participant[], name: string): st
 export const roundsTrained = ({ kind, round }: Round): number => (kind === 'train' ? round - 1 : round);
 
 // Why there is no chart.
-export function withoutMetrics(session: Session): string {
+export function withoutMetrics(session: Session, isIsland = false): string {
   if (isRecordLevel(session.privacy) && isActive(session)) {
     return 'With record-level differential privacy, only a classifier reports a metric: a noisy accuracy at the end.';
   }
+  if (roundsDone(session) > 0 && isIsland) return 'A mean is hidden from you unless three Islands have reported it.';
   if (roundsDone(session) > 0) return 'The Islands have reported no metrics.';
   return isActive(session) ? 'Metrics will appear after the first round.' : 'The session ended before completing a round.';
 }

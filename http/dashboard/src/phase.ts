@@ -7,7 +7,8 @@ import { isActive } from './types';
 
 // A participant of a session that ended early stays in the state it was in.
 export type ShownStatus =
-  SessionStatus | ParticipantStatus | IslandRow['state'] | 'unseen' | 'ready' | 'unready' | 'needs_consent' | 'ended';
+  | SessionStatus | ParticipantStatus | IslandRow['state']
+  | 'unseen' | 'has_invitation' | 'ready' | 'unready' | 'needs_consent' | 'ended';
 
 export const STATUS_WORDS: Record<ShownStatus, string> = {
   recruiting: 'Recruiting',
@@ -22,7 +23,8 @@ export const STATUS_WORDS: Record<ShownStatus, string> = {
   ended: 'Ended',
   alive: 'Connected',
   silent: 'Unresponsive',
-  unseen: 'Invited',
+  unseen: 'Never connected',
+  has_invitation: 'Invited',
   ready: 'Ready',
   unready: 'Not ready',
   needs_consent: 'Needs consent',
@@ -56,7 +58,10 @@ export const versionsText = (session: Session): string =>
 export const roundsDone = (session: Session): number =>
   session.rounds.filter((round) => round.kind === 'train' && round.state === 'closed').length;
 
-export const roundsText = (session: Session): string => `${formatCount(roundsDone(session))} of ${plural(session.total_rounds, 'round')}`;
+export const progressWords = (done: number, total: number): string =>
+  total === 0 ? 'evaluation only' : `${formatCount(done)} of ${plural(total, 'round')}`;
+
+export const roundsText = (session: Session): string => progressWords(roundsDone(session), session.total_rounds);
 
 function recruitingText(session: Session): string {
   if (session.notice_details?.some(({ code }) => code === 'queued')) return 'Queued';
@@ -66,7 +71,8 @@ function recruitingText(session: Session): string {
 }
 
 // Masked updates are combined only after Islands have opened their sum.
-const isOpening = ({ secure_aggregation: secagg }: Session): boolean => secagg?.state === 'agree' || secagg?.state === 'reveal';
+export const isOpening = ({ secure_aggregation: secagg }: Session): boolean =>
+  secagg?.state === 'agree' || secagg?.state === 'reveal';
 
 function roundText(round: Round, session: Session): string {
   const evaluates = round.kind === 'evaluate';

@@ -20,8 +20,9 @@ const SECAGG_MODE: Record<string, string> = {
 
 // Against whom noise that Islands add protects, and what that rests on; empty in
 // other modes, whose statement says it. A server may leave out any of the numbers.
-export function protectionOf({ mode, max_colluding: colluding, honest_updates: honest, secagg_mode }: SessionPrivacy): string[] {
-  if (mode !== 'distributed') return [];
+export function protectionOf(privacy: SessionPrivacy): string[] {
+  const { mode, guarantee, max_colluding: colluding, honest_updates: honest, secagg_mode } = privacy;
+  if (mode !== 'distributed' || guarantee?.epsilon === null) return [];
   const together =
     colluding == null ? '' : colluding === 0 ? ', as long as no Island colludes with it' : `, even if it colludes with up to ${plural(colluding, 'Island')}`;
   const rests = [

@@ -30,24 +30,11 @@ export const PURPOSES: Purpose[] = [
     on: ['islands', 'traffic'],
     texts: { ...startsOfGroup('traffic'), intermittent: 'true', participation_fraction: '0.1', min_updates: '3', grace: '60', update_encoding: 'int8' },
   },
-  {
-    id: 'language',
-    title: 'Large language model',
-    text: 'Halves network traffic, and keeps the workload’s training settings.',
-    fields: ['learning_rate', 'batch_size', 'local_epochs'],
-    on: ['traffic'],
-    texts: startsOfGroup('traffic'),
-  },
 ];
 
-const UNSUITED: Record<string, string[]> = {
-  language: ['table', 'regression', 'text', 'image'],
-  devices: ['regression'],
-};
-
-// A workload without a recipe may be a language model. A chosen purpose stays visible, because its settings are filled in.
+// A regression needs all its sites in every round. A chosen purpose stays visible, because its settings are filled in.
 export const purposesFor = (recipe: string | undefined, chosen: string): Purpose[] =>
-  PURPOSES.filter(({ id }) => id === chosen || !UNSUITED[id]?.includes(recipe ?? ''));
+  PURPOSES.filter(({ id }) => id === chosen || id !== 'devices' || recipe !== 'regression');
 
 interface Filled {
   texts: Texts;

@@ -47,12 +47,3 @@ export function writeNumber(value: number): string {
   const text = String(value);
   return GROUPED.test(text) && text.includes('.') ? `${text}0` : text;
 }
-
-// The same for counting with it; 0 where nothing can be read.
-export function numberIn(text: string | undefined): number {
-  try {
-    return Number(readNumber(text ?? ''));
-  } catch {
-    return 0;
-  }
-}

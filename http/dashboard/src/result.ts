@@ -18,6 +18,10 @@ export const toneOf = ({ tone, routine }: Pick<Judgement, 'tone' | 'routine'>, i
 
 export const hasFailedTest = (judgement?: Judgement | null): boolean => judgement?.test_verdict === 'worse';
 
+// A version that the coordinator warns of is offered for use only once somebody has made it current.
+export const isDiscouraged = (judgement: Judgement | null | undefined, { current }: Version): boolean =>
+  hasFailedTest(judgement) || (judgement != null && toneOf(judgement) === 'warn' && !current);
+
 // A score has no value by round or by Island, so charts and cards then show the loss.
 export const headlineMetric = ({ outcome }: Session): string | undefined =>
   outcome?.judgement?.score?.decides ? 'loss' : outcome?.judgement?.figure?.metric;

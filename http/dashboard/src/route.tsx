@@ -9,6 +9,7 @@ export type Route =
   | { page: 'session'; id: string }
   | { page: 'workload'; id: number }
   | { page: 'version'; id: number; version: number }
+  | { page: 'versions'; id: number; versions: number[] }
   | { page: 'workloads' | 'islands' | 'start' | 'credits' | 'unknown' };
 
 const TRAINING = '/training';
@@ -32,6 +33,11 @@ export function parseRoute(pathname: string, search = ''): Route {
   if (page) return { page };
   if (parts.length === 2 && parts[0] === 'sessions' && UUID.test(parts[1]!)) return { page: 'session', id: parts[1]!.toLowerCase() };
   if (parts.length === 2 && parts[0] === 'workloads' && /^\d{1,15}$/.test(parts[1]!)) return { page: 'workload', id: Number(parts[1]) };
+  const [, compared] = /^workloads\/(\d{1,15})\/compare$/.exec(parts.join('/')) ?? [];
+  if (compared !== undefined) {
+    const versions = (query.get('versions') ?? '').split(',').filter((number) => /^\d{1,9}$/.test(number));
+    return { page: 'versions', id: Number(compared), versions: versions.map(Number) };
+  }
   const [, id, version] = /^workloads\/(\d{1,15})\/versions\/(\d{1,9})$/.exec(parts.join('/')) ?? [];
   return version === undefined ? { page: 'unknown' } : { page: 'version', id: Number(id), version: Number(version) };
 }
@@ -45,6 +51,8 @@ export const sessionPath = (id: string): string => `${BASE}/sessions/${id}`;
 export const workloadsPath = `${BASE}/workloads`;
 export const workloadPath = (id: number): string => `${workloadsPath}/${id}`;
 export const versionPath = (workloadId: number, version: number): string => `${workloadPath(workloadId)}/versions/${version}`;
+export const compareVersionsPath = (workloadId: number, versions: number[]): string =>
+  `${workloadPath(workloadId)}/compare?versions=${versions.join(',')}`;
 export const islandsPath = `${BASE}/islands`;
 export const creditsPath = `${BASE}/credits`;
 export const startPath = `${BASE}/start`;

@@ -35,19 +35,21 @@ const nextName = (name: string): string => {
   return `${words!.slice(0, 190)} ${number === undefined ? 2 : Number(number) + 1}`;
 };
 
+const without = (config: Config, unwanted: string): Config =>
+  Object.fromEntries(Object.entries(config).filter(([key]) => key !== unwanted));
+
+// A session can be continued only once, so a request that names it again would be refused.
 export const requestOf = ({ name, workload_id, total_rounds, given }: Session): SessionRequest => ({
   name,
   base_workload_id: workload_id,
   total_rounds,
-  config: given,
+  config: without(given, 'continues'),
 });
-
-const STARTING_POINT = ['base_version', 'continues'];
 
 // From the given version, or with null from whichever is current.
 export function requestAgain(session: Session, version: number | null): SessionRequest {
   const request = requestOf(session);
-  const config = Object.fromEntries(Object.entries(request.config).filter(([key]) => !STARTING_POINT.includes(key)));
+  const config = without(request.config, 'base_version');
   return { ...request, name: nextName(session.name), config: version === null ? config : { ...config, base_version: String(version) } };
 }
 

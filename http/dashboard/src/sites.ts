@@ -4,16 +4,18 @@ import { listEligible, listInvited, listSiteData } from './calls';
 import type { EligibleIsland } from './types';
 
 export interface Site extends EligibleIsland {
-  status: 'ready' | 'needs_consent' | 'unseen' | 'unready';
+  status: 'ready' | 'needs_consent' | 'has_invitation' | 'unready' | 'suspended';
   data: Record<string, unknown> | null; // what it reports; only the workload's owner gets this
+  invitedUntil: string | null; // the expiry of its open invitation; only the workload's owner gets this
 }
 
-const ORDER = ['ready', 'needs_consent', 'unseen', 'unready'];
+const ORDER = ['ready', 'needs_consent', 'has_invitation', 'unready', 'suspended'];
 
+// A site that has joined can hold a new code too, for another machine.
 export function siteStatus({ eligible, code }: EligibleIsland, isInvited: boolean): Site['status'] {
   if (eligible) return 'ready';
-  if (code === 'needs_consent') return code;
-  return isInvited ? 'unseen' : 'unready';
+  if (code === 'needs_consent' || code === 'suspended') return code;
+  return isInvited && code === 'not_accepted' ? 'has_invitation' : 'unready';
 }
 
 export async function loadSites(workloadId: number, isOwner: boolean, signal: AbortSignal): Promise<Site[]> {
@@ -23,23 +25,21 @@ export async function loadSites(workloadId: number, isOwner: boolean, signal: Ab
     isOwner ? ifAllowed(listInvited(workloadId, signal)) : [],
   ]);
   const data = new Map(reports.map((report) => [report.host_id, report.data]));
-  const waiting = new Set(invited.map(({ host_id }) => host_id));
-  // A suspension hides whether the Island has accepted the workload.
-  const accepted = islands.filter((island) => island.accepted).map(({ host_id }) => host_id);
-  const sites = islands
+  const expiries = new Map(invited.map(({ host_id, expires_at }) => [host_id, expires_at]));
+  // The coordinator lists all of its Islands, but no group as such.
+  const groups = invited
+    .filter(({ host_id }) => !islands.some((island) => island.host_id === host_id))
+    .map(({ host_id }): EligibleIsland => ({ host_id, eligible: false, code: 'not_accepted', reason: null }));
+  return [...islands, ...groups]
+    .filter(({ host_id, accepted }) => accepted || expiries.has(host_id))
     .map((island): Site => ({
-      ...island, status: siteStatus(island, waiting.has(island.host_id)), data: data.get(island.host_id) ?? null,
+      ...island,
+      status: siteStatus(island, expiries.has(island.host_id)),
+      data: data.get(island.host_id) ?? null,
+      invitedUntil: expiries.get(island.host_id) ?? null,
     }))
     .sort((a, b) => ORDER.indexOf(a.status) - ORDER.indexOf(b.status));
-  return ownSites(sites, accepted);
 }
-
-// The coordinator lists all of its Islands. Those of this workload are invited or have accepted it.
-export const ownSites = (sites: Site[], accepted: string[]): Site[] =>
-  sites.filter(({ host_id, status, code, data }) => {
-    if (status !== 'unready') return true;
-    return code === 'suspended' ? data !== null || accepted.includes(host_id) : code !== 'not_accepted';
-  });
 
 // An Island may report anything here.
 export function labelCounts({ data }: Pick<Site, 'data'>): Map<string, number> {

@@ -10,14 +10,6 @@ export const ARGUMENTS = ['name', 'base_workload_id', 'total_rounds'];
 
 const ROUNDS: ConfigKey = { key: 'total_rounds', type: 'integer', minimum: 1, exclusive: false, maximum: 1_000_000, choices: null, default_value: null, description: '' };
 
-// What is missing is said here; whether what is there is right, the server says.
-function missing(texts: Texts): Texts {
-  return {
-    ...(texts.base_workload_id ? {} : { base_workload_id: 'Choose a workload.' }),
-    ...(texts.total_rounds?.trim() ? {} : { total_rounds: 'Enter the number of rounds.' }),
-  };
-}
-
 // The fields that were filled in, as JSON; what cannot be read becomes a problem.
 function membersOf(fields: ConfigKey[], texts: Texts, problems: Texts): [key: string, json: string][] {
   return fields.flatMap((field) => {
@@ -45,7 +37,7 @@ export function configOf(texts: Texts, rules: ConfigKey[]): { config: string; pr
 }
 
 // What is there of the request, and what cannot be read.
-function partsOf(texts: Texts, rules: ConfigKey[]): { body: string; problems: Texts } {
+export function partsOf(texts: Texts, rules: ConfigKey[]): { body: string; problems: Texts } {
   const { config, problems } = configOf(texts, rules);
   const rounds = membersOf([ROUNDS], texts, problems);
   const { name, base_workload_id } = texts;
@@ -56,7 +48,7 @@ function partsOf(texts: Texts, rules: ConfigKey[]): { body: string; problems: Te
 // The request, or why there is none.
 export function requestBody(texts: Texts, rules: ConfigKey[]): { body?: string; problems: Texts } {
   const { body, problems } = partsOf(texts, rules);
-  Object.assign(problems, missing(texts));
+  if (!texts.base_workload_id) problems.base_workload_id = 'Choose a workload.';
   return Object.keys(problems).length > 0 ? { problems } : { body, problems };
 }
 

@@ -13,8 +13,6 @@ import { isEffective, whatCounts, withoutEffect, type Schema } from './start-con
 import { ARGUMENTS, type Texts } from './start-request';
 import type { Workload } from './types';
 
-const DEFAULT_ROUNDS = '10';
-
 function focusOn(name: string | undefined): void {
   const field = document.getElementById(name === undefined ? 'form-problem' : controlId(name));
   field?.closest('details')?.setAttribute('open', '');
@@ -34,7 +32,8 @@ function startsOf(choice: Choice, { base_workload_id }: Texts, { prices }: Schem
 
 function withDefaults(texts: Texts | undefined, workloads: Workload[]): Texts {
   const ids = workloads.map(({ id }) => String(id));
-  return { total_rounds: DEFAULT_ROUNDS, ...texts, base_workload_id: ids.find((id) => id === texts?.base_workload_id) ?? (ids.length === 1 ? ids[0]! : '') };
+  const only = ids.length === 1 ? ids[0]! : '';
+  return { ...texts, base_workload_id: ids.find((id) => id === texts?.base_workload_id) ?? only };
 }
 
 function schemaOf(complete: Schema, workload: Workload | undefined, protectsRows: boolean): Schema {
@@ -68,13 +67,15 @@ export function useStartForm(complete: Schema) {
   });
   const [texts, setTexts] = useState<Texts>(() => withDefaults(draft?.texts, workloads));
   const [problems, setProblems] = useState<Texts>({});
-  const [on, setOn] = useState<ReadonlySet<string>>(() => new Set(draft?.on));
-  const [purpose, setPurpose] = useState(draft?.purpose ?? PURPOSES[0]!.id);
+  const [turnedOn, setOn] = useState<ReadonlySet<string>>(() => new Set(draft?.on));
+  const [purpose, setPurpose] = useState((PURPOSES.find(({ id }) => id === draft?.purpose) ?? PURPOSES[0]!).id);
   const [search, setSearch] = useState(''); // for a setting
   const [isOpen, setOpen] = useState(false); // "All settings"
-  useEffect(() => keepDraft(texts, on, purpose), [texts, on, purpose]);
+  useEffect(() => keepDraft(texts, turnedOn, purpose), [texts, turnedOn, purpose]);
   const workload = workloads.find(({ id }) => String(id) === texts.base_workload_id);
   const terms = workload?.training?.privacy;
+  const required = workload?.training?.config?.secure_aggregation === true ? ['mask'] : [];
+  const on: ReadonlySet<string> = new Set([...turnedOn, ...required]);
   const shown = withoutGeneralBounds(texts, workload);
   const { schema, groups, counting } = settingsOf(shown, on, complete, workload);
   const { rules } = schema;
@@ -92,24 +93,27 @@ export function useStartForm(complete: Schema) {
 
   const homeOf = (name: string) => groups.choices.find((choice) => keysOf(choice).flatMap(fieldsOf).some(({ key }) => key === name));
 
+  const turnOff = ({ id }: Choice) => setOn(new Set([...turnedOn].filter((other) => other !== id)));
+
   // A version's number means nothing in another workload.
   const forgetBase = (base_workload_id: string) => {
     const others = { ...texts, base_workload_id, base_version: '' };
     const home = homeOf('base_version')!;
     setTexts(others);
-    if (!isEffective(home, whatCounts(others, on, schema))) setOn(new Set([...on].filter((id) => id !== home.id)));
+    if (!isEffective(home, whatCounts(others, on, schema))) turnOff(home);
   };
 
   const set = (name: string, value: string) => {
     setTexts({ ...texts, [name]: value });
     if (name === 'base_workload_id' && texts.base_version) forgetBase(value);
     const home = homeOf(name);
-    if (home && !on.has(home.id)) setOn(new Set([...on, home.id])); // found by its name
+    if (home && !on.has(home.id)) setOn(new Set([...turnedOn, home.id])); // found by its name
     setProblems(Object.fromEntries(Object.entries(problems).filter(([key]) => key !== name && !boxes.includes(key))));
   };
 
   const turn = (choice: Choice) => {
-    const turned = new Set(on.has(choice.id) ? [...on].filter((other) => other !== choice.id) : [...on, choice.id]);
+    const turned = new Set(turnedOn);
+    if (!turned.delete(choice.id)) turned.add(choice.id);
     setOn(turned);
     if (turned.has(choice.id) && (choice.turnsOn !== undefined || !isEffective(choice, whatCounts(texts, turned, schema)))) {
       const filled = Object.entries(texts).filter(([, text]) => text.trim() !== '');
@@ -119,7 +123,7 @@ export function useStartForm(complete: Schema) {
   };
 
   const choosePurpose = (next: Purpose) => {
-    const filled = fillFor(next, PURPOSES.find(({ id }) => id === purpose), { texts, on });
+    const filled = fillFor(next, PURPOSES.find(({ id }) => id === purpose), { texts, on: turnedOn });
     setPurpose(next.id);
     setTexts(filled.texts);
     setOn(filled.on);
@@ -145,7 +149,11 @@ export function useStartForm(complete: Schema) {
     setTimeout(() => focusOn(names[0]));
   };
 
-  return { ...groups, ...units, schema, workload, terms, texts: shown, featured, isOutside, isOpen, setOpen, purpose, choosePurpose, fill, search, setSearch, set, on, turn, problems, show, counting, idle: withoutEffect(on, groups.choices, counting) };
+  return {
+    ...groups, ...units, schema, workload, terms, texts: shown, featured, isOutside, isOpen, setOpen, purpose,
+    choosePurpose, fill, search, setSearch, set, on, required, turn, problems, show, counting,
+    idle: withoutEffect(on, groups.choices, counting),
+  };
 }
 
 export type StartState = ReturnType<typeof useStartForm>;

@@ -51,9 +51,16 @@ export interface Judgement {
   details: string[];
 }
 
+export interface NextStep {
+  text: string;
+  command: string;
+  request?: { name: string; base_workload_id: number; total_rounds: number; config: Config }; // if it starts a session
+  session?: string; // if it only shows this session
+}
+
 export interface Ending {
-  text: string; // names the version in use
-  next_steps: { text: string; command: string }[];
+  current_version: number;
+  next_steps: NextStep[];
 }
 
 export interface Outcome {
@@ -114,6 +121,7 @@ export interface SessionRow {
   evaluated_by?: number | null; // Islands behind it
   participant_count?: number;
   dp_mode?: string | null;
+  continues?: string | null; // the id of its previous part
 }
 
 export interface Participant {
@@ -163,6 +171,7 @@ export interface Session extends Omit<SessionRow, ListColumn> {
   privacy?: SessionPrivacy;
   secure_aggregation?: SecureAggregation | null; // null where updates are not masked
   recruiting?: Recruiting | null; // null once it trains
+  continued_by?: string | null;
   ending?: Ending | null;
   outcome?: Outcome | null; // null until it has ended
   reason_details?: Message[];
@@ -289,6 +298,8 @@ export interface SettingsNote {
 
 // What a session would be if it was started now.
 export interface SessionPlan {
+  total_rounds: number;
+  refusal?: string | null; // why the start would fail, although the settings are valid
   settings_note?: SettingsNote | null;
   expected_duration?: { seconds: number; text: string } | null;
   config: Config;
@@ -399,6 +410,13 @@ export interface Workload {
   dp_mode?: string | null; // the default of sessions with noise
   current_version: number | null;
   created_at: string;
+  shared_with: string[] | null; // the other creators who may start sessions
+  shared_with_all: boolean;
+}
+
+export interface OpenInvitation {
+  host_id: string;
+  expires_at: string;
 }
 
 export interface Version {
@@ -419,7 +437,7 @@ export interface Version {
   tags: string[];
   session_id: string | null;
   round?: number | null;
-  provenance: { base_version?: number | null; privacy?: { mode: string } | null };
+  provenance: { base_version?: number | null; participants?: number | null; privacy?: { mode: string } | null };
 }
 
 // The facts behind a model card, as far as the caller may know them.
@@ -435,6 +453,7 @@ export interface Provenance {
   lineage: { version: number; base_version?: number; session_id?: string; rounds?: number; participants?: number }[];
   training: { rounds: number; participants: number; samples: number | null; sites?: string[]; session?: { id: string; name: string } | null } | null;
   evaluations: { session_id: string; session: string; at: string; original: boolean; noisy?: boolean; metrics: Metrics; islands: string[] | null }[];
+  metrics_hidden: boolean; // fewer than three Islands have reported them
   held_out: Metrics | null;
   creator_test?: string | null;
   test_thresholds?: { header: string[]; rows: string[][]; note: string } | null;

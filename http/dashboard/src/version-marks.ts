@@ -1,4 +1,5 @@
 // What there is to say of a version in a word or two.
+import { isIsland, type Account } from './account';
 import { humanize } from './format';
 import { isPart, type Session, type Version, type Workload } from './types';
 
@@ -15,6 +16,9 @@ export function marksOf(version: Version, session: Session | undefined): string[
     STATUSES[version.status] ?? humanize(version.status).toLowerCase(),
   ].filter((mark): mark is string => Boolean(mark));
 }
+
+// An Island sees only the versions of its own sessions.
+export const withoutVersion = (who: Account): string => (isIsland(who) ? 'hidden from your Island' : 'no version yet');
 
 // A recipe's first version has only the initial weights.
 export const isUntrained = ({ version }: Pick<Version, 'version'>, { training }: Pick<Workload, 'training'>): boolean => version === 1 && Boolean(training);

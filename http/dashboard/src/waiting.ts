@@ -1,8 +1,11 @@
 // What an active session is waiting for, how long it will take, and what to do about it.
+import { secondsSinceOutage } from './connection';
 import { listsAll, participantCount } from './counts';
 import { formatDuration, plural, someNames } from './format';
-import { openRound, roundsDone } from './phase';
-import type { AbsentIsland, Participant, ParticipantStatus, Round, Session } from './types';
+import { isOpening, openRound, roundsDone } from './phase';
+import {
+  isActive, type AbsentIsland, type Participant, type ParticipantStatus, type Round, type Session,
+} from './types';
 
 const RECENT_ROUNDS = 10;
 const QUIET_SECONDS = 45; // several heartbeats
@@ -35,6 +38,15 @@ export function secondsLeft(session: Session, now: number): number | null {
 
 export const timeLeftWords = (seconds: number): string => (seconds < 60 ? 'less than a minute left' : `about ${formatDuration(60 * Math.round(seconds / 60))} left`);
 
+// After an outage of the coordinator, all heartbeats are old until the Islands have reconnected.
+const isRecovering = (): boolean => secondsSinceOutage() < QUIET_SECONDS;
+
+// Devices are expected to go offline.
+export function isUnresponsive(session: Session, { status, last_seen }: Participant, now: number): boolean {
+  const isExpected = isActive(session) && !session.config.intermittent && !['dropped', 'completed'].includes(status);
+  return isExpected && !isRecovering() && last_seen !== null && now - Date.parse(last_seen) > QUIET_SECONDS * 1000;
+}
+
 export interface Waiting {
   text: string;
   isStuck: boolean;
@@ -57,9 +69,16 @@ function shortageWords({ participants, config }: Session, round: Round): string 
   return `Waiting for ${namesOf(dropped)} to reconnect: a round needs ${plural(needed, 'update')}. Ask the site to check “fed status” and start its Island again.`;
 }
 
+const unresponsiveWords = (participants: Participant[]): string =>
+  `Waiting for ${namesOf(participants)}, unresponsive. Ask the site to check “fed status” and its network.`;
+
 export function waitingFor(session: Session, now: number): Waiting | null {
   if (session.status === 'paused') return { text: 'Training continues when the owner or an administrator resumes the session.', isStuck: false };
   const round = openRound(session);
+  const unresponsive = session.participants.filter((who) => isUnresponsive(session, who, now));
+  // An Island that has sent a masked update is still needed to unmask the sum.
+  const missing = isOpening(session) ? unresponsive.filter(({ status }) => status === 'gradient_sent') : [];
+  if (missing.length > 0) return { text: unresponsiveWords(missing), isStuck: true };
   if (round?.state !== 'open') return null;
   if (!listsAll(session)) {
     const training = participantCount(session, 'training');
@@ -69,12 +88,13 @@ export function waitingFor(session: Session, now: number): Waiting | null {
   if (shortage) return { text: shortage, isStuck: true };
   const awaited = awaitedIn(round, session);
   if (awaited.length === 0) return null;
-  const quiet = awaited.filter(({ last_seen }) => last_seen !== null && now - Date.parse(last_seen) > QUIET_SECONDS * 1000);
+  const quiet = awaited.filter((who) => unresponsive.includes(who));
   if (quiet.length > 0) {
     const timeout = formatDuration(Number(session.config.heartbeat_timeout));
-    return { text: `Waiting for ${namesOf(quiet)}, unresponsive. Ask the site to check “fed status” and its network. An Island drops out after ${timeout} without a heartbeat.`, isStuck: true };
+    const text = `${unresponsiveWords(quiet)} An Island drops out after ${timeout} without a heartbeat.`;
+    return { text, isStuck: true };
   }
-  if (!isOverdue(session, now)) return { text: `Waiting for ${namesOf(awaited)}.`, isStuck: false };
+  if (isRecovering() || !isOverdue(session, now)) return { text: `Waiting for ${namesOf(awaited)}.`, isStuck: false };
   const usual = formatDuration(Math.ceil(typicalSeconds(session)!));
   return { text: `Waiting for ${namesOf(awaited)}, much longer than the usual ${usual}. Ask the site to check “fed status”.`, isStuck: true };
 }

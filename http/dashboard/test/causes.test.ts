@@ -25,11 +25,22 @@ test('a cause that only the session’s reason quotes is not lost', () => {
   assert.deepEqual(mainCauses(failed), [{ text, islands: ['a', 'b'] }]);
 });
 
-test('events of one cause become one line, which keeps a reason that the top lacks', () => {
-  const dropped = (host_id: string, reason: string) => ({ kind: 'participant_dropped', detail: { host_id, reason } });
-  const events = [{ kind: 'session_failed', detail: { reason: 'no memory' } }, dropped('b', 'no memory'), dropped('c', 'late'), dropped('a', 'no memory'), dropped('c', 'late')];
-  const lines = briefEvents(events.map((event, id): FedEvent => ({ ...event, id, at: '', actor: '' })), session('failed', { a: 'no memory', b: 'no memory' }));
-  assert.deepEqual(lines.map((line) => [eventText(line), line.times]), [['Session failed', undefined], ['a and b dropped out', undefined], ['c dropped out: late', 2]]);
+test('events of one cause and time become one line, which keeps a reason that the top lacks', () => {
+  const event = (second: number, kind: string, detail: FedEvent['detail']): FedEvent =>
+    ({ id: 0, at: new Date(1000 * second).toISOString(), actor: '', kind, detail });
+  const dropped = (second: number, host_id: string, reason: string) =>
+    event(second, 'participant_dropped', { host_id, reason });
+  const events = [
+    event(9, 'session_failed', { reason: 'no memory' }),
+    dropped(8.5, 'b', 'no memory'), dropped(8.1, 'a', 'no memory'), dropped(7, 'c', 'late'), dropped(2, 'd', 'late'),
+    event(1, 'step_failed', { message: 'full' }), event(0, 'step_failed', { message: 'full' }),
+  ];
+  const lines = briefEvents(events, session('failed', { a: 'no memory', b: 'no memory' }));
+  assert.deepEqual(lines.map((line) => eventText(line)), [
+    'Session failed', 'a and b dropped out', 'c dropped out: late', 'd dropped out: late',
+    'The coordinator could not advance the session: full',
+  ]);
+  assert.equal(lines.at(-1)!.times, 2);
 });
 
 test('advice names a button, and keeps SQL only where nothing else helps', () => {

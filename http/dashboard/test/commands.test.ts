@@ -13,13 +13,12 @@ const ownCa = { ...open, ca: PEM };
 test('a shell reads a quoted word as it was', () => {
   for (const word of ['plain', 'a,b', "it's $HOME; `x`", 'two words']) assert.equal(execFileSync('/bin/sh', ['-c', `printf %s ${quoted(word)}`], { encoding: 'utf8' }), word);
   assert.equal(createCommand(WORKLOAD_KINDS[0]!, 'my ward', ['a.csv', 'came back'], URL),
-    `fed workload create 'my ward' --recipe table --like a.csv --target 'came back' --url ${URL}`);
+    `fed workload create 'my ward' --like a.csv --target 'came back' --url ${URL}`);
 });
 
-test('a workload with a base model is created with its upload', () => {
-  const withOption = (option: string) => WORKLOAD_KINDS.filter((kind) => kind.command('w', ['a', 'b']).includes(option));
-  assert.deepEqual(withOption('--upload-base').map(({ id }) => id), ['text', 'image', 'chat']);
-  assert.deepEqual(withOption('--upload-base'), withOption(' --base '));
+test('no command spells out a default', () => {
+  const commands = WORKLOAD_KINDS.map((kind) => kind.command('w', ['a', 'b', 'c'])).join('\n');
+  assert.deepEqual(commands.match(/--(recipe \w+|upload-base|option|config)/g), ['--recipe regression']);
 });
 
 test('the login has the CA and the installation only where there are such', () => {

@@ -21,7 +21,9 @@ const rule = (given: Partial<ConfigKey>): ConfigKey => ({
 test('a field of the form becomes JSON', () => {
   assert.equal(jsonOf(rule({ type: 'integer' }), ' 9223372036854775807 '), '9223372036854775807');
   assert.equal(jsonOf(rule({}), '1e-3'), '1e-3');
-  assert.equal(jsonOf(rule({}), '0x10'), '"0x10"'); // the server says what it wants
+  assert.throws(() => jsonOf(rule({}), '0x10'), { message: 'The value must be a number, but is “0x10”.' });
+  assert.throws(() => jsonOf(rule({ minimum: 0, exclusive: true }), '0'), /a number greater than 0,/);
+  assert.throws(() => jsonOf(rule({ type: 'integer', minimum: 0 }), '2,5'), /an integer of at least 0,/);
   assert.equal(jsonOf(rule({}), '.5'), '0.5');
   assert.throws(() => jsonOf(rule({ type: 'integer', maximum: 1e6 }), '1.000'), Unreadable);
   assert.equal(jsonOf(rule({ maximum: 100 }), '1.000'), '1.000');
@@ -139,7 +141,7 @@ test('only what was filled in is sent', () => {
   assert.equal(requestBody(texts, rules).body, '{"name":"A","base_workload_id":7,"total_rounds":3,"config":{"seed":9007199254740993}}');
   const { body, problems } = requestBody({}, rules);
   assert.equal(body, undefined);
-  assert.deepEqual(Object.keys(problems), ['base_workload_id', 'total_rounds']);
+  assert.deepEqual(Object.keys(problems), ['base_workload_id']);
 });
 
 test('an error goes to the field that it names', () => {

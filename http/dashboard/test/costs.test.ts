@@ -10,25 +10,27 @@ test('epsilon is never stated too small', () => {
   assert.deepEqual([7.0774, 6.573, 9.9999].map((value) => roundedUp(value, 4)), [7.078, 6.573, 10]);
 });
 
-const plan: SessionPlan = { config: {}, ready: ['a', 'b', 'c'], participants: 3, credits: null, privacy: null };
+const plan: SessionPlan = {
+  total_rounds: 10, config: {}, ready: ['a', 'b', 'c'], participants: 3, credits: null, privacy: null,
+};
 
 test('what privacy costs, with and without a budget', () => {
   const cost = { epsilon: 4.3771, rounds: 10, best_posterior: 0.988, warning: null, notices: null };
-  assert.deepEqual(privacyCost(cost, plan, 10), [
+  assert.deepEqual(privacyCost(cost, plan), [
     '10 rounds with 3 Islands will spend epsilon 4.378. Lower values mean stronger privacy.',
     'An attacker’s confidence in a guess about one Island can rise from 50% to 98.8%.',
   ]);
-  assert.equal(privacyCost({ ...cost, rounds: 5 }, plan, 10)[1], 'The session will end after 5 of 10 rounds, because another round would exceed the epsilon budget.');
+  assert.equal(privacyCost({ ...cost, rounds: 5 }, plan)[1], 'The session will end after 5 of 10 rounds, because another round would exceed the epsilon budget.');
 });
 
 test('what credits are reserved, and how far they go', () => {
   const cost = { price: { per_round: 1.5 }, reserved: 45, expected: 45, rounds: 10, balance: null };
-  assert.deepEqual(creditsCost(cost, plan, 10), [
+  assert.deepEqual(creditsCost(cost, plan), [
     'Islands earn 1.5 per update.',
     '10 rounds with 3 Islands can cost up to 45 credits.',
     '45 credits are reserved at the start. Unspent credits are refunded at the end.',
   ]);
-  const short = creditsCost({ ...cost, reserved: 20, expected: 20, rounds: 4, balance: 12_000 }, plan, 10);
+  const short = creditsCost({ ...cost, reserved: 20, expected: 20, rounds: 4, balance: 12_000 }, plan);
   assert.equal(short[2], 'The session will end after 4 of 10 rounds, when its budget is used up.');
   assert.equal(short.at(-1), 'Your balance is 12\u202f000 credits.');
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatCount, formatCredits, formatExact } from '../src/format';
-import { numberIn, readNumber, Unreadable } from '../src/read-number';
+import { readNumber, Unreadable } from '../src/read-number';
 
 test('numbers are read as people of any country write them', () => {
   const readings: Record<string, string | null> = {
@@ -18,7 +18,6 @@ test('what can be two numbers is refused, unless only one is allowed', () => {
   assert.throws(() => readNumber('1.125'), { message: '“1.125” is ambiguous. Enter either 1125 or 1.1250.' });
   assert.throws(() => readNumber('3.600', 10_000), { message: '“3.600” is ambiguous. Enter either 3600 or 3.6000.' });
   assert.equal(readNumber('1.125', 1000), '1.125');
-  assert.deepEqual(['1.000', 'often', undefined, '0,5'].map(numberIn), [0, 0, 0, 0.5]);
 });
 
 test('what is shown can be typed', () => {

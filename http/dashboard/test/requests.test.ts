@@ -91,5 +91,5 @@ test('in what sessions differ, and what of that somebody has set', () => {
 });
 
 test('loaded settings select the purpose that they serve', () => {
-  assert.deepEqual(PURPOSES.map(({ texts, on }) => purposeOf({ texts, on: new Set(on) })), ['usual', 'sensitive', 'devices', 'usual']);
+  assert.deepEqual(PURPOSES.map(({ texts, on }) => purposeOf({ texts, on: new Set(on) })), ['usual', 'sensitive', 'devices']);
 });

@@ -6,9 +6,9 @@ import { eventText } from '../src/event-words';
 import { islandStatus } from '../src/phase';
 import { islandCounts, listsAll, participantCount, readyCount } from '../src/counts';
 import {
-  cardMetrics, earlierRoundWords, evaluatorCount, protectionWords, reasonWords, inUseWords, toneOf,
+  cardMetrics, earlierRoundWords, evaluatorCount, protectionWords, reasonWords, inUseWords, isDiscouraged, toneOf,
 } from '../src/result';
-import { allLabels, labelCounts, ownSites, siteStatus, type Site } from '../src/sites';
+import { allLabels, labelCounts, siteStatus, type Site } from '../src/sites';
 import type { Accepted, Metrics, Participant, Round, Session, Version } from '../src/types';
 import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
 
@@ -91,7 +91,7 @@ test('an event omits a noisy accuracy', () => {
 test('CSV has all digits, and no formula', () => {
   const csv = evaluationsCsv([session({ name: '=1, "two"', rounds: rounds({ loss: 1 / 3 }, {}, { loss: -1, num_examples: 5 }) })]);
   assert.deepEqual(csv.split('\r\n'), [
-    'session,session_id,base_version,round,updates,participants,loss,num_examples',
+    '\uFEFFsession,session_id,base_version,round,updates,participants,loss,num_examples',
     `"'=1, ""two""",x,1,0,2,2,0.3333333333333333,`,
     `"'=1, ""two""",x,1,2,2,2,-1,5`,
     '',
@@ -157,12 +157,24 @@ test('an Island that sends heartbeats but no update is reported', () => {
   assert.deepEqual(waitingFor(hanging, 100_000), { text: 'Waiting for a, much longer than the usual 2 s. Ask the site to check “fed status”.', isStuck: true });
 });
 
-test('the Islands of other workloads are not listed', () => {
-  const reason = 'not_accepted';
-  const site = (host_id: string, code: string, more = {}): Site =>
-    ({ host_id, eligible: false, status: 'unready', code, reason: '', data: null, ...more });
-  const own = [site('invited', reason, { status: 'unseen' }), site('off', 'has never connected'), site('known', 'suspended'), site('reported', 'suspended', { data: {} })];
-  assert.deepEqual(ownSites([...own, site('other', reason), site('another', 'suspended')], ['known']), own);
+test('an Island that has sent a masked update is awaited until the sum is unmasked', () => {
+  const participants = [{ host_id: 'a', status: 'gradient_sent', last_seen: at(2) }];
+  const rounds = [{ ...timed(0, null), state: 'aggregating' }];
+  const masked = (state: string) =>
+    session({ status: 'training', participants, rounds, secure_aggregation: { state } });
+  assert.match(waitingFor(masked('reveal'), 100_000)!.text, /^Waiting for a, unresponsive/);
+  assert.equal(waitingFor(masked('reveal'), 10_000), null);
+  assert.equal(waitingFor(masked('sum'), 100_000), null);
+});
+
+test('a site counts as invited only while it could use its code', () => {
+  const statusOf = (code: string) => siteStatus({ host_id: 'a', eligible: false, reason: '', code }, true);
+  assert.deepEqual(['not_accepted', 'suspended', 'offline'].map(statusOf), ['has_invitation', 'suspended', 'unready']);
+});
+
+test('a version with a warning is offered for use only once it is current', () => {
+  const judgement = { headline: '', label: '', details: [], tone: 'warn' as const };
+  assert.deepEqual([false, true].map((current) => isDiscouraged(judgement, { current } as Version)), [true, false]);
 });
 
 test('counts come from the coordinator, not from the page that it lists', () => {

@@ -1,6 +1,8 @@
 // Asks before something is done, does it, and shows what the server says to it.
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { mayHaveActed } from '../api';
+import { reloadAll } from '../connection';
 import { Alert } from './alert';
 
 interface Props {
@@ -37,8 +39,15 @@ export function ActionDialog({ title, children, confirm, dismiss, danger, asksRe
     }
   };
 
+  // The coordinator may have finished the request only after the page's first reload.
+  const isUncertain = mayHaveActed(error);
+  const close = () => {
+    if (isUncertain) reloadAll();
+    onClose();
+  };
+
   return (
-    <dialog ref={dialog} class="dialog" aria-labelledby="dialog-title" onClose={onClose}>
+    <dialog ref={dialog} class="dialog" aria-labelledby="dialog-title" onClose={close}>
       <form onSubmit={submit}>
         <h2 id="dialog-title">{title}</h2>
         <p>{children}</p>
@@ -52,7 +61,7 @@ export function ActionDialog({ title, children, confirm, dismiss, danger, asksRe
         <Alert error={error} />
         <div class="buttons">
           <button type="button" class="button" onClick={() => dialog.current?.close()}>
-            {dismiss}
+            {isUncertain ? 'Close' : dismiss}
           </button>
           <button type="submit" class={`button ${danger ? 'danger' : 'primary'}`} aria-disabled={busy}>
             {busy ? 'Please wait …' : confirm}

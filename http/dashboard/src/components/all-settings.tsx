@@ -3,7 +3,6 @@ import { boxOf, inFormOrder, keysOf, type Choice } from '../config-groups';
 import { labelOf } from '../config-labels';
 import { fieldsOf } from '../config-parts';
 import { listWords } from '../format';
-import { numberIn } from '../read-number';
 import type { Planned } from '../session-plan';
 import { findSettings } from '../settings-search';
 import { fileOf } from '../start-request';
@@ -31,7 +30,8 @@ export function KeyFields({ rules, form, planned, ready, isBrief = false }: Part
     const presets = key === 'algorithm' ? schema.algorithms : schema.stages[key];
     const about = presets?.find(({ name }) => name === counting.chosen(key))?.description;
     const choices = key === 'algorithm' ? schema.algorithms.map(({ name }) => name) : key === 'trusted_island' && ready.length > 0 ? ready : rule.choices;
-    return <KeyField key={key} rule={{ ...rule, choices }} completed={planned.plan?.config} about={about} isBrief={isBrief} {...common} />;
+    const completed = planned.defaults?.config;
+    return <KeyField key={key} rule={{ ...rule, choices }} {...{ completed, about, isBrief }} {...common} />;
   };
   const fields = counting.shown(rules).flatMap(fieldsOf).map(field);
   return fields.length === 0 ? null : <div class={`fields${isBrief ? ' three' : ''}`}>{fields}</div>;
@@ -47,12 +47,13 @@ function Groups({ choices, hasFields, ...parts }: Parts & { choices: Choice[]; h
       key={choice.id}
       choice={choice}
       isOn={form.on.has(choice.id)}
+      isRequired={form.required.includes(choice.id)}
       onTurn={() => form.turn(choice)}
       error={form.problems[boxOf(choice)]}
       fields={hasFields ? (rules) => <OtherFields rules={rules} {...parts} /> : null}
     >
       {choice.id === 'noise' && form.on.has('noise') && !form.terms && <UnitChoice form={form} />}
-      <Cost id={choice.id} plan={planned.plan} rounds={numberIn(form.texts.total_rounds)} />
+      <Cost id={choice.id} plan={planned.plan} />
     </ChoiceGroup>
   ));
 }

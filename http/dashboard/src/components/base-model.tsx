@@ -48,11 +48,10 @@ function Upload({ workload, who, isBegun }: { workload: Workload; who: Account; 
   );
 }
 
-function CancelUpload({ workload, onCancelled }: { workload: Workload; onCancelled: () => void }) {
+function CancelUpload({ workload }: { workload: Workload }) {
   const [isAsking, setAsking] = useState(false);
   const run = async () => {
     await cancelUpload(workload.id);
-    onCancelled();
     // The button, to which the closing dialog returns the focus, is about to disappear.
     setTimeout(() => focusPageTitle());
   };
@@ -80,7 +79,7 @@ function CancelUpload({ workload, onCancelled }: { workload: Workload; onCancell
 
 export function BaseModel({ workload, who }: { workload: Workload; who: Account }) {
   const load = (signal: AbortSignal) => getBaseFiles(workload.id, signal);
-  const { data: files, error, refresh } = usePoll(`base ${workload.id}`, load, () => SELDOM);
+  const { data: files, error } = usePoll(`base ${workload.id}`, load, () => SELDOM);
   const examples = workload.training?.public_examples;
   if (!files && !error) return null;
   return (
@@ -98,9 +97,7 @@ export function BaseModel({ workload, who }: { workload: Workload; who: Account 
       {(files?.status === 'absent' || files?.status === 'uploading') && (
         <Upload workload={workload} who={who} isBegun={files.status === 'uploading'} />
       )}
-      {files?.status === 'uploading' && maySteer(who, workload) && (
-        <CancelUpload workload={workload} onCancelled={refresh} />
-      )}
+      {files?.status === 'uploading' && maySteer(who, workload) && <CancelUpload workload={workload} />}
     </Panel>
   );
 }

@@ -1,6 +1,6 @@
 // The way to a first session. Each step ticks itself off when the coordinator sees it done.
 import type { ComponentChildren } from 'preact';
-import { maySteer, type Account } from '../account';
+import { maySteer, mayTrain, type Account } from '../account';
 import { listWorkloads } from '../calls';
 import { readyCount } from '../counts';
 import { plural } from '../format';
@@ -21,7 +21,7 @@ async function load(who: Account, signal: AbortSignal) {
   const trainable = (await listWorkloads(signal)).filter(({ current_version }) => current_version !== null);
   const [workload] = trainable.filter((one) => maySteer(who, one)).sort((a, b) => b.id - a.id);
   const sites = workload ? await loadSites(workload.id, true, signal) : [];
-  return { workload, sites, canStart: trainable.length > 0 };
+  return { workload, sites, canStart: trainable.some((one) => mayTrain(who, one)) };
 }
 
 interface StepProps {
@@ -51,7 +51,7 @@ function Step({ number, title, state, note, children }: StepProps) {
 }
 
 export function Checklist({ who }: { who: Account }) {
-  const { data, error, refresh } = usePoll('checklist', (signal) => load(who, signal), () => OFTEN);
+  const { data, error } = usePoll('checklist', (signal) => load(who, signal), () => OFTEN);
   if (!data) return <Alert error={error} />;
   const { workload, sites, canStart } = data;
   const needed = Number(workload?.training?.config?.min_participants ?? DEFAULT_MIN_PARTICIPANTS);
@@ -68,10 +68,10 @@ export function Checklist({ who }: { who: Account }) {
           {!workload && <CreateWorkload who={who} />}
         </Step>
         <Step {...step(2)} title="Invite sites" note={`Each site runs an Island, the client that trains on its data. A session needs at least ${needed}.`}>
-          {workload && <InviteSite workload={workload} who={who} onInvited={refresh} />}
+          {workload && <InviteSite workload={workload} who={who} />}
         </Step>
         <Step {...step(3)} title="Wait for the sites to join" note={sites.length > 0 ? `${ready} of ${plural(sites.length, 'Island')} ready` : 'Each site then reports its number of examples and their labels.'}>
-          {sites.length > 0 && <SiteTable sites={sites} />}
+          {workload && sites.length > 0 && <SiteTable workloadId={workload.id} sites={sites} />}
         </Step>
         <Step {...step(4)} title="Start a session" note={now === 4 || !canStart ? 'The defaults suit a first run.' : 'A session that starts early waits for its Islands.'}>
           {canStart && <StartButton workloadId={workload?.id} isPrimary={now === 4} />}

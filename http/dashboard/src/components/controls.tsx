@@ -20,7 +20,7 @@ const DIALOGS: Record<Action, { title: string; text: string; confirm: string; di
   },
   cancel: {
     title: 'Cancel this session?',
-    text: 'The session ends without a result and cannot be resumed. Existing model versions are kept.',
+    text: 'The session ends without a result. Its finished rounds are kept, and its page then shows how to go on.',
     confirm: 'Cancel the session',
     dismiss: 'Keep the session',
   },

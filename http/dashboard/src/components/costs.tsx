@@ -6,10 +6,10 @@ import { Icon } from './icon';
 
 const Lines = ({ lines }: { lines: string[] }) => lines.map((text) => <p key={text}>{text}</p>);
 
-function PrivacyCost({ cost, plan, rounds }: { cost: PlannedPrivacy; plan: SessionPlan; rounds: number }) {
+function PrivacyCost({ cost, plan }: { cost: PlannedPrivacy; plan: SessionPlan }) {
   return (
     <div class="cost">
-      <Lines lines={privacyCost(cost, plan, rounds)} />
+      <Lines lines={privacyCost(cost, plan)} />
       {cost.warning && (
         <p class="notice">
           <Icon name="dropped" />
@@ -33,18 +33,16 @@ function PrivacyCost({ cost, plan, rounds }: { cost: PlannedPrivacy; plan: Sessi
 interface Props {
   id: string; // of the group
   plan: SessionPlan | undefined;
-  rounds: number; // 0 where they are not given yet
 }
 
 // A workload's own price counts in any case.
-export function Cost({ id, plan, rounds }: Props) {
+export function Cost({ id, plan }: Props) {
   const cost = id === 'noise' ? plan?.privacy : id === 'pay' ? plan?.credits : null;
   if (!plan || !cost) return null;
-  if (rounds === 0) return <p class="cost">Enter the number of rounds to see the cost.</p>;
-  if ('epsilon' in cost) return <PrivacyCost cost={cost} plan={plan} rounds={rounds} />;
+  if ('epsilon' in cost) return <PrivacyCost cost={cost} plan={plan} />;
   return (
     <div class="cost">
-      <Lines lines={creditsCost(cost, plan, rounds)} />
+      <Lines lines={creditsCost(cost, plan)} />
     </div>
   );
 }

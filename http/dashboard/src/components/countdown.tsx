@@ -3,7 +3,9 @@ import { useNow } from '../clock';
 import { formatAbsolute, formatDuration } from '../format';
 
 export function Countdown({ deadline }: { deadline: string }) {
-  const left = (Date.parse(deadline) - useNow()) / 1000;
+  const now = useNow();
+  if (now === null) return null;
+  const left = (Date.parse(deadline) - now) / 1000;
   return (
     <time class="countdown" dateTime={deadline} title={formatAbsolute(deadline)}>
       {left > 0 ? `${formatDuration(left)} until the deadline` : 'the deadline has passed'}

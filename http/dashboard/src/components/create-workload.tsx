@@ -13,8 +13,7 @@ const PROTECTIONS: [string, string][] = [
   ['row', 'Yes, each has one row'],
   ['person', 'Yes, some have several rows'],
 ];
-const OPTIONAL = 'A session that turns on differential privacy protects each row. A budget for all sessions cannot be'
-  + ' added later.';
+const OPTIONAL = 'A session can turn on differential privacy. A budget for all sessions cannot be added later.';
 const ENFORCED = 'Every session has record-level differential privacy, which costs some accuracy and limits the total'
   + ' training. It does not cover a sample file, so use made-up rows.';
 const PRIVACY_FIELDS = [
@@ -32,12 +31,10 @@ export function CreateWorkload({ who }: { who: Account }) {
   const kind = WORKLOAD_KINDS.find((one) => one.id === id)!;
   const fields = [['Workload name', 'my-model'] as const, ...kind.fields].map(([label, example], place) => ({ label, example, key: place === 0 ? 'name' : `${id}-${place}` }));
   const [name, ...values] = fields.map(({ key, example }) => typed[key]?.trim() || example);
-  const hasEpsilon = kind.command('', []).includes('--recipe') && id !== 'regression';
+  const hasEpsilon = !['regression', 'own'].includes(id);
   const privacy = PRIVACY_FIELDS.slice(0, hasEpsilon ? PROTECTIONS.findIndex(([one]) => one === protection) : 0);
   if (privacy.length > 0 && id === 'chat') privacy.push(PUBLIC_FIELD);
   const options = privacy.flatMap(({ key, example }) => [key, typed[key]?.trim() || example]);
-  // Noise that hides whole Islands needs far more of them than such a workload usually has.
-  if (hasEpsilon && privacy.length === 0) options.push('--config', 'dp_mode=record');
   return (
     <div class="create">
       <div>

@@ -76,7 +76,23 @@ function SiteTable({ departures: { sites, unknown } }: { departures: Departures 
   );
 }
 
-export function DepartedSites({ workloadId, current }: { workloadId: number; current: number | undefined }) {
+function Untraced({ versions }: { versions: number[] }) {
+  if (versions.length === 0) return null;
+  return (
+    <p class="note">
+      No site is known to have left, but these versions cannot be traced to all their sites:{' '}
+      {someNames(versions.map(String), MOST_VERSIONS)}. Their model cards say why.
+    </p>
+  );
+}
+
+interface Props {
+  workloadId: number;
+  current: number | undefined;
+  isOwner: boolean;
+}
+
+export function DepartedSites({ workloadId, current, isOwner }: Props) {
   const { data, error, refresh } = usePoll(
     `departures ${workloadId}`,
     (signal) => get<Departures>('/rpc/departures', { query: { workload_id: workloadId }, signal }),
@@ -84,7 +100,9 @@ export function DepartedSites({ workloadId, current }: { workloadId: number; cur
   );
   useRefreshed(String(current), refresh);
   if (error !== undefined) return <Panel id="departed" title={TITLE}><Alert error={error} /></Panel>;
-  if (!data || (data.sites.length === 0 && data.unknown.length === 0)) return null;
+  if (!data) return null;
+  // Other creators may not know the sites of any version but their own.
+  if (data.sites.length === 0) return isOwner ? <Untraced versions={data.unknown} /> : null;
   const inCurrent = data.sites.filter(({ versions }) => versions.some((version) => version === current));
   return (
     <Panel id="departed" title={TITLE} note="A version contains the updates of all its ancestors">
@@ -94,11 +112,7 @@ export function DepartedSites({ workloadId, current }: { workloadId: number; cur
         </Notice>
       )}
       <div class="summary">
-        {data.sites.length > 0 ? (
-          <Remedy workloadId={workloadId} departures={data} />
-        ) : (
-          <p>No departed site is known, but some versions cannot be traced.</p>
-        )}
+        <Remedy workloadId={workloadId} departures={data} />
         <SiteTable departures={data} />
         <p class="note">
           Copies at sites and exported files are not recalled. The data behind imported weights are unknown. See{' '}

@@ -1,5 +1,6 @@
 // How the server is: what is wrong, and what to do about it.
 import { adviceOf, subjectsOf } from '../advice';
+import { useIsStale } from '../connection';
 import { humanize, plural, sentence } from '../format';
 import { Link, sessionsPath } from '../route';
 import type { Check } from '../types';
@@ -25,6 +26,7 @@ function Failed({ check }: { check: Check }) {
 
 export function Health({ checks }: { checks: Check[] }) {
   const wrong = checks.filter(({ ok }) => !ok);
+  if (useIsStale()) return <p class="health muted">The health of the coordinator is not known now.</p>;
   if (wrong.length === 0) {
     return (
       <p class="health good">

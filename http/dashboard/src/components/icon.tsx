@@ -15,6 +15,7 @@ const PATHS = {
   alive: 'M3 8.5 6.5 12 13 4.5',
   silent: 'M8 13.5a5.5 5.5 0 1 0 0-11 5.5 5.5 0 0 0 0 11ZM8 5v3.2l2 1.3',
   unseen: 'M8 13.5a5.5 5.5 0 1 0 0-11 5.5 5.5 0 0 0 0 11Z',
+  has_invitation: 'M2.5 4h11v8h-11zM2.5 4.5 8 9l5.5-4.5',
   ready: 'M3 8.5 6.5 12 13 4.5',
   unready: 'M4 8h8',
   needs_consent: 'M3 13l.7-3L11 2.7 13.3 5 6 12.3 3 13Z',

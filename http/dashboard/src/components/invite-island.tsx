@@ -3,11 +3,14 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { mayAdminister, type Account } from '../account';
 import { describe } from '../api';
-import { getAddress, getInvitationNotice, getWorkload, hasInstaller, inviteIsland, inviteSite, listWorkloads } from '../calls';
+import {
+  getAddress, getInvitationNotice, getWorkload, hasInstaller, inviteIsland, inviteSite, listWorkloads, mayInvite,
+} from '../calls';
 import { serverUrl } from '../commands';
 import { invitationText } from '../invitation';
-import { SELDOM, usePoll } from '../poll';
+import { SELDOM, useOnce, usePoll } from '../poll';
 import type { Workload } from '../types';
+import { Alert } from './alert';
 import { Command } from './command';
 import { Field } from './field';
 
@@ -26,18 +29,19 @@ async function reload(shown: Workload | undefined): Promise<Workload | undefined
 // The address is the public one, because this page may have been opened under another name.
 async function invite(hostId: string, workload: Workload | undefined): Promise<Invitation> {
   const [{ url, ca }, installer] = await Promise.all([getAddress(), hasInstaller()]);
-  const code = workload?.training ? (await inviteSite(workload.id, hostId)).code : (await inviteIsland(hostId)).invite;
+  const code = workload?.training
+    ? (await inviteSite(workload.id, hostId)).code
+    : (await inviteIsland(workload?.id ?? null, hostId)).invite;
   const coordinator = { url: url ?? serverUrl(), ca, hasInstaller: installer };
   return { hostId, message: invitationText(coordinator, hostId, workload, code) };
 }
 
 interface FormProps {
   workload: Workload | undefined;
-  onInvited: () => void;
   children?: ComponentChildren;
 }
 
-function InvitationForm({ workload, onInvited, children }: FormProps) {
+function InvitationForm({ workload, children }: FormProps) {
   const [hostId, setHostId] = useState('');
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<string>();
@@ -50,7 +54,7 @@ function InvitationForm({ workload, onInvited, children }: FormProps) {
     setError(undefined);
     try {
       const current = await reload(workload);
-      const { notice } = await getInvitationNotice(current?.training ? current.id : null, hostId.trim());
+      const { notice } = await getInvitationNotice(current?.id ?? null, hostId.trim());
       // The code can shut out a site's machine, so it is only created once its notice has been shown.
       if (notice && notice !== warning) {
         setWarning(notice);
@@ -59,17 +63,18 @@ function InvitationForm({ workload, onInvited, children }: FormProps) {
         setInvited(await invite(hostId.trim(), current));
         setWarning(undefined);
         setHostId('');
-        onInvited();
       }
     } catch (problem) {
       setError(describe(problem).replace('Argument "host_id"', 'This name'));
     }
     setBusy(false);
   };
+  const hint = 'Letters, digits, dots and hyphens. For a new code, invite the same name again. The earlier code '
+    + (workload ? 'is then revoked.' : 'stays valid until it expires.');
   return (
     <div class="invitation">
-      <form onSubmit={submit} noValidate>
-        <Field name="host_id" label="Island name" hint={`Letters, digits, dots and hyphens. For a new code, invite the same name again. The earlier code ${workload?.training ? 'is then revoked' : 'stays valid until it expires'}.`} error={error}>
+      <form class="inline-form" onSubmit={submit} noValidate>
+        <Field name="host_id" label="Island name" hint={hint} error={error}>
           {(control) => <input {...control} type="text" required autocomplete="off" autocapitalize="off" placeholder="clinic-north" value={hostId} onInput={(event) => setHostId(event.currentTarget.value)} />}
         </Field>
         {children}
@@ -92,34 +97,47 @@ function InvitationForm({ workload, onInvited, children }: FormProps) {
   );
 }
 
-// For a workload's owner. Only the coordinator knows whether owners may invite; its refusal names the remedy.
-export function InviteSite({ workload, who, onInvited }: { workload: Workload; who: Account; onInvited: () => void }) {
-  if (workload.training || mayAdminister(who)) return <InvitationForm workload={workload} onInvited={onInvited} />;
+function InviteAsOwner({ workload }: { workload: Workload }) {
+  const { data: isAllowed, error } = useOnce(`may invite ${workload.id}`, (signal) => mayInvite(workload.id, signal));
+  if (isAllowed === undefined) return <Alert error={error} />;
+  if (isAllowed) return <InvitationForm workload={workload} />;
+  return (
+    <p class="muted">
+      Only administrators can invite sites to this coordinator. Ask one for the invitation, or to turn on the
+      setting <code>federated.owner_invites</code>.
+    </p>
+  );
+}
+
+// For a workload's owner, and for administrators.
+export function InviteSite({ workload, who }: { workload: Workload; who: Account }) {
+  if (mayAdminister(who)) return <InvitationForm workload={workload} />;
+  if (workload.training) return <InviteAsOwner workload={workload} />;
   return <p class="muted">This workload has no recipe, so each Island needs its own trainer and an invitation from an administrator.</p>;
 }
 
 // For administrators.
-export function InviteIsland({ onInvited }: { onInvited: () => void }) {
+export function InviteIsland() {
   const [chosen, choose] = useState<string>();
   const { data: workloads = [] } = usePoll('workloads', listWorkloads, () => SELDOM);
   const workload = chosen === undefined ? (workloads.find(({ training }) => training) ?? workloads[0]) : workloads.find(({ id }) => String(id) === chosen);
+  const hint = workload?.training ? 'The site needs only a data file.' : 'The site needs its own trainer.';
   return (
     <details class="panel invite">
       <summary>Invite a site</summary>
-      <InvitationForm workload={workload} onInvited={onInvited}>
-        {workload && (
-          <Field name="workload" label="Workload" hint={workload.training ? 'The site needs only a data file.' : 'The site needs its own trainer.'}>
-            {(control) => (
-              <select {...control} value={String(workload.id)} onInput={(event) => choose(event.currentTarget.value)}>
-                {workloads.map(({ id, name }) => (
-                  <option key={id} value={String(id)}>
-                    {name}
-                  </option>
-                ))}
-              </select>
-            )}
-          </Field>
-        )}
+      <InvitationForm workload={workload}>
+        <Field name="workload" label="Workload" hint={hint}>
+          {(control) => (
+            <select {...control} value={workload?.id ?? ''} onInput={(event) => choose(event.currentTarget.value)}>
+              {workloads.map(({ id, name }) => (
+                <option key={id} value={String(id)}>
+                  {name}
+                </option>
+              ))}
+              <option value="">Any workload</option>
+            </select>
+          )}
+        </Field>
       </InvitationForm>
     </details>
   );

@@ -11,12 +11,11 @@ const DIALOGS: Record<IslandAction, { verb: string; text: string }> = {
   remove: { verb: 'Remove', text: 'This Island’s tokens will be revoked, and its name can be reused.' },
 };
 
-export function IslandActions({ island: { host_id, state, removable }, onChange }: { island: IslandRow; onChange: () => void }) {
+export function IslandActions({ island: { host_id, state, removable } }: { island: IslandRow }) {
   const [asking, setAsking] = useState<IslandAction | null>(null);
   const actions: IslandAction[] = [state === 'suspended' ? 'reinstate' : 'suspend', ...(removable ? (['remove'] as const) : [])];
   const run = async (reason: string) => {
     await changeIsland(host_id, asking!, reason);
-    onChange();
   };
   const close = () => {
     setAsking(null);

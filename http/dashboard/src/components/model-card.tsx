@@ -37,10 +37,15 @@ function Figures({ metrics }: { metrics: Metrics }) {
   );
 }
 
+export const hiddenWords = ({ metrics }: Version): string =>
+  `${distinctMetrics(metrics).length === 0 ? 'The' : 'Further'} figures are hidden, because fewer than three Islands`
+  + ' reported them.';
+
 function OwnEvaluation({ version, facts }: Props) {
   const { metrics } = version;
-  if (Object.keys(metrics).length === 0) {
-    return facts.creator_test ? null : <p class="muted">This version was published without an evaluation.</p>;
+  if (distinctMetrics(metrics).length === 0) {
+    if (facts.creator_test || facts.metrics_hidden) return null;
+    return <p class="muted">This version was published without an evaluation.</p>;
   }
   if (hasNoisyMetrics(version)) return null; // the judgement has the figure, with the interval of its noise
   const islands = facts.evaluations.find(({ original }) => original)?.islands;
@@ -123,13 +128,14 @@ function Privacy({ facts: { guarantee, imported, privacy, secure_aggregation } }
 }
 
 function Lineage({ workload, version, facts, names }: Props) {
+  const intermediate = version.published_at === null ? version.version : null;
   return (
     <ol class="lineage">
       {facts.lineage.map((step) => (
         <li key={step.version} class={step.version === version.version ? 'is-current' : ''}>
-          <div class="lineage-row">
+          <div class="lineage-row lineage-text">
             <strong>{step.version === version.version ? `Version ${step.version}` : <Link to={versionPath(workload.id, step.version)}>Version {step.version}</Link>}</strong>
-            <span class="mark">Cargo</span>
+            <span class="mark">{step.version === intermediate ? 'intermediate' : 'Cargo'}</span>
             <span class="muted lineage-origin">{step.rounds === undefined ? 'imported' : `${plural(step.rounds, 'round')} with ${plural(step.participants, 'Island')}`}</span>
             <SessionLink id={step.session_id} names={names} />
           </div>
@@ -168,6 +174,7 @@ export function ModelCard(props: Props) {
         <section>
           <h3>Evaluation</h3>
           {judgement ? <Verdict judgement={judgement}><Evidence {...props} /></Verdict> : <Evidence {...props} />}
+          {props.facts.metrics_hidden && <p class="muted">{hiddenWords(version)}</p>}
         </section>
         <Thresholds {...props} />
         <section>

@@ -2,9 +2,8 @@
 import { useEffect, useRef } from 'preact/hooks';
 import { announcement } from '../announce';
 import { paragraph } from '../api';
-import { trouble } from '../connection';
+import { reloadAll, trouble } from '../connection';
 import { formatTime } from '../format';
-import { retryNow } from '../poll';
 import { useStore } from '../store';
 import { warnings } from '../warnings';
 import { Notice } from './notice';
@@ -16,9 +15,10 @@ export function ConnectionNotice() {
       {now && (
         <div class="connection-notice">
           <p>
-            <strong>{now.message}</strong> Retrying. No response since {formatTime(now.since, Date.now())}.
+            <strong>{now.message}</strong> This page shows the last known state, from{' '}
+            {formatTime(now.since, Date.now())}, and updates itself when the coordinator responds.
           </p>
-          <button type="button" class="button small" onClick={retryNow}>
+          <button type="button" class="button small" onClick={reloadAll}>
             Retry now
           </button>
         </div>

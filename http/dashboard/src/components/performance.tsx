@@ -1,7 +1,7 @@
 // The estimates of a version's performance, and its study report.
 import { useState } from 'preact/hooks';
 import { getReport, getValidation, getVersion } from '../calls';
-import { coefficientsCsv } from '../csv';
+import { coefficientsCsv, saveCsv } from '../csv';
 import { SELDOM, usePoll } from '../poll';
 import { fileName, save } from '../save';
 import type { Estimate } from '../types';
@@ -52,8 +52,7 @@ export function Coefficients({ workloadId, workload, number }: Subject) {
   if (!fit) return null;
   const method = `${fit.title}${fit.pooled_table ? ', adjusted for site' : ''}.`;
   const plots = fit.plot ? [{ title: 'Forest plot', svg: fit.plot }] : [];
-  const saveCsv = () =>
-    save(new Blob([coefficientsCsv(fit)], { type: 'text/csv' }), `${fileName(workload)}-${number}-coefficients.csv`);
+  const saveFit = () => saveCsv(coefficientsCsv(fit), `${fileName(workload)}-${number}-coefficients`);
   return (
     <Panel id="coefficients" title="Coefficients" note={fit.summary}>
       <div class="coefficients">
@@ -65,7 +64,7 @@ export function Coefficients({ workloadId, workload, number }: Subject) {
           </details>
         )}
       </div>
-      <button type="button" class="button small" onClick={saveCsv}>
+      <button type="button" class="button small" onClick={saveFit}>
         <Icon name="download" />
         Save the coefficients as CSV
       </button>

@@ -1,5 +1,5 @@
 // How many rounds are done. The element itself tells screen readers.
-import { plural } from '../format';
+import { progressWords } from '../phase';
 
 interface Props {
   done: number;
@@ -11,6 +11,6 @@ interface Props {
 export function RoundsBar({ done, total, label, status }: Props) {
   // A session that has converged or stopped early has nothing left to do.
   const value = status === 'completed' ? total : done;
-  const text = `${done} of ${plural(total, 'round')}`;
+  const text = progressWords(done, total);
   return <progress class={`bar bar-${status}`} value={value} max={total} aria-label={label} aria-valuetext={text} />;
 }

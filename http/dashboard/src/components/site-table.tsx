@@ -4,6 +4,7 @@ import { declaredWords } from '../data-words';
 import { formatCount, plural, someNames } from '../format';
 import { allLabels, labelCounts, type Site } from '../sites';
 import { RENEW_CONSENT } from '../waiting';
+import { OpenInvitation } from './open-invitation';
 import { Status } from './status';
 import { StatusCounts } from './status-counts';
 
@@ -36,7 +37,13 @@ function Labels({ site, labels }: { site: Site; labels: string[] }) {
   );
 }
 
-function Table({ sites, labels }: { sites: Site[]; labels: string[] }) {
+interface Props {
+  workloadId: number;
+  sites: Site[];
+}
+
+function Table({ workloadId, sites }: Props) {
+  const labels = allLabels(sites);
   const hasData = sites.some(({ data }) => data !== null);
   return (
     <table class="list islands sites" role="table">
@@ -57,6 +64,9 @@ function Table({ sites, labels }: { sites: Site[]; labels: string[] }) {
               <Status status={site.status} /> {site.status === 'unready' && <span class="muted small-lines">{site.reason}</span>}
               {site.status === 'needs_consent' && <span class="muted small-lines">{RENEW_CONSENT}</span>}
               {site.members && ` ${formatCount(site.ready ?? 0)} of ${plural(site.members, 'member')}`}
+              {site.invitedUntil && (
+                <OpenInvitation workloadId={workloadId} hostId={site.host_id} until={site.invitedUntil} />
+              )}
             </td>
             {hasData && <td class="small-lines">{declaredWords({ samples: null, data: site.data })}</td>}
             {labels.length > 0 && (
@@ -71,10 +81,10 @@ function Table({ sites, labels }: { sites: Site[]; labels: string[] }) {
   );
 }
 
-export function SiteTable({ sites }: { sites: Site[] }) {
+export function SiteTable({ workloadId, sites }: Props) {
   const [isAll, setAll] = useState(false);
   if (sites.length === 0) return null;
-  if (sites.length <= MANY || isAll) return <Table sites={sites} labels={allLabels(sites)} />;
+  if (sites.length <= MANY || isAll) return <Table workloadId={workloadId} sites={sites} />;
   return (
     <div class="crowd">
       <StatusCounts statuses={sites.map(({ status, ready, members }) => [status, ready || members || 1])} />

@@ -10,19 +10,25 @@ import { Option } from './option';
 export function StartAgain({ session }: { session: Session }) {
   const { base_version: base, result_version: result } = session;
   const [isAsking, setAsking] = useState(false);
-  const [continues, setContinues] = useState(false);
+  const [isFromBase, setFromBase] = useState(true);
   const run = async () => {
-    beginWith(requestAgain(session, continues ? result : base));
+    beginWith(requestAgain(session, isFromBase ? base : result));
     navigate(startPath);
   };
+  const option = (fromBase: boolean, title: string) => ({
+    group: 'base',
+    title,
+    isChosen: fromBase === isFromBase,
+    choose: () => setFromBase(fromBase),
+  });
   const options = (
     <fieldset class="options">
       <legend class="visually-hidden">Version to start from</legend>
-      <Option group="base" title={`Start from version ${base} again`} isChosen={!continues} choose={() => setContinues(false)}>
+      <Option {...option(true, `Start from version ${base} again`)}>
         Both sessions have the same start, so you can compare their settings.
       </Option>
-      <Option group="base" title={result === null ? 'Continue from the current version' : `Continue from version ${result}`} isChosen={continues} choose={() => setContinues(true)}>
-        {result === null ? 'This session has no result.' : 'The new session trains this session’s result further.'}
+      <Option {...option(false, result === null ? 'Start from the current version' : `Start from version ${result}`)}>
+        {result === null ? 'The rounds of this session are not used.' : 'The new session trains this result further.'}
       </Option>
     </fieldset>
   );

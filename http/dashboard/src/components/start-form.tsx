@@ -1,6 +1,7 @@
 // The form that starts a session. It fits one screen; everything else is in "All settings".
 import { useState } from 'preact/hooks';
 import { account, maySteer } from '../account';
+import { withoutSql } from '../advice';
 import { announce } from '../announce';
 import { Unreachable } from '../api';
 import { createSession } from '../calls';
@@ -10,7 +11,6 @@ import { forgetDraft, requestKey } from '../draft';
 import { fieldError, type FieldError } from '../field-errors';
 import { usePoll } from '../poll';
 import { navigate, sessionPath } from '../route';
-import { numberIn } from '../read-number';
 import { termsWords } from '../record-privacy';
 import { messageWords } from '../result';
 import { useSessionPlan } from '../session-plan';
@@ -78,19 +78,19 @@ function useSubmit(schema: Schema, form: StartState) {
 
 // What the coordinator would say at the start. Costs are here while their groups are out of sight.
 function Warnings({ form, planned: { plan }, refused }: Parts & { refused: FieldError | null }) {
-  const rounds = numberIn(form.texts.total_rounds);
   if (refused) return refused.field !== null && form.isOutside(refused.field) ? null : <Notice>{refused.text}</Notice>;
+  if (!plan) return null;
   // Eligible names the Islands with unverified keys.
-  const planned = (plan?.notice_details ?? []).filter(({ code }) => code !== 'unverified_keys');
-  const notices = rounds > 0 ? planned.map(messageWords) : [];
+  const notices = (plan.notice_details ?? []).filter(({ code }) => code !== 'unverified_keys').map(messageWords);
   return (
     <>
-      {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} rounds={rounds} />)}
-      {rounds > 0 && <SettingsText note={plan?.settings_note} />}
-      {rounds > 0 && plan?.expected_duration && <p class="note">Duration: {plan.expected_duration.text}.</p>}
+      {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} />)}
+      <SettingsText note={plan.settings_note} />
+      {plan.expected_duration && <p class="note">Duration: {plan.expected_duration.text}.</p>}
       {notices.map((notice) => (
         <Notice key={notice}>{notice}</Notice>
       ))}
+      {plan.refusal && <Notice>{withoutSql(plan.refusal)}</Notice>}
     </>
   );
 }
@@ -112,7 +112,7 @@ export function StartForm({ schema: complete }: { schema: Schema }) {
   };
   return (
     <form class="panel start" onSubmit={onSubmit} noValidate aria-labelledby="page-title">
-      <SessionFields form={form} />
+      <SessionFields form={form} plan={planned.defaults} />
       <fieldset class="choices">
         <legend>Purpose</legend>
         <PurposeChoice recipe={form.workload?.training?.recipe} chosen={form.purpose} choose={form.choosePurpose} />

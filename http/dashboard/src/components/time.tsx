@@ -17,6 +17,7 @@ export function Time({ at }: { at: string | number | null }) {
 export function Ago({ at }: { at: string | null }) {
   const now = useNow();
   if (at === null) return <>never</>;
+  if (now === null) return <>at <Time at={at} /></>;
   return (
     <time dateTime={at} title={formatAbsolute(at)}>
       {formatAgo(at, now)}

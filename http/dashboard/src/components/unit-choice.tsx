@@ -5,7 +5,7 @@ import type { StartState } from '../start-state';
 import type { SessionPlan } from '../types';
 import { Option } from './option';
 
-// Returns null if the coordinator refuses the settings, and undefined until it has answered.
+// Returns null if the coordinator refuses the settings, and undefined until it has judged all of them.
 function usePlan(form: StartState, unit: Unit): SessionPlan | null | undefined {
   const { counting, schema } = form.settingsFor(unit);
   const { plan, error } = useSessionPlan(counting.texts, schema.rules);
@@ -14,7 +14,9 @@ function usePlan(form: StartState, unit: Unit): SessionPlan | null | undefined {
 
 export function UnitChoice({ form }: { form: StartState }) {
   const [row, island] = [usePlan(form, 'row'), usePlan(form, 'island')];
-  const proposed = row === undefined || island === undefined ? undefined : proposedUnit({ row, island }, form.workload);
+  // Settings that are refused for both units have their own error.
+  const isKnown = row !== undefined && island !== undefined && (row !== null || island !== null);
+  const proposed = isKnown ? proposedUnit({ row, island }, form.workload) : undefined;
   const record = form.workload?.training?.options?.group ? 'person' : 'row';
   const option = (unit: Unit, title: string) => ({
     group: 'unit',

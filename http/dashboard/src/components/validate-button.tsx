@@ -1,10 +1,10 @@
 // Starts a cross-validation, after showing the coordinator's plan for it.
 import { useState } from 'preact/hooks';
-import { mayDownload, type Account } from '../account';
+import { mayDownload, mayTrain, type Account } from '../account';
 import { announce } from '../announce';
 import { planValidation, startValidation } from '../calls';
 import { plural } from '../format';
-import { retryNow, SELDOM, usePoll } from '../poll';
+import { SELDOM, usePoll } from '../poll';
 import { isPart, type ValidationPlan, type ValidationRequest, type Version, type Workload } from '../types';
 import { ActionDialog } from './action-dialog';
 import { Alert } from './alert';
@@ -65,7 +65,6 @@ function ValidateDialog({ workload, version: { version, version_id }, onClose }:
   const run = async () => {
     await startValidation({ ...request, again: plan?.finished ?? false });
     announce([`The validation of version ${version} has started.`]);
-    retryNow();
   };
   const fields = (
     <>
@@ -85,7 +84,8 @@ function ValidateDialog({ workload, version: { version, version_id }, onClose }:
 export function ValidateButton({ workload, version, who }: Props & { who: Account }) {
   const [isAsking, setAsking] = useState(false);
   const isTrained = version.kind !== 'import' && !isPart(version);
-  if (!isTrained || version.provenance.privacy || !mayDownload(who, version, workload)) return null;
+  const isAllowed = mayDownload(who, version, workload) && mayTrain(who, workload);
+  if (!isTrained || version.status !== 'ready' || version.provenance.privacy || !isAllowed) return null;
   return (
     <>
       <button type="button" class="button" onClick={() => setAsking(true)}>

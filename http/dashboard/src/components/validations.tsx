@@ -1,7 +1,8 @@
 // The cross-validations of a workload or of one version, with one row for each.
 import { listValidations } from '../calls';
+import { reloadAll } from '../connection';
 import { plural } from '../format';
-import { OFTEN, retryNow, SELDOM, usePoll, useRefreshed } from '../poll';
+import { OFTEN, SELDOM, usePoll, useRefreshed } from '../poll';
 import { Link, sessionPath, versionPath } from '../route';
 import type { ValidationRun } from '../types';
 import { runStatus, runTitle } from '../validation-runs';
@@ -48,7 +49,7 @@ export function Validations({ workloadId, version }: { workloadId: number; versi
   );
   const runs = data.filter((run) => version === undefined || run.version === version);
   // The rest of the page shows the new estimate.
-  useRefreshed(String(runs.some(({ status }) => status === 'running')), retryNow);
+  useRefreshed(String(runs.some(({ status }) => status === 'running')), reloadAll);
   if (runs.length === 0) return null;
   return (
     <Panel id="validations" title="Validations" note="To stop one, cancel its running part">

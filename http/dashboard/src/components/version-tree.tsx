@@ -1,15 +1,13 @@
 // Where the versions of a workload come from, which one is current, and the way back to another.
 import { useState } from 'preact/hooks';
 import { account, mayDownload, maySteer } from '../account';
-import { announce } from '../announce';
-import { getWorkload, listPublished, listTagged, rollBack, sessionNames } from '../calls';
-import { currentFirst } from '../history';
+import { getWorkload, listPublished, listTagged, sessionNames } from '../calls';
+import { currentFirst, trainingWords } from '../history';
 import { lineageOf, originOf, type LineageNode } from '../lineage';
-import { retryNow, SELDOM, useKept, usePoll, useRefreshed } from '../poll';
-import { Link, versionPath } from '../route';
+import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
+import { compareVersionsPath, Link, useRemembered, versionPath } from '../route';
 import { useStore } from '../store';
 import type { BaseOrigin, Session, Version } from '../types';
-import { ActionDialog } from './action-dialog';
 import { Alert } from './alert';
 import { BaseOriginNote } from './base-model';
 import { Download } from './download';
@@ -17,6 +15,7 @@ import { HistoryChart } from './history-chart';
 import { Marks } from './marks';
 import { More } from './more';
 import { Panel } from './panel';
+import { RollbackButton, RollbackDialog } from './rollback';
 import { SessionLink } from './session-link';
 import { Time } from './time';
 import { VersionResult } from './verdict';
@@ -51,49 +50,58 @@ interface Shown {
 interface LineProps extends Shown {
   line: LineageNode[];
   names: Family['names'];
-  mayMove: (version: Version) => boolean;
+  mayMove: boolean;
   mayFetch: (version: Version) => boolean;
-  head: number | undefined;
+  head: number | null;
   ask: (version: Version) => void;
+  marked: number[]; // to be compared
+  toggle: (version: number) => void;
 }
+
+type RowProps = Omit<LineProps, 'line'> & { node: LineageNode };
 
 const rowId = (version: number): string => `lineage-${version}`;
 
-function Row({ node, workload, session, names, mayMove, mayFetch, head, ask }: Omit<LineProps, 'line'> & { node: LineageNode }) {
+function Origin({ node, session, names }: RowProps) {
   const { version } = node;
   const base = version.provenance.base_version;
-  const later = head !== undefined && version.version > head;
+  const training = trainingWords(version);
   return (
-    <div class="lineage-row" id={rowId(version.version)} tabIndex={-1}>
-      <span>
-        <strong>
-          <Link to={versionPath(workload.id, version.version)}>Version {version.version}</Link>
-        </strong>
-        <Marks version={version} session={session} />
-      </span>
-      <span class="muted lineage-origin">
-        {!session && base != null ? `from version ${base}, ` : originOf(node)}
-        <Time at={version.published_at ?? version.created_at} />
-        {version.session_id !== session?.id && (
-          <>
-            {' '}
-            <SessionLink id={version.session_id} names={names} />
-          </>
-        )}
-      </span>
-      {!session && (
-        <span class="small-lines">
-          <VersionResult version={version} inHistory />
+    <span class="muted lineage-origin">
+      {!session && base != null ? `from version ${base}, ` : originOf(node)}
+      <Time at={version.published_at ?? version.created_at} />
+      {!session && ` by ${version.owner}${training && `, ${training}`}`}{' '}
+      {version.session_id !== session?.id && <SessionLink id={version.session_id} names={names} />}
+    </span>
+  );
+}
+
+function Row(props: RowProps) {
+  const { node: { version }, workload, session, mayMove, mayFetch, head, ask, marked, toggle } = props;
+  const number = version.version;
+  const box = { 'aria-label': `Compare version ${number}`, checked: marked.includes(number) };
+  return (
+    <div class="lineage-row" id={rowId(number)} tabIndex={-1}>
+      <div class="lineage-text">
+        <span>
+          {!session && <input type="checkbox" {...box} onChange={() => toggle(number)} />}
+          <strong>
+            <Link to={versionPath(workload.id, number)}>Version {number}</Link>
+          </strong>
+          <Marks version={version} session={session} />
         </span>
-      )}
-      <span class="lineage-actions">
-        {mayMove(version) && (
-          <button type="button" class="button small" onClick={() => ask(version)}>
-            {later ? 'Make current' : 'Roll back'}
-            <span class="visually-hidden">{later ? ` (version ${version.version})` : ` to version ${version.version}`}</span>
-          </button>
+        <Origin {...props} />
+        {!session && (
+          <span class="lineage-result small-lines">
+            <VersionResult version={version} inHistory />
+          </span>
         )}
-        {!session && mayFetch(version) && version.status === 'ready' && <Download workloadId={workload.id} workload={workload.name} version={version.version} />}
+      </div>
+      <span class="lineage-actions">
+        {mayMove && <RollbackButton version={version} head={head} onClick={() => ask(version)} />}
+        {!session && mayFetch(version) && version.status === 'ready' && (
+          <Download workloadId={workload.id} workload={workload.name} version={number} />
+        )}
       </span>
     </div>
   );
@@ -119,7 +127,11 @@ function Line({ line, ...rest }: LineProps) {
 const asList = (versions: Version[]): LineageNode[] =>
   currentFirst(versions).map((version) => ({ version, cut: false, branches: [] }));
 
-const canBeCurrent = (version: Version): boolean => !version.current && version.status === 'ready' && version.published_at !== null;
+function CompareLink({ workloadId, marked }: { workloadId: number; marked: number[] }) {
+  const numbers = [...marked].sort((a, b) => a - b);
+  const link = <Link to={compareVersionsPath(workloadId, numbers)}>Compare versions {numbers.join(' and ')}</Link>;
+  return <p role="status" class="muted compare">{marked.length === 2 ? link : 'Select two versions to compare.'}</p>;
+}
 
 interface Props extends Shown {
   title: string;
@@ -130,7 +142,8 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
   const who = useStore(account);
   const [limit, setLimit] = useState(STEP);
   const [asking, setAsking] = useState<Version | null>(null);
-  const { data: latest, error, put, refresh } = usePoll(
+  const [marked, setMarked] = useRemembered<number[]>('versions', []);
+  const { data: latest, error, refresh } = usePoll(
     `lineage ${workload.id} ${limit}`,
     (signal) => loadFamily(workload.id, limit, !session, signal),
     () => SELDOM,
@@ -146,25 +159,21 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
   }
   if (!data || data.versions.length === 0 || !who) return null;
 
-  const head = data.versions.find((version) => version.current)?.version;
-  const run = async () => {
-    const target = asking!;
-    await rollBack(workload.id, target.version);
-    put({ ...data, versions: data.versions.map((version) => ({ ...version, current: version.version === target.version })) });
-    announce([`Version ${target.version} is now the current version.`]);
-    retryNow(); // others on the page say what is current, too
-  };
-  // The button is gone when the version has become current.
-  const close = () => {
+  const head = data.versions.find((version) => version.current)?.version ?? null;
+  const toggle = (number: number) =>
+    setMarked(marked.includes(number) ? marked.filter((other) => other !== number) : [...marked.slice(-1), number]);
+  // The focus returns to the button, which is about to disappear if the version has become current.
+  const close = (isDone: boolean) => {
     const row = asking && document.getElementById(rowId(asking.version));
     setAsking(null);
-    setTimeout(() => document.activeElement === document.body && row?.focus());
+    setTimeout(() => (isDone || document.activeElement === document.body) && row?.focus());
   };
 
   return (
     <Panel id="lineage" title={title} note={`The history of ${workload.name}. A Cargo is a published version`}>
       <BaseOriginNote origin={data.origin} />
       {!session && <HistoryChart versions={data.versions} />}
+      {!session && data.versions.length > 1 && <CompareLink workloadId={workload.id} marked={marked} />}
       {(session ? lineageOf(data.versions) : [asList(data.versions)]).map((line, index) => (
         <Line
           key={index}
@@ -172,10 +181,12 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
           names={data.names}
           workload={workload}
           {...(session ? { session } : {})}
-          mayMove={(version) => maySteer(who, data) && canBeCurrent(version)}
+          mayMove={maySteer(who, data)}
           mayFetch={(version) => mayDownload(who, version, data)}
           head={head}
           ask={setAsking}
+          marked={marked}
+          toggle={toggle}
         />
       ))}
       <More
@@ -184,19 +195,7 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
         isLoading={latest === undefined}
         onMore={() => setLimit(limit + STEP)}
       />
-      {asking && (
-        <ActionDialog
-          title={`Make version ${asking.version} current?`}
-          confirm={`Make version ${asking.version} current`}
-          dismiss={head === undefined ? 'Back' : `Keep version ${head}`}
-          run={run}
-          onClose={close}
-        >
-          The next session of {workload.name} will start from version {asking.version}
-          {head !== undefined && ` instead of version ${head}`}. Running sessions continue, but their results replace
-          it only if they were set to always become current. You can undo this.
-        </ActionDialog>
-      )}
+      {asking && <RollbackDialog version={asking} head={head} workload={workload.name} onClose={close} />}
     </Panel>
   );
 }

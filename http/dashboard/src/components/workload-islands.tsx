@@ -12,16 +12,17 @@ import { SiteTable } from './site-table';
 
 export function WorkloadIslands({ workload, who }: { workload: Workload; who: Account }) {
   const isOwner = maySteer(who, workload);
-  const { data: sites, error, refresh } = usePoll(`islands of ${workload.id} ${isOwner}`, (signal) => loadSites(workload.id, isOwner, signal), () => 5 * OFTEN);
+  const load = (signal: AbortSignal) => loadSites(workload.id, isOwner, signal);
+  const { data: sites, error } = usePoll(`islands of ${workload.id} ${isOwner}`, load, () => 5 * OFTEN);
   if (!isOwner && !error && !sites?.length) return null;
   return (
     <Panel id="islands" title="Islands" note={sites && `${plural(readyCount(sites), 'Island')} can take part now`}>
       <Alert error={error} />
-      {sites && <SiteTable sites={sites} />}
+      {sites && <SiteTable workloadId={workload.id} sites={sites} />}
       {isOwner && (
         <details class="invite below">
           <summary>Invite a site</summary>
-          <InviteSite workload={workload} who={who} onInvited={refresh} />
+          <InviteSite workload={workload} who={who} />
         </details>
       )}
     </Panel>

@@ -13,13 +13,14 @@ import { applicableConfig, configWords } from '../config-words';
 import { participantCount } from '../counts';
 import { basisWords } from '../evaluation';
 import { MetricWords } from '../components/metric-words';
+import { NotFound } from '../components/not-found';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
 import { Status } from '../components/status';
 import { BriefVerdict } from '../components/verdict';
 import { differences } from '../config-differences';
 import { labelOf } from '../config-labels';
-import { evaluationsCsv } from '../csv';
+import { evaluationsCsv, saveCsv } from '../csv';
 import { loadEvaluations, withEvaluators } from '../evaluators';
 import { formatDuration, plural, someNames } from '../format';
 import { comparedCurves, metricNames, roundsTrained } from '../metrics';
@@ -28,14 +29,13 @@ import { OFTEN, SELDOM, usePoll } from '../poll';
 import { isRecordLevel } from '../record-privacy';
 import { evaluatorCount, partialWords, resultRound } from '../result';
 import { Link, sessionPath, sessionsPath, workloadPath } from '../route';
-import { save } from '../save';
 import { isActive, type Round, type Session } from '../types';
 
 interface Compared extends Session {
   evaluated: Round | undefined; // has the evaluation of its result, or its newest one
 }
 
-// One that was deleted meanwhile is left out.
+// A session that was deleted, or is hidden from the caller, is left out.
 async function load(id: string, signal: AbortSignal): Promise<Compared[]> {
   try {
     const session = await getSession(id, signal);
@@ -156,9 +156,9 @@ export function Compare({ ids }: { ids: string[] }) {
         <Link to={sessionsPath()}>Sessions</Link>
       </p>
       <div class="page-head">
-        <PageTitle>Compare sessions</PageTitle>
+        <PageTitle>{sessions?.length === 0 ? 'Sessions not found' : 'Compare sessions'}</PageTitle>
         {sessions && names.length > 0 && (
-          <button type="button" class="button" onClick={() => save(new Blob([evaluationsCsv(sessions)], { type: 'text/csv' }), 'sessions.csv')}>
+          <button type="button" class="button" onClick={() => saveCsv(evaluationsCsv(sessions), 'sessions')}>
             <Icon name="download" />
             Export CSV
           </button>
@@ -166,11 +166,16 @@ export function Compare({ ids }: { ids: string[] }) {
       </div>
       <Alert error={error} />
       {!sessions && !error && <p class="loading">Loading …</p>}
-      {sessions && (
+      {sessions && <NotFound count={ids.length - sessions.length} noun="session" />}
+      {sessions && sessions.length > 0 && (
         <div class="main-column comparison">
           <Panel id="metrics" title="Evaluation" note="Model metrics after each round">
             <Banner subjects={caveats.map((caveat) => `${ids.join()} ${caveat}`)}>{caveats.join(' ')}</Banner>
-            {names.length === 0 ? <p class="empty">These sessions have no metrics yet.</p> : <MetricChart names={names} curvesOf={(name) => comparedCurves(sessions, name)} />}
+            {names.length === 0 ? (
+              <p class="empty">These sessions have no metrics that you may see.</p>
+            ) : (
+              <MetricChart names={names} curvesOf={(name) => comparedCurves(sessions, name)} />
+            )}
           </Panel>
           <Differences sessions={sessions} />
         </div>

@@ -1,7 +1,7 @@
 // Accounts that one may see, and the statement of one of them: one's own, unless another is chosen.
 import { useState } from 'preact/hooks';
 import type { Account } from '../account';
-import { findBalance, listBalances, listStatement, sessionNames } from '../calls';
+import { findBalance, listBalances, listStatement, listUnfinished, sessionNames } from '../calls';
 import { Alert } from '../components/alert';
 import { More } from '../components/more';
 import { PageTitle } from '../components/page-title';
@@ -9,9 +9,10 @@ import { PagedList, usePaged } from '../components/paging';
 import { Panel } from '../components/panel';
 import { SessionLink } from '../components/session-link';
 import { Time } from '../components/time';
-import { lineWords } from '../credit-words';
+import { lineWords, sessionCosts } from '../credit-words';
 import { formatCredits } from '../format';
 import { SELDOM, useKept, usePoll } from '../poll';
+import { useRemembered } from '../route';
 import type { Balance, StatementLine } from '../types';
 
 const STEP = 50;
@@ -19,18 +20,24 @@ const STEP = 50;
 interface Lines {
   lines: StatementLine[];
   names: Record<string, string>; // of their sessions
+  costs: Record<string, number>; // of those that have ended
 }
 
 async function loadLines(accountId: number, limit: number, signal: AbortSignal): Promise<Lines> {
+  // In this order, a session that ends meanwhile cannot count as ended without its refund.
+  const unfinished = (await listUnfinished(signal)).map(({ id }) => id);
   const lines = await listStatement(accountId, limit, signal);
-  return { lines, names: await sessionNames(lines.map(({ session_id }) => session_id), signal) };
+  const names = await sessionNames(lines.map(({ session_id }) => session_id), signal);
+  return { lines, names, costs: sessionCosts(lines, unfinished) };
 }
 
-function Line({ line, names }: { line: StatementLine; names: Lines['names'] }) {
+function Line({ line, names, costs }: { line: StatementLine } & Omit<Lines, 'lines'>) {
+  const cost = line.kind === 'reserve' ? costs[line.session_id ?? ''] : undefined;
   return (
     <tr>
       <td>
         {lineWords(line)} <SessionLink id={line.session_id} names={names} />
+        {cost !== undefined && `, which cost ${formatCredits(cost)}`}
       </td>
       <td class="cell-time optional">
         <Time at={line.at} />
@@ -44,7 +51,7 @@ function Line({ line, names }: { line: StatementLine; names: Lines['names'] }) {
   );
 }
 
-function Table({ holder, lines, names }: Lines & { holder: string }) {
+function Table({ holder, lines, names, costs }: Lines & { holder: string }) {
   return (
     <table class="list">
       <caption class="visually-hidden">Statement of {holder}, newest first</caption>
@@ -64,7 +71,7 @@ function Table({ holder, lines, names }: Lines & { holder: string }) {
       </thead>
       <tbody>
         {lines.map((line) => (
-          <Line key={line.entry_id} line={line} names={names} />
+          <Line key={line.entry_id} line={line} names={names} costs={costs} />
         ))}
       </tbody>
     </table>
@@ -135,7 +142,7 @@ async function loadAccount(id: number | null, who: Account, signal: AbortSignal)
 }
 
 export function CreditsPage({ who }: { who: Account }) {
-  const [id, setId] = useState<number | null>(null);
+  const [id, setId] = useRemembered<number | null>('account', null);
   const { data, error } = usePoll(`account ${id}`, (signal) => loadAccount(id, who, signal), () => SELDOM);
   const chosen = useKept(data);
   return (

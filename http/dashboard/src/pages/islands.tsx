@@ -1,5 +1,5 @@
 // Who is there, what each Island can train, and how the server is; administrators invite, suspend and remove.
-import { mayAdminister, mayWatch, type Account } from '../account';
+import { mayAdminister, maySeeHealth, mayWatch, type Account } from '../account';
 import { listHealth, listIslands } from '../calls';
 import { problemWords } from '../causes';
 import { Alert } from '../components/alert';
@@ -40,7 +40,6 @@ interface RowProps {
   counts: IslandOverview['counts'];
   find: (search: string) => void;
   mayAct: boolean;
-  onChange: () => void;
 }
 
 function Members({ island, counts, find }: RowProps) {
@@ -59,7 +58,7 @@ function Members({ island, counts, find }: RowProps) {
 }
 
 function Row(props: RowProps & { shown: IslandRow[] }) {
-  const { island, mayAct, onChange } = props;
+  const { island, mayAct } = props;
   const { host_id, state, last_seen, registered_at, client, suspend_reason, workloads, measured, problem } = island;
   const fit = measured ? measuredWords(measured) : '';
   return (
@@ -89,7 +88,7 @@ function Row(props: RowProps & { shown: IslandRow[] }) {
       </td>
       {mayAct && (
         <td class="end">
-          <IslandActions island={island} onChange={onChange} />
+          <IslandActions island={island} />
         </td>
       )}
     </tr>
@@ -129,13 +128,14 @@ function countWords(counts: IslandOverview['counts']): string {
 }
 
 function Watched({ who }: { who: Account }) {
-  const health = usePoll('health', listHealth, () => 5 * OFTEN);
-  const { data, error, refresh, paging } = usePaged('islands', listIslands, 2 * OFTEN);
+  const loadHealth = async (signal: AbortSignal) => (maySeeHealth(who) ? listHealth(signal) : null);
+  const health = usePoll('health', loadHealth, () => 5 * OFTEN);
+  const { data, error, paging } = usePaged('islands', listIslands, 2 * OFTEN);
   const { islands, counts = [], total: matches = 0 } = data ?? {};
   return (
     <>
       {health.data && <Health checks={health.data} />}
-      {mayAdminister(who) && <InviteIsland onInvited={refresh} />}
+      {mayAdminister(who) && <InviteIsland />}
       <Alert error={error ?? health.error} />
       {!islands && !error && <p class="loading">Loading …</p>}
       {(counts.length > 0 || paging.hasSearched) && (
@@ -145,7 +145,7 @@ function Watched({ who }: { who: Account }) {
         </div>
       )}
       {islands && islands.length > 0 && (
-        <Table islands={islands} counts={counts} find={paging.find} mayAct={mayAdminister(who)} onChange={refresh} />
+        <Table islands={islands} counts={counts} find={paging.find} mayAct={mayAdminister(who)} />
       )}
       <Pager paging={paging} total={matches} noun="Island" />
       {islands?.length === 0 && (
@@ -167,7 +167,10 @@ export function Islands({ who }: { who: Account }) {
         <Watched who={who} />
       ) : (
         <div class="panel empty">
-          <p>Your role is {who.role}. Only administrators and viewers can open this page. The page of each workload lists its Islands.</p>
+          <p>
+            Your role is {who.role}. Only administrators, auditors and viewers can open this page. The page of each
+            workload lists its Islands.
+          </p>
         </div>
       )}
     </>

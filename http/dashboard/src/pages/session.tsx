@@ -5,6 +5,7 @@ import { announce } from '../announce';
 import { ApiError } from '../api';
 import { followSession } from '../calls';
 import { Alert } from '../components/alert';
+import { ContinueButton } from '../components/continue-button';
 import { Controls } from '../components/controls';
 import { PageTitle } from '../components/page-title';
 import { StartAgain } from '../components/start-again';
@@ -52,7 +53,8 @@ export function SessionPage({ id, who }: { id: string; who: Account }) {
         <div class="buttons">
           {/* Creators see only their own sessions and those of their workloads, and may steer both. */}
           {session && mayCreate(who) && <Controls session={session} onChange={put} />}
-          {session && mayCreate(who) && !validated && <StartAgain session={session} />}
+          {session?.kind === 'training' && mayCreate(who) && <StartAgain session={session} />}
+          {session && mayCreate(who) && <ContinueButton session={session} />}
         </div>
       </div>
       <Alert error={error} />

@@ -1,5 +1,5 @@
 // All sessions that one may see, newest first.
-import { mayCreate, type Account } from '../account';
+import { mayCreate, mayWatch, type Account } from '../account';
 import { listSessions, listValidations, listWorkloads, type ListQuery } from '../calls';
 import { Alert } from '../components/alert';
 import { Checklist } from '../components/checklist';
@@ -15,8 +15,7 @@ import { Status } from '../components/status';
 import { Time } from '../components/time';
 import { RunParts } from '../components/validations';
 import { BriefVerdict } from '../components/verdict';
-import { formatCount, plural } from '../format';
-import { STATUS_WORDS } from '../phase';
+import { progressWords, STATUS_WORDS } from '../phase';
 import { OFTEN, SELDOM, useKept, usePoll, useSettled } from '../poll';
 import { inUseWords } from '../result';
 import {
@@ -79,6 +78,16 @@ interface RowOptions {
   marked: string[]; // ids of sessions to compare
   mark: (id: string) => void;
   isSortedByMetric: boolean;
+  nextParts: Map<string, string>; // by the id of the session that each continues
+}
+
+function Parts({ previous, next }: { previous: string | null | undefined; next: string | undefined }) {
+  return (
+    <>
+      {previous && <> · continues <Link to={sessionPath(previous)}>an earlier part</Link></>}
+      {next && <> · continued in <Link to={sessionPath(next)}>the next part</Link></>}
+    </>
+  );
 }
 
 // The session's own evaluation is lesser evidence than a judgement, but it explains the order by loss or accuracy.
@@ -95,7 +104,7 @@ function Result({ session, isSortedByMetric }: { session: SessionRow; isSortedBy
 }
 
 // The roles stay those of a table when a narrow screen lays it out otherwise.
-function Row({ session, marked, mark, isSortedByMetric }: { session: SessionRow } & RowOptions) {
+function Row({ session, marked, mark, isSortedByMetric, nextParts }: { session: SessionRow } & RowOptions) {
   const done = session.rounds_done;
   return (
     <tr role="row">
@@ -106,6 +115,7 @@ function Row({ session, marked, mark, isSortedByMetric }: { session: SessionRow 
         <Link to={sessionPath(session.id)}>{session.name}</Link>
         <span class="muted">
           {session.workload} · {session.owner}
+          <Parts previous={session.continues} next={nextParts.get(session.id)} />
         </span>
       </th>
       <td role="cell" class="cell-status">
@@ -113,9 +123,7 @@ function Row({ session, marked, mark, isSortedByMetric }: { session: SessionRow 
       </td>
       <td role="cell" class="cell-progress">
         <RoundsBar done={done} total={session.total_rounds} label={`Rounds completed in ${session.name}`} status={session.status} />
-        <span class="muted">
-          {formatCount(done)} of {plural(session.total_rounds, 'round')}
-        </span>
+        <span class="muted">{progressWords(done, session.total_rounds)}</span>
       </td>
       <td role="cell" class="cell-metrics">
         <Result session={session} isSortedByMetric={isSortedByMetric} />
@@ -201,10 +209,18 @@ function Table({ sessions, ...options }: { sessions: Listed[] } & RowOptions) {
   );
 }
 
-function Empty({ at: { status, workload, search }, who }: { at: At; who: Account }) {
+function emptyWords({ status, workload, search }: At, who: Account): string {
+  const sessions = mayWatch(who) ? 'sessions' : 'sessions that you may see';
+  if (search) return `No ${sessions} match your search.`;
+  if (status) return `No ${sessions} have the status “${status}”.`;
+  return workload ? `Workload “${workload}” has no ${sessions}.` : `There are no ${sessions}.`;
+}
+
+function Empty({ at, who }: { at: At; who: Account }) {
+  const { status, search } = at;
   return (
     <div class="panel empty">
-      <p>{search ? 'No sessions match your search.' : status ? `No sessions have the status “${status}”.` : workload ? `Workload “${workload}” has no sessions yet.` : 'There are no sessions yet.'}</p>
+      <p>{emptyWords(at, who)}</p>
       {!status && !search && mayCreate(who) && (
         <Link to={startPath} class="button primary">
           Start a session
@@ -248,7 +264,8 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
   const isFirstVisit = sessions?.length === 0 && !status && !workload && !search && mayCreate(who);
   useScrollBack(sessions !== undefined);
   const mark = (id: string) => setMarked(marked.includes(id) ? marked.filter((other) => other !== id) : [...marked, id]);
-  const rowOptions = { marked, mark, isSortedByMetric: order === 'loss' || order === 'accuracy' };
+  const nextParts = new Map(sessions?.flatMap(({ id, continues }) => (continues ? [[continues, id]] : [])));
+  const rowOptions = { marked, mark, nextParts, isSortedByMetric: order === 'loss' || order === 'accuracy' };
   return (
     <>
       <div class="page-head">

@@ -1,6 +1,6 @@
 // Who are you? A token, pasted or from a file, tried on the server before it is kept.
 import { useEffect, useState } from 'preact/hooks';
-import { farewell, readToken, signIn, VISITOR } from '../account';
+import { readToken, signIn, signInNotice, VISITOR } from '../account';
 import { ApiError, describe } from '../api';
 import { tryToken } from '../calls';
 import { Field, controlId } from '../components/field';
@@ -39,7 +39,7 @@ function Visit() {
 }
 
 export function SignIn() {
-  const reason = useStore(farewell);
+  const reason = useStore(signInNotice);
   const [text, setText] = useState('');
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<string>();
@@ -71,7 +71,7 @@ export function SignIn() {
       <PageTitle>Sign in</PageTitle>
       {reason && (
         <div class="alert" role="alert">
-          You were signed out. {reason}
+          {reason}
         </div>
       )}
       <form onSubmit={submit} noValidate>

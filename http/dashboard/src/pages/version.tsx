@@ -1,5 +1,6 @@
 // One model version: how to use it, and its model card.
-import { mayDownload, type Account } from '../account';
+import { useState } from 'preact/hooks';
+import { mayDownload, maySteer, type Account } from '../account';
 import { getProvenance, getVersion, getWorkload, sessionNames } from '../calls';
 import { usesOf } from '../commands';
 import { useServerUrl } from '../server-url';
@@ -9,14 +10,16 @@ import { Download } from '../components/download';
 import { FedSetup } from '../components/fed-setup';
 import { Marks } from '../components/marks';
 import { ModelCard } from '../components/model-card';
-import { PageTitle } from '../components/page-title';
+import { NotFound } from '../components/not-found';
+import { focusPageTitle, PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
 import { Coefficients, Performance } from '../components/performance';
+import { RollbackButton, RollbackDialog } from '../components/rollback';
 import { ValidateButton } from '../components/validate-button';
 import { Validations } from '../components/validations';
 import { predictionWords } from '../invitation';
 import { SELDOM, usePoll } from '../poll';
-import { hasFailedTest } from '../result';
+import { hasFailedTest, isDiscouraged } from '../result';
 import { Link, workloadPath, workloadsPath } from '../route';
 import { isPart, type Provenance, type Version, type Workload } from '../types';
 import { isUntrained } from '../version-marks';
@@ -64,14 +67,30 @@ function titleOf(version: Version, workload: Workload): string {
 function UsePanel(props: { workload: Workload; version: Version; facts: Provenance; who: Account }) {
   const { workload, version, facts: { recipe, judgement }, who } = props;
   const uses = <Uses workload={workload} version={version} recipe={recipe} who={who} />;
-  if (!hasFailedTest(judgement)) return <Panel id="use" title={titleOf(version, workload)}>{uses}</Panel>;
+  if (!isDiscouraged(judgement, version)) return <Panel id="use" title={titleOf(version, workload)}>{uses}</Panel>;
   return (
-    <Panel id="use" title="This version failed its test">
+    <Panel id="use" title={`This version ${hasFailedTest(judgement) ? 'failed its test' : 'is not recommended'}`}>
       <details>
         <summary>Use it anyway</summary>
         {uses}
       </details>
     </Panel>
+  );
+}
+
+function Actions({ workload, version, who }: { workload: Workload; version: Version; who: Account }) {
+  const [isAsking, setAsking] = useState(false);
+  const head = workload.current_version;
+  const close = (isDone: boolean) => {
+    setAsking(false);
+    if (isDone) setTimeout(focusPageTitle);
+  };
+  return (
+    <div class="buttons">
+      {maySteer(who, workload) && <RollbackButton version={version} head={head} onClick={() => setAsking(true)} />}
+      {isAsking && <RollbackDialog version={version} head={head} workload={workload.name} onClose={close} />}
+      <ValidateButton workload={workload} version={version} who={who} />
+    </div>
   );
 }
 
@@ -88,10 +107,11 @@ export function VersionPage({ workloadId, number, who }: { workloadId: number; n
           <PageTitle>{model ? `${model.workload.name}, version ${number}` : model === null ? 'Model version not found' : 'Model version'}</PageTitle>
           {model && <Marks version={model.version} />}
         </div>
-        {model && <ValidateButton workload={model.workload} version={model.version} who={who} />}
+        {model && <Actions workload={model.workload} version={model.version} who={who} />}
       </div>
       <Alert error={error} />
       {model === undefined && !error && <p class="loading">Loading …</p>}
+      {model === null && <NotFound noun="model version" />}
       {model?.facts.recipe === 'regression' && (
         <Coefficients workloadId={workloadId} workload={model.workload.name} number={number} />
       )}

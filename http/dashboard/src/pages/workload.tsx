@@ -1,11 +1,11 @@
 // One workload: its Islands, its versions, and who may use them.
-import { mayCreate, mayDownload, type Account } from '../account';
+import { isIsland, mayDownload, maySteer, mayTrain, type Account } from '../account';
 import { getCurrent, getWorkload } from '../calls';
 import { Alert } from '../components/alert';
 import { BaseModel } from '../components/base-model';
 import { DepartedSites } from '../components/departed-sites';
+import { NotFound } from '../components/not-found';
 import { PageTitle } from '../components/page-title';
-import { Panel } from '../components/panel';
 import { StartButton } from '../components/start-button';
 import { Task } from '../components/task';
 import { Time } from '../components/time';
@@ -13,13 +13,14 @@ import { ValidateButton } from '../components/validate-button';
 import { Validations } from '../components/validations';
 import { Verdict, VersionResult } from '../components/verdict';
 import { VersionTree } from '../components/version-tree';
+import { WorkloadAccess } from '../components/workload-access';
 import { WorkloadIslands } from '../components/workload-islands';
 import { SELDOM, usePoll } from '../poll';
 import { termsWords } from '../record-privacy';
 import { sizeWords } from '../regression';
 import { Link, sessionsPath, versionPath, workloadsPath } from '../route';
 import type { Version, Workload } from '../types';
-import { isUntrained } from '../version-marks';
+import { isUntrained, withoutVersion } from '../version-marks';
 
 interface Model {
   workload: Workload;
@@ -31,14 +32,14 @@ async function loadModel(id: number, signal: AbortSignal): Promise<Model | null>
   return workload ? { workload, version } : null;
 }
 
-function Facts({ model: { workload, version } }: { model: Model }) {
+function Facts({ model: { workload, version }, who }: { model: Model; who: Account }) {
   return (
     <section class="panel" aria-label="Overview">
       {version?.judgement && <Verdict judgement={version.judgement} />}
       <dl class="facts first">
         <div>
           <dt>Current version</dt>
-          <dd>{version ? version.version : 'none'}</dd>
+          <dd>{version ? version.version : withoutVersion(who)}</dd>
         </div>
         {version && !version.judgement && (
           <div>
@@ -94,33 +95,6 @@ function Facts({ model: { workload, version } }: { model: Model }) {
   );
 }
 
-function Access({ workload }: { workload: Workload }) {
-  return (
-    <Panel id="users" title="Access">
-      <dl class="meaning">
-        <div>
-          <dt>Download and roll back</dt>
-          <dd>{workload.owner} and administrators. Other creators can download the versions that their own sessions produced.</dd>
-        </div>
-        <div>
-          <dt>Start sessions</dt>
-          <dd>Anyone with the creator role. The result becomes a new model version of this workload.</dd>
-        </div>
-        <div>
-          <dt>Take part in training</dt>
-          <dd>Islands that have accepted this workload. They receive the model versions of the sessions that they take part in.</dd>
-        </div>
-        {workload.training?.base && (
-          <div>
-            <dt>Download the base model</dt>
-            <dd>Once it is uploaded: anyone who can download or receive a model version, and invited sites.</dd>
-          </div>
-        )}
-      </dl>
-    </Panel>
-  );
-}
-
 export function WorkloadPage({ id, who }: { id: number; who: Account }) {
   const { data: model, error } = usePoll(`model ${id}`, (signal) => loadModel(id, signal), () => SELDOM);
   return (
@@ -142,21 +116,24 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
             </Link>
           )}
           {model?.version && <ValidateButton workload={model.workload} version={model.version} who={who} />}
-          {model?.version && mayCreate(who) && <StartButton workloadId={id} isPrimary />}
+          {model?.version && mayTrain(who, model.workload) && <StartButton workloadId={id} isPrimary />}
         </div>
       </div>
       <Alert error={error} />
       {model === undefined && !error && <p class="loading">Loading …</p>}
+      {model === null && <NotFound noun="workload" />}
       {model && (
         <div class="main-column">
-          <Facts model={model} />
+          <Facts model={model} who={who} />
           {model.workload.training && <Task training={model.workload.training} />}
           {model.workload.training?.base && <BaseModel workload={model.workload} who={who} />}
-          {who.role !== 'island' && <DepartedSites workloadId={id} current={model.version?.version} />}
+          {!isIsland(who) && (
+            <DepartedSites workloadId={id} current={model.version?.version} isOwner={maySteer(who, model.workload)} />
+          )}
           <Validations workloadId={id} />
           <WorkloadIslands workload={model.workload} who={who} />
           <VersionTree title="Model versions" workload={model.workload} mark={String(model.version?.version)} />
-          <Access workload={model.workload} />
+          <WorkloadAccess workload={model.workload} who={who} />
         </div>
       )}
     </>

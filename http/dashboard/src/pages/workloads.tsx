@@ -10,6 +10,7 @@ import { OFTEN, usePoll } from '../poll';
 import { sizeWords } from '../regression';
 import { Link, workloadPath } from '../route';
 import type { Version, Workload } from '../types';
+import { withoutVersion } from '../version-marks';
 
 interface Model {
   workload: Workload;
@@ -22,14 +23,14 @@ async function loadModels(signal: AbortSignal): Promise<Model[]> {
   return workloads.map((workload) => ({ workload, version: versions.get(workload.id) }));
 }
 
-function Row({ model: { workload, version } }: { model: Model }) {
+function Row({ model: { workload, version }, who }: { model: Model; who: Account }) {
   return (
     <tr>
       <th scope="row">
         <Link to={workloadPath(workload.id)}>{workload.name}</Link>
         <span class="muted">{workload.owner}</span>
       </th>
-      <td>{version ? `Version ${version.version}` : 'no version yet'}</td>
+      <td>{version ? `Version ${version.version}` : withoutVersion(who)}</td>
       <td class="cell-metrics">
         {version ? <VersionResult version={version} /> : '–'}
       </td>
@@ -41,7 +42,7 @@ function Row({ model: { workload, version } }: { model: Model }) {
   );
 }
 
-function Table({ models }: { models: Model[] }) {
+function Table({ models, who }: { models: Model[]; who: Account }) {
   return (
     <table class="list boxed workloads">
       <caption class="visually-hidden">Workloads by name</caption>
@@ -60,7 +61,7 @@ function Table({ models }: { models: Model[] }) {
       </thead>
       <tbody>
         {models.map((model) => (
-          <Row key={model.workload.id} model={model} />
+          <Row key={model.workload.id} model={model} who={who} />
         ))}
       </tbody>
     </table>
@@ -76,7 +77,7 @@ export function Workloads({ who }: { who: Account }) {
       </div>
       <Alert error={error} />
       {!models && !error && <p class="loading">Loading …</p>}
-      {models && models.length > 0 && <Table models={models} />}
+      {models && models.length > 0 && <Table models={models} who={who} />}
       {models?.length === 0 && <p class="empty">There are no workloads yet.</p>}
       {models && mayCreate(who) && (
         <details class="panel invite below" open={models.length === 0}>

@@ -1,7 +1,8 @@
 // The config that the session runs with: what was given, completed by defaults.
+import { account, mayCreate } from '../account';
 import { getWorkload } from '../calls';
-import { quoted } from '../commands';
 import { useServerUrl } from '../server-url';
+import { Command } from '../components/command';
 import { Icon } from '../components/icon';
 import { Panel } from '../components/panel';
 import { SettingsText } from '../components/settings-text';
@@ -10,9 +11,13 @@ import { applicableConfig, configWords } from '../config-words';
 import { SELDOM, usePoll } from '../poll';
 import { fileName, saveJson } from '../save';
 import { requestOf } from '../session-request';
+import { useStore } from '../store';
 import type { SectionProps } from './section';
 
+const START = 'To start a session from the file';
+
 export function ConfigList({ session }: SectionProps) {
+  const who = useStore(account)!;
   const url = useServerUrl();
   const { data: workload } = usePoll(`workload of ${session.id}`, (signal) => getWorkload(session.workload_id, signal), () => SELDOM);
   const keys = Object.keys(applicableConfig(session.config, workload?.training?.recipe)).sort((a, b) => labelOf(a).localeCompare(labelOf(b)));
@@ -33,9 +38,12 @@ export function ConfigList({ session }: SectionProps) {
           Save settings
         </button>
       </p>
-      <p class="note" hidden={!url}>
-        To start a session from the file: <code>{`fed session start --config ${quoted(`@${fileName(session.name)}.json`)} --url ${url}`}</code>
-      </p>
+      {url && mayCreate(who) && (
+        <>
+          <p class="note below">{START}:</p>
+          <Command label={START}>{`fed session start --config @${fileName(session.name)}.json --url ${url}`}</Command>
+        </>
+      )}
     </Panel>
   );
 }

@@ -1,5 +1,6 @@
 // What a session with a price costs: what is reserved for it, paid so far and to
 // whom, and what went back.
+import { account, isIsland } from '../account';
 import { ifAllowed } from '../api';
 import { listBudgetWarnings, listEarnings } from '../calls';
 import { Fact } from '../components/fact';
@@ -10,7 +11,8 @@ import { priceWords } from '../credit-words';
 import { eventText } from '../event-words';
 import { formatCount, formatCredits } from '../format';
 import { OFTEN, SELDOM, usePoll } from '../poll';
-import { isActive, type Earning, type Price, type Session, type SessionCredits } from '../types';
+import { useStore } from '../store';
+import { isActive, type Earning, type Price, type SessionCredits } from '../types';
 import type { SectionProps } from './section';
 
 function Earnings({ earnings }: { earnings: Earning[] }) {
@@ -41,7 +43,18 @@ function Earnings({ earnings }: { earnings: Earning[] }) {
   );
 }
 
-function Account({ session, credits }: { session: Session; credits: SessionCredits }) {
+function Totals({ credits }: { credits: SessionCredits }) {
+  return (
+    <dl class="facts credits">
+      <Fact name="Reserved at the start" value={formatCredits(credits.reserved)} />
+      <Fact name="Paid so far" value={formatCredits(credits.paid)} />
+      <Fact name="Left in escrow" value={formatCredits(credits.left)} />
+      <Fact name="Refunded" value={formatCredits(credits.refunded)} />
+    </dl>
+  );
+}
+
+function Account({ session }: SectionProps) {
   const [key, period] = [`${session.id} ${isActive(session)}`, isActive(session) ? OFTEN : SELDOM];
   const earnings = usePaged(`earnings ${key}`, (page, signal) => listEarnings(session.id, page, signal), period);
   const { data: warning } = usePoll(
@@ -57,17 +70,15 @@ function Account({ session, credits }: { session: Session; credits: SessionCredi
           {eventText(warning)}
         </p>
       )}
-      <dl class="facts credits">
-        <Fact name="Reserved at the start" value={formatCredits(credits.reserved)} />
-        <Fact name="Paid so far" value={formatCredits(credits.paid)} />
-        <Fact name="Left in escrow" value={formatCredits(credits.left)} />
-        <Fact name="Refunded" value={formatCredits(credits.refunded)} />
-      </dl>
+      {session.credits ? <Totals credits={session.credits} /> : <p class="note">Only your own earnings are shown.</p>}
       <PagedList list={earnings} noun="Island">{(rows) => <Earnings earnings={rows} />}</PagedList>
     </Panel>
   );
 }
 
 export function Credits({ session }: SectionProps) {
-  return session.credits ? <Account session={session} credits={session.credits} /> : null;
+  const who = useStore(account)!;
+  // An Island gets no totals, but may read its own earnings.
+  const isPaid = isIsland(who) ? Object.keys(session.config.price ?? {}).length > 0 : Boolean(session.credits);
+  return isPaid ? <Account session={session} /> : null;
 }

@@ -23,7 +23,7 @@ function Line({ event, broken, isNoisy }: { event: BriefEvent; broken: boolean; 
       <Icon name={toneIcon[tone]} />
       <span>
         {eventText(event, isNoisy)}
-        {event.times && ` (${event.times} times)`}
+        {event.times && ` (the last of ${event.times} times)`}
         {broken && <strong> The hash chain is broken here.</strong>}
       </span>
       <Time at={event.at} />

@@ -1,5 +1,6 @@
 // The metrics that Islands report: the mean, or each Island beside it.
 import { useState } from 'preact/hooks';
+import { account, isIsland } from '../account';
 import { getVersion, getWorkload, listIslandMetrics } from '../calls';
 import { MetricChart } from '../components/metric-chart';
 import { Panel } from '../components/panel';
@@ -13,6 +14,7 @@ import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
 import { roundsDone } from '../phase';
 import { isRecordLevel } from '../record-privacy';
 import { headlineMetric } from '../result';
+import { useStore } from '../store';
 import type { SectionProps } from './section';
 
 const MOST = 10; // more curves cannot be told apart
@@ -37,6 +39,7 @@ function usePublishedRound({ kind, workload_id, result_version }: SectionProps['
 }
 
 function Curves({ session }: SectionProps) {
+  const who = useStore(account)!;
   const [isSplit, setSplit] = useState(false);
   const names = metricNames(session.rounds);
   const hosts = names[0] === undefined ? [] : tellingIslands(session.participants, names[0], MOST);
@@ -56,7 +59,7 @@ function Curves({ session }: SectionProps) {
   return (
     <Panel id="metrics" title="Metrics" note={names.length > 0 && `${curveBasis(session.rounds.map((round) => round.evaluation))}${evaluatedOn}`}>
       {names.length === 0 ? (
-        <p class="empty no-chart">{withoutMetrics(session)}</p>
+        <p class="empty no-chart">{withoutMetrics(session, isIsland(who))}</p>
       ) : (
         <MetricChart names={names} initial={isRegression ? 'loss' : (headlineMetric(session) ?? 'accuracy')}
           curvesOf={(name) => withPublished(curvesOf(name), published)}

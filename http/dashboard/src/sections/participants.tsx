@@ -1,7 +1,9 @@
 // A card for each Island that takes part. Many are summarised by status, with cards on request.
 import { useState } from 'preact/hooks';
+import { account, isIsland } from '../account';
 import { getSession } from '../calls';
 import { causeOf, mainCauses } from '../causes';
+import { useNow } from '../clock';
 import { MetricWords } from '../components/metric-words';
 import { Panel } from '../components/panel';
 import { Status } from '../components/status';
@@ -13,11 +15,20 @@ import { participantStatus } from '../phase';
 import { SELDOM, usePoll, useSettled } from '../poll';
 import { isRecordLevel } from '../record-privacy';
 import { cardMetrics, headlineMetric } from '../result';
+import { useStore } from '../store';
 import { isActive, type Participant, type ParticipantStatus, type Session } from '../types';
+import { isUnresponsive } from '../waiting';
 import type { SectionProps } from './section';
 
 const MANY = 12;
 const MOST_FOUND = 20;
+
+// The coordinator keeps an Island's status until it drops out, which can take the rest of a round.
+function CardStatus({ who, session }: SectionProps & { who: Participant }) {
+  const now = useNow();
+  const isSilent = now !== null && isUnresponsive(session, who, now);
+  return <Status status={isSilent ? 'silent' : participantStatus(session, who.status)} />;
+}
 
 function Card({ who, session, isExplained }: { who: Participant; session: Session; isExplained: boolean }) {
   const isNoisy = isRecordLevel(session.privacy);
@@ -28,7 +39,7 @@ function Card({ who, session, isExplained }: { who: Participant; session: Sessio
     <li class={`card card-${who.status}`} data-host={who.host_id}>
       <div class="card-head">
         <h3>{who.host_id}</h3>
-        <Status status={participantStatus(session, who.status)} />
+        <CardStatus who={who} session={session} />
       </div>
       {who.reason && !isExplained && <p class="reason">{causeOf(who.reason)}</p>}
       <p class="muted">
@@ -89,7 +100,8 @@ function Crowd({ session }: SectionProps) {
 export function Participants({ session }: SectionProps) {
   const { participants } = session;
   const [count, dropped] = [participantCount(session), participantCount(session, 'dropped')];
-  const note = count > 0 && `${plural(count, 'Island')}${dropped ? `, ${dropped} dropped out` : ''}`;
+  const counted = count > 0 && `${plural(count, 'Island')}${dropped ? `, ${dropped} dropped out` : ''}`;
+  const note = isIsland(useStore(account)!) ? 'Other Islands are hidden from you' : counted;
   return (
     <Panel id="participants" title="Participants" note={note}>
       {participants.length === 0 && <p class="empty">No Island has been invited yet.</p>}

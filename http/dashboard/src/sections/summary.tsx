@@ -1,23 +1,23 @@
 // The top of a session's page: its result, or else its progress and what it is waiting for.
-import { account, mayCreate, mayDownload } from '../account';
+import { account, mayDownload } from '../account';
 import { getVersion, workloadOwner } from '../calls';
 import { mainCauses } from '../causes';
 import { useNow } from '../clock';
-import { serverUrl } from '../commands';
 import { Banner } from '../components/banner';
-import { Command } from '../components/command';
 import { Countdown } from '../components/countdown';
 import { MissingIslands } from '../components/missing-islands';
 import { RoundsBar } from '../components/progress';
 import { Verdict } from '../components/verdict';
-import { formatCount, plural, someNames } from '../format';
-import { phaseOf, roundsDone } from '../phase';
+import { useIsStale } from '../connection';
+import { plural, someNames } from '../format';
+import { phaseOf, roundsDone, roundsText } from '../phase';
 import { SELDOM, usePoll } from '../poll';
-import { earlierRoundWords, hasFailedTest, messageWords, protectionWords, reasonWords, toneOf } from '../result';
+import { earlierRoundWords, isDiscouraged, messageWords, reasonWords, toneOf } from '../result';
 import { Link, versionPath, workloadPath } from '../route';
 import { useStore } from '../store';
 import { isActive, type Judgement, type Session } from '../types';
 import { secondsLeft, timeLeftWords, waitingFor } from '../waiting';
+import { Ending } from './ending';
 import type { SectionProps } from './section';
 
 function Notices({ session }: SectionProps) {
@@ -54,53 +54,42 @@ function Recruiting({ session: { recruiting, workload, workload_id } }: SectionP
 
 // These three follow the clock, so that the rest of the page need not.
 function TimeLeft({ session }: SectionProps) {
-  const seconds = secondsLeft(session, useNow());
+  const now = useNow();
+  const seconds = now === null ? null : secondsLeft(session, now);
   return seconds === null ? null : <span class="muted">, {timeLeftWords(seconds)}</span>;
 }
 
 // Beside an estimate of the time left, a later deadline would seem to contradict it.
 function Deadline({ session, deadline }: SectionProps & { deadline: string }) {
   const now = useNow();
+  if (now === null) return null;
   const seconds = secondsLeft(session, now);
   return seconds !== null && now + 1000 * seconds < Date.parse(deadline) ? null : <Countdown deadline={deadline} />;
 }
 
 function WaitingFor({ session }: SectionProps) {
-  const waiting = waitingFor(session, useNow());
+  const now = useNow();
+  const waiting = now === null ? null : waitingFor(session, now);
   return waiting?.isStuck ? <Banner subjects={[`${session.current_round} ${waiting.text}`]}>{waiting.text}</Banner> : <p class="reason waiting">{waiting?.text}</p>;
-}
-
-function Ending({ session: { ending } }: SectionProps) {
-  const who = useStore(account)!;
-  if (!ending) return null;
-  return (
-    <div class="ending" data-testid="ending">
-      <p><strong>{ending.text}.</strong></p>
-      {mayCreate(who) && ending.next_steps.map(({ text, command }) => (
-        <div key={command}>
-          <p class="muted">{text}:</p>
-          <Command label={text}>{`${command} --url ${serverUrl()}`}</Command>
-        </div>
-      ))}
-    </div>
-  );
 }
 
 function Progress({ session }: SectionProps) {
   const done = roundsDone(session);
   const phase = phaseOf(session);
+  const isLastKnown = useIsStale() && isActive(session);
   return (
     <section class="panel summary" aria-label="Progress">
       <div class="overview-line">
         <p class="headline" data-testid="phase">
           {session.outcome?.headline ?? phase.text}
+          {isLastKnown && ' (last known)'}
         </p>
         {phase.deadline && <Deadline session={session} deadline={phase.deadline} />}
       </div>
       <div class="overview-line">
         <RoundsBar done={done} total={session.total_rounds} label="Rounds completed" status={session.status} />
         <p class="rounds">
-          <strong>{formatCount(done)}</strong> of {plural(session.total_rounds, 'round')}
+          {roundsText(session)}
           {isActive(session) && <TimeLeft session={session} />}
         </p>
       </div>
@@ -124,19 +113,19 @@ function Result({ session, judgement }: SectionProps & { judgement: Judgement })
   const who = useStore(account)!;
   const { data } = usePoll(`result ${session.id}`, (signal) => loadResult(session, signal), () => SELDOM);
   const earlier = data && earlierRoundWords(session, data.version);
-  const mayUse = data?.version.status === 'ready' && mayDownload(who, data.version, data);
+  const mayUse =
+    data?.version.status === 'ready' && mayDownload(who, data.version, data) && !isDiscouraged(judgement, data.version);
   const look = mayUse && toneOf(judgement) !== 'warn' ? 'button primary' : 'button';
   return (
     <section class={`panel summary result tone-${toneOf(judgement)}`} aria-label="Result">
       <div class="result-line">
         <Verdict judgement={judgement}>
-          <p>Trained {protectionWords(session.privacy, Boolean(session.secure_aggregation))}.</p>
           {earlier && <p>{earlier}</p>}
           <Notices session={session} />
         </Verdict>
         {data && (
           <Link to={versionPath(session.workload_id, data.version.version)} class={look}>
-            {mayUse && !hasFailedTest(judgement) ? 'Use this model' : 'Model card'}
+            {mayUse ? 'Use this model' : 'Model card'}
           </Link>
         )}
       </div>
