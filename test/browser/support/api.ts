@@ -1,6 +1,6 @@
 // Sessions, made and ended without the page, for tests that are not about that.
 import { expect, type APIRequestContext } from '@playwright/test';
-import { env } from './env';
+import { env, holdRound } from './env';
 
 const API = '/api/v1/federated';
 const headers = { Authorization: `Bearer ${env.tokens.creator}` };
@@ -55,6 +55,19 @@ export async function runSession(request: APIRequestContext, name: string, round
   const { id } = await startSession(request, name, rounds, config);
   await waitForStatus(request, id, 'completed');
   return getSession(request, id);
+}
+
+// The session is cancelled in the second of its three rounds.
+export async function interruptSession(request: APIRequestContext, name: string): Promise<SessionDocument> {
+  const release = holdRound(2);
+  try {
+    const { id } = await startSession(request, name, 3, { min_participants: 3, make_current: 'always' });
+    await expect.poll(async () => (await getSession(request, id)).current_round).toBe(2);
+    await cancelSession(request, id);
+    return await getSession(request, id);
+  } finally {
+    release();
+  }
 }
 
 export async function currentVersion(request: APIRequestContext): Promise<number> {

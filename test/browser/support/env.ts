@@ -23,6 +23,7 @@ export const env = {
   trustFile: need('FED_TRUST_FILE'), // the identity keys that this Island has verified
   sqlCommand: need('FED_SQL'), // a program that runs the SQL in its argument as superuser
   folder: need('FED_FOLDER'), // has base.safetensors, data/ and examples/
+  python: process.env.FED_PYTHON ?? 'python3', // has the Python package's dependencies
   screenshots: process.env.FEDERATED_SCREENSHOTS ?? null, // a directory; without it no pictures are taken
   readmePicture: process.env.FEDERATED_README_PICTURE === '1',
   chromium: process.env.FED_CHROMIUM ?? '/usr/bin/chromium-headless-shell',

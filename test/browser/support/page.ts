@@ -48,3 +48,12 @@ export async function submitSession(page: Page): Promise<object> {
   await page.getByRole('button', { name: 'Start the session' }).click();
   return ((await sent).postDataJSON() as { config: object }).config;
 }
+
+// Another user, without loading the page again.
+export async function visitAs(page: Page, token: string, path: string): Promise<void> {
+  await page.evaluate((url) => {
+    history.pushState(null, '', url);
+    dispatchEvent(new Event('popstate'));
+    dispatchEvent(new Event('hashchange'));
+  }, `${path}#token=${token}`);
+}

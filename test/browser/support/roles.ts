@@ -1,6 +1,7 @@
 // Opens pages in one role after another, without loading the dashboard again.
 import { expect, type Page } from '@playwright/test';
 import { env, sql } from './env';
+import { visitAs } from './page';
 
 export type Visit = [path: string, text: string | RegExp];
 
@@ -20,7 +21,7 @@ export async function countRequests(page: Page): Promise<void> {
 }
 
 // One answer can lead to the next request, so the page must be idle several times in a row.
-function untilIdle(page: Page): Promise<void> {
+export function untilIdle(page: Page): Promise<void> {
   return page.evaluate(async () => {
     for (let idle = 0; idle < 4; idle = Reflect.get(window, 'pending') === 0 ? idle + 1 : 0) {
       await new Promise((resolve) => setTimeout(resolve, 50));
@@ -32,13 +33,9 @@ function untilIdle(page: Page): Promise<void> {
 export async function expectPages(page: Page, token: string, visits: Visit[]): Promise<string[]> {
   const { role } = JSON.parse(atob(token.split('.')[1]!.replace(/-/g, '+').replace(/_/g, '/'))) as { role: string };
   const guides: string[] = [];
-  for (const [place, [path, text]] of visits.entries()) {
+  for (const [path, text] of visits) {
     const label = `${role} at ${path}`;
-    await page.evaluate((url) => {
-      history.pushState(null, '', url);
-      dispatchEvent(new Event('popstate'));
-      dispatchEvent(new Event('hashchange'));
-    }, `/training/${path}${place === 0 ? `#token=${token}` : ''}`);
+    await visitAs(page, token, `/training/${path}`);
     await expect(page.getByRole('main'), label).toContainText(text);
     await untilIdle(page);
     const found = await page.evaluate(() => ({

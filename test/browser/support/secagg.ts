@@ -44,6 +44,10 @@ export function addUnattendedWorkload(name: string): string {
   return id;
 }
 
+// Runs SQL as one of these Islands.
+export const asUnattended = (n: number, call: string): string =>
+  sql(`SET SESSION AUTHORIZATION unattended_${n}; SELECT ${call}`);
+
 const asEach = (call: string): string =>
   [1, 2, 3].map((n) => `SET SESSION AUTHORIZATION unattended_${n}; SELECT ${call};`).join('');
 

@@ -206,6 +206,13 @@ test('the demo keeps the promises of the service, and Ctrl-C leaves nothing', as
       kill('island-b');
       expect(await finished({ id })).toMatchObject({ status: 'failed', reason_details: [{ code: 'dropped_out' }] });
     });
+
+    await test.step('the ending’s command names the address of the demo’s login', async () => {
+      await page.goto(origin() + sessionPath(id));
+      const command = await page.getByRole('region', { name: 'To see which Islands can train' }).innerText();
+      expect(shell(`${printed(/export PATH=.*/)}\n${command}`)).toContain('island-a');
+      await page.goto('about:blank');
+    });
   } finally {
     if (demo.exitCode === null) process.kill(-demo.pid!, 'SIGINT');
     await exited;

@@ -57,7 +57,7 @@ async function train(page: Page, baseline: string, learningRate = ''): Promise<v
   await expect(page.getByText('2 of 2 Islands ready')).toBeVisible();
   await step(page).getByRole('button').click();
   await expect(page.getByText('2 Islands can take part now: north and south.')).toBeVisible();
-  await expect(page.getByLabel('Rounds', { exact: true })).toHaveValue('10');
+  await expect(page.getByLabel('Rounds', { exact: true })).toHaveAttribute('placeholder', '10');
   await page.getByLabel('Rounds', { exact: true }).fill('2');
   await page.getByLabel('Learning rate', { exact: true }).fill(learningRate);
   await page.getByRole('button', { name: 'Start the session' }).click();
@@ -139,7 +139,7 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
     await page.getByLabel('Workload name').fill('returns');
     await page.getByLabel('Column to predict').fill('returned');
     await createWorkload(page, lead);
-    expect(sql('SELECT dp_mode FROM federated_api.workloads')).toBe('record');
+    expect(sql("SELECT training ->> 'recipe' FROM federated.workloads")).toBe('table');
 
     for (const [place, name] of SITES.entries()) {
       const { message, commands, code } = await invite(page, name);
@@ -155,7 +155,7 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
     await expectGoodLooks(page, 'checklist');
 
     await train(page, 'predicting the class frequencies');
-    await expect(result(page)).toContainText(/ on \d+ held-out rows.*Trained without differential privacy/);
+    await expect(result(page)).toContainText(/ on \d+ held-out rows.*This session ran without differential privacy/);
     for (const part of [charts(page), cards(page).last()]) await expect(part).toBeInViewport({ ratio: 1 });
     await expect(charts(page)).toHaveAccessibleName(/^Chart of auc/);
     await expect(page.getByTestId('ending')).toContainText('fed ask returns --file test.csv --record');

@@ -167,7 +167,7 @@ test('credits: reserved, paid, the budget that runs low, the refund, the stateme
   await expect(page.getByRole('heading', { level: 1 })).toHaveText('Credits');
   const lines = page.getByRole('table', { name: /^Statement of demo_creator/ }).getByRole('row');
   await expect(lines.nth(1)).toContainText('Refund of unspent credits');
-  await expect(lines.filter({ hasText: 'Reserved for a session' }).first()).toContainText('-14');
+  await expect(lines.filter({ hasText: 'Reserved for a session' }).first()).toContainText(/which cost 12.*-14/);
   await expect(lines.getByRole('link', { name: 'Paid', exact: true }).first()).toHaveAttribute('href', sessionPath(id));
   await become(page, 'admin');
   await expectGoodLooks(page, 'credits');

@@ -61,5 +61,5 @@ test('the form offers each row and each Island, and proposes the one that can wo
   await trainUnattended('rows');
   const epsilons = panel.locator('dl.facts > div').filter({ hasText: 'Epsilon' });
   await expect(epsilons).toHaveText([/per row, this session[1-9][\d.]* of /, /per row, the model’s lineage[1-9][\d.]*$/]);
-  await expect(result(page)).toContainText(/Trained with record-level differential privacy \(epsilon [1-9][\d.]* per row\)/);
+  await expect(result(page)).toContainText(/with record-level differential privacy \(epsilon [1-9][\d.]* per row\)/);
 });

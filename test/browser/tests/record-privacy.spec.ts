@@ -84,7 +84,7 @@ test('a session takes a share of the budget, shows its epsilon per person, and s
   await expect(epsilons).toHaveText([/this session(0\.9\d+|1) of 1$/, /all sessions(0\.9\d+|1) of 3$/, /new sessions2$/]);
   await expect(panel).toContainText('all rows of one person');
   await answerRound(id, 'evaluate', (round) => `federated_submit_evaluation(${round}, 1, '{"evaluation": {"accuracy": 0.8, "num_examples": 40}}')`);
-  await expect(result(page)).toContainText(/Accuracy is 0\.800 \(95% CI [\d.]+ to [\d.]+\) on about 120 .*with noise.*Trained with record-level differential privacy \(epsilon [\d.]+ per person\)/);
+  await expect(result(page)).toContainText(/Accuracy is 0\.800 \(95% CI [\d.]+ to [\d.]+\) on about 120 .*with noise.*ran with record-level differential privacy \(epsilon [\d.]+ per person\)/);
   await expect(page.getByRole('region', { name: 'Metrics' })).toContainText('there is no curve');
   await expect(page.getByRole('region', { name: 'Events' })).not.toContainText('accuracy');
   await expect(page.getByRole('region', { name: 'Model versions' })).toContainText('noisy');

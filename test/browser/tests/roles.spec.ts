@@ -42,8 +42,9 @@ test('every role can open every page', async ({ page, request }) => {
     ['workloads', /study.*Version 2/],
     [`workloads/${workload}`, /Model versions.*Cargo/],
     [`workloads/${workload}/versions/2`, 'Model card'],
+    [`workloads/${workload}/compare?versions=1,2`, 'Differences'],
     ['credits', /Balance of|You have no account/],
-    ['islands', /unattended-1|Only administrators and viewers/],
+    ['islands', /unattended-1|Only administrators, auditors and viewers/],
     ['start', /Purpose|sign in with a creator token/],
   ];
   const maskedPage: Visit = [`sessions/${masked}`, /Secure aggregation.*Participant-level differential privacy/];
@@ -55,6 +56,7 @@ test('every role can open every page', async ({ page, request }) => {
   for (const token of [...Object.values(env.tokens), tokenOf('auditor', 'auditor')]) {
     await expectPages(page, token, [...common, maskedPage]);
   }
+  await expectPages(page, tokenOf('auditor', 'auditor'), [['islands', 'unattended-1']]);
 
   await test.step('the manual has each guide that a page links to', async () => {
     for (const guide of new Set(guides)) expect(await (await request.get(guide)).text(), guide).toContain('<h1');
@@ -75,6 +77,8 @@ test('accounts are paged and searched, and a name may begin like a filter', asyn
   await accounts.getByRole('button', { name: 'Next' }).click();
   await accounts.getByRole('radio', { name: 'ward-130' }).check();
   await expect(page.getByText('Balance of ward-130')).toContainText(': 130');
+  await page.reload();
+  await expect(page.getByText('Balance of ward-130')).toBeVisible();
   await accounts.getByLabel('Search').fill('WARD-11');
   await expect(accounts.getByRole('radio')).toHaveCount(10);
 

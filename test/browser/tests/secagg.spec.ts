@@ -122,7 +122,7 @@ test('a failed session gives its cause once, and its banner can be dismissed', a
     return id;
   };
   await openAs(page, 'admin', sessionPath(await fail()));
-  await expect(events(page).filter({ hasText: 'dropped out' })).toHaveCount(1);
+  await expect(events(page).filter({ hasText: /unattended-1.* dropped out/ })).toHaveCount(1);
   await expect(secagg(page).getByRole('table')).toBeVisible();
   const mentions = async () => (await page.getByRole('main').innerText()).match(/not been verified/g);
   expect(await mentions()).toHaveLength(1);

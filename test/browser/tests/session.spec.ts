@@ -19,6 +19,7 @@ test('a completed session', async ({ page, finished: { id, result_version } }) =
     await expect(title).toHaveText('Already finished');
     await expect(page).toHaveTitle('Already finished · federated');
     await expect(result(page).getByRole('link')).toHaveText('Model card');
+    await expect(result(page).getByText('ran without differential privacy or secure aggregation')).toBeVisible();
   });
 
   // Over HTTP/1.1 a browser has six connections, and downloads can take them all.
@@ -81,7 +82,7 @@ test('a session, a page or a workload’s sessions that do not exist', async ({ 
   await page.goto('/training/nowhere');
   await expect(page.getByRole('heading', { name: 'Page not found' })).toBeVisible();
   await page.goto('/training/?workload=another');
-  await expect(page.getByText('Workload “another” has no sessions yet.')).toBeVisible();
+  await expect(page.getByText('Workload “another” has no sessions.')).toBeVisible();
 });
 
 test('many participants are summarised, and markup in names is shown as text', async ({ page, finished: { id } }) => {

@@ -83,12 +83,22 @@ test('a link with a token signs in, counts more than who was signed in, and leav
   expect(page.url()).not.toContain('token');
 });
 
-test('a token that stops counting leads back to signing in, with the reason', async ({ page }) => {
+test('a truncated link says that it is', async ({ page }) => {
+  await page.goto(`/training/#token=${env.tokens.viewer.slice(0, 70)}`);
+  await expect(page.getByRole('alert')).toContainText('The token in this link is incomplete.');
+});
+
+test('a token that stops counting leads all tabs back to signing in, with the reason', async ({ page, context }) => {
   await openAs(page, 'viewer', '/training/');
   await expect(page.getByRole('heading', { name: 'Sessions' })).toBeVisible();
+  const other = await context.newPage();
+  await other.goto('/training/workloads');
+  await expect(other.getByRole('heading', { name: 'Workloads' })).toBeVisible();
   const body = { code: '28000', message: 'the token is not accepted', details: 'It is revoked.', hint: null };
   await page.route('**/api/v1/federated/sessions*', (route) => route.fulfill({ status: 401, json: body }));
-  await expect(page.getByText('You were signed out. The token is not accepted. It is revoked.')).toBeVisible();
+  for (const tab of [page, other]) {
+    await expect(tab.getByText('You were signed out. The token is not accepted. It is revoked.')).toBeVisible();
+  }
   expect(await page.evaluate(() => sessionStorage.getItem('federated.token'))).toBeNull();
 });
 

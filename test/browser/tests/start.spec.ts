@@ -146,7 +146,7 @@ test('the form fits one screen, shows the defaults that will count, and warns ne
   await expect(page.getByLabel('Local epochs')).toHaveAttribute('placeholder', /^\d+$/);
   const start = page.getByRole('button', { name: 'Start the session' });
   await expect(start).toBeInViewport({ ratio: 1 });
-  await expect(page.locator('form :is(input, select, textarea, button)')).toHaveCount(12);
+  await expect(page.locator('form :is(input, select, textarea, button)')).toHaveCount(11);
   await expectGoodLooks(page, 'start');
 
   await openAllSettings(page);
@@ -194,7 +194,7 @@ test('a purpose fills in settings, and any can be found by its name', async ({ p
   await page.getByRole('radio', { name: /Many devices/ }).check();
   await expect(page.getByLabel('Fraction of Islands per round')).toHaveValue('0.1');
   await expect(page.getByLabel('Minimum number of Islands')).toHaveAttribute('placeholder', '3'); // the coordinator accepts the preset
-  await page.getByRole('radio', { name: /Large language model/ }).check();
+  await page.getByRole('radio', { name: /^General/ }).check();
   await expect(want(page, 'Island selection')).not.toBeChecked();
   await page.getByLabel('Find a setting').fill('secure_aggregation');
   await expect(want(page, 'Secure aggregation')).toBeVisible();
@@ -204,7 +204,7 @@ test('a purpose fills in settings, and any can be found by its name', async ({ p
   await page.getByLabel('Custom hyperparameters').fill('{"layers": 2}');
   await page.getByLabel('Find a setting').fill('');
   await expect(want(page, 'Advanced local training')).toBeChecked();
-  expect(await submitSession(page)).toEqual({ download_encoding: 'bf16', update_encoding: 'bf16', hyperparameters: { layers: 2 } });
+  expect(await submitSession(page)).toEqual({ hyperparameters: { layers: 2 } });
   await expect(phase(page)).toBeVisible();
   await cancelSession(request, openedSession(page));
 });
@@ -262,11 +262,9 @@ test('what is missing or refused is shown at its field, which has the focus', as
     await route.fulfill({ response: answer, json: [...((await answer.json()) as object[]), unheard] });
   });
   await openAs(page, 'creator', '/training/start');
-  await page.getByLabel('Rounds', { exact: true }).fill('');
   await page.getByLabel('Workload', { exact: true }).selectOption('');
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(page.getByLabel('Workload', { exact: true })).toBeFocused();
-  await expect(page.getByLabel('Rounds', { exact: true })).toHaveAccessibleDescription(/Enter the number of rounds/);
 
   await describeSession(page, 'Refused', 3);
   await page.getByLabel('Learning rate', { exact: true }).fill('-1');
@@ -274,7 +272,7 @@ test('what is missing or refused is shown at its field, which has the focus', as
   const field = page.getByLabel('Learning rate', { exact: true });
   await expect(field).toBeFocused();
   await expect(field).toHaveAttribute('aria-invalid', 'true');
-  await expect(field).toHaveAccessibleDescription(/Config key "learning_rate" is not valid\. The value is -1\. Allowed/);
+  await expect(field).toHaveAccessibleDescription(/The value must be a number .*, but is “-1”/);
 
   await field.fill('0.1');
   await expect(field).toHaveAttribute('aria-invalid', 'false');
@@ -284,14 +282,14 @@ test('what is missing or refused is shown at its field, which has the focus', as
   await openAllSettings(page); // closes them, and the error opens them again
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(patience).toBeFocused();
-  await expect(patience).toHaveAccessibleDescription(/The value is "often"/);
+  await expect(patience).toHaveAccessibleDescription(/but is “often”/);
 
   await want(page, 'Early stopping').uncheck(); // what was typed there does not count then
   await expect(patience).toHaveCount(0);
   await page.getByLabel('Rounds', { exact: true }).fill('2000000');
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(page.getByLabel('Rounds', { exact: true })).toBeFocused();
-  await expect(page.getByLabel('Rounds', { exact: true })).toHaveAccessibleDescription(/out of range/);
+  await expect(page.getByLabel('Rounds', { exact: true })).toHaveAccessibleDescription(/an integer between 1 and/);
   await page.getByLabel('Rounds', { exact: true }).fill('3');
 
   // A key that only the server's list has can be set.
@@ -324,8 +322,9 @@ test('the most that a session can pay is said, and what does not allow to say it
 
   await want(page, 'Differential privacy').check();
   const noise = wish(page, 'Differential privacy');
-  await noise.getByLabel('Noise multiplier').fill('-1');
-  await expect(noise).toContainText('Config key "dp_sigma" is not valid');
+  await noise.getByLabel('Epsilon budget').fill('0.001');
+  await expect(noise).toContainText('Config key "epsilon_budget" is not valid');
+  await expect(pay).not.toContainText('can cost up to');
 });
 
 test('the keyboard alone starts a session', async ({ page, request }) => {

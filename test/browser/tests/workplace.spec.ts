@@ -15,7 +15,7 @@ test('a session is started again with its settings, from the same version or fro
     await page.getByRole('button', { name: 'Review the settings' }).click();
   };
   await openAs(page, 'creator', sessionPath(id));
-  await again(`Continue from version ${result_version}`);
+  await again(`Start from version ${result_version}`);
   await expect(workload).toHaveAccessibleDescription(`Starts from version ${result_version}`);
   await page.getByRole('button', { name: 'Reset the form' }).click();
   await expect(workload).toHaveAccessibleDescription(/^Starts from the current version/);
@@ -121,7 +121,7 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await page.getByRole('button', { name: 'Create an invitation' }).click();
   const message = page.getByRole('region', { name: 'Invitation for new-clinic' });
   await expect(message).toContainText(`fed island enroll --url ${env.baseUrl} --ca-file `);
-  await expect(row('new-clinic')).toContainText('Invited');
+  await expect(row('new-clinic')).toContainText('Never connected');
   await expectGoodLooks(page, 'islands');
 
   // For a workload with a recipe the code is short.
@@ -144,7 +144,7 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await act('Suspend', 'moved away');
   await expect(row('new-clinic')).toContainText('moved away');
   await act('Reinstate');
-  await expect(row('new-clinic')).toContainText('Invited');
+  await expect(row('new-clinic')).toContainText('Never connected');
   await act('Remove');
   await expect(row('new-clinic')).toHaveCount(0);
 
@@ -181,23 +181,34 @@ test('the owner of a workload invites a site and sees it, unless that is switche
     await expect(islands.getByRole('row', { name: env.island })).toBeVisible();
     await islands.getByText('Invite a site').click();
     const name = islands.getByLabel('Island name');
-    await name.fill('clinic-east');
-    await name.press('Enter');
-    await expect(name).toHaveAccessibleDescription(/Only administrators can invite sites.*federated\.owner_invites/);
-    await expect(invited).toHaveCount(0);
+    await expect(islands).toContainText(/Only administrators can invite sites.*federated\.owner_invites/);
+    await expect(name).toHaveCount(0);
 
     await setOwnerInvites('on');
+    await page.reload();
+    await islands.getByText('Invite a site').click();
+    await name.fill('clinic-east');
     await name.press('Enter');
     const message = islands.getByRole('region', { name: 'Invitation for clinic-east' });
     await expect(message).toContainText('fed join ');
     const code = (await message.innerText()).split('\n').at(-1);
     expect((await request.post('/rpc/invitation', { data: { code, fed_version: FED_VERSION } })).status()).toBe(200);
     await expect(invited).toContainText('Invited');
+    const expiry = sql(`SELECT to_char(expires_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS')
+      FROM federated.invited_sites(${id})`);
+    await expect(invited.locator('time')).toHaveAttribute('datetime', `${expiry}.000Z`);
+    await expectGoodLooks(page, 'invited');
 
     await become(page, 'viewer');
     await expect(islands.getByRole('row', { name: env.island })).toBeVisible();
     await expect(invited).toHaveCount(0); // only the owner may know who is invited
     await expect(islands.getByText('Invite a site')).toHaveCount(0);
+
+    await become(page, 'creator');
+    await invited.getByRole('button', { name: 'Revoke' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Revoke' }).click();
+    await expect(invited).toHaveCount(0);
+    expect((await request.post('/rpc/invitation', { data: { code, fed_version: FED_VERSION } })).ok()).toBe(false);
   } finally {
     await setOwnerInvites('off');
     sql(`SELECT federated_set_training(${id}, NULL)`);
