@@ -69,19 +69,25 @@ def failures(runs: Runs, control: Runs) -> Iterator[str]:
             yield f"{kind}: {recited} are recited, and the gain is {gain:.1f} nats, with a limit of {limit:.1f}"
 
 
+def stored_runs(folder: Path, task: str) -> dict[Arm, Runs]:
+    """Return the finished runs of each arm that has any. Without the control, they cannot be judged."""
+    found = {arm: [json.loads(file.read_text()) for file in arm.files(folder, task) if file.exists()] for arm in ARMS}
+    return {arm: runs for arm, runs in found.items() if runs and found[CONTROL]}
+
+
 def write_report(tasks: Mapping[str, Task], folder: Path) -> bool:
-    """Print the arms that have all runs and a control, and return whether the redacted ones keep their secrets."""
+    """Print the tables, and return whether the redacted models keep their secrets."""
     prices, leaks, failed = [], [], []
     for name, task in tasks.items():
-        files = {arm: arm.files(folder, name) for arm in ARMS}
-        complete = (arm for arm in ARMS if all(file.exists() for file in (*files[arm], *files[CONTROL])))
-        found = {arm: [json.loads(file.read_text()) for file in files[arm]] for arm in complete}
+        found = stored_runs(folder, name)
         for arm, runs in found.items():
             title, score = f"{name}, {arm.description}", points(row_scores(task, runs))
-            prices.append([title, task.metric, f"{score:.1f}", price(task, runs, found[CONTROL]) * arm.redacts])
-            leaks.append([title, *("{:.1f} / {}".format(*leak(runs, kind)) for kind in KINDS)])
-            failed += [f"{title}, {one}" for one in failures(runs, found[CONTROL]) if arm.redacts]
-    print(record(folder.parent, "redaction-price", ["", "metric", "score", "points lost"], prices), end="\n\n")
+            lost = price(task, runs, found[CONTROL]) if arm.redacts else ""
+            prices.append([title, len(runs), task.metric, f"{score:.1f}", lost])
+            if len(runs) == arm.runs:
+                leaks.append([title, *("{:.1f} / {}".format(*leak(runs, kind)) for kind in KINDS)])
+                failed += [f"{title}, {one}" for one in failures(runs, found[CONTROL]) if arm.redacts]
+    print(record(folder.parent, "redaction-price", ["", "runs", "metric", "score", "points lost"], prices), end="\n\n")
     print(record(folder.parent, "redaction-secrets", ["gain in nats / recited", *KINDS], leaks), end="\n\n")
     print(*(f"not ok - {one}" for one in failed), sep="\n")
     return not failed

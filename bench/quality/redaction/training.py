@@ -51,7 +51,7 @@ def count_trained(consortium: Consortium, task: Task, file: Path, planted: Seque
     """Read the file as the site does, and return its training rows. Stop unless the planted rows are among them."""
     settings = read_settings(Folder(consortium.home(SITE) / "federated" / SITE).settings)
     examples = dataset.load(recipe_in(context_of(settings), settings.training), file, settings.answers)[1]
-    originals = [getattr(example, "original", example) for example in examples.trained]
+    originals = [example.original for example in examples.trained]
     inputs = {" ".join(example[-2]["content"].split()) for example in originals}
     if missing := [row for row in planted if " ".join(task.texts(row, "user")[0].split()) not in inputs]:
         raise SystemExit(f"the site does not train on {len(missing)} planted rows, such as {missing[0]}")
