@@ -29,7 +29,7 @@ from ..predict_options import PredictOptions
 from ..predictions import Prediction
 from ..prompts import with_system
 from .field_errors import ExpectedFields, confused_labels, confusion_notes, field_table
-from .json_values import is_structure
+from .json_values import is_structure, parsing_once
 from .measures import figure_table, figures_of
 from .next_step import Evidence, ScoredAnswer
 from .scorecard import BASE, COUNTED, MISSING, ByModel, Scorecard, majority_notes
@@ -75,6 +75,7 @@ class AnswerScorecard(Scorecard):
             self.references |= {line: [text] if text else [] for line, text in unasked.items()}
         self.examples, self.unscored = len(self.references), len(self.without_answer)
 
+    @parsing_once()
     def score(self, sheet: Sheet, models: ByModel) -> None:
         if not self.expected:
             return

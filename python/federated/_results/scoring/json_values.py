@@ -5,10 +5,11 @@ from __future__ import annotations
 import json
 import re
 from collections import defaultdict
-from collections.abc import Hashable, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from decimal import Decimal
-from functools import lru_cache
+from functools import cache, lru_cache
 from itertools import product
 from typing import Any, NamedTuple
 
@@ -21,6 +22,7 @@ FENCE = re.compile(r"\A```(?:json)?|```\Z", re.IGNORECASE)
 # A model that repeats an opening bracket must not exhaust the stack.
 MAX_DEPTH = 64
 NOT_JSON = (ValueError, ArithmeticError, RecursionError)
+_PARSER = ContextVar[Callable[[str, str], Any]]("parser")
 
 # A field's value, with its type.
 Typed = tuple[type, Any]
@@ -46,9 +48,23 @@ class FieldPair(NamedTuple):
         return self.given == self.wanted
 
 
-@lru_cache(maxsize=64)
+@contextmanager
+def parsing_once() -> Iterator[None]:
+    """Keep every parsed answer until the end of the block, because each figure makes its own pass over a test."""
+    token = _PARSER.set(cache(parse_recent))
+    try:
+        yield
+    finally:
+        _PARSER.reset(token)
+
+
 def parse(text: str, schema: str = "") -> Any:
     """Return a JSON text as a value that can be compared, or None for any other text. A code fence is allowed."""
+    return _PARSER.get(parse_recent)(text, schema)
+
+
+@lru_cache(maxsize=64)
+def parse_recent(text: str, schema: str) -> Any:
     text = FENCE.sub("", text.strip())
     try:
         if not schema:
