@@ -16,7 +16,7 @@ from .._declaration import JSON, KIND_NAMES, LABEL, TEXT, Declaration
 from .._notes import NoteCode, coded
 from .._text import short_list
 from .classes import plain_class
-from .declared import columns_found, declared_prompts, key_text, written_cells
+from .declared import columns_found, declared_cells, key_text, written_cells
 from .decoding import has_half_pair
 from .field_paths import is_frequent_key, path_of
 from .schema import parsed_schema, schema_summary
@@ -38,8 +38,8 @@ NUMBER = re.compile(r"-?(0|[1-9]\d*)(\.\d+)?")
 
 def drafted_kind(sample: Sheet, task: Declaration, group: str | None = None) -> Declaration:
     """Return the task with the kind of answer that a sample has. `group` names the column that identifies persons."""
-    prompts, _ = declared_prompts(sample, replace(task, kind=TEXT), needs_target=True)
-    lines = {line for line, prompt in prompts.items() if not has_half_pair(prompt.expected)}
+    written, _ = declared_cells(sample, replace(task, kind=TEXT, schema=""), needs_target=True)
+    lines = {line for line, cells in written.items() if not has_half_pair(cells[task.target])}
     return with_kind(sample, task, lines, sample.matches(group)[0] if group else None)
 
 
