@@ -15,7 +15,7 @@ from . import missing_ids
 from .cleaning import is_event
 from .layout import NONE, Layout, doubt
 from .links import Links, chains, find_links, parents_of
-from .messages import ROLES, is_empty, role_of, text_of
+from .messages import ROLES, id_text, is_empty, role_of, text_of
 from .order import by_time, is_timestamp, likely_first_part, sort_key
 from .thread_ids import THREADS, ThreadColumn, is_contested, is_thread_name, thread_columns
 
@@ -246,8 +246,3 @@ class Grouping:
 
 def texts_of(rows: list[Row], column: str) -> list[str]:
     return [id_text(row.get(column)) for _, row in rows]
-
-
-def id_text(cell: object) -> str:
-    """Return a cell as a text. pandas writes 17 as 17.0 in a column that has empty cells."""
-    return "" if is_empty(cell) else text_of(cell).strip().removesuffix(".0")

@@ -13,8 +13,8 @@ from typing import Any
 from ..example import Example
 from ..sheet import FILTER, GROUP, MAP, Sheet
 from .formats import MESSAGE_FIELDS
-from .grouping import id_text
 from .helpdesk import field_name, is_author_field
+from .messages import id_text
 from .order import is_timestamp
 from .origins import MIN_IDS
 from .thread_ids import IDENTIFIER, MAX_USUAL_LENGTH, MEASUREMENT, MIN_THREADS, is_thread_name

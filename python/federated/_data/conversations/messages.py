@@ -52,6 +52,11 @@ def is_empty(cell: Any) -> bool:
     return not text or text in NULLS
 
 
+def id_text(cell: object) -> str:
+    """Return a cell as a text. pandas writes 17 as 17.0 in a column that has empty cells."""
+    return "" if is_empty(cell) else text_of(cell).strip().removesuffix(".0")
+
+
 def first_field(given: Mapping[str, Any], names: tuple[str, ...]) -> str | None:
     fields = {name.lower(): name for name, value in given.items() if value is not None}
     return next((fields[name] for name in names if name in fields), None)

@@ -3,31 +3,37 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from ..._data import Question, Sheet
+from ..._data import Question, Row, Sheet
 from ..._data.answer_kinds import kind_description, warn_of_spelling
+from ..._data.conversations.id_columns import IdColumn, candidates, columns_of
 from ..._data.conversations.layout import NONE
 from ..._data.conversations.units import PERSON
-from ..._data.declared import columns_found, declared_cells, input_texts, key_cell, key_text, unnest
+from ..._data.declared import answer_key, columns_found, declared_cells, input_texts, key_cell, key_text, unnest
 from ..._data.decoding import HALF_PAIR, has_half_pair
 from ..._data.example import Example, Report
+from ..._data.lists import parsed
 from ..._data.schema import ignored_marks, parsed_schema
 from ..._data.schema.rows import VIOLATION, doubtful_rows, violating_rows
 from ..._declaration import Declaration
 from ..._notes import WARNING, NoteCode, coded, has_code
-from ..._text import warn
+from ..._text import shell_words, warn
 from ...errors import FederatedError
 from ..examples import Examples, RowSources
+from ..table.column_names import hints_of
+from ..table.people import MANY_VALUES
 from .encoding import ChatEncoding, TooLong
 from .examples import ExampleMaker, Rows
 from .loops import loop_warning
 from .redaction.redactor import Redactor
 from .sources.conversations import ConversationFinder
 from .sources.customers import with_customers, with_persons
-from .sources.declared import doubt_inputs, id_columns, source_columns
+
+# An ID or a person's name has at most so many words.
+MAX_ID_WORDS = 5
 
 
 def declared_examples(sheet: Sheet, task: Declaration) -> tuple[dict[int, Example], Report]:
@@ -144,3 +150,54 @@ class DeclaredExampleMaker(ExampleMaker):
         if longest > context:
             return f"{advice}, on a base with a context of more than {context} tokens."
         return f"{advice}, which its owner can set with fed workload set."
+
+
+def source_columns(sheet: Sheet, examples: Rows, task: Declaration) -> tuple[dict[str, IdColumn], list[IdColumn]]:
+    """Return all columns with the fields of their objects, and those that may identify the source of a row."""
+    *inputs, target = (sheet.found[answer_key(name)] for name in task.columns)
+    # An object has the same fields, whether the file stores it as such or as text.
+    rows = [Row(line, {**row, **{one: parsed(row.get(one)) for one in (*inputs, target)}}) for line, row in sheet.rows]
+    columns = columns_of(replace(sheet, rows=rows), examples)
+    # The values of an answer's field repeat as IDs do, but counted as persons they could never be frequent.
+    found = [one for one in candidates(sheet, columns) if not one.name.startswith(f"{target}.") or is_person_field(one)]
+    return columns, found + [columns[name] for name in inputs if may_be_id_input(columns[name])]
+
+
+def is_person_field(column: IdColumn) -> bool:
+    """Return whether a field of the answer identifies the person in nearly all rows, as its name says."""
+    hints = hints_of(key := column.name.rpartition(".")[2])
+    has_id_name = {"person id", "identifier"} <= hints and key.casefold() != "name"
+    return column.is_filled and (column.names_customers or has_id_name)
+
+
+def names_ids(column: IdColumn) -> bool:
+    """Return whether a column's name says that it has IDs."""
+    return column.names_customers or column.names_tickets or "identifier" in hints_of(column.name)
+
+
+def id_columns(sheet: Sheet, columns: Mapping[str, IdColumn], task: Declaration) -> list[IdColumn]:
+    """Return the columns besides the answer that have IDs by their name, even if all rows have the same one."""
+    target = sheet.found[answer_key(task.target)]
+    others = (one for name, one in columns.items() if name != target and not name.startswith(f"{target}."))
+    return [one for one in others if names_ids(one) and is_short(one)]
+
+
+def is_short(column: IdColumn) -> bool:
+    return all(len(value.split()) <= MAX_ID_WORDS for value in column.sample)
+
+
+def may_be_id_input(column: IdColumn) -> bool:
+    """Return whether an input is treated as an unused column is. Texts and a few categories identify nobody."""
+    return column.may_identify and is_short(column) and (names_ids(column) or len(column.counts) > MANY_VALUES)
+
+
+def doubt_inputs(sheet: Sheet, columns: Mapping[str, IdColumn], task: Declaration) -> None:
+    """Ask about an input with a few values that look like IDs. Counting a category as persons would ruin the task."""
+    for column in (columns[sheet.found[answer_key(name)]] for name in task.inputs):
+        if column.may_identify and column.repeats_like_ids and is_short(column) and not may_be_id_input(column):
+            yes, no = (shell_words("--answer", f"{PERSON}={one}") for one in (column.name, NONE))
+            sheet.doubt(
+                Question(PERSON, "Which column identifies a person?", [column.name, NONE]),
+                f'the input "{column.name}" is taken for a category. If it identifies persons, a value of one person\'s'
+                f" rows can be learned. Add {yes}, another column, or {no}.",
+            )
