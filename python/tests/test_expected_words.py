@@ -15,6 +15,7 @@ from test_tenants import own_home  # noqa: F401 - a fixture
 from tickets import exchange, said, site_recipe
 
 from federated._site.consent.changes import sharing_changes
+from federated._site.consent.offers import open_terms
 from federated._site.context import context_of
 from federated._site.joining.request import Approver, Request
 from federated._site.joining.terms import terms_of
@@ -141,4 +142,4 @@ def test_a_joined_site_learns_expected_words_only_after_a_deliberate_consent(app
     terms = terms_of(Site(folder), Request({}, {}, approver, settle=None, confirm=None))
     is_proposed = approver in (Approver.ACCEPT_CHANGES, Approver.DRY_RUN)
     assert context_of(terms).learns_expected_words == is_proposed == ("expects" in str(sharing_changes(before, terms)))
-    assert before.could_learn_expected_words and not replace(before, redact=False).could_learn_expected_words
+    assert "expects" in str(open_terms(before)) and "expects" not in str(open_terms(replace(before, redact=False)))

@@ -5,7 +5,7 @@ from __future__ import annotations
 # A model that had lost half of its answers' tokens was clearly damaged, so the warning begins before that. It does not
 # begin much earlier, because the share includes names and order numbers, which a model learns to copy all the same.
 MAX_LOST_SHARE = 1 / 3
-# This share of the limited words' tokens gets a loss. No model has run when a site chooses, so it is an estimate.
+# No model has run when a site chooses, so the price assumes that this share of the limited tokens gets a loss.
 TAUGHT_SHARE = 0.6
 
 WITH_REDACTION = (
