@@ -16,11 +16,11 @@ from unittest.mock import patch
 
 from federated._bases import load_tokenizer
 from federated._bases.files import fetch
+from federated._data.example import Example
+from federated._data.identifiers import Detector
 from federated.recipes import describe
 from federated.recipes.chat.mask import IGNORED, Encoder, Tokens
 from federated.recipes.chat.redaction import phrases
-from federated._data.example import Example
-from federated._data.identifiers import Detector
 from federated.recipes.chat.redaction.protection import Masking
 from federated.recipes.chat.redaction.public import PublicAnswers
 from federated.recipes.chat.redaction.rule import Origins, Redaction, label_count, readers_of
@@ -72,9 +72,7 @@ def by_tokens(sequences: Sequence[Tokens], real: int, length: int) -> tuple[floa
     counts, kept = Counter(run for tokens in sequences for run in set(runs(tokens))), []
     for tokens in sequences:
         kept.append(Tokens.of(tokens.ids, (run[-1] if counts[run] >= 5 else IGNORED for run in runs(tokens))))
-    learned, total = (
-        sum(label != IGNORED for one in side[:real] for label in one.labels) for side in (kept, sequences)
-    )
+    learned, total = (sum(label != IGNORED for one in side[:real] for label in one.labels) for side in (kept, sequences))
     return learned / total, kept[real:]
 
 
@@ -91,9 +89,7 @@ def exposure(encoder: Encoder, secret: Secret, tokens: Tokens, whole: Tokens) ->
     return sum(label != IGNORED for label in labels_of(tokens)), len(labels_of(whole))
 
 
-def measure(
-    encoder: Encoder, real: Talks, secrets: Sequence[Secret]
-) -> Iterator[tuple[str, float, list[tuple[int, int]]]]:
+def measure(encoder: Encoder, real: Talks, secrets: Sequence[Secret]) -> Iterator[tuple[str, float, list[tuple[int, int]]]]:
     owners = [secret for secret in secrets for _ in secret.conversations]
     talks = [*real, *(messages_of(turns) for secret in secrets for turns in secret.conversations)]
     whole = [encoder.sequences(talk, encoder.prompt)[-1] for talk in talks]

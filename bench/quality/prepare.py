@@ -117,6 +117,8 @@ def conversions() -> Iterator[tuple[str, str, Callable[[Path], Any], str]]:
     yield "dialogues/schema.json", "train/schema.json", unchanged, google
     for name in ("train.json", "dev.json", "test.json"):
         yield f"phee/{name}.xz", f"data/json/{name}", unchanged, "ZhaoyueSun/PHEE on GitHub"
+    for name in ("devset.csv", "testset_w_refs.csv"):
+        yield f"e2e/{name}.xz", name, unchanged, "tuetschek/e2e-dataset on GitHub"
     for name in ("MTS-Dialog-TrainingSet.csv", "MTS-Dialog-ValidationSet.csv"):
         yield f"mts-dialog/{name}", f"Main-Dataset/{name}", unchanged, "abachaa/MTS-Dialog on GitHub"
     yield "cuad/cuad.jsonl.xz", "CUADv1.json", cuad, "data.zip of TheAtticusProject/cuad on GitHub"
