@@ -95,6 +95,7 @@ class Models:
         predictor = ChatPredictor(training, net, tokenizer, prompt_reader(training, self.folder))
         if self.args.system is not None and not predictor._answerer.chats:
             raise FederatedError("--system needs a chat model")
+        predictor._freeze()
         return predictor
 
 

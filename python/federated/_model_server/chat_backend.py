@@ -26,6 +26,7 @@ class ChatBackend(Backend):
     def __init__(self, predictor: ChatPredictor) -> None:
         super().__init__(predictor)
         self.answerer, self.task = predictor._answerer, predictor._reader.task
+        predictor._freeze()
         self.max_tokens = max(MAX_TOKENS, predictor._reader.max_new_tokens)
         self.max_rows = self.answerer.padded_batches.max_rows
         self.continuous = self.continuous_batch() if self.answerer.batches_continuously else None

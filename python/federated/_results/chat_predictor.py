@@ -285,6 +285,12 @@ class ChatPredictor:
         sheet.notes += [f"{name}: {problem}" for problem in check_summary(predictions.values())]
         return predictions
 
+    def _freeze(self) -> None:
+        """Speed up the model of a command. It does not follow later changes to `net`, which a program may make."""
+        from .generation.prepacked import prepack
+
+        prepack(self.net)
+
     def _unload(self) -> None:
         """Free the model's memory. The predictor cannot answer afterwards."""
         del self.net, self._answerer

@@ -48,16 +48,29 @@ def attend(
     """Let each row attend to its own cache. `row_caches` has each cache with the number of the row's new tokens."""
     if mask is not None or options.get("sliding_window"):
         raise NotImplementedError("the layer does not attend to all earlier tokens")
-    outputs, start = [], 0
-    for cache, count in row_caches:
-        queries, keys, values = (one[:, :, start : start + count] for one in (query, key, value))
+    outputs, counts = [], [count for _, count in row_caches]
+    parts = zip(row_caches, *(one.split(counts, 2) for one in (query, key, value)), strict=True)
+    for (cache, count), queries, new_keys, new_values in parts:
+        keys, values = cache.extend(layer, new_keys, new_values)
+        if count == 1:
+            outputs.append(attend_once(queries, keys, values, options.get("scaling")))
+            continue
         causal = None
-        if count > 1 and cache.length:
+        if cache.length:
             causal = query.new_ones(1, 1, count, cache.length + count, dtype=torch.bool).tril(cache.length)
-        keys, values = cache.extend(layer, keys, values)
         outputs.append(sdpa_attention_forward(layer, queries, keys, values, causal, **options)[0])
-        start += count
-    return torch.cat(outputs, 1), None
+    return torch.cat(outputs, 1).to(query.dtype), None
+
+
+def attend_once(query: Tensor, keys: Tensor, values: Tensor, scale: float | None) -> Tensor:
+    """Attend from a single token, in float32.
+
+    Starting each head's tiny products costs more than computing them, above all in bfloat16. So the heads that share
+    their keys are passed as several queries of one head.
+    """
+    grouped = query.reshape(1, keys.shape[1], -1, query.shape[3]).float()
+    output = torch.nn.functional.scaled_dot_product_attention(grouped, keys.float(), values.float(), scale=scale)
+    return output.reshape(1, 1, query.shape[1], -1)
 
 
 AttentionInterface.register(IMPLEMENTATION, attend)
