@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from threading import Event, Thread
 
+from .._bases.memory import free_memory
 from .._results.chat_predictor import ChatPredictor
 from .._results.origins import origin_of
 from .._results.table_predictor import Predictor
@@ -109,6 +110,7 @@ class ModelSource:
                 return
             if place == self.failed_place and time.monotonic() < self.retry_at:
                 return
+            self.free_earlier_models()
             model = self.load(place)
             # An installation may have replaced some files while they were read.
             if self.locate() != place:
@@ -121,6 +123,12 @@ class ModelSource:
             return
         self.current, self.place, self.problem = model, place, None
         print_wrapped(f"Now serving {model}.", flush=True)
+        self.free_earlier_models()
+
+    def free_earlier_models(self) -> None:
+        """Collect the versions that have finished their requests. A network has reference cycles, but a table none."""
+        if not isinstance(self.current.backend.predictor, Predictor):
+            free_memory()
 
     @contextmanager
     def following(self) -> Iterator[None]:
