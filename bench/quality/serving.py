@@ -1,0 +1,207 @@
+"""Measures fed model serve beside Ollama and fed ask --file, on the test rows of the extraction, and with a table.
+
+The first start trains the model. A second start keeps it and all stored times, so the arms can run one after another.
+"""
+
+import json
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from dataclasses import asdict, dataclass
+from http.client import HTTPConnection
+from pathlib import Path
+from typing import Any
+
+import federated
+import numpy as np
+import psutil
+from federated._results.ollama import write_modelfile
+from federated._results.predict_options import PredictOptions
+from federated._results.training_file import write_training
+from federated.recipes import schema_of
+from safetensors.torch import save_file
+
+from lib.published import record
+from quality import datasets
+from quality.answering import PARALLEL, ollama_program, ollama_server
+from quality.options import common_parser, start_run
+from quality.stored import log, store
+from quality.tables import drafted
+from quality.tasks.arms import ONE_EPOCH, QUICK, SMALL, task_of
+from quality.tasks.data import Row, Task
+from quality.tasks.training import train, write_site
+
+ARMS = ("file", "serve", "ollama", "table")
+# A single client gets every fifth row.
+SINGLE_STEP = 5
+TABLE_REQUESTS = 2000
+# This holds each prompt with its longest answer. A larger context would only cost Ollama memory.
+OLLAMA_CONTEXT = 512
+HEAD = ["server", "answers a second", "median latency, ms", "95th percentile, ms", "CPU ms an answer", "exact answers"]
+
+
+@dataclass
+class Load:
+    """Holds the times of one series of requests, in seconds."""
+
+    seconds: float
+    cpu_seconds: float
+    latencies: list[float]
+    answers: list[Any]
+    exact: int | None = None
+
+
+@dataclass
+class Endpoint:
+    process: psutil.Process
+    address: str
+    path: str
+
+    def cpu_seconds(self) -> float:
+        return sum(sum(one.cpu_times()[:2]) for one in (self.process, *self.process.children(recursive=True)))
+
+    def load(self, bodies: list[Any], clients: int) -> Load:
+        """Let each client send its next request as soon as it has an answer, over one connection."""
+        waiting, replies = iter(list(enumerate(map(json.dumps, bodies)))), {}
+
+        def client(_: int) -> None:
+            with closing(HTTPConnection(self.address)) as connection:
+                for at, body in waiting:
+                    sent = time.perf_counter()
+                    connection.request("POST", self.path, body.encode(), {"Content-Type": "application/json"})
+                    text = (response := connection.getresponse()).read()
+                    assert response.status == 200, text
+                    replies[at] = time.perf_counter() - sent, json.loads(text)
+
+        began, cpu_before = time.perf_counter(), self.cpu_seconds()
+        with ThreadPoolExecutor(clients) as pool:
+            list(pool.map(client, range(clients)))
+        latencies, answers = zip(*(replies[at] for at in sorted(replies)), strict=True)
+        return Load(time.perf_counter() - began, self.cpu_seconds() - cpu_before, list(latencies), list(answers))
+
+
+@contextmanager
+def fed_endpoint(model: Path, path: str) -> Iterator[Endpoint]:
+    command = [sys.executable, "-m", "federated.commands", "model", "serve", str(model), "--port", "0"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            assert server.stdout
+            yield Endpoint(psutil.Process(server.pid), server.stdout.readline().strip().partition("://")[2], path)
+        finally:
+            server.terminate()
+
+
+@contextmanager
+def ollama_endpoint(model: Path, path: str) -> Iterator[Endpoint]:
+    program = ollama_program()
+    with tempfile.TemporaryDirectory() as work:
+        write_modelfile(folder := shutil.copytree(model, Path(work, "export")))
+        with (modelfile := folder / "Modelfile").open("a") as file:
+            file.write(f"PARAMETER num_thread 1\nPARAMETER num_ctx {OLLAMA_CONTEXT}\n")
+        with ollama_server(program, Path(work)) as (server, env):
+            subprocess.run([program, "create", model.name, "-f", modelfile], env=env, capture_output=True, check=True)
+            log(subprocess.check_output([program, "show", model.name], env=env, text=True).partition("\n\n")[0])
+            yield Endpoint(server, env["OLLAMA_HOST"], path)
+
+
+def with_exact(load: Load, rows: list[Row]) -> Load:
+    def is_exact(answer: str, row: Row) -> bool:
+        try:
+            return bool(json.loads(answer) == json.loads(row["slots"]))
+        except ValueError:
+            return False
+
+    load.exact = sum(map(is_exact, load.answers, rows))
+    return load
+
+
+def clients_text(clients: int) -> str:
+    return "1 client" if clients == 1 else f"{clients} clients"
+
+
+def chat_loads(name: str, start: Callable[[Path, str], Any], model: Path, task: Task) -> Iterator[tuple[str, Load]]:
+    def bodies(rows: list[Row]) -> list[dict[str, Any]]:
+        options = {"model": model.name, "temperature": 0, "max_tokens": task.max_new_tokens}
+        return [{**options, "messages": task.prompt(row)} for row in rows]
+
+    with start(model, "/v1/chat/completions") as endpoint:
+        endpoint.load(bodies(task.pooled[:2]), 2)
+        for clients, rows in ((PARALLEL, task.tests), (1, task.tests[::SINGLE_STEP])):
+            load = endpoint.load(bodies(rows), clients)
+            load.answers = [reply["choices"][0]["message"]["content"] for reply in load.answers]
+            yield f"{name}, {clients_text(clients)}", with_exact(load, rows)
+
+
+def file_loads(model: Path, task: Task) -> Iterator[tuple[str, Load]]:
+    """Time the two calls with which fed ask reads and answers a file, which leaves out its start and its loading."""
+    predictor, options = federated.load(model), PredictOptions(max_new_tokens=task.max_new_tokens)
+    predictor._freeze()
+    predictor.predict(task.pooled[:2], max_new_tokens=task.max_new_tokens)
+    file = Path(write_site(model.with_name("test.csv"), task, task.tests))
+    began, cpu_before = time.perf_counter(), time.process_time()
+    predictions = predictor._predict_file(predictor._read_file(file, options), options, "model")
+    answers = [one.text for one in predictions.values()]
+    load = Load(time.perf_counter() - began, time.process_time() - cpu_before, [], answers)
+    yield "`fed ask --file`", with_exact(load, task.tests)
+
+
+def table_loads(data: Path, folder: Path, count: int) -> Iterator[tuple[str, Load]]:
+    split = datasets.heart(data / "heart", np.random.default_rng(0))
+    training = drafted(split)
+    folder.mkdir(exist_ok=True)
+    # The time does not depend on the weights, so the model is not trained.
+    save_file(schema_of(training).build().state_dict(), folder / "model.safetensors")
+    write_training(folder, training)
+    rows = split.test.to_dict("records")
+    bodies = [{"rows": [rows[at % len(rows)]]} for at in range(count)]
+    with fed_endpoint(folder, "/v1/predict") as endpoint:
+        endpoint.load(bodies[:10], 1)
+        for clients in (PARALLEL, 1):
+            load = endpoint.load(bodies, clients)
+            load.answers = [reply["predictions"][0][split.target] for reply in load.answers]
+            yield f"`fed model serve` with a table, {clients_text(clients)}", load
+
+
+def table_row(name: str, load: Load) -> list[str]:
+    def figure(value: float) -> str:
+        return f"{value:,.0f}" if value >= 100 else f"{value:#.3g}"
+
+    count = len(load.answers)
+    latencies = [figure(1000 * np.percentile(load.latencies, at)) if load.latencies else "" for at in (50, 95)]
+    exact = "" if load.exact is None else f"{load.exact} of {count}"
+    return [name, figure(count / load.seconds), *latencies, figure(1000 * load.cpu_seconds / count), exact]
+
+
+def main() -> None:
+    parser = common_parser(__doc__)
+    parser.add_argument("--arms", choices=ARMS, help="make only this run")
+    given = start_run(parser)
+    results = given.results / ("serving-quick" if given.quick else "serving")
+    results.mkdir(exist_ok=True)
+    task, model = task_of("extraction", given.data, given.quick), results / "model"
+    if given.arms != "table" and not (model / "recipe.json").exists():
+        train(task, SMALL, QUICK if given.quick else ONE_EPOCH, model)
+    loads = {
+        "file": file_loads(model, task),
+        "serve": chat_loads("`fed model serve`", fed_endpoint, model, task),
+        "ollama": chat_loads("Ollama", ollama_endpoint, model, task),
+        "table": table_loads(given.data, results / "table", 20 if given.quick else TABLE_REQUESTS),
+    }
+    files = {arm: results / f"{arm}.json" for arm in ARMS}
+    for arm in [given.arms] if given.arms else ARMS:
+        if arm == "ollama" and not ollama_program():
+            log("Ollama is left out, because neither it nor micromamba is installed")
+        elif not files[arm].exists():
+            store(files[arm], {name: asdict(load) for name, load in loads[arm]})
+            log(f"{arm} is measured")
+    stored = [pair for file in files.values() if file.exists() for pair in json.loads(file.read_text()).items()]
+    print(record(given.results, "serving", HEAD, [table_row(name, Load(**load)) for name, load in stored]))
+
+
+if __name__ == "__main__":
+    main()
