@@ -4,6 +4,7 @@ import base64
 import csv
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -20,15 +21,18 @@ import openai
 import pytest
 import test_image
 import test_text
+import torch
 from chat_bases import TEMPLATES, write_base
 from openai.types import Model
 from openai.types.chat import ChatCompletion, ChatCompletionChunk, completion_create_params
 from sites import saved_site
 from support.answering import completion, save_model
+from support.coordinator import TREE
 from support.waiting import PATIENCE, until
 from table_models import ROW, saved_model
 
 import federated
+from federated._bases.loading import has_native_bf16
 from federated._commands import model_serve, run
 from federated._model_server import app, chat_backend, guard, models
 from federated._model_server.queries import MAX_BODY_BYTES, MAX_ROWS
@@ -322,6 +326,18 @@ def test_requests_share_the_batch_of_a_language_model(task, serve, monkeypatch, 
     assert largest == 4 + is_continuous
 
 
+def test_packed_weights_give_the_answers_of_predict(task, tmp_path, serve, monkeypatch):
+    if not has_native_bf16():
+        pytest.skip("this CPU does not compute in bfloat16")
+    folder = shutil.copytree(task, tmp_path / "half")
+    federated.load(task).net.bfloat16().save_pretrained(folder)
+    served = serve(folder)
+    with monkeypatch.context() as patch:
+        patch.setattr(torch.nn.functional, "linear", None)
+        found = served.predict(TEXTS[:2], max_new_tokens=3)
+    assert found == federated.load(folder).predict(TEXTS[:2], max_new_tokens=3)
+
+
 def test_a_short_request_overtakes_a_long_one(task_server):
     with Steps(task_server.backend) as steps:
         long = task_server.send("/v1/predict", {"rows": ["Yes"] * 100, "max_new_tokens": 1})
@@ -392,6 +408,13 @@ def test_openai_clients_get_the_answers_of_predict(task, task_server):
         *chunks, last = events_of(task_server, text, max_tokens=20, stream_options={"include_usage": True})
         assert len(chunks) > 4 and last.usage == reply.usage and chunks[-1].choices[0].note == choice.note
         assert "".join(chunk.choices[0].delta.content or "" for chunk in chunks) == expected["out"]
+
+
+def test_the_guides_client(task_server, capsys):
+    (script,) = re.findall(r"test_model_server.py -->\n```python\n(.*?)```", (TREE / "docs/use.md").read_text(), re.S)
+    exec(script.replace(f":{model_serve.PORT}/", f":{task_server.port}/").replace("bookings", "task"), names := {})
+    names["client"].close()
+    assert f" {names['choice'].probability} " in capsys.readouterr().out and names["choice"].message.content
 
 
 def test_a_stream_begins_before_the_answer_is_finished(task_server):

@@ -590,15 +590,22 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
 
 
 def use_the_model(terminals: Terminals) -> None:
-    """Follow docs/use.md. The file, Python, the pipe and the export must give the same prediction."""
+    """Follow docs/use.md. The file, the server, Python, the pipe and the export must give the same prediction."""
     blocks = re.findall(r"test_serve.py -->\n```\w+\n(.*?)```", (TREE / "docs/use.md").read_text(), re.DOTALL)
-    ask, python, pipe, export, export_sql, list_versions = blocks
+    ask, serve, curl, python, pipe, export, export_sql, list_versions = blocks
     Path("new.csv").write_text("age,dose\n80,2.5\n")
     terminals.run(ask + export + export_sql)
     header, row = Path("new-answers.csv").read_text().splitlines()
     assert "died (mortality-11)" in header and Path("copy-answers.csv").read_text().splitlines()[1] == row
     exec(python, names := {})
     (predicted,) = names["model"].predict("new.csv")
+    Path("app").mkdir()
+    port = free_port()
+    server = terminals.start(f"{serve.strip()} --port {port}", "app", "Ctrl-C")
+    request = curl.replace("localhost:7434", f"localhost:{port}").replace('"age": 83', '"age": 80, "dose": 2.5')
+    served = json.loads(terminals.run(request, no_proxy="*"))
+    assert (served["version"], served["predictions"]) == (11, [predicted])
+    server.terminate()
     piped = json.loads(terminals.run(pipe))
     assert piped["prediction"] == predicted["died"]
     highest = max(value for name, value in predicted.items() if name.startswith("p("))
