@@ -1,0 +1,217 @@
+"""Sites test each version on their own rows: the sums of their scores, --test, and keeping the previous model."""
+
+# ruff: noqa: F811 - the tests take imported fixtures
+import json
+import random
+import re
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+from sites import as_agreed, settings_with
+from support.site import clinic, idle, journalled, patients, sites  # noqa: F401 - fixtures
+from test_declared import write
+from test_declared_values import base  # noqa: F401 - a fixture
+from test_recipe_algorithms import COLUMNS, INPUTS
+
+from federated import FederatedError
+from federated._site import dataset, score_sums, testset
+from federated._site.data import SiteData
+from federated._site.folder import Folder
+from federated._site.gate import Gate
+from federated._site.model.follow import fetch_version
+from federated._site.model.keeping import VersionTrial
+from federated._site.settings import SHARES
+from federated._site.site import open_site
+from federated._site.task_test import rows_of
+from federated._site.validation import Turn
+from federated.recipes import recipe_of
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+SCHEMA = {"type": "object", "properties": {name: {"enum": ["Yes", "No"]} for name in "ab"}}
+TASK = {"inputs": ["text"], "target": "out", "schema": SCHEMA, "group": "person", "max_length": 64}
+OUTCOMES = ("expected", "given", "right", "missing", "invented", "wrong", "not_in_input")
+
+
+def requests(first, count):
+    """Return rows whose answers are partly unpredictable, so that a trained model has errors. A person has two."""
+    draw = random.Random(first)
+    answers = [{"a": "Yes", "b": "No"}] * 3 + [{"a": "No", "b": "No"}, {"a": "Yes"}]
+    return [{"person": n // 2, "text": f"{n}", "out": draw.choice(answers)} for n in range(first, first + count)]
+
+
+def data_of(name):
+    (data := SiteData(open_site(name))).read()
+    return data
+
+
+def assert_equal_to_fed_ask(clinic, workload, run, union):
+    score = run.document["outcome"]["judgement"]["score"]
+    version, rival = str(score["version"]), str(score["compared_version"])
+    command = ("ask", workload, "--dsn", clinic.cluster.dsn("alice"), "--file", union, "--json")
+    shown = clinic.fed(*command, "--version", version, "--compare", rival)
+    scores = json.JSONDecoder().raw_decode(shown)[0]["scores"]
+    own, other = scores[f"version {version}"], scores[f"version {rival}"]
+    assert 0 < own["figures"]["exact_match"]["value"] < 1 and score["rows"] == own["examples"]
+    pairs = {"figure": own["figures"], "rival_figure": other["figures"], "difference": own["differences"]}
+    for name, figures in pairs.items():
+        summed = {part: score[name][part] for part in ("value", "low", "high")}
+        assert summed == pytest.approx(figures["exact_match"], abs=1e-3), name
+    assert score["wins"] - score["losses"] == own["exact_matches"] - other["exact_matches"]
+    assert {one["path"]: [one[name] for name in OUTCOMES] for one in score["paths"]} == {
+        path: [counts[name] for name in OUTCOMES] for path, counts in own["paths"].items()
+    }
+
+
+def test_the_summed_scores_equal_those_of_fed_ask(sites, base, tmp_path):
+    clinic, names = sites.owner, [f"scoring-{number}" for number in range(3)]
+    sites.workload = "scored"
+    clinic.creator.create(sites.workload, "chat", base=str(base), **TASK)
+    for number, name in enumerate(names):
+        clinic.file = write(tmp_path / f"{name}.jsonl", rows := requests(1000 * number, 40))
+        test = write(tmp_path / f"{name}-test.csv", [*requests(1000 * number + 100, 24), rows[0] | {"text": "new"}])
+        sites.join(name, "--test", test, "--max-epochs=100")
+        screen = " ".join(sites.log(name).read_text().split())
+        assert "25 examples, 1 left out" in screen and "the scores of generated answers (sums of" in screen
+    answered = [row for name in names for row in rows_of(data_of(name).largest.reading.evaluated)]
+    union = write(tmp_path / "union.csv", [{"person": row.person, **row.cells} for row in answered])
+    assert sum(sites.summary(name)["test_persons"] for name in names) == len({row.person for row in answered})
+
+    plain = sites.train(3, auto_settings=False, learning_rate=0.01, local_steps=60)
+    assert_equal_to_fed_ask(clinic, sites.workload, plain, union)
+    assert journalled(names[0], plain)["task_scores"] == "open"
+    for name in names:
+        clinic.fed("keys", name, "--words", clinic.fed("keys", name).splitlines()[1])
+    masked = sites.train(3, auto_settings=False, local_steps=1, secure_aggregation=True)
+    assert_equal_to_fed_ask(clinic, sites.workload, masked, union)
+    assert journalled(names[0], masked)["task_scores"] == "masked" and "sums" not in sites.received(masked)
+
+    # The same answers tell a site whether to keep its model.
+    data = data_of(names[0])
+    coordinator = data.site.connection.open()
+    untrained, trained = (fetch_version(coordinator, data.site.fetch_workload(coordinator), n) for n in (1, 2))
+    assert "exact match" in VersionTrial(data, coordinator).declined(untrained, trained).reason
+    assert VersionTrial(data, coordinator).declined(trained, untrained) is None
+
+
+def test_a_joined_site_sends_scores_only_after_it_has_agreed(idle, base, tmp_path):
+    idle.name, idle.file = "scores-later", write(tmp_path / "rows.jsonl", requests(0, 20))
+    idle.creator.create(idle.name, "chat", base=str(base), **TASK)
+    assert "Add labelled rows with --test FILE" in idle.fed("join", *idle.invitation(), "--yes", "--redact=no")
+    site = open_site(idle.name)
+    summary = {key: value for key, value in site.settings.summary.items() if not key.startswith("test_")}
+    agreed = tuple(set(site.settings.agreed) - {"task_scores", "test_size"})
+    site.save(replace(site.settings, agreed=agreed, summary=summary))
+
+    offer = f"does not send the scores of generated answers.*--resume {idle.name} --accept-changes"
+    for command in (("join", "--resume", idle.name, "--yes"), ("status",)):
+        assert re.search(offer, idle.fed(*command))
+    assert "scores" not in Gate(open_site(idle.name).settings).summary()["terms"]
+    test = write(tmp_path / "test.csv", requests(100, 30))
+    assert "results on the rows of a test file" in idle.fed("join", "--resume", idle.name, "--test", test, status=1)
+
+    idle.fed("join", "--resume", idle.name, "--accept-changes", "--test", test)
+    told = Gate(open_site(idle.name).settings).summary()
+    assert told["terms"]["scores"] == {"metric": "exact_match", "paths": ["a", "b"]} and told["test_persons"] > 15
+    assert "does not send" not in idle.fed("status")
+
+
+def turn_for(folder, settings, reading, recipe=None, **document):
+    (file := folder / "task").write_text(json.dumps({"kind": "evaluate", "config": {}, **document}))
+    return Turn(settings, Folder(folder), recipe, reading, {"FED_MODEL": "", "FED_TASK": str(file)})
+
+
+def test_a_masked_island_without_scores_hides_those_of_the_others(tmp_path):
+    settings = as_agreed(settings_with(training={"recipe": "chat", "base": {"name": "base"}}, share=SHARES))
+    turn = turn_for(tmp_path, settings, None, config={"secagg_metrics": "masked"})
+    turn.add_scores(task := SimpleNamespace(_sums={"100": 1}, _scores=None), score=None)
+    hidden = {*score_sums.MOMENT_SLOTS, score_sums.WINS, score_sums.LOSSES, *range(105, score_sums.SLOT_COUNT)}
+    assert task._sums.keys() == {"100", *map(str, hidden)} and len(set(task._sums.values())) > 300
+
+
+def test_sums_name_only_published_paths():
+    counts = dict.fromkeys(score_sums.OUTCOMES, 0) | {"invented": 2}
+    scores = score_sums.RowScores([1.0], [0], {"b": counts, "Okafor": counts, "Plumtide": counts})
+    sums = score_sums.score_sums(scores, scores, ["a", "b"])
+    assert {slot: count for slot, count in sums.items() if int(slot) > 100} == {"112": 2, "117": 4}
+
+
+def test_at_most_200_rows_are_answered_and_every_person_gets_a_turn():
+    persons = ["frequent"] * 300 + list("abcdefghijkl")
+    held_out = [SimpleNamespace(original=SimpleNamespace(cells={}, person=person)) for person in persons]
+    rows = rows_of(SimpleNamespace(held_out=held_out, held_out_groups=[0] * 300 + list(range(1, 13))))
+    assert len(rows) == 200 and {row.person for row in rows} == set(persons)
+
+
+def reading_with(training, file, test):
+    recipe = recipe_of(training, "salt")
+    reading = dataset.Reading(file, *dataset.load(recipe, file, {}))
+    return testset.with_test_rows(reading, recipe, settings_with(training=training, test=str(test)))
+
+
+@pytest.mark.parametrize("name", INPUTS)
+def test_every_recipe_leaves_out_test_rows_that_the_site_has(server, tmp_path, monkeypatch, name):
+    monkeypatch.chdir(tmp_path)
+    options, file = INPUTS[name]()
+    reading = reading_with(server.create(f"tested-{name}", name, **options).training, file, file)
+    assert len(reading.evaluated.held_out) == len(reading.examples.held_out)
+    assert f"same row or person: {reading.counts['examples']}." in list(testset.account(reading))[-1]
+
+
+@pytest.mark.parametrize("name", ["table", "regression"])
+def test_test_rows_are_evaluated_but_never_trained_on(server, tmp_path, name):
+    rows = [{"person": n, "age": n % 100, "ill": "yes" if n % 3 else "no"} for n in range(130)]
+    file, test = write(tmp_path / "rows.csv", rows[:100]), write(tmp_path / "test.jsonl", rows[95:])
+    training = server.create(f"only-tested-{name}", name, group="person", **COLUMNS).training
+    reading, settings = reading_with(training, file, test), settings_with(training=training)
+    trained = turn_for(tmp_path, settings, reading, kind="train").examples()
+    assert (len(trained), len(trained.held_out)) == (len(reading.examples), len(reading.examples.held_out) + 30)
+    fold = turn_for(tmp_path, settings, reading, config={"validation": {"fold": 1, "parts": 2}}).examples()
+    assert len(fold) + len(fold.held_out) == 100
+
+    write(test, [{"person": 1, "years": 3}] * 3)
+    with pytest.raises(FederatedError, match=r'the test file ".*test\.jsonl"'):
+        reading_with(training, file, test)
+
+
+def test_a_site_keeps_its_model_unless_it_is_overruled(clinic):
+    # Without metrics, the coordinator accepts every result.
+    (policy := clinic.folder / "policy.json").write_text('{"secagg_metrics": "none"}')
+    test = patients(clinic.folder / "test.csv", 150, seed=2)
+    clinic.start(*clinic.invitation(), "--yes", "--policy", str(policy), "--test", str(test))
+
+    def wait_for(version):
+        clinic.until(lambda: [one["version"] for one in clinic.events("installed")[-1:]] == [version])
+        clinic.until(lambda: not clinic.site.status.declined)
+
+    def train_and_decline():
+        version = clinic.train(learning_rate=0.05)
+        clinic.until(lambda: (declined := clinic.site.status.declined) and declined.version == version)
+        assert clinic.events("installed")[-1]["version"] == good
+        return version
+
+    def return_to_good():
+        clinic.roll_back(good)
+        wait_for(good)
+
+    wait_for(good := clinic.train(learning_rate=0.05))
+    patients(clinic.file, 200, wrong=range(200))
+    bad = train_and_decline()
+    notice = clinic.fed("status", "--check", status=1)
+    assert f"keeps version {good}, because the current version, {bad}, is clearly worse here: its accuracy" in notice
+    assert notice.endswith(f"fed join --resume {clinic.name} --accept-version {bad}\n")
+    clinic.stop()
+    clinic.start("--resume", clinic.name, "--accept-version", str(bad))
+    wait_for(bad)
+
+    return_to_good()
+    wait_for(forced := clinic.train(learning_rate=0.05, make_current="always"))
+    return_to_good()
+    train_and_decline()
+    clinic.roll_back(forced)
+    wait_for(forced)
+
+    return_to_good()
+    last = train_and_decline()
+    clinic.sql("SELECT federated_delete_version(%s, %s)", clinic.creator._workload(clinic.name), good)
+    wait_for(last)
