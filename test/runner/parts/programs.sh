@@ -76,8 +76,9 @@ part_bench() {
 	if [ -d "${FEDERATED_DATA:-}/mts-dialog" ] && [ -d "$FEDERATED_DATA/dialogues" ]; then
 		"$top/bench/run" tasks --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
 		"$top/bench/run" answering --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
+		"$top/bench/run" serving --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
 	else
-		skip "the benchmarks tasks and answering need the folders mts-dialog and dialogues in FEDERATED_DATA"
+		skip "the benchmarks tasks, answering and serving need the folders mts-dialog and dialogues in FEDERATED_DATA"
 	fi
 	return "$status"
 }
