@@ -8,6 +8,10 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any
 
+import numpy as np
+
+from ..._evaluate.statistics.ranks import midranks
+
 # A class is a string, a number or date is a float, and a missing cell is None.
 Value = str | float | None
 # A column leaks if it leaves at most this share of the errors of always predicting the most common class.
@@ -40,7 +44,7 @@ def predicts_number(pairs: Sequence[tuple[Value, float]]) -> bool:
     numbers = [(value, target) for value, target in pairs if isinstance(value, float)]
     if 2 * len(numbers) < len(pairs):
         return False
-    inputs, targets = (ranks(part) for part in zip(*numbers, strict=True))
+    inputs, targets = (midranks(column, column).tolist() for column in np.array(numbers).T)
     return len(set(inputs)) > 1 < len(set(targets)) and abs(statistics.correlation(inputs, targets)) >= CORRELATION
 
 
@@ -56,11 +60,3 @@ def lookup_errors(pairs: Sequence[tuple[Value, str]]) -> int:
     # One threshold between each two classes is free.
     thresholds = sum(one != other for one, other in pairwise(predicted)) - max(len(set(predicted)) - 1, 0)
     return errors + singletons + thresholds
-
-
-def ranks(values: Sequence[float]) -> list[float]:
-    """Return each value's rank. Equal values share their mean rank."""
-    rank, below = {}, 0
-    for value, count in sorted(Counter(values).items()):
-        rank[value], below = below + count / 2, below + count
-    return [rank[value] for value in values]
