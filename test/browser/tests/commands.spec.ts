@@ -86,7 +86,7 @@ test('every command that a page prints works', async ({ page, request }, info) =
     addUnattendedWorkload('deserted');
     const { id } = await startSession(request, 'Deserted', 1, { min_participants: 3 }, 'deserted');
     await waitForStatus(request, id, 'training');
-    for (const n of [1, 2]) asUnattended(n, `federated_leave('${id}')`);
+    for (const n of [1, 2, 3]) asUnattended(n, `federated_leave('${id}')`);
     await waitForStatus(request, id, 'failed');
     await expectEnding(id, [/which Islands/]);
   });
