@@ -57,7 +57,8 @@ AS $$
 			base_version integer, result_version integer, created_at timestamptz, started_at timestamptz, finished_at timestamptz,
 			last_error text, secure_aggregation json, credits json, rounds Round[], privacy json, recruiting json, notices text[],
 			upper_session uuid, kind text, outcome json, reason_details json, notice_details json,
-			expected_duration json, settings_note json, ending json, warnings json'))
+			expected_duration json, settings_note json, ending json, continues uuid, continued_by uuid,
+			warnings json'))
 		|| (SELECT jsonb_object_agg(initcap(c.relname), federated.openapi_object(
 				(SELECT string_agg(format('%s %s', a.attname, format_type(a.atttypid, NULL)), ', ' ORDER BY a.attnum)
 				 FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0)))
