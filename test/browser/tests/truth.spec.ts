@@ -92,10 +92,10 @@ test('advice works: one button continues a session, and its parts link to each o
   await openAs(page, 'creator', sessionPath(first.id));
   await expect(page.getByTestId('ending')).toContainText(`To continue from version ${reached}`);
   await expectGoodLooks(page, 'cancelled');
-  await page.getByRole('button', { name: 'Continue' }).click();
+  await page.getByRole('button', { name: 'Continue', exact: true }).click();
   const dialog = page.getByRole('dialog');
   await expect(dialog).toContainText(`${reached}, the result of round 1, the coordinator starts a session of 2 rounds`);
-  await dialog.getByRole('button', { name: 'Continue' }).click();
+  await dialog.getByRole('button', { name: 'Continue', exact: true }).click();
 
   await expect(result(page)).toContainText(`It continues an earlier part from version ${reached}`);
   const second = await getSession(request, openedSession(page));
@@ -103,7 +103,7 @@ test('advice works: one button continues a session, and its parts link to each o
   await expectGoodLooks(page, 'continued');
   await page.getByRole('link', { name: 'an earlier part' }).click();
   await expect(page.getByRole('link', { name: 'the next part' })).toHaveAttribute('href', sessionPath(second.id));
-  await expect(page.getByRole('button', { name: 'Continue' })).toHaveCount(0);
+  await expect(page.getByRole('button', { name: 'Continue', exact: true })).toHaveCount(0);
   await expect(main(page)).not.toContainText('fed session show');
 
   await page.getByRole('link', { name: 'Sessions' }).first().click();
