@@ -587,6 +587,16 @@ def test_an_open_pipe_answers_each_line(table):
         assert last == answers[0]
 
 
+def test_a_pipe_that_closes_at_once_is_read_by_line_and_scored(table):
+    rows = [{**ROW, "seen": day, "y": "yes"} for day in ("25/02/2022", "01/02/2022", "2022-03-04")]
+    with command("ask", table, "--file", "-", "--json") as process:
+        output, report = process.communicate("".join(f"{json.dumps(row)}\n" for row in [*rows, ROW]))
+    assert [json.loads(line)["prediction"] is None for line in output.splitlines()] == [False, True, False, False]
+    assert "Scores on 3 examples" in report and "no answer to 1 of 3" in report and process.returncode == 0
+    with command("ask", table, "--file", "-", "--json") as process:
+        assert "no line of standard input" in process.communicate('{"other": 1}\n')[1] and process.returncode == 1
+
+
 def test_an_open_pipe_writes_one_csv_header(table):
     with command("ask", table, "--file", "-") as process:
         lines = [exchange(process, json.dumps(ROW)), exchange(process, json.dumps({"id": 7, **ROW}))]
@@ -601,11 +611,12 @@ def test_an_open_pipe_keeps_a_language_model_loaded(task, monkeypatch, capfd):
         monkeypatch.setattr("sys.stdin", stdin)
         status = pool.submit(run, ["ask", str(task), "--file", "-", "--json", "--max-new-tokens", "5"])
         for count, text in enumerate(TEXTS, 1):
-            print(json.dumps({"text": text}), file=pipe, flush=True)
+            print(json.dumps({"text": text, "out": "Yes"}), file=pipe, flush=True)
             output = until(partial(captured_lines, count), lambda: not status.done())
     expected = federated.load(task).predict(TEXTS, max_new_tokens=5)
     assert [json.loads(line)["prediction"] for line in output] == [one["out"] for one in expected]
-    assert status.result() == 0
+    assert status.result() == 0 and "Scores on 4 examples" in capfd.readouterr().err
+    assert [json.loads(line)["correct"] for line in output] == [False] * 4
 
 
 def captured_lines(count):

@@ -78,7 +78,8 @@ def ask(args: argparse.Namespace, models: Models, file: Path | InputPipe | None)
     subject = question_or_file(args, models.spec.descriptor) if args.question is not None else file
     check_options(args, models, has_file=isinstance(subject, (Path, InputPipe)))
     if isinstance(subject, InputPipe):
-        answer_stream(args, models, subject, options)
+        if answered := answer_stream(args, models, subject, options):
+            report(args, answered, STREAM, next_step(models, answered.scorecard))
         return
     if isinstance(subject, Path):
         ask_file(args, models, subject, options)

@@ -3,34 +3,32 @@
 from __future__ import annotations
 
 import argparse
+import codecs
 import json
-import select
-import time
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
-from itertools import groupby
 from typing import Any
 
 from .._data import Row, Sheet
 from .._data.sheet import WARNING
 from .._progress import hiding_progress
-from .._results.answered_file import AnsweredFile, scorecard_for
+from .._results.answered_file import AnsweredFile, failure_notes, scorecard_for
+from .._results.chat_predictor import ChatPredictor
 from .._results.predict_options import PredictOptions
 from .._results.predictions import Prediction, refused, sheet_of_records
+from .._results.scoring.prediction_scorecard import PredictionScorecard
+from .._results.scoring.scorecard import Scorecard
 from .._text import short_list, warn
 from ..errors import FederatedError
-from ..recipes.table.cells import WRONG_UNITS
 from .answer_columns import columns_of
 from .answer_files import STREAM, standard_input, write_answers
 from .ask_models import Models
 from .connection import answers_of
 
 READ_BYTES = 2**20
-# Input that ends within the longer time, and without a pause of the shorter one, is a whole file.
-PAUSE_SECONDS, FILE_SECONDS = 0.2, 2.0
-# A slow model answers so many waiting lines at a time, and then writes them.
-SLOW_LINES = 64
+# A language model answers so many waiting lines at a time, and then writes them.
+BATCH_LINES = 64
 # Warnings quote cells, so a long stream could have any number of different ones.
 MAX_WARNINGS = 100
 
@@ -41,39 +39,28 @@ class InputPipe:
     def __init__(self, stream: Any) -> None:
         self.stream, self.buffer, self.has_ended = stream, bytearray(), False
 
-    def read(self) -> bytes:
-        part: bytes = self.stream.read1(READ_BYTES)
-        self.buffer += part
-        self.has_ended = not part
-        return part
-
     def wait_for_line(self) -> None:
         has_line = b"\n" in self.buffer.lstrip()
         while not (has_line or self.has_ended):
-            has_line = b"\n" in self.read() and b"\n" in self.buffer.lstrip()
-
-    def stays_open(self) -> bool:
-        deadline = time.monotonic() + FILE_SECONDS
-        while not self.has_ended and time.monotonic() < deadline:
-            if not select.select([self.stream], [], [], PAUSE_SECONDS)[0]:
-                break
-            self.read()
-        return not self.has_ended
+            self.buffer += (part := self.stream.read1(READ_BYTES))
+            has_line, self.has_ended = b"\n" in part and b"\n" in self.buffer.lstrip(), not part
 
     def rest(self) -> Iterator[bytes]:
         yield bytes(self.buffer)
-        self.buffer.clear()
         if not self.has_ended:
             yield from iter(partial(self.stream.read1, READ_BYTES), b"")
 
-    def arrivals(self, most: int) -> Iterator[list[bytes]]:
-        """Yield the complete lines that have arrived, except empty ones."""
+    def arrivals(self) -> Iterator[list[tuple[int, bytes]]]:
+        """Yield the complete lines that have arrived with their numbers, except empty ones."""
+        count = 0
         while self.buffer or not self.has_ended:
             self.wait_for_line()
-            end = len(self.buffer) if self.has_ended else self.buffer.rindex(b"\n") + 1
-            lines = [line for line in bytes(self.buffer[:end]).split(b"\n") if line.strip()]
-            del self.buffer[:end]
-            yield from (lines[start : start + most] for start in range(0, len(lines), most))
+            end = len(self.buffer) if self.has_ended else self.buffer.rindex(b"\n")
+            lines = list(enumerate(bytes(self.buffer[:end]).split(b"\n"), count + 1))
+            del self.buffer[: end + 1]
+            count += len(lines)
+            lines = [(number, line) for number, line in lines if line.strip()]
+            yield from (lines[start : start + BATCH_LINES] for start in range(0, len(lines), BATCH_LINES))
 
 
 def parse_line(line: bytes | bytearray) -> dict[str, Any] | str:
@@ -90,82 +77,121 @@ def is_streamed(args: argparse.Namespace, pipe: InputPipe) -> bool:
     if args.out != STREAM or args.record or "encoding" in answers_of(args) or pipe.stream.seekable():
         return False
     pipe.wait_for_line()
-    return isinstance(parse_line(pipe.buffer.lstrip().partition(b"\n")[0]), dict) and pipe.stays_open()
+    first, line_break, _ = pipe.buffer.lstrip().partition(b"\n")
+    return bool(line_break) and isinstance(parse_line(first), dict)
 
 
-def answer_stream(args: argparse.Namespace, models: Models, pipe: InputPipe, options: PredictOptions) -> None:
-    # As in predict(), the values of one row must not stop the others.
-    options = replace(options, allow=[*options.allow, WRONG_UNITS])
-    for name, predictor in models.predictors():
-        writer = LineAnswerer(args, models, name, predictor, options)
-        with hiding_progress():
-            for lines in pipe.arrivals(READ_BYTES if models.spec.descriptor.is_tabular else SLOW_LINES):
-                writer.answer(lines)
+def answer_stream(
+    args: argparse.Namespace, models: Models, pipe: InputPipe, options: PredictOptions
+) -> AnsweredFile | None:
+    """Answer all lines, and return the scores if any has had an expected answer."""
+    answerer = LineAnswerer(args, models, *next(models.predictors()), options)
+    with hiding_progress():
+        for lines in pipe.arrivals():
+            answerer.answer(lines)
+    if answerer.first_error and not answerer.columns:
+        raise FederatedError(f"no line of standard input could be read: {answerer.first_error}")
+    return answerer.scores()
+
+
+@dataclass
+class InputLine:
+    """Holds a line as a sheet of one row. A line that cannot be read has no scorecard."""
+
+    number: int
+    sheet: Sheet
+    prediction: Prediction | None = None
+    scorecard: Scorecard | None = None
 
 
 class LineAnswerer:
-    """Writes one row of output for each line, in the order of the lines."""
+    """Writes one row of output for each line. Each is read alone, so no result depends on when the others arrive."""
 
     def __init__(
         self, args: argparse.Namespace, models: Models, name: str, predictor: Any, options: PredictOptions
     ) -> None:
         self.args, self.models, self.name, self.predictor, self.options = args, models, name, predictor, options
-        # The columns of the first rows that could be read. As in a file, a later row may leave some of them out.
+        # The columns of the first line that could be read. As in a file, a later one may leave some of them out.
         self.columns: list[str] = []
-        self.header: list[str] | None = None
+        self.first_error = ""
+        # The input's and the added columns of CSV output.
+        self.header: tuple[list[str], list[str]] | None = None
         self.warnings: set[str] = set()
+        # The lines that count in the scores: those with an expected answer, and those that cannot be read.
+        self.kept: list[InputLine] = []
 
-    def answer(self, lines: list[bytes]) -> None:
-        parsed = [(line, parse_line(line)) for line in lines]
-        for are_objects, run in groupby(parsed, key=lambda pair: isinstance(pair[1], dict)):
-            if are_objects:
-                self.answer_objects([line for line, _ in run])
-            else:
-                for _, reason in run:
-                    self.write(Sheet([], [Row(1, {})]), {1: refused(str(reason))})
+    def answer(self, texts: list[tuple[int, bytes]]) -> None:
+        lines = [self.read(number, text) for number, text in texts]
+        if waiting := [line for line in lines if line.prediction is None]:
+            predictions = self.predictor._predict_sheets([line.sheet for line in waiting], self.options)
+            for line, prediction in zip(waiting, predictions, strict=True):
+                line.prediction = prediction
+        for line in lines:
+            self.write(line)
 
-    def answer_objects(self, lines: list[bytes]) -> None:
-        """Answer the lines together. If that fails, answer each alone, so that only the bad ones fail."""
+    def read(self, number: int, text: bytes) -> InputLine:
+        """Read a line, and answer it unless it is for the batch of a language model."""
+        if isinstance(row := parse_line(text), str) or not row:
+            reason = str(row or "the row is empty")
+            return InputLine(number, Sheet([*self.columns], [], rejected=[(Row(1, {}), reason)]), refused(reason))
         try:
-            sheet, predictions = self.predict(lines)
+            # Alone, an object with a list inside would be read as a document of several rows.
+            with standard_input([b"[", text.removeprefix(codecs.BOM_UTF8), b"]"]) as file:
+                sheet = self.predictor._read_file(file, self.options)
+                sheet.columns = list(dict.fromkeys([*self.columns, *sheet.columns]))
+                (scorecard := self.new_scorecard()).prepare(sheet, self.predictor, self.options)
+                line = InputLine(number, sheet, scorecard=scorecard)
+                if not isinstance(self.predictor, ChatPredictor):
+                    (line.prediction,) = self.predictor._predict_file(sheet, self.options, self.name).values()
         except FederatedError as error:
-            if len(lines) == 1:
-                self.write(sheet_of_records([parse_line(lines[0])], {}), {1: refused(str(error))})
-            else:
-                for line in lines:
-                    self.answer_objects([line])
-            return
+            self.first_error = self.first_error or str(error)
+            sheet = sheet_of_records([dict.fromkeys(self.columns) | row], {})
+            return InputLine(number, sheet, refused(str(error)))
         self.columns = self.columns or list(sheet.columns)
-        self.write(sheet, predictions)
+        return line
+
+    def new_scorecard(self) -> Scorecard:
+        return scorecard_for(self.models.spec, self.models.site_answers)
+
+    def write(self, line: InputLine) -> None:
+        assert line.prediction
+        sheet, predictions = line.sheet, {self.name: {1: line.prediction}}
         for note in sheet.warnings:
             self.warn_once(note.removeprefix(WARNING))
-
-    def predict(self, lines: list[bytes]) -> tuple[Sheet, dict[int, Prediction]]:
-        if not all(map(parse_line, lines)):
-            raise FederatedError("the row is empty")
-        # A single object with a list inside would be read as a document of several rows.
-        document = b"[" + b",".join(line.removeprefix(b"\xef\xbb\xbf") for line in lines) + b"]"
-        with standard_input([document]) as file:
-            sheet = self.predictor._read_file(file, self.options)
-            sheet.columns = list(dict.fromkeys([*self.columns, *sheet.columns]))
-            predictions: dict[int, Prediction] = self.predictor._predict_file(sheet, self.options, self.name)
-        if len(predictions) != len(lines):
-            raise FederatedError("each line must have a question of its own")
-        return sheet, predictions
-
-    def write(self, sheet: Sheet, predictions: dict[int, Prediction]) -> None:
-        scorecard = scorecard_for(self.models.spec, self.models.site_answers)
-        sheet.columns = list(dict.fromkeys([*self.columns, *sheet.columns]))
-        is_first = self.header is None
-        if self.header is None:
-            self.header = sheet.columns
+        if line.scorecard is None or self.is_scored(line.scorecard, sheet, predictions):
+            self.kept.append(line)
+        answered = AnsweredFile(sheet, self.predictor, line.scorecard or self.new_scorecard(), predictions)
+        added = columns_of(answered, has_fixed_names=True, has_positions=self.args.positions)
+        is_first, self.header = self.header is None, self.header or (sheet.columns, list(added))
         if self.args.format == "csv":
-            if extra := [name for name in sheet.columns if name not in self.header]:
+            own, titles = self.header
+            if extra := [name for name in sheet.columns if name not in own]:
                 self.warn_once(f"the CSV output has no column for {short_list(extra)}; --format jsonl keeps all keys")
-            sheet.columns = self.header
-        answered = AnsweredFile(sheet, self.predictor, scorecard, {self.name: predictions})
-        columns = columns_of(answered, has_fixed_names=True, has_positions=self.args.positions)
-        write_answers(STREAM, self.args.format, sheet, columns, spec=self.models.spec, has_header=is_first)
+            sheet, added = replace(sheet, columns=own), {title: added.get(title, {}) for title in titles}
+        write_answers(STREAM, self.args.format, sheet, added, spec=self.models.spec, has_header=is_first)
+
+    def is_scored(self, scorecard: Scorecard, sheet: Sheet, predictions: dict[str, dict[int, Prediction]]) -> bool:
+        """Return whether the row has an expected answer. A generated one is also marked as right or wrong."""
+        if isinstance(scorecard, PredictionScorecard):
+            return bool(scorecard.targets_of(sheet, self.predictor))
+        scorecard.score(sheet, predictions)
+        return bool(scorecard.scores)
+
+    def scores(self) -> AnsweredFile | None:
+        if not (first := next((line.sheet for line in self.kept if line.scorecard), None)):
+            return None
+        sheet = replace(
+            first,
+            columns=list(dict.fromkeys(name for line in self.kept for name in line.sheet.columns)),
+            rows=[Row(line.number, values) for line in self.kept for _, values in line.sheet.rows],
+            rejected=[(Row(line.number, row.values), why) for line in self.kept for row, why in line.sheet.rejected],
+            notes=[],
+        )
+        predictions = {self.name: {line.number: line.prediction for line in self.kept if line.prediction}}
+        (scorecard := self.new_scorecard()).prepare(sheet, self.predictor, self.options)
+        sheet.notes += failure_notes(predictions.values())
+        scorecard.score(sheet, predictions)
+        return AnsweredFile(sheet, self.predictor, scorecard, predictions)
 
     def warn_once(self, problem: str) -> None:
         if problem not in self.warnings and len(self.warnings) < MAX_WARNINGS:

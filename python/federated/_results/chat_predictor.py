@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from os.path import exists
 from pathlib import Path
 from typing import Any
 
 from .._bases.contents import json_object
-from .._data.conversations.prompts import Prompt
+from .._data.conversations.prompts import NO_QUESTION, Prompt
 from .._data.file_sheet import FileSheet
 from .._data.loops import has_loop
 from .._data.schema import parsed_schema
@@ -284,6 +284,19 @@ class ChatPredictor:
         predictions = self._checked(self._predictions(result, reasons, FLAG), self._reader.inputs(sheet))
         sheet.notes += [f"{name}: {problem}" for problem in check_summary(predictions.values())]
         return predictions
+
+    def _predict_sheets(self, sheets: Sequence[Sheet], options: PredictOptions) -> list[Prediction]:
+        """Answer sheets that have one row each, in shared batches."""
+        questions, reasons, inputs = {}, {}, {}
+        for index, sheet in enumerate(sheets):
+            prompts, left_out = self._prompts(sheet, options)
+            if prompt := prompts.get(1):
+                questions[index] = with_system(prompt.messages, options.system)
+                inputs[index] = self._reader.inputs(sheet).get(1, {})
+            else:
+                reasons[index] = left_out.get(1, NO_QUESTION)
+        result = answer_all(self._answerer, questions, *self._limits(options.max_new_tokens))
+        return list(self._checked(self._predictions(result, reasons, FLAG), inputs).values())
 
     def _freeze(self) -> None:
         """Speed up the model of a command. It does not follow later changes to `net`, which a program may make."""
