@@ -1,18 +1,20 @@
 """Measures fed model serve beside Ollama and fed ask --file, on the test rows of the extraction, and with a table.
 
-The first start trains the model. A second start keeps it and all stored times, so the arms can run one after another.
+The first start trains the model. A second start keeps it and all stored times.
 """
 
 import json
+import math
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
-from dataclasses import asdict, dataclass
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import asdict, dataclass, field
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
@@ -36,9 +38,12 @@ from quality.tasks.arms import ONE_EPOCH, QUICK, SMALL, task_of
 from quality.tasks.data import Row, Task
 from quality.tasks.training import train, write_site
 
-ARMS = ("file", "serve", "ollama", "table")
-# A single client gets every fifth row.
-SINGLE_STEP = 5
+ARMS = ("chat", "table")
+CHAT = "/v1/chat/completions"
+# Each program answers its rows in so many parts.
+TURNS = 2
+# A single client gets every tenth row.
+SINGLE_STEP = 10
 TABLE_REQUESTS = 2000
 # This holds each prompt with its longest answer. A larger context would only cost Ollama memory.
 OLLAMA_CONTEXT = 512
@@ -49,11 +54,17 @@ HEAD = ["server", "answers a second", "median latency, ms", "95th percentile, ms
 class Load:
     """Holds the times of one series of requests, in seconds."""
 
-    seconds: float
-    cpu_seconds: float
-    latencies: list[float]
-    answers: list[Any]
+    seconds: float = 0
+    cpu_seconds: float = 0
+    latencies: list[float] = field(default_factory=list)
+    answers: list[Any] = field(default_factory=list)
     exact: int | None = None
+
+    def add(self, other: "Load") -> None:
+        self.seconds += other.seconds
+        self.cpu_seconds += other.cpu_seconds
+        self.latencies += other.latencies
+        self.answers += other.answers
 
 
 @dataclass
@@ -97,7 +108,7 @@ def fed_endpoint(model: Path, path: str) -> Iterator[Endpoint]:
 
 
 @contextmanager
-def ollama_endpoint(model: Path, path: str) -> Iterator[Endpoint]:
+def ollama_endpoint(model: Path) -> Iterator[Endpoint]:
     program = ollama_program()
     with tempfile.TemporaryDirectory() as work:
         write_modelfile(folder := shutil.copytree(model, Path(work, "export")))
@@ -106,7 +117,7 @@ def ollama_endpoint(model: Path, path: str) -> Iterator[Endpoint]:
         with ollama_server(program, Path(work)) as (server, env):
             subprocess.run([program, "create", model.name, "-f", modelfile], env=env, capture_output=True, check=True)
             log(subprocess.check_output([program, "show", model.name], env=env, text=True).partition("\n\n")[0])
-            yield Endpoint(server, env["OLLAMA_HOST"], path)
+            yield Endpoint(server, env["OLLAMA_HOST"], CHAT)
 
 
 def with_exact(load: Load, rows: list[Row]) -> Load:
@@ -124,30 +135,45 @@ def clients_text(clients: int) -> str:
     return "1 client" if clients == 1 else f"{clients} clients"
 
 
-def chat_loads(name: str, start: Callable[[Path, str], Any], model: Path, task: Task) -> Iterator[tuple[str, Load]]:
-    def bodies(rows: list[Row]) -> list[dict[str, Any]]:
-        options = {"model": model.name, "temperature": 0, "max_tokens": task.max_new_tokens}
-        return [{**options, "messages": task.prompt(row)} for row in rows]
-
-    with start(model, "/v1/chat/completions") as endpoint:
-        endpoint.load(bodies(task.pooled[:2]), 2)
-        for clients, rows in ((PARALLEL, task.tests), (1, task.tests[::SINGLE_STEP])):
-            load = endpoint.load(bodies(rows), clients)
-            load.answers = [reply["choices"][0]["message"]["content"] for reply in load.answers]
-            yield f"{name}, {clients_text(clients)}", with_exact(load, rows)
+def chat_load(endpoint: Endpoint, clients: int, model: Path, task: Task, rows: list[Row]) -> Load:
+    options = {"model": model.name, "temperature": 0, "max_tokens": task.max_new_tokens}
+    load = endpoint.load([{**options, "messages": task.prompt(row)} for row in rows], clients)
+    load.answers = [reply["choices"][0]["message"]["content"] for reply in load.answers]
+    return load
 
 
-def file_loads(model: Path, task: Task) -> Iterator[tuple[str, Load]]:
+def file_load(predictor: Any, model: Path, task: Task, rows: list[Row]) -> Load:
     """Time the two calls with which fed ask reads and answers a file, which leaves out its start and its loading."""
-    predictor, options = federated.load(model), PredictOptions(max_new_tokens=task.max_new_tokens)
-    predictor._freeze()
-    predictor.predict(task.pooled[:2], max_new_tokens=task.max_new_tokens)
-    file = Path(write_site(model.with_name("test.csv"), task, task.tests))
+    file = Path(write_site(model.with_name("test.csv"), task, rows))
+    options = PredictOptions(max_new_tokens=task.max_new_tokens)
     began, cpu_before = time.perf_counter(), time.process_time()
     predictions = predictor._predict_file(predictor._read_file(file, options), options, "model")
     answers = [one.text for one in predictions.values()]
-    load = Load(time.perf_counter() - began, time.process_time() - cpu_before, [], answers)
-    yield "`fed ask --file`", with_exact(load, task.tests)
+    return Load(time.perf_counter() - began, time.process_time() - cpu_before, [], answers)
+
+
+def chat_loads(model: Path, task: Task) -> Iterator[tuple[str, Load]]:
+    """Let the programs take turns on parts of the rows, so that a change in the machine's speed affects them all."""
+    (predictor := federated.load(model))._freeze()
+    with ExitStack() as stack:
+        servers = {"`fed model serve`": stack.enter_context(fed_endpoint(model, CHAT))}
+        if ollama_program():
+            servers["Ollama"] = stack.enter_context(ollama_endpoint(model))
+        else:
+            log("Ollama is left out, because neither it nor micromamba is installed")
+        for clients, rows in ((PARALLEL, task.tests), (1, task.tests[::SINGLE_STEP])):
+            ways = {"`fed ask --file`": partial(file_load, predictor)} if clients > 1 else {}
+            for name, endpoint in servers.items():
+                ways[f"{name}, {clients_text(clients)}"] = partial(chat_load, endpoint, clients)
+            for way in ways.values():
+                way(model, task, task.pooled[:2])
+            totals = {name: Load() for name in ways}
+            size = math.ceil(len(rows) / TURNS)
+            for start in range(0, len(rows), size):
+                for name, way in ways.items():
+                    totals[name].add(load := way(model, task, rows[start : start + size]))
+                    log(f"{name}: {load.seconds:.1f} seconds, {load.cpu_seconds:.1f} CPU seconds")
+            yield from ((name, with_exact(load, rows)) for name, load in totals.items())
 
 
 def table_loads(data: Path, folder: Path, count: int) -> Iterator[tuple[str, Load]]:
@@ -187,18 +213,13 @@ def main() -> None:
     if given.arms != "table" and not (model / "recipe.json").exists():
         train(task, SMALL, QUICK if given.quick else ONE_EPOCH, model)
     loads = {
-        "file": file_loads(model, task),
-        "serve": chat_loads("`fed model serve`", fed_endpoint, model, task),
-        "ollama": chat_loads("Ollama", ollama_endpoint, model, task),
+        "chat": chat_loads(model, task),
         "table": table_loads(given.data, results / "table", 20 if given.quick else TABLE_REQUESTS),
     }
     files = {arm: results / f"{arm}.json" for arm in ARMS}
     for arm in [given.arms] if given.arms else ARMS:
-        if arm == "ollama" and not ollama_program():
-            log("Ollama is left out, because neither it nor micromamba is installed")
-        elif not files[arm].exists():
+        if not files[arm].exists():
             store(files[arm], {name: asdict(load) for name, load in loads[arm]})
-            log(f"{arm} is measured")
     stored = [pair for file in files.values() if file.exists() for pair in json.loads(file.read_text()).items()]
     print(record(given.results, "serving", HEAD, [table_row(name, Load(**load)) for name, load in stored]))
 
