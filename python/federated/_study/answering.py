@@ -49,7 +49,7 @@ class SiteQuestions:
         return [predictions.get(line, MISSING) for line in self.scorecard.references]
 
 
-class TaskTest:
+class TaskAnswers:
     """Collects each model's answers to the test files of the sites that have one."""
 
     def __init__(self, sites: Iterable[str], questions: Mapping[str, SiteQuestions], kind: str | None) -> None:

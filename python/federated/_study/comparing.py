@@ -17,7 +17,7 @@ from .._models.model import Arrays
 from .._text import say
 from .._training import descriptor_of
 from ..recipes import Examples
-from .answering import TaskTest
+from .answering import TaskAnswers
 from .effort import Effort, effort_of, pooled_config
 from .loss_report import figures_text
 from .result import StudyResult
@@ -41,7 +41,7 @@ class ModelComparison:
 
     sites: Mapping[str, Examples]
     tests: Mapping[str, Examples]
-    task: TaskTest | None = None
+    task: TaskAnswers | None = None
     timeline: Timeline = field(default_factory=lambda: Timeline({}))
     # Receives a task's result after each model, because answering takes long enough to be interrupted.
     save: Callable[[StudyResult], None] = lambda _: None

@@ -13,7 +13,7 @@ from .._evaluate.baselines import BaselinePlan, KeptRound
 from .._progress import hiding_progress, progress
 from .._text import say
 from ..recipes.chat.memorisation.forgetting import has_quiz
-from .answering import SiteQuestions, TaskTest, token_counts
+from .answering import SiteQuestions, TaskAnswers, token_counts
 from .comparing import ModelComparison, unredacted
 from .effort import effort_of
 from .forecast import Forecast, measure_speed
@@ -103,7 +103,7 @@ class LanguageStudy:
             write_result(result, task_page(result), out)
 
         assert self.task
-        task = TaskTest(self.sites, self.questions, self.task.kind)
+        task = TaskAnswers(self.sites, self.questions, self.task.kind)
         comparison = ModelComparison(self.sites, study.tests, task, timeline, save)
         result = study.compare(comparison, version, self.baseline_plan, session_facts["rounds"])
         say(*task_summary(completed(result)))
