@@ -453,7 +453,7 @@ def lost_share(base, file):
 
 def stated_share(start, text):
     """Read a percentage. The space before a replaced word can be a token that stays."""
-    return pytest.approx(int(re.search(rf"{start}(\d+)% of", text)[1]) / 100, abs=0.02)
+    return pytest.approx(int(re.search(rf"{start}[Aa]bout (\d+)% of", text)[1]) / 100, abs=0.02)
 
 
 @pytest.mark.parametrize(("rare_letters", "is_costly"), [(6, False), (20, True)])

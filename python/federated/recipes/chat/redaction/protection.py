@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from random import Random
-from typing import TYPE_CHECKING
+from typing import Any
 
 from ...._data.example import Example
 from ...._data.identifiers import Detector
@@ -15,19 +15,16 @@ from .fields.secrets import has_any, pattern_matches
 from .masking import masked, masking_notes
 from .public import PublicAnswers
 
-if TYPE_CHECKING:
-    from .fields.rule import FieldRule
-    from .rule import Redaction
-
 
 class Protection(ABC):
     """Decides what a model sees and learns of an example. Each example gets its protection once, when it is read."""
 
-    field_rule: FieldRule | None = None
+    # The FieldRule with the counts of the site's values, if there is one. The rules' modules build on this one.
+    field_rule: Any = None
 
     @property
-    def text_rule(self) -> Redaction | None:
-        """The counts of the site's words. A protection without them treats each row by itself, as DP-SGD requires."""
+    def text_rule(self) -> Any:
+        """The Redaction with the counts of the site's words. Without it each row stands alone, as DP-SGD requires."""
         return None
 
     def stored(self, example: Example) -> Example:

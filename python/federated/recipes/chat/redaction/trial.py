@@ -74,4 +74,4 @@ def draft_notes(recipe: Any, sheet: Sheet) -> Iterator[str]:
 
 def text_notes(learned_share: float) -> Iterator[str]:
     loss = f"{1 - learned_share:.0%} of the answers' tokens would be left out or replaced. Larger sites lose less."
-    yield from (WARNING + loss, *cost.CHOICES) if cost.is_costly(learned_share) else (loss,)
+    yield from (f"{WARNING}about {loss}", *cost.CHOICES) if cost.is_costly(learned_share) else (f"About {loss}",)
