@@ -13,7 +13,7 @@ from .._text import print_wrapped, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, runner, service
 from .budget import accounts, caps, describe
-from .consent import fields
+from .consent import fields, offers
 from .data import SiteData
 from .folder import write_file
 from .gate import Gate
@@ -121,7 +121,10 @@ def restart(site: Site, request: Request) -> None:
     elif request.options.get("FILE") or review.requested != stored or site.status.state is State.LEFT:
         # The owner has named the file or the option, which needs no consent screen.
         settings = save_consent(Site(site.folder, proposal.with_scaled_baseline()))
-    say(*fields.protected_again(site.name, stored, settings))
+    open_terms = offers.open_terms(settings)
+    say(*fields.protected_again(site.name, stored, settings), *offers.describe(site.name, open_terms))
+    with contextlib.suppress(OSError):
+        site.update_status(open_terms=open_terms or None)
     start(proposal.data, settings, request)
 
 
@@ -195,7 +198,7 @@ def save_consent(site: Site, changes: Sequence[Change] = (), summary: Mapping[st
     if settings.spec.descriptor.generates_text:
         settings = replace(settings, always_redacted=settings.has_always_redacted)
     site.save(settings)
-    site.update_status(state=State.JOINED, leave_pending=None, problem=None, costly_guess=None)
+    site.update_status(state=State.JOINED, leave_pending=None, problem=None, costly_guess=None, open_terms=None)
     facts: dict[str, Any] = {"told": Gate(settings).summary() if summary is None else summary}
     if changes:
         facts["changes"] = [change.text for change in changes]

@@ -280,10 +280,7 @@ class SiteReport:
             # The Island reports a schema that cannot be used here.
             with contextlib.suppress(FederatedError):
                 yield from fields.reminders(site.name, site.settings)
-            # It also reports a policy that cannot be read. A site that waits for consent has been told what to run.
-            with contextlib.suppress(FederatedError, OSError):
-                if self.current_state not in (State.NEEDS_CONSENT, State.CLOSED):
-                    yield from offers.describe(site.name, offers.open_terms(site.settings))
+            yield from offers.describe(site.name, self.status.open_terms or ())
         yield from repair.stale_ledger(site)
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
         if site.status.state is not State.LEFT:

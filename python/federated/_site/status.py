@@ -74,6 +74,8 @@ class Status:
     # Why the model is not the current version.
     outdated: str | None = None
     declined: DeclinedVersion | None = None
+    # What the site would also do if its owner agreed, as of its last start.
+    open_terms: Sequence[str] | None = None
     # The site has left, but the coordinator does not know yet.
     leave_pending: bool | None = None
     last_member: str | None = None

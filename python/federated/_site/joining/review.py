@@ -13,7 +13,7 @@ from ..._data.decoding import sample_line
 from ..._data.sheet import GROUP
 from ..._text import one_line
 from .. import encoding, new_rows, runner, service
-from ..consent import local_training, offers, units
+from ..consent import local_training, units
 from ..consent.changes import sharing_changes, source_changes, workload_change
 from ..gate import not_agreed
 from ..settings import Settings
@@ -130,7 +130,6 @@ class Review:
             yield units.offer(name)
         if self.needs_screen:
             return
-        yield from offers.describe(name, offers.open_terms(terms))
         if request.options.get("--compare") is not None or request.options.get("--use"):
             yield from local_training.describe(terms)
 
