@@ -36,7 +36,7 @@ OUTCOMES = ("expected", "given", "right", "missing", "invented", "wrong", "not_i
 def requests(first, count):
     """Return rows whose answers are partly unpredictable, so that a trained model has errors. A person has two."""
     draw = random.Random(first)
-    answers = [{"a": "Yes", "b": "No"}] * 3 + [{"a": "No", "b": "No"}, {"a": "Yes"}]
+    answers = [{"a": "Yes"}] * 8 + [{"a": "No"}, {"a": "Yes", "b": "No"}]
     return [{"person": n // 2, "text": f"{n}", "out": draw.choice(answers)} for n in range(first, first + count)]
 
 
