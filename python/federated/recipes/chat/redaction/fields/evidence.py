@@ -27,14 +27,14 @@ class Observation(NamedTuple):
     hidden: tuple[str, ...]
 
 
-class Loss(NamedTuple):
+class EvidenceLoss(NamedTuple):
     """Holds the shares of rows whose value can be found with and without the hidden parts."""
 
     before: float
     after: float
 
 
-def evidence_loss(rows: Sequence[Observation]) -> Loss | None:
+def evidence_loss(rows: Sequence[Observation]) -> EvidenceLoss | None:
     """Return what redaction costs a field, or None if no measurement shows a clear loss."""
     guessed = best_count(rows, [()] * len(rows))
     if guessed == len(rows) or not any(row.hidden for row in rows):
@@ -43,7 +43,7 @@ def evidence_loss(rows: Sequence[Observation]) -> Loss | None:
     before = best_count(rows, [(row.shown, row.hidden) for row in rows])
     after = best_count(rows, [row.shown for row in rows])
     if before - after >= least:
-        return Loss(before / len(rows), after / len(rows))
+        return EvidenceLoss(before / len(rows), after / len(rows))
     with_hidden = predicted(rows, [features(" ".join(row.hidden)) for row in rows])
     if sum(with_hidden) - guessed < least:
         return None
@@ -52,7 +52,7 @@ def evidence_loss(rows: Sequence[Observation]) -> Loss | None:
     disagreements = sum(one != other for one, other in zip(with_hidden, with_shown, strict=True))
     if lead < max(least, MIN_LEAD * math.sqrt(disagreements)):
         return None
-    return Loss(sum(with_hidden) / len(rows), (sum(with_hidden) - lead) / len(rows))
+    return EvidenceLoss(sum(with_hidden) / len(rows), (sum(with_hidden) - lead) / len(rows))
 
 
 def best_count(rows: Sequence[Observation], inputs: Iterable[Hashable]) -> int:

@@ -14,7 +14,7 @@ from ....._notes import NoteCode, coded, with_text
 from ....._text import short_list, shortened
 from ..phrases import MIN_SOURCES
 from ..rule import LOW_SHARE
-from .evidence import Loss, Observation, evidence_loss
+from .evidence import EvidenceLoss, Observation, evidence_loss
 from .scalars import Scalar
 from .views import FieldExample, View
 
@@ -131,7 +131,7 @@ class FieldShares:
         for name, values in uncopied.items():
             self.observations[name].append(Observation(frozenset(values), example.shown_input, example.hidden_input))
 
-    def losses(self) -> dict[str, Loss]:
+    def losses(self) -> dict[str, EvidenceLoss]:
         """Measure the fields that would pass for real, although a part of their inputs is hidden."""
         found = {name: evidence_loss(self.observations[name]) for name in +self.exposed}
         return {name: loss for name, loss in found.items() if loss}
