@@ -114,7 +114,9 @@ def test_the_best_is_published_if_the_session_ends_before_it_is_cancelled(
 def test_training_that_only_harms_leaves_the_model_as_it_was(
     cluster: Cluster, server: federated.Server, workload: str
 ) -> None:
-    run = server.start(workload, 50, held_out=lambda weights: {"loss": weights["w"]}, patience=2, min_participants=1)
+    # The judge runs in this process, and must stop the session however far it falls behind.
+    rounds = 100_000
+    run = server.start(workload, rounds, held_out=lambda own: {"loss": own["w"]}, patience=2, min_participants=1)
     thread = in_background(add_island(cluster, "harmful"), workload, {}, step, samples=1)
     run.wait(show=False)
     thread.join(PATIENCE)
