@@ -16,7 +16,7 @@ from .masking import masked, masking_notes
 from .public import PublicAnswers
 
 
-class Protection(ABC):
+class ExampleProtection(ABC):
     """Decides what a model sees and learns of an example. Each example gets its protection once, when it is read."""
 
     # The FieldRule with the counts of the site's values, if there is one. The rules' modules build on this one.
@@ -45,7 +45,7 @@ class Protection(ABC):
 
 
 @dataclass
-class Masking(Protection):
+class Masking(ExampleProtection):
     """Replaces the identifiers of free text. The other protections build on it."""
 
     detector: Detector

@@ -22,7 +22,7 @@ from .copies import origins
 from .fields.protection import FieldMasking, FieldRedaction
 from .fields.scalars import has_fields
 from .masking import masked, masking_notes
-from .protection import Masking, Protection, sparing_codes
+from .protection import ExampleProtection, Masking, sparing_codes
 from .public import PublicAnswers
 from .rule import Origins, Redaction
 
@@ -102,9 +102,9 @@ class Redactor:
         unit = "persons" if sheet.found.get(GROUP) or data.sources.counted else "rows"
         return text, FieldRedaction(text, data, context.freed_fields, unit)
 
-    def protection_of(self, recipe: ChatEncoding, example: Example) -> Protection:
+    def protection_of(self, recipe: ChatEncoding, example: Example) -> ExampleProtection:
         """Return an example's protection. Counts never reach record-level privacy, whichever reading it is given."""
-        own: Protection = example.protection
+        own: ExampleProtection = example.protection
         if self.drops_rare_phrases:
             assert own.text_rule, "the examples were read for this rule"
         elif own.text_rule:
@@ -136,7 +136,7 @@ def is_by_field(recipe: ChatEncoding, example: Example) -> bool:
     return task is not None and has_fields(example.original[-1]["content"], task)
 
 
-def store(recipe: ChatEncoding, protection: Protection, example: Example) -> Example:
+def store(recipe: ChatEncoding, protection: ExampleProtection, example: Example) -> Example:
     """Give a masked example its protection and its fixed view, unless that view exceeds the context length."""
     view = protection.stored(example)
     if view is not example and max(len(one.ids) for one in recipe.sequences(view)) > recipe.context_length:

@@ -29,7 +29,7 @@ from .inputs import name_warnings, possible_names
 from .masking import ANSWERING
 from .names import WORDS, NameFinder, caseless_scripts, is_caseless
 from .phrases import MIN_SOURCES, Phrase, Sources, Speller, frequent, phrases, without_labels
-from .protection import Masking, Protection
+from .protection import ExampleProtection, Masking
 from .surrogates import Lexicon, Substitution, Texts, compound_key, searchable, texts_of, words_of
 
 # The share of learned tokens is measured on at most this many conversations. They are in the order of a hash.
@@ -38,7 +38,7 @@ SAMPLE = 500
 LOW_SHARE = 0.5
 
 
-class Loss(IntEnum):
+class WordFate(IntEnum):
     """Says when a word gets a loss. A token that two words share follows the greater of their values."""
 
     ALWAYS = auto()
@@ -53,7 +53,7 @@ class Word(NamedTuple):
     """Holds the positions of a word's tokens in their sequence, and its fate."""
 
     positions: list[int]
-    loss: Loss
+    loss: WordFate
 
 
 @lru_cache(maxsize=1)
@@ -73,7 +73,7 @@ class Origins(NamedTuple):
     authors: Mapping[str, Collection[str]] | None = None
 
 
-class Redaction(Protection):
+class Redaction(ExampleProtection):
     """Protects free text, given what is frequent among the masked training examples of one Island.
 
     `names` are the site's own. Kept strings and public answers are always learned. Unless `learns_expected_words` is
@@ -112,7 +112,7 @@ class Redaction(Protection):
         always = sum(label_count(sequences) for _, sequences in sample) - counts.total()
         total = sum(label_count(self.encode(drawn.original)) for drawn, _ in sample)
         self.certain_share = min(1.0, always / total)
-        self.limited_share = min(1 - self.certain_share, counts[Loss.LIMITED] / total)
+        self.limited_share = min(1 - self.certain_share, counts[WordFate.LIMITED] / total)
         self.learned_share = self.certain_share + cost.TAUGHT_SHARE * self.limited_share
         self.replaced_share = replaced_share([drawn for drawn, _ in sample])
         self.name_warnings = list(name_warnings(self.task, [drawn for drawn, _ in sample])) if self.task else []
@@ -178,13 +178,13 @@ class Redaction(Protection):
     def phrases(self, text: str, talk: Example) -> Iterator[Phrase]:
         return phrases(text, {*talk.replacements, *self.keep})
 
-    def loss_of(self, phrase: Phrase, inputs: Collection[str]) -> Loss:
+    def loss_of(self, phrase: Phrase, inputs: Collection[str]) -> WordFate:
         if phrase.key in self.frequent:
-            return Loss.ALWAYS
+            return WordFate.ALWAYS
         # Without capitals nothing marks a name, and one character of it may pass for a word.
         if not self.learns_expected_words or is_caseless(phrase.word):
-            return Loss.NEVER
-        return Loss.LIMITED if hash(phrase.word) in self.frequent or phrase.word in inputs else Loss.NEVER
+            return WordFate.NEVER
+        return WordFate.LIMITED if hash(phrase.word) in self.frequent or phrase.word in inputs else WordFate.NEVER
 
     def judged(self, talk: Example, sequences: Sequence[Tokens]) -> Iterator[list[Word]]:
         """Yield for each sequence those words of its answers that are not always taught as they are."""
@@ -195,10 +195,12 @@ class Redaction(Protection):
             for answer in self.speller.answers(tokens):
                 index = next(indexes, 0)
                 inputs, asked = inputs | input_words(talk[asked:index]), index
-                places = [(range(*one.span()), Loss.REPLACED) for one in occurrences(talk.replacements, answer.text)]
+                places = [
+                    (range(*one.span()), WordFate.REPLACED) for one in occurrences(talk.replacements, answer.text)
+                ]
                 if index not in public:
                     places += [(one.place, self.loss_of(one, inputs)) for one in self.phrases(answer.text, talk)]
-                words += [Word(answer.positions(place), loss) for place, loss in places if loss is not Loss.ALWAYS]
+                words += [Word(answer.positions(place), loss) for place, loss in places if loss is not WordFate.ALWAYS]
             yield words
 
     def stored(self, example: Example) -> Example:
@@ -208,15 +210,15 @@ class Redaction(Protection):
     def evaluated(self, example: Example) -> Example:
         """Limit every word that is not always taught. A model gets worse at such words while its answers improve."""
         sequences = self.encode(example)
-        limited = [joined(words, Loss.LIMITED, Loss.NEVER) for words in self.judged(example, sequences)]
+        limited = [joined(words, WordFate.LIMITED, WordFate.NEVER) for words in self.judged(example, sequences)]
         return replace(example, tokens=sequences, limited=limited)
 
     def draw(self, example: Example, random: Random, hidden: Collection[str]) -> Example:
         sequences = self.encode(drawn := self.substituted(self.masking.draw(example, random, hidden), random))
         labelled, limited = [], []
         for tokens, words in zip(sequences, self.judged(drawn, sequences), strict=True):
-            labelled.append(without_labels(tokens, chain(*joined(words, Loss.NEVER))))
-            limited.append(joined(words, Loss.LIMITED))
+            labelled.append(without_labels(tokens, chain(*joined(words, WordFate.NEVER))))
+            limited.append(joined(words, WordFate.LIMITED))
         return replace(drawn, tokens=labelled, limited=limited)
 
 
@@ -226,7 +228,7 @@ def input_words(messages: Iterable[Message]) -> set[str]:
     return {one.word for text in texts for one in phrases(searchable(text, ()), ())}
 
 
-def joined(words: Iterable[Word], *losses: Loss) -> list[range]:
+def joined(words: Iterable[Word], *losses: WordFate) -> list[range]:
     """Return the positions of the words that have one of these losses. Words that share a token become one."""
     found: list[range] = []
     for positions in (word.positions for word in words if word.loss in losses and word.positions):
@@ -236,7 +238,7 @@ def joined(words: Iterable[Word], *losses: Loss) -> list[range]:
     return found
 
 
-def token_losses(words: Iterable[Word]) -> Iterable[Loss]:
+def token_losses(words: Iterable[Word]) -> Iterable[WordFate]:
     """Return the loss of each token of these words."""
     return {at: word.loss for word in sorted(words, key=lambda word: word.loss) for at in word.positions}.values()
 

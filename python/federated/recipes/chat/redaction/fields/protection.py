@@ -14,13 +14,13 @@ from ....examples import Examples
 from ...mask import Encoder
 from ..masking import identifiers
 from ..phrases import MIN_SOURCES
-from ..protection import Masking, Protection, sparing_codes
+from ..protection import ExampleProtection, Masking, sparing_codes
 from ..rule import SAMPLE, Redaction, label_count, readers_of, script_warnings
 from . import report
 from .rule import FieldRule, RowRule
 
 
-class FieldMasking(Protection):
+class FieldMasking(ExampleProtection):
     """Serves masking alone, and redaction under record-level privacy. Neither may count other rows."""
 
     def __init__(self, encoder: Encoder, masking: Masking) -> None:
