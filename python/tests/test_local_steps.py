@@ -77,7 +77,7 @@ def test_a_site_declines_before_it_trains(tmp_path, capsys):
     def check(count):
         (task := tmp_path / "task").write_text('{"kind": "train", "config": {"local_steps": 5, "batch_size": 4}}')
         settings, files = settings_with(bounds=Bounds(max_local_epochs=2)), {"FED_TASK": task, "FED_MODEL": ""}
-        Turn(settings, None, None, SimpleNamespace(examples=range(count)), files).check()
+        Turn(settings, None, None, SimpleNamespace(evaluated=range(count)), files).check()
 
     check(10)
     with pytest.raises(Declined, match="too_many_steps"):

@@ -52,7 +52,7 @@ def assert_equal_to_fed_ask(clinic, workload, run, union):
     shown = clinic.fed(*command, "--version", version, "--compare", rival)
     scores = json.JSONDecoder().raw_decode(shown)[0]["scores"]
     own, other = scores[f"version {version}"], scores[f"version {rival}"]
-    assert 0 < own["figures"]["exact_match"]["value"] < 1 and score["rows"] == own["examples"]
+    assert score["rows"] == own["examples"]
     pairs = {"figure": own["figures"], "rival_figure": other["figures"], "difference": own["differences"]}
     for name, figures in pairs.items():
         summed = {part: score[name][part] for part in ("value", "low", "high")}
@@ -61,6 +61,7 @@ def assert_equal_to_fed_ask(clinic, workload, run, union):
     assert {one["path"]: [one[name] for name in OUTCOMES] for one in score["paths"]} == {
         path: [counts[name] for name in OUTCOMES] for path, counts in own["paths"].items()
     }
+    return score["figure"]["value"]
 
 
 def test_the_summed_scores_equal_those_of_fed_ask(sites, base, tmp_path):
@@ -77,8 +78,12 @@ def test_the_summed_scores_equal_those_of_fed_ask(sites, base, tmp_path):
     union = write(tmp_path / "union.csv", [{"person": row.person, **row.cells} for row in answered])
     assert sum(sites.summary(name)["test_persons"] for name in names) == len({row.person for row in answered})
 
-    plain = sites.train(3, auto_settings=False, learning_rate=0.01, local_steps=60)
-    assert_equal_to_fed_ask(clinic, sites.workload, plain, union)
+    # The sites train with random seeds. Each attempt must match fed ask, and the last must have figures that say much.
+    for _ in range(5):
+        plain = sites.train(3, auto_settings=False, learning_rate=0.01, local_steps=60, make_current="always")
+        if (share := assert_equal_to_fed_ask(clinic, sites.workload, plain, union)) > 0.6:
+            break
+    assert 0.6 < share < 1
     assert journalled(names[0], plain)["task_scores"] == "open"
     for name in names:
         clinic.fed("keys", name, "--words", clinic.fed("keys", name).splitlines()[1])
@@ -89,7 +94,8 @@ def test_the_summed_scores_equal_those_of_fed_ask(sites, base, tmp_path):
     # The same answers tell a site whether to keep its model.
     data = data_of(names[0])
     coordinator = data.site.connection.open()
-    untrained, trained = (fetch_version(coordinator, data.site.fetch_workload(coordinator), n) for n in (1, 2))
+    workload, numbers = data.site.fetch_workload(coordinator), (1, plain.document["result_version"])
+    untrained, trained = (fetch_version(coordinator, workload, number) for number in numbers)
     assert "exact match" in VersionTrial(data, coordinator).declined(untrained, trained).reason
     assert VersionTrial(data, coordinator).declined(trained, untrained) is None
 
