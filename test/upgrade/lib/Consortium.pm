@@ -1128,8 +1128,14 @@ sub declare_fitted_rows
 sub study
 {
 	my ($self) = @_;
-	# Up to 0.11.0, a note named a release.
-	my $reworded = sub { $self->fed->sql($_[0]) =~ s/created before version 0[.]6[.]0/created without the adjusted fit/gr };
+	# Up to 0.11.0, a note named a release, and another one gave its reason in other words.
+	my $reworded = sub {
+		my $text = $self->fed->sql($_[0]);
+		$text =~ s/created before version 0[.]6[.]0/created without the adjusted fit/g;
+		$text =~ s{That needs the sites' consent, and a session without (?=secure aggregation)}
+			{A report names single sites only with their consent, and never under }g;
+		return $text;
+	};
 	my $found = JSON::PP::decode_json($reworded->("SELECT federated_validation($self->{validated})"));
 	my ($estimates, $fit) = @$found{qw(estimates regression)};
 	my $kinds = join ' ', uniq map { $_->{kind} } grep { $_->{overall}{metrics}{accuracy}{low} } @$estimates;
