@@ -3,7 +3,7 @@ import { manual } from './manual';
 
 export default defineConfig({
   base: './', // another web server may have put it below a path of its own
-  plugins: [manual('../../docs')],
+  plugins: [manual('../..')],
   build: {
     target: 'es2022',
     // One script and one style sheet: nothing to preload, nothing inline that

@@ -5,7 +5,7 @@ base_packages="build-essential pkg-config libpq-dev libcurl4-openssl-dev libjans
 	python3 python3-numpy python3-sklearn"
 http_packages="curl openssl"
 test_packages="ca-certificates ccache iproute2 libipc-run-perl libcmocka-dev perl python3-psycopg python3-jwt
-	python3-cryptography mkdocs python3-pymdownx python3-venv shellcheck cppcheck
+	python3-cryptography python3-venv shellcheck cppcheck
 	libperl-critic-perl locales"
 browser_packages="chromium-headless-shell fonts-dejavu-core"
 torch_packages="ca-certificates python3-venv"

@@ -37,7 +37,7 @@ parts_table() {
 		http       | ci    | installed http         |                              | scripts/demo --http --kill, and the same model as without
 		drift      | ci    | installed              |                              | FedProx against FedAvg on non-IID digits
 		trainer    | quick |                        | examples/*/test_*.py         | the examples by themselves
-		get        | ci    | installed http         |                              | what a coordinator hands out below /get/: installed as its page says
+		get        | ci    | installed http browser |                              | what a coordinator hands out below /get/: installed as its page says
 		membership | ci    | installed              |                              | the attack of the hospital example on a real server
 		standin    | ci    | installed              | test/http/test_*.py          | the tests' stand-in for PostgREST against what PostgREST documents
 		dashboard  | ci    | browser                | http/dashboard/test/*.test.ts | the dashboard: its build and its own tests; eslint and tsc, also of the tests in Chromium

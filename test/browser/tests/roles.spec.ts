@@ -64,6 +64,10 @@ test('every role can open every page', async ({ page, request }) => {
     await page.getByRole('link', { name: 'All guides' }).click();
     await expect(page.getByRole('heading', { level: 1 })).toHaveText('The manual');
     await expectGoodLooks(page, 'manual');
+    await page.getByRole('link', { name: 'Search', exact: true }).click();
+    await page.getByRole('searchbox').fill('restore a dump');
+    await page.getByRole('link', { name: /: Restore a dump$/ }).click();
+    await expect(page).toHaveURL(/backup\.html#restore-a-dump$/);
   });
 });
 
