@@ -11,7 +11,7 @@ export interface Section {
 const MAX_RESULTS = 40;
 const EXCERPT_LENGTH = 240;
 
-const wordsOf = (query: string): string[] => query.toLowerCase().match(/[\p{L}\p{N}_-]+/gu) ?? [];
+const wordsOf = (query: string): string[] => query.toLowerCase().match(/[\p{L}\p{N}_-]{2,}/gu) ?? [];
 
 /** Returns the sections that contain all words. Headings count most, and the manual comes before the source tree. */
 export function search(sections: Section[], query: string): Section[] {
@@ -20,11 +20,11 @@ export function search(sections: Section[], query: string): Section[] {
     let total = 0;
     for (const word of words) {
       const count = (where: string) => where.toLowerCase().split(word).length - 1;
-      const points = 4 * count(heading) + count(page) + Math.log2(1 + count(text));
+      const points = 4 * Math.sign(count(heading)) + Math.sign(count(page)) + Math.log2(1 + count(text));
       if (points === 0) return 0;
       total += points;
     }
-    if (words.length > 1 && text.toLowerCase().includes(query.trim().toLowerCase())) total += 4;
+    if (words.length > 1 && `${heading} ${text}`.toLowerCase().includes(query.trim().toLowerCase())) total += 4;
     return href.startsWith('source/') ? total / 4 : total;
   }
   return sections
