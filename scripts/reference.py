@@ -25,6 +25,29 @@ ACCESS = TOP / "expected" / "access.out"
 GROUPS = TOP / "expected" / "group_rules.out"
 SOURCES = TOP / "sql" / "install"
 
+# The manual lists every view, but only these tables. A documented table must keep working in later releases.
+USER_TABLES = {
+    "config_keys",
+    "events",
+    "head_moves",
+    "homes",
+    "islands",
+    "ledger",
+    "metric_catalog",
+    "participants",
+    "rejections",
+    "rounds",
+    "session_privacy",
+    "sessions",
+    "tokens",
+    "trash",
+    "updates",
+    "upper_rounds",
+    "webhook_deliveries",
+    "webhooks",
+    "workloads",
+}
+
 Row = dict[str, Any]
 
 USER_ROLES = "SELECT oid, substr(rolname, 11) AS name FROM pg_roles WHERE rolname LIKE 'federated\\_%'"
@@ -201,6 +224,10 @@ def scoped_callers(function: Row) -> str:
     return ", ".join(f"{role} (own)" if role in own else role for role in roles.split(", "))
 
 
+def is_documented(relation: Row) -> bool:
+    return relation["is_view"] or relation["name"] in USER_TABLES
+
+
 def short_types(text: str) -> str:
     for long, short in SHORTER.items():
         text = text.replace(long, short)
@@ -258,7 +285,7 @@ class Reference:
         self.endpoints = [typed(f) for f in functions if f["schema"] == "federated_api"]
         self.functions = [f for f in functions if f["schema"] != "federated_api"]
         relations = [r for r in query(RELATIONS) if r["roles"] or r["column_roles"]]
-        self.relations = [r for r in relations if r["schema"] == "federated"]
+        self.relations = [r for r in relations if r["schema"] == "federated" and is_documented(r)]
         self.lists = [r for r in relations if r["schema"] == "federated_api"]
         self.listed: set[str] = set()
         self.kinds: dict[str, Callable[[list[str]], list[str]]] = {
@@ -423,6 +450,8 @@ class Reference:
 
     def access_table(self, _: list[str]) -> list[str]:
         head, *rows = tested_rights("relation")
+        documented = {relation["name"] for relation in self.relations}
+        rows = [row for row in rows if "." in row[0] or row[0] in documented]
         # A list of the HTTP API is named only if no table or view has its name and its rights.
         rows = [[name, *rights] for name, *rights in rows if "." not in name or [name.split(".")[1], *rights] not in rows]
         names = grouped((name, rights) for name, *rights in rows)

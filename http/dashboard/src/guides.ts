@@ -10,7 +10,7 @@ const GUIDES: Record<Route['page'], string> = {
   workloads: 'tasks.html',
   workload: 'reference/models.html',
   version: 'use.html',
-  islands: 'reference/islands.html',
+  islands: 'reference/trainer-interface.html',
   credits: 'reference/credits.html',
   unknown: 'README.html',
 };

@@ -11,7 +11,7 @@ test('no panel of Grafana takes deleted rows for new ones', () => {
 });
 
 test('each alert asks for a metric that there is', () => {
-  const known = readFileSync('../../docs/reference/metrics.md', 'utf8');
+  const known = readFileSync('../../docs/reference/operations.md', 'utf8');
   const expressions = [...readFileSync('../alerts.yml', 'utf8').matchAll(/^ +expr: (.*)$/gm)].map((line) => line[1]!);
   const asked = expressions.flatMap((text) => text.match(/federated_\w+/g) ?? []);
   assert.ok(expressions.length > 4);
