@@ -24,7 +24,7 @@ TOP = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
 
 BLOCK = re.compile(
-    r"(?:^ *<!-- (?P<note>.*?) -->\n)?"
+    r"(?:^ *<!-- (?P<note>[^\n]*) -->\n)?"
     r"^(?P<indent> *)```(?P<language>sh|sql|python(?=\n *# \w+\.py\n)|js(?=\n *// \w+\.mjs\n))\n"
     r"(?P<text>.*?)^(?P=indent)```",
     re.S | re.M,
