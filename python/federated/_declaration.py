@@ -19,8 +19,6 @@ PENALTIES = ("repetition_penalty", "no_repeat_ngram_size", "encoder_repetition_p
 SAMPLING = (
     "do_sample", "temperature", "top_k", "top_p", "min_p", "top_h", "typical_p", "epsilon_cutoff", "eta_cutoff",
 )  # fmt: skip
-# Every warning about a guessed task ends with this.
-ADVICE = "A workload that declares its task (--like FILE --target COLUMN) needs no guesses."
 
 
 @dataclass(frozen=True)

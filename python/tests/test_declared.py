@@ -11,10 +11,11 @@ from sites import settings_with
 
 from federated import FederatedError
 from federated._data import Question, read
+from federated._data.conversations.misreading import ADVICE
 from federated._data.conversations.prompts import prompts_of
 from federated._data.declared import declared_prompts, read_declared
 from federated._data.tenants import Source
-from federated._declaration import ADVICE, Declaration
+from federated._declaration import Declaration
 from federated._site import dataset
 from federated._site.options import apply_options
 from federated.recipes import new_training, recipe_of

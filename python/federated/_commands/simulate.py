@@ -20,13 +20,13 @@ from .._bases.memory import free_memory
 from .._bases.shared import sharing_bases
 from .._client.run import Run
 from .._client.versions import Version
-from .._data.conversations.misreading import lost_indentation
+from .._data.conversations.misreading import ADVICE, lost_indentation
 from .._data.copies import restrict_copy
 from .._data.mapping import as_answers, parse_maps
 from .._data.schema.stored import indented, stored_text
 from .._data.sheet import GROUP, NO_GROUP, PERCENT, VALUES, WARNING, Question, Sheet, plain_name
 from .._data.summary import by_cause
-from .._declaration import ADVICE, JSON, LABEL, TEXT, Declaration, input_names
+from .._declaration import JSON, LABEL, TEXT, Declaration, input_names
 from .._notes import NoteCode, coded
 from .._site.consent import fields
 from .._site.settings import Settings

@@ -6,7 +6,6 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
-from ..._declaration import ADVICE
 from ..._text import short_list
 from ..example import Example
 from ..lists import parsed
@@ -18,6 +17,8 @@ from .messages import is_empty, text_of
 FREE_TEXT = re.compile(r"([^\W\d]\S*\s+\W*){3}\w|[\u0e00-\u109f\u3001-\u9fff]{8}")
 # Any helpdesk has a few rows with such a sign.
 NOTABLE_SHARE = 0.1
+# Every warning about a guessed task ends with this.
+ADVICE = "A workload that declares its task (--like FILE --target COLUMN) needs no guesses."
 
 
 def warn_of_misreading(sheet: Sheet, talks: Mapping[int, Example], held_out: Collection[int]) -> None:

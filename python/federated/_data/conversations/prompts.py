@@ -8,7 +8,6 @@ from dataclasses import replace
 from itertools import takewhile
 from typing import Any, NamedTuple
 
-from ..._declaration import ADVICE
 from ..._notes import NoteCode, coded, has_code
 from .. import Question, Row, Sheet
 from ..questions import TITLES, question_column
@@ -24,7 +23,7 @@ from .formats import (
     with_speakers,
 )
 from .messages import Message, is_empty, text_of
-from .misreading import has_free_text
+from .misreading import ADVICE, has_free_text
 
 # This column stands in where a file has no expected answers.
 NO_ANSWER = "\0answer"
