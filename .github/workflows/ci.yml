@@ -84,7 +84,7 @@ jobs:
       # Without this the tests would use their stand-in. It is not on the PATH, because some tests need its absence.
       - name: Install PostgREST
         run: |
-          python3 -I python/federated/_serve/postgrest.py http/postgrest-release.conf /opt
+          python3 -I python/federated/_local/fed_serve/postgrest.py http/postgrest-release.conf /opt
           echo POSTGREST=/opt/postgrest >>"$GITHUB_ENV"
         env:
           XDG_CACHE_HOME: /var/cache

@@ -27,8 +27,8 @@ from unittest.mock import patch
 
 import psutil
 from federated._bases import describe, fetch
-from federated._results.answers import Answerer
-from federated._results.ollama import write_modelfile
+from federated._use.exports.ollama import write_modelfile
+from federated._use.generation.answers import Answerer
 
 from lib.published import BENCH, record
 from quality.options import common_parser, start_run

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 import numpy as np
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 from federated.recipes.sums import Predictions, sums_of
 from psycopg.types.json import Jsonb
 from sklearn import metrics

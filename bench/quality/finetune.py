@@ -19,12 +19,12 @@ import numpy as np
 import torch
 from federated._bases.loading import DEVICES, choose_device, device_name
 from federated._bases.shared import sharing_bases
+from federated._evaluate.memorisation.recital import token_losses
 from federated._evaluate.training import recipe_trainer, weights_of
-from federated._results.answers import Answerer
-from federated._results.chat_predictor import answer_all
-from federated._study.consortium import Consortium
+from federated._local.fed_simulate.consortium import Consortium
+from federated._use.generation.answers import Answerer
+from federated._use.predictors.chat import answer_all
 from federated.recipes import Examples, describe, new_training
-from federated.recipes.chat.memorisation.recital import token_losses
 from federated.recipes.loop import micro_batches
 from federated.recipes.privacy import PrivateTrainer
 from safetensors.numpy import load_file, save_file

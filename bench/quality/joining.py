@@ -12,7 +12,7 @@ import torch
 from federated._evaluate.held_out import comparison
 from federated._evaluate.scores import Scores as ExampleScores
 from federated._evaluate.training import Alone, recipe_trainer, weights_of
-from federated._models.adapters import module_model
+from federated._island.models.adapters import module_model
 from federated.recipes import Examples, recipe_of
 
 from quality import datasets

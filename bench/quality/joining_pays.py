@@ -13,10 +13,10 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from federated._declaration import JSON
-from federated._evaluate.statistics.means import numbered
-from federated._results.answer_scores import answer_measures
-from federated._results.scoring.measures import Measure, differences, figures_of
+from federated._evaluate.scoring.answer_scores import answer_measures
+from federated._evaluate.scoring.measures import Measure, differences, figures_of
+from federated._util.statistics.means import numbered
+from federated._workload.declaration import JSON
 
 from lib.published import record
 from quality.options import common_parser, start_run

@@ -19,17 +19,17 @@ import numpy as np
 import torch
 from federated import recipes
 from federated._bases import describe, fetch
-from federated._data.identifiers import occurrences
-from federated._declaration import JSON, TEXT, Declaration
-from federated._evaluate.statistics.means import numbered
-from federated._results.answer_scores import field_counts
-from federated._results.answers import Answerer
-from federated._results.chat_predictor import answer_all
-from federated._results.scoring.measures import Figure, Measure, difference, share
-from federated.recipes.chat.mask import IGNORED
-from federated.recipes.chat.redaction.limit import within_limit
-from federated.recipes.chat.redaction.rule import readers_of
-from federated.recipes.chat.redaction.surrogates import Lexicon
+from federated._bases.loss_mask import IGNORED
+from federated._evaluate.scoring.answer_scores import field_counts
+from federated._evaluate.scoring.measures import Figure, Measure, difference, share
+from federated._protect.detectors.identifiers import occurrences
+from federated._protect.free_text.limit import within_limit
+from federated._protect.free_text.rule import readers_of
+from federated._protect.free_text.surrogates import Lexicon
+from federated._use.generation.answers import Answerer
+from federated._use.predictors.chat import answer_all
+from federated._util.statistics.means import numbered
+from federated._workload.declaration import JSON, TEXT, Declaration
 from federated.recipes.loop import train_round
 
 from lib.published import record

@@ -71,7 +71,7 @@ def row_of(name: str, setup: Setup, tokens: int, variables: dict[str, str] | Non
 
 
 def main() -> None:
-    from federated._models import adapt
+    from federated._island.models import adapt
     from federated.recipes import describe, new_training, recipe_of
 
     given = start_run(common_parser(__doc__))

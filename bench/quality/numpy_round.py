@@ -10,7 +10,7 @@ from typing import Any
 
 import numpy as np
 import torch
-from federated._evaluate.statistics import Array
+from federated._util.statistics import Array
 from federated.recipes.loop import epoch_batches, learning_rate_factor, step_count
 from federated.recipes.table.formula import HIDDEN_SCALE, LINEAR_SCALE
 

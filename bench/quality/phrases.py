@@ -16,14 +16,14 @@ from unittest.mock import patch
 
 from federated._bases import load_tokenizer
 from federated._bases.files import fetch
-from federated._data.example import Example
-from federated._data.identifiers import Detector
+from federated._bases.loss_mask import IGNORED, Encoder, Tokens
+from federated._protect.detectors.identifiers import Detector
+from federated._protect.free_text import phrases
+from federated._protect.free_text.rule import Origins, Redaction, label_count, readers_of
+from federated._protect.protection import Masking
+from federated._protect.public import PublicAnswers
+from federated._read.example import Example
 from federated.recipes import describe
-from federated.recipes.chat.mask import IGNORED, Encoder, Tokens
-from federated.recipes.chat.redaction import phrases
-from federated.recipes.chat.redaction.protection import Masking
-from federated.recipes.chat.redaction.public import PublicAnswers
-from federated.recipes.chat.redaction.rule import Origins, Redaction, label_count, readers_of
 
 from lib.published import record
 from quality.options import common_parser, start_run

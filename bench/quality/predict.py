@@ -9,10 +9,10 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import psycopg
-from federated._results.sql.script import sql_script
-from federated._results.sql.syntax import identifier, literal, number
-from federated._results.table_predictor import Predictor
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._use.exports.sql.script import sql_script
+from federated._use.exports.sql.syntax import identifier, literal, number
+from federated._use.predictors.table import Predictor
 
 from lib.published import show
 from quality import datasets

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 import numpy as np
 import pandas as pd
 import torch
-from federated._results.table_predictor import Predictor
-from federated._simulation.federation import Federation
+from federated._local.simulate_api.federation import Federation
+from federated._use.predictors.table import Predictor
 from federated.recipes import Examples, recipe_of
 from federated.recipes.privacy import PrivateTrainer
 from sklearn.metrics import roc_auc_score

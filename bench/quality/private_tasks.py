@@ -13,14 +13,14 @@ import federated
 import numpy as np
 import torch
 from federated._commands import run as fed
-from federated._declaration import JSON, TEXT
-from federated._evaluate.statistics.means import numbered
+from federated._evaluate.scoring.answer_scores import answer_measures
+from federated._evaluate.scoring.measures import Measure, difference, figure_text, t_interval
 from federated._evaluate.training import recipe_trainer, weights_of
-from federated._models.adapters import module_model
-from federated._results.answer_scores import answer_measures
-from federated._results.answers import Answerer
-from federated._results.scoring.measures import Measure, difference, figure_text, t_interval
-from federated._study.consortium import Consortium
+from federated._island.models.adapters import module_model
+from federated._local.fed_simulate.consortium import Consortium
+from federated._use.generation.answers import Answerer
+from federated._util.statistics.means import numbered
+from federated._workload.declaration import JSON, TEXT
 from federated.recipes import recipe_of
 from safetensors.torch import load_file
 

@@ -14,8 +14,8 @@ from unittest.mock import patch
 import numpy as np
 import torch
 from federated._bases.shared import sharing_bases
-from federated._models.adapters import module_model
-from federated._study.consortium import Consortium
+from federated._island.models.adapters import module_model
+from federated._local.fed_simulate.consortium import Consortium
 from federated.recipes.chat.states import final_states, frozen_digest
 from federated.recipes.loop import micro_batches
 from federated.recipes.public import PublicExamples

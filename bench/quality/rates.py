@@ -5,7 +5,7 @@ from pathlib import Path
 
 import torch
 from federated._evaluate.training import recipe_trainer, weights_of
-from federated._study.consortium import Consortium
+from federated._local.fed_simulate.consortium import Consortium
 from federated.recipes import Examples
 
 from lib.published import record

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from federated._simulation.federation import ROLE, Federation
+from federated._local.simulate_api.federation import ROLE, Federation
 from federated.recipes import recipe_of
 
 from lib.report import table

@@ -10,9 +10,9 @@ import federated
 import numpy as np
 import pandas as pd
 import statsmodels.api as sm
-from federated._models import adapt
-from federated._simulation.federation import Federation
-from federated._simulation.sites import SimulatedSite
+from federated._island.models import adapt
+from federated._local.simulate_api.federation import Federation
+from federated._local.simulate_api.sites import SimulatedSite
 from federated._site import dataset
 from federated.recipes import recipe_of
 from federated.recipes.context import rebind

@@ -19,7 +19,7 @@ from typing import Annotated, Any, Literal
 
 import federated
 from federated._bases import describe, fetch
-from federated._serve.trial import TrialCoordinator
+from federated._local.fed_serve.trial import TrialCoordinator
 from pydantic import BaseModel, Field
 from transformers import AutoTokenizer, LlamaConfig, LlamaForCausalLM
 
@@ -38,7 +38,7 @@ FED = [sys.executable, "-m", "federated.commands"]
 FED_WITH_ANSWERS = """
 import sys
 from federated._commands import run
-from federated._results.answers import Answerer, Completion
+from federated._use.generation.answers import Answerer, Completion
 
 texts = open(sys.argv[1]).read().splitlines()
 Completion.probability = 0.9

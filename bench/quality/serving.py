@@ -22,9 +22,9 @@ from typing import Any
 import federated
 import numpy as np
 import psutil
-from federated._results.ollama import write_modelfile
-from federated._results.predict_options import PredictOptions
-from federated._results.training_file import write_training
+from federated._use.exports.ollama import write_modelfile
+from federated._use.predictors.options import PredictOptions
+from federated._use.training_file import write_training
 from federated.recipes import schema_of
 from safetensors.torch import save_file
 

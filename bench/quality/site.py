@@ -22,7 +22,7 @@ import numpy as np
 import pandas as pd
 import torch
 from federated._evaluate.training import LocalTask
-from federated._serve.trial import TrialCoordinator
+from federated._local.fed_serve.trial import TrialCoordinator
 from federated._site import dataset
 from federated.recipes import Examples, new_training, recipe_of
 from federated.recipes.table.draft import Wishes, draft

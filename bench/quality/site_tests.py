@@ -16,12 +16,12 @@ from typing import Any
 
 from federated._client.run import Run
 from federated._commands import run as fed
+from federated._local.fed_simulate.consortium import PATIENT, Consortium
 from federated._site.data import SiteData
 from federated._site.folder import Folder
 from federated._site.model.install import installed
 from federated._site.site import Site
 from federated._site.task_test import rows_of
-from federated._study.consortium import PATIENT, Consortium
 
 from lib.published import record
 from quality.options import common_parser, start_run

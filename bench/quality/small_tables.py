@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
-from federated._results.table_predictor import Predictor
+from federated._use.predictors.table import Predictor
 
 from lib.published import record
 from quality import datasets

@@ -13,16 +13,16 @@ from typing import Any
 import psutil
 import torch
 from federated._commands import run as fed
-from federated._data.identifiers import occurrences
 from federated._evaluate.training import LocalTrainer, recipe_trainer, weights_of
-from federated._models.adapters import module_model
+from federated._island.models.adapters import module_model
+from federated._local.fed_simulate.consortium import Consortium
+from federated._protect.detectors.identifiers import occurrences
+from federated._protect.masking import identifiers
 from federated._site.data import SiteData
 from federated._site.folder import Folder
 from federated._site.memorised import MASKED, strings_of
 from federated._site.site import Site
-from federated._study.consortium import Consortium
 from federated.recipes import recipe_of
-from federated.recipes.chat.redaction.masking import identifiers
 from federated.recipes.context import rebind
 from federated.recipes.loop import batches, mean_loss
 

@@ -9,8 +9,8 @@ from typing import Any
 import numpy as np
 import pandas as pd
 from federated._commands import run as fed
-from federated._results.table_predictor import Predictor
-from federated._study.consortium import Consortium
+from federated._local.fed_simulate.consortium import Consortium
+from federated._use.predictors.table import Predictor
 from federated.recipes import new_training
 from federated.recipes.table.draft import Wishes, draft
 from sklearn.compose import make_column_transformer

@@ -24,11 +24,11 @@ import numpy as np
 import pandas as pd
 import psutil
 import psycopg
-from federated._data import Row, Sheet
 from federated._evaluate.training import LocalTask, weights_of
-from federated._models.adapters import module_model
-from federated._models.model import Arrays
-from federated._serve.trial import TrialCoordinator
+from federated._island.models.adapters import module_model
+from federated._island.models.model import Arrays
+from federated._local.fed_serve.trial import TrialCoordinator
+from federated._read import Row, Sheet
 from federated.recipes import Examples, describe, new_training, recipe_of
 from psycopg import sql
 

@@ -9,7 +9,7 @@ import json
 import statistics
 from typing import Any
 
-from federated._results.table_predictor import Predictor
+from federated._use.predictors.table import Predictor
 
 from lib.published import show
 from quality import datasets

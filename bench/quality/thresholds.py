@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from federated._results.scoring.thresholds import threshold_scores
+from federated._evaluate.scoring.thresholds import threshold_scores
 
 from lib.published import record
 

@@ -11,10 +11,10 @@ import pandas as pd
 import torch
 from federated._evaluate.held_out import compare_folds, tuned_fold
 from federated._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
-from federated._models.adapters import module_model
-from federated._models.model import Arrays
+from federated._island.models.adapters import module_model
+from federated._island.models.model import Arrays
+from federated._read.split import fold_of
 from federated.recipes import Examples, recipe_of
-from federated.recipes.examples import fold_of
 from sklearn.impute import SimpleImputer
 from sklearn.linear_model import LogisticRegression
 from sklearn.pipeline import make_pipeline

@@ -14,11 +14,11 @@ from typing import Any, NamedTuple
 import numpy as np
 import pandas as pd
 from federated._evaluate.baselines import BaselinePlan, Baselines, concatenated
-from federated._evaluate.statistics import Array
 from federated._evaluate.verdict import FEDERATED, GAINS, LOSES, PAYS
-from federated._study.comparing import ModelComparison
-from federated._study.partition import TEST_SHARE
-from federated._study.result import as_json
+from federated._local.fed_simulate.comparing import ModelComparison
+from federated._local.fed_simulate.partition import TEST_SHARE
+from federated._local.fed_simulate.result import as_json
+from federated._util.statistics import Array
 from federated.recipes import Examples, new_training, recipe_of
 from federated.recipes.table.draft import Wishes, draft
 from federated.recipes.table.rows import Rows, row_hashes, split_rows

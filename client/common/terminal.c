@@ -147,7 +147,7 @@ statement_end(const char *text)
 	return end;
 }
 
-/* Returns the end of the word, command or quotation at text. python/federated/_terminal.py has the same rules. */
+/* Returns the end of the word, command or quotation at text. python/federated/_util/terminal.py has the same rules. */
 static const char *
 unbreakable_end(const char *text)
 {

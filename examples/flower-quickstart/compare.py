@@ -159,13 +159,13 @@ def moved(rounds: int) -> dict[str, float]:
     """Megabytes between server and nodes, in runs of their own."""
     command = [sys.executable, "-B", __file__, "--rounds", str(rounds), "--flower-bytes"]
     said = subprocess.run(command, env={**os.environ, **OFFLINE}, stdout=subprocess.PIPE, text=True, check=True).stdout
-    from federated import _program
+    from federated._util import program
 
     with tempfile.TemporaryDirectory() as folder:
-        program = Path(folder, "fed")
-        program.write_text(TRACED_FED.format(folder=folder, fed=_program.path()))
-        program.chmod(0o755)
-        run(WAYS["federated"], rounds, FEDERATED_FED=str(program))
+        traced = Path(folder, "fed")
+        traced.write_text(TRACED_FED.format(folder=folder, fed=program.path()))
+        traced.chmod(0o755)
+        run(WAYS["federated"], rounds, FEDERATED_FED=str(traced))
         calls = "".join(path.read_text() for path in Path(folder).glob("trace.*"))
     ours = sum(map(int, re.findall(r"^.*\) = (\d+)$", calls, re.MULTILINE)))
     return {"Flower": int(said.rpartition("bytes=")[2]) / 1e6, "federated": ours / 1e6}

@@ -9,16 +9,16 @@ __version__ = _version.VERSION
 # The public API: each name and the module that defines it. Names are imported on first use, because the command
 # fed starts through this package and should not wait for numpy.
 _PUBLIC = {
-    "simulate": "_simulation.simulate",
+    "simulate": "_local.simulate_api.simulate",
     "Island": "_island.island",
-    "Task": "_models.task",
+    "Task": "_island.task",
     "connect": "_client.server",
     "Server": "_client.server",
     "Run": "_client.run",
     "Version": "_client.versions",
     "load": "_site.model.loading",
-    "ChatPredictor": "_results.chat_predictor",
-    "Predictor": "_results.table_predictor",
+    "ChatPredictor": "_use.predictors.chat",
+    "Predictor": "_use.predictors.table",
     "FederatedError": "errors",
     "ModelError": "errors",
     "SessionError": "errors",
@@ -37,11 +37,11 @@ if TYPE_CHECKING:
     from ._client.server import connect as connect
     from ._client.versions import Version as Version
     from ._island.island import Island as Island
-    from ._models.task import Task as Task
-    from ._results.chat_predictor import ChatPredictor as ChatPredictor
-    from ._results.table_predictor import Predictor as Predictor
-    from ._simulation.simulate import simulate as simulate
+    from ._island.task import Task as Task
+    from ._local.simulate_api.simulate import simulate as simulate
     from ._site.model.loading import load as load
+    from ._use.predictors.chat import ChatPredictor as ChatPredictor
+    from ._use.predictors.table import Predictor as Predictor
     from .errors import FederatedError as FederatedError
     from .errors import ModelError as ModelError
     from .errors import SessionError as SessionError

@@ -7,8 +7,8 @@ from typing import Any
 
 from ._client.run import Run
 from ._island.island import Island
-from ._models.clients import FlowerModel
-from ._simulation import simulate as simulation
+from ._island.models.clients import FlowerModel
+from ._local.simulate_api import simulate as simulation
 from .errors import FederatedError
 
 __all__ = ["FlowerModel", "run", "simulate"]

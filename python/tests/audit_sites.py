@@ -14,7 +14,7 @@ from forked import Forked
 from support.coordinator import Coordinator
 from support.waiting import PATIENCE, until
 
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 
 PROBE = Path(__file__).with_name("audit_probe.py").read_text()
 

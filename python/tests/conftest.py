@@ -26,9 +26,9 @@ from support.coordinator import Coordinator
 
 import federated
 from federated import Island
+from federated._island.models import Arrays, adapt
 from federated._island.worker import Worker
-from federated._models import Arrays, adapt
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 
 pytest.register_assert_rewrite("support.guides", "support.site")
 os.environ.setdefault("HF_HUB_OFFLINE", "1")

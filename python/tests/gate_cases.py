@@ -6,10 +6,10 @@ from itertools import product
 
 from sites import as_agreed, settings_with
 
-from federated import _program
 from federated._site.gate import Gate
 from federated._site.options import apply_options, with_default_share
 from federated._site.settings import Bounds, Tenancy, read_settings, write_settings
+from federated._util import program
 
 ALL = ("counts", "validation", "site-results", "cohort")
 DECLARATION = {"inputs": ["in"], "target": "out"}
@@ -222,7 +222,7 @@ def settings_of(site, folder):
 
 
 def ask(*requests):
-    replies = _program.run("island", "gate", given="\n".join(map(json.dumps, requests)))
+    replies = program.run("island", "gate", given="\n".join(map(json.dumps, requests)))
     return [json.loads(line) for line in replies.splitlines()]
 
 

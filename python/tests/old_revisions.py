@@ -4,7 +4,7 @@ import peft
 import transformers
 
 from federated._bases import describe, fetch, load
-from federated._training import TrainingSpec
+from federated._workload.training import TrainingSpec
 from federated.recipes import recipe_of, schema_of
 
 

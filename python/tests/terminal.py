@@ -10,7 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import redirect_stdout, suppress
 from unittest import mock
 
-from federated import _commands, _program
+from federated import _commands
+from federated._util import program
 
 
 def open_terminal(width, height, typed):
@@ -33,7 +34,7 @@ def on_a_terminal(*words, width=80, typed="", status=0):
     """Return the lines that a terminal of this width shows."""
     ours, theirs = open_terminal(width, 50, typed)
     try:
-        process = subprocess.Popen([_program.path(), *words], stdin=theirs, stdout=theirs, stderr=theirs)
+        process = subprocess.Popen([program.path(), *words], stdin=theirs, stdout=theirs, stderr=theirs)
     finally:
         os.close(theirs)
     shown = read_screen(ours)

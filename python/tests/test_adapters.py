@@ -12,8 +12,8 @@ import pytest
 
 import federated
 from federated import ModelError, Task
+from federated._island.models import adapt
 from federated._island.worker import Worker
-from federated._models import adapt
 
 torch = pytest.importorskip("torch")
 peft = pytest.importorskip("peft")

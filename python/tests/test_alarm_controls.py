@@ -14,9 +14,9 @@ from chat_bases import TEMPLATES, write_base
 from field_steps import name
 
 from federated import recipes
-from federated.recipes.chat.memorisation.controls import unexplained
-from federated.recipes.chat.memorisation.probes import Probe
-from federated.recipes.chat.memorisation.recital import RecitalTest, leaks_and_labels
+from federated._evaluate.memorisation.controls import unexplained
+from federated._evaluate.memorisation.probes import Probe
+from federated._evaluate.memorisation.recital import RecitalTest, leaks_and_labels
 
 WARDS = {f"{first}{second}": name(Random(first + second)) for first in "ABCDEFGH" for second in "ijklmnop"}
 SECRET = "17 Quorn Wynd"

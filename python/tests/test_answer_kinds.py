@@ -19,12 +19,12 @@ from statsmodels.stats.proportion import proportion_confint
 
 from federated._commands import run as fed
 from federated._commands.answer_files import write_answers
-from federated._data import read
-from federated._declaration import JSON, LABEL, TEXT
-from federated._results.answer_scores import answer_measures, is_exact
-from federated._results.answers import Answerer, Completion
+from federated._evaluate.scoring.answer_scores import answer_measures, is_exact
+from federated._read import read
 from federated._site import dataset
 from federated._site.model.answers import AnswerSample
+from federated._use.generation.answers import Answerer, Completion
+from federated._workload.declaration import JSON, LABEL, TEXT
 from federated.recipes import recipe_in
 from federated.recipes.context import SiteContext
 

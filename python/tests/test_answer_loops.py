@@ -6,8 +6,8 @@ import pytest
 from test_declared import write
 from test_declared_values import base, create, drafted, load, with_answers  # noqa: F401
 
-from federated._data.loops import has_loop, is_loop
-from federated._training import TrainingSpec
+from federated._read.loops import has_loop, is_loop
+from federated._workload.training import TrainingSpec
 
 # ruff: noqa: F811
 INVOICE = "Item;Qty;Price\n" + "Paracetamol 500 mg;1;4.20\n" * 3 + "Total;3;12.60"

@@ -13,9 +13,9 @@ from support.answering import completion, prescribe, save_model
 
 import federated
 from federated._commands import run as fed
-from federated._declaration import JSON, LABEL, TEXT
-from federated._results.scoring.thresholds import threshold_scores
+from federated._evaluate.scoring.thresholds import threshold_scores
 from federated._site.model.install import NEWEST
+from federated._workload.declaration import JSON, LABEL, TEXT
 
 PROBABILITIES = [0.999, 0.98999, 0.6, 0.2]
 READERS = {

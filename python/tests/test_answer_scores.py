@@ -11,10 +11,10 @@ from chat_bases import TOOLS, token_loss, write_base
 from tickets import exchange, read, said, site_recipe, write_tickets
 
 from federated._commands import ask
-from federated._results.answer_scores import answer_scores
-from federated._results.answers import Answerer, Completion
+from federated._evaluate.scoring.answer_scores import answer_scores
 from federated._site.model import tune
 from federated._site.model.answers import AnswerSample
+from federated._use.generation.answers import Answerer, Completion
 from federated.recipes import Examples
 
 

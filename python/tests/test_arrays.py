@@ -16,7 +16,7 @@ from safetensors.numpy import load_file, save_file
 
 from federated import FederatedError, ModelError, Task
 from federated._client.server import expression
-from federated._models import adapt
+from federated._island.models import adapt
 
 SENT = {"w": np.array([1.0, 2.0]), "b": np.array([0.5])}
 

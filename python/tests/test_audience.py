@@ -12,7 +12,7 @@ import re
 import pytest
 from support.coordinator import TREE, sql
 
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 from federated._site.consent.screen import AUDIENCE
 
 # Creators have two names, because they own workloads and may start sessions on those of others.

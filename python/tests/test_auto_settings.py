@@ -13,10 +13,10 @@ from sklearn.metrics import log_loss
 from support.site import COLUMNS, clinic  # noqa: F401 - a fixture
 from test_study import fed, workspace  # noqa: F401 - a fixture
 
-from federated import _program
-from federated._models.rates import scheduled_rate
-from federated._study import partition
-from federated._training import DESCRIPTORS
+from federated._island.models.rates import scheduled_rate
+from federated._local.fed_simulate import partition
+from federated._util import program
+from federated._workload.training import DESCRIPTORS
 from federated.recipes import recipe_class
 
 
@@ -40,7 +40,7 @@ def test_the_rate_suits_the_target_unless_even_the_default_is_given(clinic):  # 
 
 def test_fed_session_show_repeats_the_choice(clinic):  # noqa: F811
     run = clinic.session()
-    command = [_program.path(), "session", "show", run.id, "--dsn", clinic.cluster.dsn("alice")]
+    command = [program.path(), "session", "show", run.id, "--dsn", clinic.cluster.dsn("alice")]
     shown = subprocess.run(command, capture_output=True, text=True, check=True)
     assert run.document["settings_note"]["text"] in shown.stderr
 

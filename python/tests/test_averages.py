@@ -17,7 +17,7 @@ from torch import nn
 
 import federated
 from federated import Task
-from federated._models import adapt
+from federated._island.models import adapt
 
 # The names are what matters of a compiled module. To compile takes longer than all else.
 torch.compiler.set_stance("force_eager")

@@ -16,11 +16,11 @@ import transformers
 from chat_bases import TEMPLATES, write_base
 
 from federated import FederatedError, Server
-from federated._base_transfer.download import check_manifest, download_base, is_missing
-from federated._base_transfer.selection import for_creation
 from federated._bases import base_of, files
 from federated._bases.contents import INDEX, names_in
 from federated._bases.vocabulary import tells_words_apart
+from federated._client.base_transfer.download import check_manifest, download_base, is_missing
+from federated._client.base_transfer.selection import for_creation
 from federated._client.versions import training_at
 
 NUMBERS = itertools.count()

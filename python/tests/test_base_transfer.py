@@ -29,17 +29,18 @@ from support.waiting import PATIENCE, until
 from test_serve import folder, trial, url_of  # noqa: F401 - fixtures
 
 import federated
-from federated import FederatedError, _program
+from federated import FederatedError
 from federated import _commands as commands
-from federated._base_transfer.download import check_manifest, download_base
-from federated._base_transfer.upload import Upload
 from federated._bases import files
 from federated._bases.contents import weights_of
+from federated._client.base_transfer.download import check_manifest, download_base
+from federated._client.base_transfer.upload import Upload
 from federated._client.server import exported_version
-from federated._serve import tokens
+from federated._local.fed_serve import tokens
 from federated._site import enrollment
 from federated._site.consent.screen import base_line
 from federated._site.invitation import fetch_ca
+from federated._util import program
 
 MB = 1 << 20
 NUMBERS = itertools.count()
@@ -209,7 +210,7 @@ def test_the_free_disk_is_checked_first(damaged_file, creator, trial, tmp_path):
     size, damage = ("4m", f'head -c {3 * MB} /dev/zero >"$0/{damaged_file}"') if damaged_file else ("1m", "true")
     script = f'mount -t tmpfs -o size={size} none "$0" || exit 77; {damage}; "$@"; status=$?; ls -A "$0"; exit $status'
     (disk := tmp_path / "disk").mkdir()
-    command = [_program.path(), "base", "download", name, disk, "--dsn", trial.user_dsn()]
+    command = [program.path(), "base", "download", name, disk, "--dsn", trial.user_dsn()]
     require_namespaces()
     done = subprocess.run([*UNSHARE, "--mount", "sh", "-c", script, disk, *command], capture_output=True, text=True)
     if done.returncode == 77:
@@ -232,7 +233,7 @@ def test_transfers_resume_after_a_kill(protocol, victim, creator, trial, tmp_pat
         way = ["--dsn", f"{trial.user_dsn()} host=127.0.0.1 port={relay.address[1]} application_name=victim"]
 
     def interrupt(*arguments):
-        command = [_program.path(), "base", *arguments, *way]
+        command = [program.path(), "base", *arguments, *way]
         relay.count_anew(limit=size * 3 // 4)
         with subprocess.Popen(command) as process:
             try:
@@ -296,14 +297,14 @@ def test_acknowledged_slices_that_were_lost_are_sent_again(kind, creator, trial,
     with closing(Relay(f"{trial.socket}/.s.PGSQL.{trial.port}")) as relay, trial.connect() as admin:
         dsn = ["--dsn", f"{trial.user_dsn()} host=127.0.0.1 port={relay.address[1]}"]
         relay.count_anew(limit=6 * MB)
-        with subprocess.Popen([_program.path(), kind, *upload, *dsn]) as process:
+        with subprocess.Popen([program.path(), kind, *upload, *dsn]) as process:
             try:
                 until(lambda: relay.is_holding and lose_slices(admin, 8 * MB), lambda: process.poll() is None)
                 relay.count_anew()
                 assert process.wait(PATIENCE) == 0
             finally:
                 process.kill()
-        subprocess.run([_program.path(), kind, *download, *dsn], check=True)
+        subprocess.run([program.path(), kind, *download, *dsn], check=True)
     assert (tmp_path / "model.safetensors").read_bytes()[-8 * MB :] == source.read_bytes()[-8 * MB :]
 
 

@@ -5,7 +5,7 @@ import json
 import pytest
 import yaml
 
-from federated._results.cards import card_of
+from federated._use.exports.cards import card_of
 from federated.recipes import new_training
 
 MarkdownIt = pytest.importorskip("markdown_it").MarkdownIt

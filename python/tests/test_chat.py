@@ -13,11 +13,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from federated import FederatedError
-from federated._data import Question
+from federated._bases.loss_mask import IGNORED
+from federated._read import Question
 from federated._site import dataset
 from federated.recipes import new_training, recipe_of
 from federated.recipes.chat import Chat
-from federated.recipes.chat.mask import IGNORED
 
 
 @pytest.fixture(scope="module")

@@ -18,7 +18,7 @@ from support.waiting import until
 
 import federated
 from federated._commands import serve
-from federated._serve.trial import TrialCoordinator
+from federated._local.fed_serve.trial import TrialCoordinator
 
 SITES = ("north", "south")
 NOTES = {"ALLERGY": "No", "PLAN": "Yes"}

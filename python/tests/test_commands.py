@@ -13,9 +13,9 @@ import pytest
 from conftest import package_programs
 
 from federated import _commands as commands
-from federated import _program
 from federated._commands import COMMANDS
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._util import program
 
 
 @pytest.fixture
@@ -29,14 +29,14 @@ def run(*command: str | Path, path: str | Path = "/usr/bin") -> subprocess.Compl
 
 
 def test_both_know_all_commands(programs: Path) -> None:
-    for program, path in ((programs / "fed", "/usr/bin"), (_program.path(), programs)):
-        listed = run(program, "--help", path=path)
+    for fed, path in ((programs / "fed", "/usr/bin"), (program.path(), programs)):
+        listed = run(fed, "--help", path=path)
         assert listed.returncode == 0 and "*" not in listed.stdout
         assert re.findall("^  ([a-z]+)", listed.stdout, re.MULTILINE)[0] == "join"
         for command in ("workload invite", "workload list"):
-            assert run(program, "help", *command.split(), path=path).stdout.startswith(f"usage: fed {command}")
-        assert run(program, "--version", path=path).stdout.startswith("fed ")
-    fed = partial(run, _program.path(), path=programs)
+            assert run(fed, "help", *command.split(), path=path).stdout.startswith(f"usage: fed {command}")
+        assert run(fed, "--version", path=path).stdout.startswith("fed ")
+    fed = partial(run, program.path(), path=programs)
     assert fed("-h").stdout == fed("help").stdout == fed().stderr == listed.stdout and fed().returncode == 2
     assert re.findall(r"^  workload (\S+)", fed("workload", "-h").stdout, re.MULTILINE) == [
         "create",
@@ -72,7 +72,7 @@ def test_both_know_all_commands(programs: Path) -> None:
     ],
 )
 def test_did_you_mean(programs: Path, typed: str, unknown: str, meant: str | None) -> None:
-    refused = run(_program.path(), *typed.split(), path=programs)
+    refused = run(program.path(), *typed.split(), path=programs)
     hint = f'; did you mean "fed {meant}"?' if meant else ""
     assert refused.returncode == 2
     assert refused.stderr == f'fed: unknown command "{unknown}"{hint}\nfed --help lists all commands.\n'
@@ -94,13 +94,13 @@ def test_completion(programs: Path, line: str, offered: str) -> None:
     script = (
         'eval "$("$0" completion)"; COMP_WORDS=("$0" "$@"); COMP_CWORD=$#; complete -p fed; _fed; echo ${COMPREPLY[*]}'
     )
-    done = run("bash", "-c", script, _program.path(), *line.split(), path=programs)
+    done = run("bash", "-c", script, program.path(), *line.split(), path=programs)
     assert done.stdout == f"complete -o default -F _fed fed\n{offered}\n"
 
 
 def test_the_man_page_has_every_command(programs: Path) -> None:
-    names = re.findall(r"^  (\w[\w-]*(?: [\w-]+)?)  ", run(_program.path(), "--help").stdout, re.MULTILINE)
-    page = run(_program.path(), "manpage", path=programs)
+    names = re.findall(r"^  (\w[\w-]*(?: [\w-]+)?)  ", run(program.path(), "--help").stdout, re.MULTILINE)
+    page = run(program.path(), "manpage", path=programs)
     assert page.returncode == 0 and re.findall(r'^\.SS "fed (.*?):', page.stdout, re.MULTILINE) == names
     assert page.stdout.count("\n.nf\n\\&usage: fed ") == len(names) and r"\&  \-\-authority FILE" in page.stdout
 
@@ -114,7 +114,7 @@ def test_what_a_command_cannot_do(monkeypatch: pytest.MonkeyPatch, capsys: pytes
     assert commands.run(["workload", "create", "risk", "--recipe", "table", "--option", "base=small"]) == 1
     assert 'fed: "base" is not a recipe option and cannot be set with --option' in capsys.readouterr().err
     monkeypatch.setitem(sys.modules, "psycopg", None)
-    for name in [name for name in sys.modules if name.startswith(("federated._data", "federated._commands."))]:
+    for name in [name for name in sys.modules if name.startswith(("federated._read", "federated._commands."))]:
         monkeypatch.delitem(sys.modules, name)
     assert commands.run(code) == 1
     assert "join needs the module psycopg" in capsys.readouterr().err
@@ -153,10 +153,10 @@ def test_an_invitation_names_the_address(
 def test_a_command_in_c_starts_without_libraries(programs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each of these takes longer to import than such a command takes to run."""
     # -S hides the environment's own start-up imports, and also its packages.
-    monkeypatch.setenv("PYTHONPATH", str(Path(_program.__file__).parents[1]))
+    monkeypatch.setenv("PYTHONPATH", str(Path(program.__file__).parents[2]))
     done = run(sys.executable, "-S", "-X", "importtime", programs / "fed", "--version")
     imported = set(re.findall(r"\| +(\S+)$", done.stderr, re.MULTILINE))
-    assert done.stdout.startswith("fed ") and "federated._program" in imported
+    assert done.stdout.startswith("fed ") and "federated._util.program" in imported
     assert imported.isdisjoint({"psycopg", "numpy", "typing", "pathlib", "subprocess", "tempfile", "importlib.abc"})
 
 
@@ -171,15 +171,15 @@ def test_idle_threads_release_their_cores(monkeypatch, variable, value, polls):
     if variable:
         monkeypatch.setenv(variable, value)
     monkeypatch.setenv("OMP_DISPLAY_ENV", "verbose")
-    program = "from federated._commands import fed\ntry: fed()\nfinally: import torch"
-    done = run(sys.executable, "-c", program, "join", "--help")
+    script = "from federated._commands import fed\ntry: fed()\nfinally: import torch"
+    done = run(sys.executable, "-c", script, "join", "--help")
     assert set(re.findall(r"GOMP_SPINCOUNT = '(\d+)'", done.stderr)) == {polls}, done.stderr
 
 
 def test_without_the_package() -> None:
-    refused = run(_program.path(), "new", "project")
+    refused = run(program.path(), "new", "project")
     assert refused.returncode == 2 and "pip install" in refused.stderr
-    listed = run(_program.path(), "--help").stdout
+    listed = run(program.path(), "--help").stdout
     assert "pip install" in listed
     assert {*re.findall(r"^  (\w[\w-]*(?: [\w-]+)?)  .* \*$", listed, re.MULTILINE), "model export"} == {*COMMANDS} - {
         "workload invite"

@@ -29,7 +29,7 @@ from federated._evaluate.held_out import compare_folds, comparison, tuned_fold
 from federated._evaluate.report import advice, table, untested_note, verdict
 from federated._evaluate.scores import TEMPERATURES, Scores, recipe_scores
 from federated._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
-from federated._simulation.datasets import split, take
+from federated._local.simulate_api.datasets import split, take
 from federated._site import dataset
 from federated._site.consent.local_training import extra_time
 from federated._site.model import compare
@@ -40,9 +40,9 @@ from federated._site.turns import DeviceTurn
 
 torch = pytest.importorskip("torch")
 
-from federated._models.adapters import module_model  # noqa: E402
+from federated._island.models.adapters import module_model  # noqa: E402
+from federated._read.split import fold_of  # noqa: E402
 from federated._site.model.tune import LocalTraining, MemberTraining  # noqa: E402
-from federated.recipes.examples import fold_of  # noqa: E402
 
 Draw = Callable[[np.random.Generator], dict[str, Any]]
 

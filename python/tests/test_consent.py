@@ -20,14 +20,15 @@ from support.site import Clinic, clinic, joined  # noqa: F401 - fixtures
 from support.waiting import has_ended, status_of, until
 
 import federated
-from federated import FederatedError, _program
+from federated import FederatedError
 from federated._bases import Base, files, loading
-from federated._results import forms
 from federated._site import keys, report
 from federated._site.consent import policy, screen
 from federated._site.gate import Gate
 from federated._site.settings import Bounds
 from federated._site.site import Site, open_site
+from federated._use.exports import formats
+from federated._util import program
 
 # ruff: noqa: F811
 # Fits the workload of Clinic without PyTorch: it changes the last weight.
@@ -170,7 +171,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
         assert REMEDY in fed("session", "watch", run.id, *connection)
         waiting = '{"secure_aggregation": true, "min_participants": 4}'
         start = ["session", "start", joined.name, "--workload", joined.name, "--rounds", "1", "--config", waiting]
-        command = [_program.path(), *start, "--watch", *connection]
+        command = [program.path(), *start, "--watch", *connection]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as watch:
             lines = []
             for line in watch.stdout or ():
@@ -194,7 +195,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
 
 
 def fed(*arguments: str) -> str:
-    done = subprocess.run([_program.path(), *arguments], capture_output=True, text=True)
+    done = subprocess.run([program.path(), *arguments], capture_output=True, text=True)
     return done.stdout + done.stderr
 
 
@@ -205,7 +206,7 @@ def start_island(site: Site, workload: str, hold: Path) -> subprocess.Popen[byte
     options |= {"token-file": home.token, "identity": home.identity, "trust": home.trust, "heartbeat": 0.5}
     options["state-dir"] = home.fed_state
     options["train"] = f"while [ -e {hold} ]; do touch {hold}.seen; sleep 0.1; done; {TRAINER}"
-    return subprocess.Popen([_program.path(), "island", "run", *(f"--{key}={value}" for key, value in options.items())])
+    return subprocess.Popen([program.path(), "island", "run", *(f"--{key}={value}" for key, value in options.items())])
 
 
 def test_status_says_why_the_site_is_out_of_a_running_session() -> None:
@@ -252,8 +253,8 @@ def test_a_base_loads_no_other_weights_of_the_site(base: Path) -> None:
 
 def test_a_model_file_makes_the_site_load_nothing_else(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     pytest.importorskip("transformers")
-    monkeypatch.setattr(forms, "load_tokenizer", lambda _: SimpleNamespace())
-    monkeypatch.setattr(forms, "template_of", lambda *_: None)
+    monkeypatch.setattr(formats, "load_tokenizer", lambda _: SimpleNamespace())
+    monkeypatch.setattr(formats, "template_of", lambda *_: None)
     own_code = {"model_type": "own", "architectures": ["AutoModel"], "auto_map": {"AutoConfig": "own.Config"}}
     for name, config, message in (
         ("config.json", own_code, "custom code .* never run"),
@@ -262,4 +263,4 @@ def test_a_model_file_makes_the_site_load_nothing_else(base: Path, monkeypatch: 
     ):
         (base / name).write_text(json.dumps(config))
         with pytest.raises(FederatedError, match=message):
-            forms.open_model(base, Base(str(base)))
+            formats.open_model(base, Base(str(base)))

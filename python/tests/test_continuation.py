@@ -19,8 +19,9 @@ from support.coordinator import own_home  # noqa: F401 - a fixture
 from support.waiting import PATIENCE, has_ended, until
 
 import federated
-from federated import Task, _program
-from federated._simulation.cluster import Cluster
+from federated import Task
+from federated._local.cluster import Cluster
+from federated._util import program
 
 WORKLOAD = "St. Ann's $HOME"
 SITES = ("continued-a", "continued-b", "continued-c")
@@ -44,7 +45,7 @@ def test_the_printed_command_trains_the_remaining_rounds(
 ) -> None:
     login = conninfo_to_dict(cluster.dsn("alice"))
     env = {f"PG{key.upper()}".replace("DBNAME", "DATABASE"): str(value) for key, value in login.items()}
-    (tmp_path / "fed").symlink_to(_program.path())
+    (tmp_path / "fed").symlink_to(program.path())
     env = {**os.environ, **env, "PATH": f"{tmp_path}:{os.environ['PATH']}"}
 
     def shell(command: str) -> subprocess.CompletedProcess[str]:

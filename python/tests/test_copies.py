@@ -13,9 +13,9 @@ from table_models import ROW, saved_model
 from test_documents import ngram_recipe
 
 from federated._commands import run as fed
-from federated._data.copies import restrict_copy
-from federated._models import adapt
-from federated._results.training_file import write_training
+from federated._island.models import adapt
+from federated._read.copies import restrict_copy
+from federated._use.training_file import write_training
 from federated.errors import FederatedError
 
 COPY, ROWS = Path("copy.csv"), pd.DataFrame([ROW]).to_csv(index=False)

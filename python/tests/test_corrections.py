@@ -14,7 +14,7 @@ from torch import nn
 
 import federated
 from federated import FederatedError, Task
-from federated._models import adapt
+from federated._island.models import adapt
 
 RATE, STEPS, ROUNDS, ALPHA = 0.1, 10, 6, 0.5
 # Where a site is sure of itself its data pull harder, so that the mean of what each finds is not what all data say.

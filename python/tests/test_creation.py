@@ -7,10 +7,11 @@ import subprocess
 import old_revisions
 import pytest
 
-from federated import FederatedError, _program
+from federated import FederatedError
 from federated import _commands as commands
-from federated._training import TrainingSpec
+from federated._util import program
 from federated._version import REQUIRES_FED
+from federated._workload.training import TrainingSpec
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 TABLE = {"columns": {"x": {"range": [0, 1]}, "y": {"values": ["a", "b"]}}, "target": "y"}
@@ -78,7 +79,7 @@ def test_a_closed_workload_answers_and_exports_but_does_not_train(server, tmp_pa
     reason, where = TrainingSpec.parse(version.training).closed_reason, ["--dsn", server.dsn]
     with pytest.raises(FederatedError, match=re.escape(reason)):
         server.start("closed", 1)
-    start = [_program.path(), "session", "start", "--workload", "closed", "--rounds", "1", *where]
+    start = [program.path(), "session", "start", "--workload", "closed", "--rounds", "1", *where]
     refused = subprocess.run(start, capture_output=True, text=True)
     assert refused.returncode == 1 and reason in refused.stderr
     assert commands.run(["model", "validate", "closed", "--at", "north", *where]) == 1

@@ -16,10 +16,10 @@ from test_declared_models import declared
 from test_image import LABELS, write_base, write_images
 
 from federated._commands import run as fed
-from federated._declaration import LABEL, Declaration
-from federated._results.answers import Answerer, Completion
-from federated._results.predictions import Prediction
-from federated._results.table_predictor import Predictor
+from federated._use.generation.answers import Answerer, Completion
+from federated._use.predictors.base import Prediction
+from federated._use.predictors.table import Predictor
+from federated._workload.declaration import LABEL, Declaration
 from federated.recipes import recipe_of
 
 COLUMNS = [{"name": "age", "range": [0, 100]}, {"name": "ill", "values": ["no", "yes"]}]

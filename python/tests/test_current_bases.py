@@ -16,15 +16,15 @@ from test_forms import ask, create, ollama  # noqa: F401
 
 from federated._bases.layers import skeleton
 from federated._bases.loading import load
+from federated._bases.loss_mask import Encoder, Unlearnable, stretches
 from federated._bases.sizes import size_notes
 from federated._bases.weight_size import weight_rms
 from federated._bases.widening import compute_in_float32
 from federated._bases.workload_template import workload_template
-from federated._results.layout import add_unloaded_tensors
-from federated._results.ollama import write_modelfile
+from federated._use.exports.layout import add_unloaded_tensors
+from federated._use.exports.ollama import write_modelfile
 from federated.errors import FederatedError
 from federated.recipes import recipe_of
-from federated.recipes.chat.mask import Encoder, Unlearnable, stretches
 
 QUESTION = {"role": "user", "content": "Where?"}
 REASONED = [QUESTION, {"role": "assistant", "content": "Here.", "reasoning_content": "It left."}]

@@ -17,10 +17,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from federated import FederatedError
-from federated._data import Question, read
-from federated._data.dates import day_number, first_part, seconds_of
-from federated._data.numbers import decimal_sign, number
-from federated._data.sheet import Row, Sheet
+from federated._read import Question, read
+from federated._read.parsing.dates import day_number, first_part, seconds_of
+from federated._read.parsing.numbers import decimal_sign, number
+from federated._read.sheet import Row, Sheet
 
 COLUMNS = ("question", "answer")
 CELLS = st.text(st.characters(categories=("L", "N", "P", "Zs"), max_codepoint=0x17F), min_size=1, max_size=30).filter(

@@ -13,7 +13,7 @@ from federated._client.display import Screen, picture
 from federated._site.deadline import deadline_warning, round_seconds
 from federated._site.report import SiteReport
 from federated._site.runner import Lateness
-from federated._tables import Table
+from federated._util.tables import Table
 
 # A site that measures five hours for its first round, and then never finishes a task.
 SLOW = """

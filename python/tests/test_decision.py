@@ -9,7 +9,7 @@ from conftest import add_island, in_background
 from support.waiting import PATIENCE
 from test_sessions import current, step, workload  # noqa: F401 - a fixture
 
-from federated._metrics import NON_METRICS, less_is_better
+from federated._workload.metrics import NON_METRICS, less_is_better
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
 

@@ -10,14 +10,14 @@ from chat_bases import TEMPLATES, chat_on, write_base
 from sites import settings_with
 
 from federated import FederatedError
-from federated._data import Question, read
-from federated._data.conversations.misreading import ADVICE
-from federated._data.conversations.prompts import prompts_of
-from federated._data.declared import declared_prompts, read_declared
-from federated._data.tenants import Source
-from federated._declaration import Declaration
+from federated._read import Question, read
+from federated._read.conversations.misreading import ADVICE
+from federated._read.conversations.prompts import prompts_of
+from federated._read.tenants import Source
 from federated._site import dataset
 from federated._site.options import apply_options
+from federated._workload.declaration import Declaration
+from federated._workload.declared import declared_prompts, read_declared
 from federated.recipes import new_training, recipe_of
 from federated.recipes.chat.draft import draft
 

@@ -15,13 +15,13 @@ from test_declared import write
 from test_forms import create, ollama  # noqa: F401 - a fixture
 
 import federated
+from federated._bases.loss_mask import stretches
 from federated._commands import run as fed
-from federated._results.answers import Answerer
-from federated._results.system_message import write_system
 from federated._site import dataset
 from federated._site.consent.dry_run import DryRunTask
+from federated._use.exports.system_message import write_system
+from federated._use.generation.answers import Answerer
 from federated.recipes import Examples, recipe_in, recipe_of
-from federated.recipes.chat.mask import stretches
 from federated.recipes.context import SiteContext
 
 SYSTEM, DIALOGUE, ANSWER = "Write the note.", "Doctor: Any allergies? Patient: Only nuts.", "Yes it left."

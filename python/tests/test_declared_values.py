@@ -21,15 +21,15 @@ from sites import settings_with
 from test_declared import write
 
 from federated._commands import run as fed
-from federated._data.declared import declared_prompts, read_declared
-from federated._data.tenants import Source
-from federated._data.values import cell_text
-from federated._declaration import JSON, LABEL, TEXT, Declaration
-from federated._results.frames import records_of
-from federated._results.predictions import sheet_of_records
-from federated._results.prompts import PromptReader
+from federated._read.tenants import Source
+from federated._read.values import cell_text
 from federated._site import dataset
 from federated._site.consent.changes import workload_change
+from federated._use.predictors.base import sheet_of_records
+from federated._use.predictors.frames import records_of
+from federated._use.predictors.prompts import PromptReader
+from federated._workload.declaration import JSON, LABEL, TEXT, Declaration
+from federated._workload.declared import declared_prompts, read_declared
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of
 from federated.recipes.chat.draft import draft

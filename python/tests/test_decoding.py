@@ -7,14 +7,15 @@ from pathlib import Path
 import pytest
 
 from federated import FederatedError
-from federated._data import read, separated
-from federated._data.documents.extractor import Extractor
-from federated._data.reader import sql_of
-from federated._data.tenants import Source
-from federated._data.text_files import CONTENT, document_text, read_texts
-from federated._study.partition import write_part
-from federated._study.reading import read_rows
-from federated._training import Input
+from federated._local.fed_simulate.partition import write_part
+from federated._local.fed_simulate.reading import read_rows
+from federated._read import read
+from federated._read.documents.extractor import Extractor
+from federated._read.formats import separated
+from federated._read.reader import sql_of
+from federated._read.tenants import Source
+from federated._read.text_files import CONTENT, document_text, read_texts
+from federated._workload.training import Input
 
 OPTION = "--answer encoding=NAME"
 TEXTS = {

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from support.guides import bash
 
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
 PAGES = ("python.md", "examples/own-trainer.md", "examples/lora.md")

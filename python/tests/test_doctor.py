@@ -15,8 +15,8 @@ from simulated_gpu import SimulatedGpu
 
 from federated import _commands as commands
 from federated._bases import loading
-from federated._doctor import checks
-from federated._doctor import machine as hardware
+from federated._commands.doctor import checks
+from federated._commands.doctor import machine as hardware
 
 
 @pytest.fixture(scope="module")
@@ -146,7 +146,7 @@ def test_a_machine_without_a_gpu_passes_unless_a_card_lacks_its_driver(doctor, t
 def test_without_pytorch_it_names_the_card_and_the_build_that_fits(tmp_path):
     write_nvidia_smi(tmp_path, "535.261.03", "7.0")
     program = (
-        "import sys; sys.modules['torch'] = None; from federated._doctor import machine;"
+        "import sys; sys.modules['torch'] = None; from federated._commands.doctor import machine;"
         " machine.version_of = lambda _: None; from federated._commands import main; main()"
     )
     env = os.environ | {"PATH": f"{tmp_path}:{os.defpath}"}

@@ -22,9 +22,9 @@ from support.coordinator import TREE
 
 import federated
 from federated._commands import run
-from federated._data.archives import OLE
-from federated._data.documents import extractor
-from federated._data.text_files import CONTENT, read_texts, without_copies
+from federated._read.documents import extractor
+from federated._read.formats.archives import OLE
+from federated._read.text_files import CONTENT, read_texts, without_copies
 from federated._site import dataset
 from federated.recipes import new_training, recipe_of
 from federated.recipes.text.ngrams import hashed_ngrams

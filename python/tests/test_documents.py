@@ -20,8 +20,8 @@ from test_text import bert  # noqa: F401
 import federated
 from federated import FederatedError
 from federated._commands import run
-from federated._data import Row, Sheet, read
-from federated._data.conversations.formats import conversations
+from federated._read import Row, Sheet, read
+from federated._read.conversations.formats import conversations
 from federated._site import dataset
 from federated._site.consent.dry_run import DryRunTask
 from federated.recipes import Examples, new_training, recipe_of, with_privacy

@@ -15,7 +15,7 @@ from table_models import saved_model
 import federated
 from federated import FederatedError
 from federated import _commands as commands
-from federated._data import read
+from federated._read import read
 from federated._site import dataset, new_rows
 from federated._site.doubts import InDoubt, with_remedy
 from federated._site.folder import Folder

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from federated import FederatedError
-from federated._data import numbers
+from federated._read.parsing import numbers
 from federated.recipes import new_training, recipe_of
 from federated.recipes.table import subsample
 from federated.recipes.table.draft import Wishes, draft

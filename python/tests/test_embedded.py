@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from federated._simulation.cluster import server_user
+from federated._local.cluster import server_user
 
 pytestmark = pytest.mark.slow(part="examples")
 

@@ -17,11 +17,11 @@ from test_loop import POINTS, Line
 import federated
 from federated import FederatedError
 from federated._client.display import picture, words
-from federated._data import read
 from federated._island.worker import with_count
+from federated._read import read
 from federated._site.data import evaluation_of
-from federated._tables import Table
-from federated._training import TrainingSpec
+from federated._util.tables import Table
+from federated._workload.training import TrainingSpec
 from federated.recipes import Examples, add_evaluation, recipe_of
 
 MODES: dict[str, dict[str, Any]] = {

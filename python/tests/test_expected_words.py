@@ -14,13 +14,13 @@ from test_site_migration import CHAT
 from test_tenants import own_home  # noqa: F401 - a fixture
 from tickets import exchange, said, site_recipe
 
+from federated._protect.free_text import limit
 from federated._site.consent.changes import sharing_changes
 from federated._site.consent.offers import open_terms
 from federated._site.context import context_of
 from federated._site.joining.request import Approver, Request
 from federated._site.joining.terms import terms_of
 from federated._site.site import Site
-from federated.recipes.chat.redaction import limit
 from federated.recipes.context import rebind
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

@@ -14,7 +14,7 @@ from safetensors.torch import load_file
 from federated._bases.layers import language_model_class
 from federated._commands import run as fed
 from federated._site.consent.dry_run import DryRunTask, dry_run
-from federated._text import size_text
+from federated._util.text import size_text
 from federated.errors import FederatedError
 from federated.recipes import Examples, recipe_of
 

@@ -11,8 +11,8 @@ from support.coordinator import Api, sql, token
 from support.waiting import until
 
 import federated
-from federated import _program
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._util import program
 
 MAJOR, MINOR = map(int, federated.__version__.split(".")[:2])
 REFUSAL = (
@@ -53,14 +53,14 @@ def over_http(own_cluster, tmp_path):
 
 
 def fed(*words):
-    return subprocess.run([_program.path(), *words], capture_output=True, text=True)
+    return subprocess.run([program.path(), *words], capture_output=True, text=True)
 
 
 def island_command(cluster, name, folder):
     add_island(cluster, name)
     federated.connect(cluster.dsn()).publish(name, {"w": np.zeros(1, np.float32)})
     options = ["--host-id", name, "--accept", name, "--state-dir", folder, "--heartbeat", "0.2", "--train", "false"]
-    return [_program.path(), "island", "run", "--dsn", cluster.dsn(name), *options]
+    return [program.path(), "island", "run", "--dsn", cluster.dsn(name), *options]
 
 
 @pytest.mark.parametrize("protocol", ["database", "http"])

@@ -16,7 +16,7 @@ from support.waiting import PATIENCE, until
 
 import federated
 from federated import FederatedError, Island, SessionError, Task
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 
 Weights = dict[str, Any]
 
@@ -253,7 +253,7 @@ def test_config_errors_come_with_their_advice(server: federated.Server) -> None:
 
 KILLED = """
 import time
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 cluster = Cluster()
 print(cluster.folder, flush=True)
 time.sleep(3600)

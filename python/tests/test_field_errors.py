@@ -11,15 +11,15 @@ import pytest
 from support.answering import completion, prescribe, save_model
 
 from federated._commands import run as fed
-from federated._declaration import JSON, LABEL
-from federated._results.answer_scores import answer_measures
-from federated._results.answered_file import answer_file, scorecard_for
-from federated._results.predict_options import PredictOptions
-from federated._results.predictor import load
-from federated._results.scoring.field_errors import ERRORS, ExpectedFields
-from federated._results.training_file import training_of
-from federated._text import fitted
-from federated._training import TrainingSpec
+from federated._evaluate.scoring.answer_scores import answer_measures
+from federated._evaluate.scoring.field_errors import ERRORS, ExpectedFields
+from federated._use.answered_file import answer_file, scorecard_for
+from federated._use.predictors.loading import load
+from federated._use.predictors.options import PredictOptions
+from federated._use.training_file import training_of
+from federated._util.text import fitted
+from federated._workload.declaration import JSON, LABEL
+from federated._workload.training import TrainingSpec
 
 TYPES = ["city", "date", "dish"]
 

@@ -17,6 +17,8 @@ from chat_bases import TEMPLATES, write_base
 from sites import settings_with
 
 from federated._bases import load_tokenizer
+from federated._evaluate.memorisation.probes import ProbeFinder
+from federated._protect.fields.matching import CopyFinder
 from federated._site import dataset
 from federated._site.consent import gaps, public, redaction, screen
 from federated._site.settings import Bounds, Tenancy
@@ -24,8 +26,6 @@ from federated._site.site import Site, folder_of
 from federated._site.tenants.data import data_of
 from federated.recipes import new_training, recipe_of, with_privacy
 from federated.recipes.chat.draft import draft
-from federated.recipes.chat.memorisation.probes import ProbeFinder
-from federated.recipes.chat.redaction.fields.matching import CopyFinder
 from federated.recipes.context import rebind
 
 END = "<|end|>"

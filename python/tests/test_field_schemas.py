@@ -8,9 +8,9 @@ import pytest
 from chat_bases import TEMPLATES, write_base
 from field_steps import GAP, Steps, fields_of, name
 
-from federated._notes import NoteCode, has_code
-from federated.recipes.chat.memorisation.probes import ProbeFinder
-from federated.recipes.chat.redaction.fields.report import private_session_notes
+from federated._evaluate.memorisation.probes import ProbeFinder
+from federated._protect.fields.report import private_session_notes
+from federated._util.notes import NoteCode, has_code
 
 TERMS = {"type": "array", "items": {"type": "string", "x-personal": False}}
 FREED = {"schema": json.dumps({"properties": {"drugs": TERMS}}), "freed_fields": frozenset({"drugs[]"})}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from federated._files import replacing
+from federated._util.files import replacing
 
 
 @pytest.mark.parametrize("is_durable", [False, True])

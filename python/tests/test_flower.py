@@ -143,4 +143,4 @@ def test_federation_of_clients() -> None:
     found: dict[str, Any] = run.best().load({})
     assert found["0"].tolist() == [3.5, 3.5], "weighed by the samples that the clients tell"
     assert [row["samples"] for row in run.rounds[1:]] == [40, 40]
-    assert federated._models.adapt(Client()).samples == 1
+    assert federated._island.models.adapt(Client()).samples == 1

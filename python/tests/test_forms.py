@@ -23,16 +23,17 @@ from conftest import package_programs
 from support.waiting import PATIENCE
 
 import federated
-from federated import FederatedError, _program
+from federated import FederatedError
 from federated._bases import Base, describe
 from federated._commands import run as fed
-from federated._models import adapt
-from federated._results.answers import Answerer
-from federated._results.forms import FORMS
-from federated._results.layout import with_older_names
-from federated._results.ollama import models
-from federated._results.origins import write_origin
-from federated._simulation.cluster import Cluster
+from federated._island.models import adapt
+from federated._local.cluster import Cluster
+from federated._use.exports.formats import FORMS
+from federated._use.exports.layout import with_older_names
+from federated._use.exports.ollama import models
+from federated._use.generation.answers import Answerer
+from federated._use.origins import write_origin
+from federated._util import program
 
 torch = pytest.importorskip("torch")
 peft = pytest.importorskip("peft")
@@ -114,7 +115,7 @@ def logits(net: Any, tokenizer: Any) -> Any:
         return net.eval()(**tokenizer(PROMPT, return_tensors="pt")).logits[0, -1].log_softmax(0)
 
 
-def program(name: str) -> str:
+def installed_program(name: str) -> str:
     """Where the environment says, as in LLAMA_SERVER."""
     found = os.environ.get(name.upper().replace("-", "_")) or shutil.which(name)
     return found or pytest.skip(f"{name} is not installed")
@@ -151,13 +152,13 @@ def serving(folder: Path, start: Callable[[int], list[str]], **env: str) -> Iter
 
 @pytest.fixture(scope="module")
 def ollama(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    with serving(tmp_path_factory.mktemp("ollama"), lambda port: [program("ollama"), "serve"]) as address:
+    with serving(tmp_path_factory.mktemp("ollama"), lambda port: [installed_program("ollama"), "serve"]) as address:
         yield address
 
 
 def create(address: str, name: str, folder: Path) -> Path:
     """Has Ollama take a folder; the GGUF file that it has made."""
-    command = [program("ollama"), "create", name, "-f", str(folder / "Modelfile")]
+    command = [installed_program("ollama"), "create", name, "-f", str(folder / "Modelfile")]
     done = subprocess.run(command, env={**os.environ, "OLLAMA_HOST": address}, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     made = ask(f"http://{address}/api/show", model=name)
@@ -310,7 +311,9 @@ def test_with_ollama(
             said, tokenize=False, add_generation_prompt=True
         )
 
-    with serving(tmp_path, lambda port: [program("llama-server"), "--port", str(port), "-m", str(weights)]) as address:
+    with serving(
+        tmp_path, lambda port: [installed_program("llama-server"), "--port", str(port), "-m", str(weights)]
+    ) as address:
         answer = ask(f"http://{address}/completion", prompt=PROMPT, n_predict=1, n_probs=20, temperature=0)
     found = [one["logprob"] for one in answer["completion_probabilities"][0]["top_logprobs"]]
     assert found == pytest.approx(expected.topk(20).values.tolist(), abs=0.03)
@@ -326,7 +329,7 @@ def test_the_command(trained: Any, cluster: Cluster, tmp_path: Path, capsys: pyt
         "FEDERATED_PYTHON": str(package_programs(tmp_path / "bin") / "fed-python"),
         "PYTHONPATH": os.pathsep.join(sys.path),
     }
-    command = [_program.path(), "model", "export", version.workload, str(tmp_path / "again"), "--as", "peft", *where]
+    command = [program.path(), "model", "export", version.workload, str(tmp_path / "again"), "--as", "peft", *where]
     done = subprocess.run(command, env={**os.environ, **found}, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     assert (tmp_path / "again" / "adapter_config.json").exists()
@@ -385,9 +388,10 @@ def test_questions(
     table.write_bytes('\ufeffquestion;topic\r\nFever;1\r\n\r\n"Cough; dry";2\r\nPain\r\n'.encode())
     steps = []
     monkeypatch.setattr(
-        "federated._results.partial_file.progress", lambda *start: steps.append(start) or nullcontext(steps.append)
+        "federated._use.predictors.partial_file.progress",
+        lambda *start: steps.append(start) or nullcontext(steps.append),
     )
-    monkeypatch.setattr("federated._results.chat_predictor.Answerer", OneAtATime)
+    monkeypatch.setattr("federated._use.predictors.chat.Answerer", OneAtATime)
     assert fed(["ask", workload, "--file", str(table), "--compare", "1", *where]) == 0
     assert steps == [("version 2", 3, 0), 1, 1, 1, ("version 1", 3, 0), 1, 1, 1]
     lines = (tmp_path / "questions-answers.csv").read_text("utf-8-sig").splitlines()
@@ -428,7 +432,7 @@ def test_a_site_keeps_the_result(
 ) -> None:
     adapt(adapted(family, tokenizer, tmp_path / "base")).save(tmp_path / "file")
     told = {"FED_MODEL": str(tmp_path / "file"), "OLLAMA_HOST": ollama}
-    monkeypatch.setenv("PATH", str(Path(program("ollama")).parent), prepend=os.pathsep)
+    monkeypatch.setenv("PATH", str(Path(installed_program("ollama")).parent), prepend=os.pathsep)
     for name, value in told.items():
         monkeypatch.setenv(name, value)
     for workload, version, name in (
@@ -517,7 +521,11 @@ def test_the_manual(
     shell = re.findall(r"test_forms.py -->\n```sh\n(.*?)^```", pages, re.MULTILINE | re.DOTALL)
     scripts = re.findall(r"^```python\n(.*?)^```", reference, re.MULTILINE | re.DOTALL)
     assert (len(shell), len(scripts)) == (4, 2)
-    places = [package_programs(tmp_path / "bin"), Path(program("ollama")).parent, *os.environ["PATH"].split(os.pathsep)]
+    places = [
+        package_programs(tmp_path / "bin"),
+        Path(installed_program("ollama")).parent,
+        *os.environ["PATH"].split(os.pathsep),
+    ]
     env = {
         **os.environ,
         "PATH": os.pathsep.join(map(str, places)),

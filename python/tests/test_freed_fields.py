@@ -17,6 +17,7 @@ from test_screens import paragraphs, use_terminal
 
 from federated._client.invitations import create_invitation
 from federated._commands import run as fed
+from federated._local.fed_simulate.consortium import Consortium
 from federated._site import runner
 from federated._site.consent import fields
 from federated._site.consent.changes import sharing_changes
@@ -25,7 +26,6 @@ from federated._site.gate import Gate
 from federated._site.joining import questions
 from federated._site.options import apply_options
 from federated._site.settings import Bounds, read_settings, write_settings
-from federated._study.consortium import Consortium
 from federated.errors import FederatedError
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

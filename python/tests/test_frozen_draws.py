@@ -12,8 +12,8 @@ from chat_bases import TEMPLATES, write_base
 from tickets import exchange
 
 from federated import recipes
-from federated._data.declared import key_text
-from federated._data.white_space import trimmed
+from federated._read.white_space import trimmed
+from federated._workload.declared import key_text
 from federated.recipes.context import rebind
 
 TICKETS = [

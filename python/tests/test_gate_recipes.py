@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 from test_recipe_algorithms import INPUTS, VARIANTS
 
+from federated._island.models import adapt
 from federated._island.worker import Worker
-from federated._models import adapt
 from federated._site import dataset
 from federated._site.consent.sent import tensor_contents
-from federated._training import ADJUSTED_CONTENTS, TrainingSpec
+from federated._workload.training import ADJUSTED_CONTENTS, TrainingSpec
 from federated.recipes import recipe_of
 from federated.recipes.privacy import PrivateTrainer
 

@@ -23,9 +23,7 @@ from federated import FederatedError
 from federated import _commands as commands
 from federated._bases import describe, loading
 from federated._evaluate.training import Alone, recipe_trainer, weights_of
-from federated._models import adapt
-from federated._results.forms import open_folder
-from federated._results.predictor import classifier_of
+from federated._island.models import adapt
 from federated._site import dataset
 from federated._site.consent import phases
 from federated._site.consent.dry_run import DryRunTask, dry_run
@@ -37,6 +35,8 @@ from federated._site.model.tune import LocalTraining
 from federated._site.settings import Settings
 from federated._site.shared_model import SharedModel
 from federated._site.site import folder_of
+from federated._use.exports.formats import open_folder
+from federated._use.predictors.loading import classifier_of
 from federated.recipes import Examples, clipping, memory, new_training, recipe_of, with_privacy
 from federated.recipes.loop import micro_batches
 from federated.recipes.privacy import PrivateTrainer

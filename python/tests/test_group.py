@@ -20,12 +20,12 @@ from test_queries import SESSION_STATE, pooler  # noqa: F401 - a fixture
 
 import federated
 from federated import Island, Task
-from federated._connections.coordinator import Database
+from federated._client.connections.coordinator import Database
 from federated._island.conversation import Conversation
 from federated._island.group import write_members
+from federated._island.models import Arrays, adapt
 from federated._island.worker import Worker, serve_tasks
-from federated._models import Arrays, adapt
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 
 CAP = 5
 

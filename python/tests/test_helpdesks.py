@@ -12,7 +12,7 @@ from chat_bases import TOOLS, write_base
 from tickets import learned, read, said, site_recipe, write_tickets
 
 from federated import FederatedError
-from federated._data import Question
+from federated._read import Question
 from federated._site.consent.changes import data_changes
 from federated._site.settings import Baseline
 from federated.recipes.context import rebind

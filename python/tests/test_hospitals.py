@@ -17,7 +17,7 @@ from test_join import fed, said
 
 import federated
 from federated import _commands as commands
-from federated import _program
+from federated._util import program
 
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
 MANUAL = DOCS / "examples/tables.md"
@@ -153,7 +153,7 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
             monkeypatch.setenv("XDG_DATA_HOME", str(folder))
             keys = as_site("keys", host_id)
             here(*keys, "--words", here(*keys).splitlines()[1])
-        start = [_program.path(), *command_in(page, f"session start --workload {name}"), "--watch", *connection]
+        start = [program.path(), *command_in(page, f"session start --workload {name}"), "--watch", *connection]
         started = subprocess.run(start, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
         assert "0 of the workload's 3 will be left" in started and "Record-level (epsilon = 3," in started, started
         run = admin.run(next(row["id"] for row in admin.runs() if row["workload"] == name))

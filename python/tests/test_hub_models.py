@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from federated._models import adapt
+from federated._island.models import adapt
 
 torch = pytest.importorskip("torch")
 peft = pytest.importorskip("peft")

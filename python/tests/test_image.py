@@ -23,7 +23,7 @@ import federated
 from federated import FederatedError
 from federated import _commands as commands
 from federated._bases import describe, difference
-from federated._data import image_sheet
+from federated._read.images import sheet
 from federated._site import dataset
 from federated._site.consent.dry_run import DryRunTask
 from federated._site.model.follow import Follower
@@ -133,9 +133,7 @@ def test_embeddings_are_cached_by_content_and_dropped_with_their_images(base, sc
         recipe, decoded, embedded = recipe_on(base), [], []
         recipe.cache_file = tmp_path / "cache"
         with monkeypatch.context() as patch:
-            patch.setattr(
-                image_sheet, "describe", lambda *given, own=image_sheet.describe: decoded.append(1) or own(*given)
-            )
+            patch.setattr(sheet, "describe", lambda *given, own=sheet.describe: decoded.append(1) or own(*given))
             data = dataset.load(recipe, scans, {})[1]
         net = recipe.build()
         net.encoder.register_forward_hook(lambda _, __, output: embedded.extend(output.logits))

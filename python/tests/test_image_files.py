@@ -11,10 +11,10 @@ import pytest
 from PIL import Image
 from pydicom.pixels.processing import apply_modality_lut, apply_windowing
 
-from federated._data.cache import Cache
-from federated._data.image_sheet import list_images, scan
-from federated._data.images import Unusable, decode
-from federated._data.summary import by_cause
+from federated._read.cache import Cache
+from federated._read.images.pixels import Unusable, decode
+from federated._read.images.sheet import list_images, scan
+from federated._read.summary import by_cause
 
 # Not get_testdata_file(), which downloads what the package lacks.
 SAMPLES = Path(pydicom.__file__).parent / "data/test_files"

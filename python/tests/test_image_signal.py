@@ -13,12 +13,12 @@ from test_text import exported
 
 import federated
 from federated import FederatedError
-from federated._data.cache import Cache
-from federated._data.image_sheet import list_images, scan
-from federated._data.images import decode
-from federated._data.intensity import Scale, covering_range
-from federated._results.training_file import write_training
+from federated._read.cache import Cache
+from federated._read.images.intensity import Scale, covering_range
+from federated._read.images.pixels import decode
+from federated._read.images.sheet import list_images, scan
 from federated._site import dataset
+from federated._use.training_file import write_training
 from federated.recipes import new_training, recipe_of
 from federated.recipes.image.labels import read_sample
 

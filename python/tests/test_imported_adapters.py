@@ -17,10 +17,11 @@ from safetensors.torch import load_file, save_file
 from sites import saved_site
 
 import federated
-from federated import FederatedError, Server, _program
-from federated._simulation.cluster import Cluster
+from federated import FederatedError, Server
+from federated._local.cluster import Cluster
 from federated._site.model.follow import Follower
 from federated._site.model.install import installed, write_model
+from federated._util import program
 
 IDS = torch.tensor([[5, 6, 7, 8]])
 WEIGHTS, CONFIG = "adapter_model.safetensors", "adapter_config.json"
@@ -59,7 +60,7 @@ def gap(one: Any, other: Any) -> float:
 
 def import_(server: Server, workload: str, path: Path, *options: str) -> str:
     """Import a model, and return the messages of fed."""
-    command = [_program.path(), "model", "import", workload, path, "--dsn", server.dsn, *options]
+    command = [program.path(), "model", "import", workload, path, "--dsn", server.dsn, *options]
     done = subprocess.run(command, capture_output=True, text=True)
     if done.returncode == 1:
         raise FederatedError(done.stderr)

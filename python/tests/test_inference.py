@@ -12,7 +12,7 @@ from terminal import in_this_process
 
 from federated import FederatedError
 from federated import _commands as commands
-from federated._base_transfer import upload
+from federated._client.base_transfer import upload
 from federated._commands import drafting
 from federated.recipes.drafts import DraftSample
 from federated.recipes.inference import infer_recipe

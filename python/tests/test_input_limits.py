@@ -12,10 +12,10 @@ from chat_bases import TEMPLATES, write_base
 from tickets import exchange
 
 from federated import recipes
+from federated._bases.loss_mask import Encoder
 from federated._client.server import checked
 from federated.errors import FederatedError
 from federated.recipes.chat.draft import draft
-from federated.recipes.chat.mask import Encoder
 
 MB = 2**20
 HUGE = "Call 555 0100. " * (10 * MB // 15)
@@ -84,7 +84,7 @@ def test_a_huge_message_is_left_out_at_once(base, tmp_path, capped):
 PARSE_ALL = """
 import sys
 from federated._commands.config import pairs, read_config
-from federated._data.schema import stored_text
+from federated._workload.schema import stored_text
 from federated.errors import FederatedError
 
 for file in sys.argv[1:]:

@@ -25,12 +25,12 @@ from support.coordinator import token, url  # noqa: F401 - a fixture
 from support.waiting import PATIENCE, while_running
 
 import federated
-from federated import FederatedError, _program
+from federated import FederatedError
 from federated import _commands as commands
 from federated._client.display import Screen
 from federated._commands import join
-from federated._data import read
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._read import read
 from federated._site.consent.dry_run import dry_run
 from federated._site.consent.policy import refuse_forbidden
 from federated._site.consent.screen import offer
@@ -40,7 +40,8 @@ from federated._site.invitation import normalize_address
 from federated._site.keys import enroll_key
 from federated._site.service import install, remove
 from federated._site.site import folder_of, open_site
-from federated._tables import Table
+from federated._util import program
+from federated._util.tables import Table
 from federated.recipes import Examples, recipe_of
 
 torch = pytest.importorskip("torch")
@@ -202,7 +203,7 @@ def test_a_wrong_or_missing_code_is_refused(study: Study) -> None:
 def test_a_join_that_fails_after_using_the_code_can_be_resumed(study: Study, cluster: Cluster) -> None:
     file, code = study.invite(name := "clinic-resumed")
     command = ("join", study.url, file, "--yes")
-    failing = script(study.folder / "fed", f'[ "$2" != keygen ] || exit 1\nexec {_program.path()} "$@"')
+    failing = script(study.folder / "fed", f'[ "$2" != keygen ] || exit 1\nexec {program.path()} "$@"')
     study.run(*command, code=code, status=1, FEDERATED_FED=failing)
     again = study.run(*command, code=code, status=1)
     assert "has already been used" in again and f"fed join --resume {name}" in again
@@ -214,8 +215,8 @@ def test_only_the_same_site_can_use_a_code_again_after_a_lost_response(study: St
     file, code = study.invite(name := "clinic-retried")
     arguments, token_file = (study.url, file, "--yes"), study.home / "federated" / name / "token"
     request = f'(umask 077; printf %064d 7 >"{token_file}.request")'
-    lose = f'{request}; {_program.path()} "$@"; rm "{token_file}"; {request}; echo response lost >&2; exit 3'
-    gate = f'[ "$2" != gate ] || exec {_program.path()} "$@"'
+    lose = f'{request}; {program.path()} "$@"; rm "{token_file}"; {request}; echo response lost >&2; exit 3'
+    gate = f'[ "$2" != gate ] || exec {program.path()} "$@"'
     failing, elsewhere = script(study.folder / "fed", f"{gate}; {lose}"), str(study.folder / "elsewhere")
     assert "response lost" in study.run("join", *arguments, code=code, status=3, FEDERATED_FED=failing)
     assert "has already been used" in study.run("join", *arguments, code=code, status=1, XDG_DATA_HOME=elsewhere)
@@ -272,7 +273,7 @@ def test_a_start_says_how_long_the_session_should_take(
     where = ["--url", clinics.url, "--token-file", str(token_file)] if is_https else ["--dsn", cluster.dsn()]
     # Without auto_settings, a round is as long as the one that the sites have timed.
     config = '--config={"min_participants": 9, "auto_settings": false}'
-    start = [_program.path(), "session", "start", "--workload=risk", "--rounds=7", config]
+    start = [program.path(), "session", "start", "--workload=risk", "--rounds=7", config]
     done = subprocess.run([*start, *where], capture_output=True, text=True, check=True)
     run = clinics.admin.run(done.stdout.strip())
     document, seconds = run.document, run.expected_seconds

@@ -13,13 +13,14 @@ import pytest
 from pyarrow import parquet
 
 from federated._commands.answer_files import write_answers
-from federated._data import Question, database, read
-from federated._data.classes import classes
-from federated._data.dates import reading
+from federated._read import Question, read
+from federated._read.formats import database
+from federated._read.parsing.classes import classes
+from federated._read.parsing.dates import reading
+from federated._read.split import split
 from federated._site import dataset
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of
-from federated.recipes.examples import split
 from federated.recipes.table.cells import read_cells
 from federated.recipes.table.columns import Column
 from federated.recipes.table.draft import Wishes, draft

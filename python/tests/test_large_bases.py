@@ -16,14 +16,15 @@ from test_families import TALKS, TRIED
 from test_gpu import gpu, no_device_chosen, workload  # noqa: F401 - fixtures
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from federated import _progress
 from federated._bases import describe, loading, widening
 from federated._bases.shared import sharing_bases
 from federated._commands import run as fed
 from federated._island.island import show_event
-from federated._results import answers, forms
 from federated._site.consent.dry_run import dry_run
 from federated._site.model.answers import AnswerSample
+from federated._use.exports import formats
+from federated._use.generation import answers
+from federated._util import progress
 from federated.recipes import Examples, memory, new_training, recipe_of
 from federated.recipes.clipping import trainable
 
@@ -140,7 +141,7 @@ def test_a_model_that_stays_in_16_bits_reads_its_prompts_in_float32(monkeypatch)
 
     monkeypatch.setattr(widening, "product", lambda rows, matrix: lengths.add(len(rows)) or product(rows, matrix))
     monkeypatch.setattr(answers, "answers_in_float32", lambda _: False)
-    monkeypatch.setattr("federated._results.generation.running.has_native_bf16", lambda: False)
+    monkeypatch.setattr("federated._use.generation.running.has_native_bf16", lambda: False)
     dict(answers.Answerer(net, tokenizer_with(None)).answers(dict(enumerate(ids.tolist())), 3))
     assert lengths == {20} and net.dtype == torch.bfloat16
 
@@ -159,7 +160,7 @@ def test_a_merge_widens_one_layer_at_a_time_and_rounds_once(options, tmp_path, m
     expected, original = adapted.merge_and_unload().bfloat16().state_dict(), (base / "model.safetensors").read_bytes()
     weights, wide_counts = [], []
 
-    def load_base(*arguments, load=forms.load_base):
+    def load_base(*arguments, load=formats.load_base):
         weights.extend((net := load(*arguments)).parameters())
         return net
 
@@ -167,9 +168,9 @@ def test_a_merge_widens_one_layer_at_a_time_and_rounds_once(options, tmp_path, m
         wide_counts.append(sum(one.dtype == torch.float32 for one in weights))
         merge(layer, **given)
 
-    monkeypatch.setattr(forms, "load_base", load_base)
+    monkeypatch.setattr(formats, "load_base", load_base)
     monkeypatch.setattr(peft.tuners.lora.Linear, "merge", merge)
-    merged = forms.merge(tmp_path / "adapter", SimpleNamespace(folder=base))
+    merged = formats.merge(tmp_path / "adapter", SimpleNamespace(folder=base))
     torch.testing.assert_close(merged.state_dict(), expected, atol=0, rtol=0)
     assert max(wide_counts) == 1 and (base / "model.safetensors").read_bytes() == original
 
@@ -208,7 +209,7 @@ def test_fed_ask_keeps_a_version_in_4_bits_and_explains_a_lack_of_memory(
         torch.testing.assert_close(logits[1], net(ids).logits)
 
     merged = version.save(tmp_path / "merged", "merged")
-    monkeypatch.setattr(forms, "available_memory", lambda: 1000)
+    monkeypatch.setattr(formats, "available_memory", lambda: 1000)
     monkeypatch.setattr(transformers.LlamaForCausalLM, "from_pretrained", lambda *_, **__: torch.empty(2**50))
     assert fed(["ask", str(merged), "today?"]) == 1
     printed = capsys.readouterr().err
@@ -224,9 +225,9 @@ def test_a_long_step_shows_progress(is_terminal, total, expected, monkeypatch):
         if "hashing" in text and expected in text:
             shown.set()
 
-    monkeypatch.setattr(_progress, "LOG_SECONDS", 0.01)
+    monkeypatch.setattr(progress, "LOG_SECONDS", 0.01)
     monkeypatch.setattr(sys, "stderr", SimpleNamespace(write=write, flush=lambda: None, isatty=lambda: is_terminal))
-    with _progress.progress("hashing", total, delay=0.01) as advance:
+    with progress.progress("hashing", total, delay=0.01) as advance:
         advance(1)
         assert shown.wait(120)
 
@@ -240,7 +241,7 @@ def test_a_message_of_fed_replaces_the_progress_bar(is_terminal, monkeypatch):
             own.append(text)
 
     monkeypatch.setattr(sys, "stderr", SimpleNamespace(write=write, flush=lambda: None, isatty=lambda: is_terminal))
-    with _progress.progress("round 1/2", 4, delay=0):
+    with progress.progress("round 1/2", 4, delay=0):
         show_event({"message": "the session was cancelled"})
     show_event({"message": "ready"})
     text = "".join(own)

@@ -13,20 +13,22 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from sites import proposal_of, settings_with
 
-from federated import FederatedError, _cgroups
+from federated import FederatedError
 from federated._bases.loading import device_memory
-from federated._data import decoding, memory, read, separated
-from federated._data.numbers import number
+from federated._read import memory, read
+from federated._read.formats import decoding, separated
+from federated._read.parsing.numbers import number
 from federated._site import dataset
 from federated._site.data import SiteData
 from federated._site.dataset import Reading, account, examples_of
 from federated._site.folder import Folder
 from federated._site.joining.request import Approver
 from federated._site.site import Site
+from federated._util import cgroups
 
 pa = pytest.importorskip("pyarrow")
 torch = pytest.importorskip("torch")
-from federated._data.arrow import ArrowCells  # noqa: E402
+from federated._read.arrow import ArrowCells  # noqa: E402
 from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E402
 from federated.recipes.loop import mean_loss  # noqa: E402
 from federated.recipes.table.optimizer import FunctionalAdamW  # noqa: E402
@@ -373,8 +375,8 @@ def system(tmp_path, monkeypatch):
     put("proc/self/status", "Name:\tfed\nVmSize:\t 1000 kB\n")
     put("proc/self/cgroup", "4:memory:/old\n3:cpu:/\n0::/user/fed\n")
     monkeypatch.setattr(memory, "PROC", tmp_path / "proc")
-    monkeypatch.setattr(_cgroups, "PROC", tmp_path / "proc")
-    monkeypatch.setattr(_cgroups, "CGROUPS", tmp_path / "groups")
+    monkeypatch.setattr(cgroups, "PROC", tmp_path / "proc")
+    monkeypatch.setattr(cgroups, "CGROUPS", tmp_path / "groups")
     return put
 
 
@@ -417,7 +419,7 @@ def test_a_file_that_cannot_fit_is_refused_before_it_is_read(system, tmp_path):
 
 def test_rows_that_cannot_fit_as_objects_are_refused(system, tmp_path, monkeypatch):
     sheet = by_column(path := write(tmp_path / "a.csv", plain_lines(100)))
-    monkeypatch.setattr("federated._data.sheet.BYTES_PER_CELL", 10**8)
+    monkeypatch.setattr("federated._read.sheet.BYTES_PER_CELL", 10**8)
     with pytest.raises(FederatedError, match=r"100 rows of 4 columns row by row needs at least 40\.0 GB"):
         list(sheet.rows)
     assert len(table().examples(sheet)) > 80

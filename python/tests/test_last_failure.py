@@ -6,11 +6,12 @@ from types import SimpleNamespace
 import pytest
 from sites import saved_site
 
-from federated import FederatedError, _program
+from federated import FederatedError
 from federated import _commands as commands
 from federated._island.conversation import Conversation
 from federated._site import lifecycle, runner
 from federated._site.report import SiteReport
+from federated._util import program
 from federated.recipes import new_training
 
 TABLE = new_training("table", columns=[{"name": "x", "range": [0, 1]}, {"name": "y", "values": [0, 1]}], target="y")
@@ -44,7 +45,7 @@ def test_the_error_comes_once_and_is_the_sites_state(site, monkeypatch, capsys):
                 Conversation.close(tasks)
 
     with monkeypatch.context() as patch:
-        patch.setattr(_program, "path", lambda: sys.executable)
+        patch.setattr(program, "path", lambda: sys.executable)
         patch.setattr(lifecycle, "resume", resume)
         assert commands.run(["join", "--resume", "west"]) == 1
     printed = capsys.readouterr()

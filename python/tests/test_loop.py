@@ -11,7 +11,7 @@ import torch
 
 import federated
 from federated import FederatedError
-from federated._data import Row, Sheet
+from federated._read import Row, Sheet
 from federated.recipes import Examples, Recipe, new_training, recipe_of, split, steps
 from federated.recipes.loop import learning_rate_factor, micro_batches
 

@@ -24,9 +24,9 @@ from test_signals import in_finalizer
 
 import federated
 from federated import SessionError, Task
-from federated._connections.coordinator import OVER
-from federated._simulation.cluster import Cluster
-from federated._simulation.federation import Federation
+from federated._client.connections.coordinator import OVER
+from federated._local.cluster import Cluster
+from federated._local.simulate_api.federation import Federation
 
 Weights = dict[str, Any]
 SITES = {"north": 1, "south": 1}
@@ -198,7 +198,7 @@ def test_a_server_that_does_not_start_is_reported_at_once(monkeypatch: pytest.Mo
         return 0
 
     limit = time.monotonic() + PATIENCE
-    monkeypatch.setattr("federated._simulation.cluster.time", SimpleNamespace(monotonic=monotonic, sleep=time.sleep))
+    monkeypatch.setattr("federated._local.cluster.time", SimpleNamespace(monotonic=monotonic, sleep=time.sleep))
     with pytest.raises(federated.FederatedError, match=r"failed to start: .*no_such_setting"):
         Cluster(no_such_setting="on")
 

@@ -16,7 +16,7 @@ from support.waiting import until
 from test_join import COLUMNS, patients
 
 import federated
-from federated._simulation.cluster import DATABASE, Cluster
+from federated._local.cluster import DATABASE, Cluster
 
 HTTP = 'set -euo pipefail; for part in common cluster http; do . "$0/scripts/lib/$part.sh"; done; '
 # One of those for documentation, which lead nowhere.

@@ -15,11 +15,11 @@ from chat_bases import TOOLS, write_base
 from tickets import csv_rows, exchange, read, said, site_recipe, write_tickets
 
 from federated import FederatedError
-from federated._data import site_patterns
-from federated._data.conversations.mail import stripped
-from federated._data.identifiers import Detector
+from federated._protect.detectors import site_patterns
+from federated._protect.detectors.identifiers import Detector
+from federated._protect.masking import masked
+from federated._read.conversations.mail import stripped
 from federated.recipes import recipe_of, with_privacy
-from federated.recipes.chat.redaction.masking import masked
 from federated.recipes.context import rebind
 from federated.recipes.loop import train_round
 from federated.recipes.privacy import PrivateTrainer

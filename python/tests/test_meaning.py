@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from federated import FederatedError
-from federated._data import Row, Sheet
-from federated._data.classes import Lookup, classes
+from federated._read import Row, Sheet
+from federated._read.parsing.classes import Lookup, classes
 from federated.recipes import new_training, recipe_of
 from federated.recipes.classifier.labels import row_labels
 

@@ -8,10 +8,10 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from federated import FederatedError
-from federated._data import Question
-from federated._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
-from federated._data.conversations.prompts import prompts_of
-from federated._data.separated import separated
+from federated._read import Question
+from federated._read.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
+from federated._read.conversations.prompts import prompts_of
+from federated._read.formats.separated import separated
 
 WANTED = (*CONVERSATIONS, "text", "role", *QUESTIONS, *ANSWERS)
 TICKETS = range(24)

@@ -23,7 +23,7 @@ from support.waiting import until
 
 import federated
 from federated import _commands as commands
-from federated._serve.trial import TrialCoordinator, make_certificates
+from federated._local.fed_serve.trial import TrialCoordinator, make_certificates
 from federated._site import keys, runner
 from federated._site.model.follow import Follower
 from federated._site.site import open_site

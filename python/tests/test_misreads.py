@@ -7,9 +7,9 @@ import random
 import pytest
 
 from federated import FederatedError
-from federated._data import Question, read
-from federated._data.conversations.formats import reader
-from federated._data.numbers import decimal_sign, number
+from federated._read import Question, read
+from federated._read.conversations.formats import reader
+from federated._read.parsing.numbers import decimal_sign, number
 
 
 @pytest.fixture

@@ -15,8 +15,8 @@ from torch import nn
 
 import federated
 from federated import FederatedError, Island, ModelError, Task
-from federated._models import adapt
-from federated._simulation.cluster import Cluster
+from federated._island.models import adapt
+from federated._local.cluster import Cluster
 
 Weights = dict[str, Any]
 SITES = {"north": 10, "south": 20}
@@ -47,7 +47,7 @@ def simulate(train: Any = step, **options: Any) -> federated.Run:
     ],
 )
 def test_mistakes_that_need_no_server(options: dict[str, Any], words: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("federated._simulation.federation.Cluster", None)
+    monkeypatch.setattr("federated._local.simulate_api.federation.Cluster", None)
     with pytest.raises(FederatedError, match=words):
         simulate(**options)
 

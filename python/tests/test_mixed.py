@@ -14,8 +14,8 @@ import pytest
 from support.waiting import PATIENCE
 
 import federated
-from federated import _program
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._util import program
 
 pytest.importorskip("torch")
 pytest.importorskip("flwr.app")
@@ -86,7 +86,7 @@ def test_one_model(cluster: Cluster, tmp_path: Path) -> None:
         for name, value in plain_options.items():
             arguments += [f"--{name.replace('_', '-')}", str(value)]
         trainer = f"{sys.executable} {tmp_path / 'program.py'}"
-        subprocess.run([_program.path(), *arguments, "--train", trainer], check=True, timeout=PATIENCE)
+        subprocess.run([program.path(), *arguments, "--train", trainer], check=True, timeout=PATIENCE)
 
     def module() -> None:
         island = federated.Island("module", **module_options)

@@ -36,10 +36,10 @@ from federated._bases.loading import has_native_bf16
 from federated._commands import model_serve, run
 from federated._model_server import app, chat_backend, guard, models
 from federated._model_server.queries import MAX_BODY_BYTES, MAX_ROWS
-from federated._results.answers import Answerer
-from federated._results.training_file import training_of, write_training
 from federated._site.model.install import ModelFile, install, refresh
 from federated._site.model.loading import local_model
+from federated._use.generation.answers import Answerer
+from federated._use.training_file import training_of, write_training
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 FED = [sys.executable, "-c", "import sys; sys.modules['torch'] = None; from federated._commands import main; main()"]

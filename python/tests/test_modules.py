@@ -17,7 +17,7 @@ from safetensors.torch import load_file
 from torch import nn
 
 from federated import ModelError, Task
-from federated._models import adapt
+from federated._island.models import adapt
 
 
 class Tied(nn.Module):
@@ -249,7 +249,7 @@ def test_another_island_may_begin_during_an_optimizer_step() -> None:
 
     from torch.optim.optimizer import register_optimizer_step_post_hook
 
-    from federated._models import adapt
+    from federated._island.models import adapt
 
     net, other = torch.nn.Linear(1, 1), adapt(torch.nn.Linear(1, 1))
     with ExitStack() as stack:

@@ -12,12 +12,12 @@ from test_documents import ngram_recipe, write_table
 from test_sums import db, figures, site_sums, values  # noqa: F401
 
 from federated import FederatedError
-from federated._models import adapt
-from federated._results.forms import open_folder
-from federated._results.predictions import sheet_of_records
-from federated._results.predictor import classifier_of
-from federated._results.text_predictor import NgramPredictor
+from federated._island.models import adapt
 from federated._site import dataset
+from federated._use.exports.formats import open_folder
+from federated._use.predictors.base import sheet_of_records
+from federated._use.predictors.loading import classifier_of
+from federated._use.predictors.text import NgramPredictor
 from federated.recipes import recipe_of
 from federated.recipes.classifier.base import predictions_of, report_of
 from federated.recipes.classifier.calibration import CountedStatistics, LabelSetStatistics

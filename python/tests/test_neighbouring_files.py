@@ -17,8 +17,8 @@ import test_text  # noqa: E402
 from test_record_privacy import flat  # noqa: E402
 from tickets import exchange, site_recipe  # noqa: E402
 
-from federated._data.sheet import GROUP  # noqa: E402
 from federated._island.worker import Declined  # noqa: E402
+from federated._read.sheet import GROUP  # noqa: E402
 from federated._site import dataset  # noqa: E402
 from federated._site.consent.dry_run import DryRunTask  # noqa: E402
 from federated._site.data import MemberData  # noqa: E402
@@ -262,7 +262,7 @@ def chats(tmp_path_factory):
 @pytest.fixture
 def even_split(monkeypatch):
     """Hold out half, so that a few units fill both sides, and the rows of one often lie on both."""
-    monkeypatch.setattr("federated.recipes.examples.HELD_OUT", 128)
+    monkeypatch.setattr("federated._read.split.HELD_OUT", 128)
 
 
 def joined(recipe, path, answers):

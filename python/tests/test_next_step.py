@@ -10,10 +10,10 @@ from support.answering import completion, prescribe, save_model
 
 from federated._client import history
 from federated._commands import run as fed
-from federated._declaration import JSON
-from federated._results.scoring.field_errors import ERRORS
-from federated._results.scoring.next_step import Advisor, Evidence, ScoredAnswer, VersionHistory
-from federated._training import TrainingSpec
+from federated._evaluate.scoring.field_errors import ERRORS
+from federated._evaluate.scoring.next_step import Advisor, Evidence, ScoredAnswer, VersionHistory
+from federated._workload.declaration import JSON
+from federated._workload.training import TrainingSpec
 
 OPTIONS = {"inputs": ["text"], "target": "out", "max_length": 64}
 TRAINED = VersionHistory(

@@ -3,13 +3,13 @@
 import copy
 import pickle
 
-from federated._data import Row, Sheet
-from federated._data.conversations import missing_ids
-from federated._notes import NoteCode, coded, has_code
+from federated._local.fed_simulate.notes import Notes
+from federated._local.fed_simulate.partition import by_column
+from federated._read import Row, Sheet
+from federated._read.conversations import missing_ids
 from federated._site.consent.units import is_about_unit
-from federated._study.notes import Notes
-from federated._study.partition import by_column
-from federated._text import one_line
+from federated._util.notes import NoteCode, coded, has_code
+from federated._util.text import one_line
 
 
 def test_a_code_survives_copying_and_sanitising():

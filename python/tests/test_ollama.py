@@ -11,14 +11,14 @@ import transformers
 from chat_bases import PROMPT, TEMPLATES, TURNS, write_base
 from families import FAMILIES, write_family
 from support.answering import save_model
-from test_forms import ask, create, ollama, program  # noqa: F401
+from test_forms import ask, create, installed_program, ollama  # noqa: F401
 
 from federated._bases import Base
-from federated._results.forms import write_ollama
-from federated._results.layout import merged_config
-from federated._results.ollama import into_ollama, write_modelfile
-from federated._results.ollama_families import REFUSED, WORKING, conversion_advice
-from federated._results.system_message import write_system
+from federated._use.exports.formats import write_ollama
+from federated._use.exports.layout import merged_config
+from federated._use.exports.ollama import into_ollama, write_modelfile
+from federated._use.exports.ollama_families import REFUSED, WORKING, conversion_advice
+from federated._use.exports.system_message import write_system
 from federated.errors import FederatedError
 
 QUESTION = {"role": "user", "content": "today?"}
@@ -95,7 +95,7 @@ def test_granite_keeps_its_config_and_is_sent_to_llama_cpp(ollama, tmp_path, mon
     assert json.loads((out / "config.json").read_text()).items() >= own.items()
     assert "cannot import GraniteMoeHybridForCausalLM" in capsys.readouterr().err
 
-    monkeypatch.setenv("PATH", str(Path(program("ollama")).parent), prepend=os.pathsep)
+    monkeypatch.setenv("PATH", str(Path(installed_program("ollama")).parent), prepend=os.pathsep)
     monkeypatch.setenv("OLLAMA_HOST", ollama)
     with pytest.raises(FederatedError, match=r"unsupported architecture .*; set FEDERATED_LLAMA_CPP"):
         into_ollama(out, "granite", None)

@@ -30,9 +30,9 @@ from terminal import on_a_terminal
 
 import federated
 from federated import _commands as commands
-from federated import _program
 from federated._commands.config import read_config, without_replaced_objects
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._util import program
 from federated._version import VERSION
 
 CONNECTION = {"--dsn", "--url", "--token-file", "--ca-file", "--insecure"}
@@ -40,7 +40,7 @@ CONNECTION = {"--dsn", "--url", "--token-file", "--ca-file", "--insecure"}
 
 @cache
 def command_names() -> list[str]:
-    listed = subprocess.run([_program.path(), "--help"], capture_output=True, text=True, check=True).stdout
+    listed = subprocess.run([program.path(), "--help"], capture_output=True, text=True, check=True).stdout
     return re.findall(r"^  (\w[\w-]*(?: [\w-]+)?)  ", listed, re.MULTILINE)
 
 
@@ -77,7 +77,7 @@ def fed(capfd: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.M
         has_format = any(word.partition("=")[0] == "--as" for word in words)
         name = commands.find(list(words))
         if name is None or (name == "model export" and not has_format):
-            code = subprocess.run([_program.path(), *words], input=stdin.encode(), timeout=600).returncode
+            code = subprocess.run([program.path(), *words], input=stdin.encode(), timeout=600).returncode
         else:
             try:
                 code = commands.run(list(words))
@@ -149,8 +149,8 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
     save_file({"w": np.zeros(2, np.float32)}, folder / "toy.safetensors")
     (folder / "settings.json").write_text('{"training": {"recipe": "table"}}')
     (folder / "project").mkdir()
-    _program.run("island", "keygen", str(folder / "identity"))
-    _program.run("island", "trust", str(folder / "trust"), "west", KEY)
+    program.run("island", "keygen", str(folder / "identity"))
+    program.run("island", "trust", str(folder / "trust"), "west", KEY)
     return folder
 
 
@@ -450,9 +450,9 @@ def test_login(
     # The package's functions find the database as psql does.
     with monkeypatch.context() as patch:
         calls: list[tuple[str, ...]] = []
-        patch.setattr(_program, "run", lambda *words, **options: calls.append(words))
-        patch.setattr("federated._connections.coordinator.Database.open", lambda self: None)
-        patch.setattr("federated._connections.coordinator.Database.extension_version", lambda self: VERSION)
+        patch.setattr(program, "run", lambda *words, **options: calls.append(words))
+        patch.setattr("federated._client.connections.coordinator.Database.open", lambda self: None)
+        patch.setattr("federated._client.connections.coordinator.Database.extension_version", lambda self: VERSION)
         federated.Island("north")._fetch("toy", tmp_path / "toy.safetensors")
         federated.connect()._fed("session", "list")
     assert [words[0] for words in calls] == ["model", "connection", "session"]

@@ -20,14 +20,14 @@ from test_public_examples import conversations, write
 
 from federated import FederatedError
 from federated._commands import run as fed
-from federated._models.adapters import module_model
-from federated._results.correction import require_own_head
+from federated._island.models.adapters import module_model
 from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.consent.screen import round_cost
 from federated._site.model.answers import AnswerSample
 from federated._site.model.install import installed
 from federated._site.site import open_site
-from federated._training import CORRECTION
+from federated._use.exports.correction import require_own_head
+from federated._workload.training import CORRECTION
 from federated.recipes import Examples, describe, new_training, privacy, recipe_of, with_privacy
 from federated.recipes.chat import corrected, states
 from federated.recipes.chat.correction import LOGIT_SCALE, correction_of

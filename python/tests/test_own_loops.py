@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from federated._models import adapt
+from federated._island.models import adapt
 
 pytest.importorskip("torch")
 

@@ -58,4 +58,4 @@ def test_a_checkout_does_not_hide_the_package() -> None:
     """Python looks into its folder first, where make has built the server's library of the same name."""
     script = "import federated; print(federated.simulate.__module__)"
     done = subprocess.run([sys.executable, "-c", script], cwd=TREE, capture_output=True, text=True)
-    assert done.stdout.strip() == "federated._simulation.simulate", done.stderr
+    assert done.stdout.strip() == "federated._local.simulate_api.simulate", done.stderr

@@ -9,10 +9,10 @@ import transformers
 from chat_bases import TEMPLATES, chat_on, write_base
 from families import FAMILIES, write_family
 
+from federated._bases.loss_mask import IGNORED, Tokens
+from federated._evaluate.memorisation.recital import token_losses
 from federated.recipes.chat import blas
 from federated.recipes.chat import recipe as chat
-from federated.recipes.chat.mask import IGNORED, Tokens
-from federated.recipes.chat.memorisation.recital import token_losses
 from federated.recipes.chat.packing import PackedSequence, ScoredRow, UnpackableError
 from federated.recipes.clipping import clipped_sum, trainable
 from federated.recipes.loop import backward, mean_loss, micro_batches

@@ -14,13 +14,13 @@ import torch
 from sites import as_agreed, settings_with
 from test_recipe_algorithms import INPUTS
 
+from federated._read.split import all_held_out
 from federated._site import base_losses, dataset
 from federated._site.folder import Folder
 from federated._site.gate import Gate, not_agreed
 from federated._site.settings import SHARES
 from federated._site.validation import Turn
 from federated.recipes import recipe_of
-from federated.recipes.examples import all_held_out
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 

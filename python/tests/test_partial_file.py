@@ -11,9 +11,9 @@ from safetensors.torch import load_file, save_file
 from support.answering import completion, prescribe, save_model
 
 from federated._commands import run as fed
-from federated._data import read
-from federated._declaration import LABEL
-from federated._results.partial_file import PartialFile
+from federated._read import read
+from federated._use.predictors.partial_file import PartialFile
+from federated._workload.declaration import LABEL
 
 ROWS, PARTIAL = "text\n" + "".join(f"Q{number}\n" for number in range(10)), Path("rows-answers.fed-partial")
 
@@ -81,7 +81,7 @@ def test_streams_continue_unless_no_file_is_involved(ask, capfd, options, saved)
 @pytest.mark.parametrize(("out", "saved"), [("-", []), (os.devnull, []), ("a.csv", ["a.fed-partial"])])
 def test_the_answers_to_a_query_reach_the_disk_only_beside_a_file(ask, capfd, monkeypatch, out, saved):
     Path("rows.sql").write_text("SELECT text FROM rows")
-    monkeypatch.setattr("federated._data.reader.query", lambda *_: read("rows.csv", ["text"]))
+    monkeypatch.setattr("federated._read.reader.query", lambda *_: read("rows.csv", ["text"]))
     ask("--file=rows.sql", f"--out={out}", stop_at=6)
     assert [path.name for path in Path().glob("*partial")] == saved
     assert ("no answers are saved" in capfd.readouterr().err) == (not saved)

@@ -8,7 +8,7 @@ from sites import settings_with
 from support.site import clinic  # noqa: F401 - a fixture
 from support.waiting import has_ended
 
-from federated._data.sheet import GROUP
+from federated._read.sheet import GROUP
 from federated._site import dataset
 from federated._site.consent.gaps import person_doubt
 from federated._site.folder import Folder

@@ -10,11 +10,11 @@ from test_documents import ngram_recipe
 from test_regression import fit, options_of, patients, read  # noqa: F401
 
 import federated
-from federated._declaration import JSON, LABEL, TEXT
-from federated._models import adapt
-from federated._results.forms import open_folder
-from federated._results.predictor import classifier_of, table_predictor
-from federated._results.text_predictor import NgramPredictor
+from federated._island.models import adapt
+from federated._use.exports.formats import open_folder
+from federated._use.predictors.loading import classifier_of, table_predictor
+from federated._use.predictors.text import NgramPredictor
+from federated._workload.declaration import JSON, LABEL, TEXT
 from federated.recipes import new_training
 from federated.recipes.regression.state import TENSOR
 

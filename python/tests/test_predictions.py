@@ -17,10 +17,10 @@ from table_models import COLUMNS, ROW, TARGETS, saved_model
 
 import federated
 from federated._commands import run
-from federated._results.predictions import sheet_of_records
-from federated._results.training_file import training_of
 from federated._site.model.hook import VersionHook
 from federated._site.model.install import ModelFile, install, refresh
+from federated._use.predictors.base import sheet_of_records
+from federated._use.training_file import training_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 WITHOUT_TORCH = "import sys; sys.modules['torch'] = None; from federated._commands import main; main()"

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import federated
-from federated._text import shell_words
+from federated._util.text import shell_words
 
 ROOT = Path(federated.__file__).parent
 # Advice that ends within the value of an option that takes names or values from a site's file.
@@ -41,6 +41,6 @@ def test_one_function_quotes_all_printed_commands():
     sources = {str(path.relative_to(ROOT)): path.read_text() for path in ROOT.rglob("*.py")}
     quoting = {name for name, source in sources.items() if re.search(r"shlex\.(quote|join)", source)}
     # scripts/demo runs postgrest.py without the package.
-    assert quoting == {"_text.py", "_serve/postgrest.py"}
+    assert quoting == {"_util/text.py", "_local/fed_serve/postgrest.py"}
     advice = {name: source for name, source in sources.items() if " --" in source}
     assert [f"{name}: {value}" for name, source in advice.items() for value in unquoted_values(source)] == []

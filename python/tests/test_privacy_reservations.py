@@ -10,7 +10,8 @@ import pytest
 from conftest import add_island
 from support.waiting import has_ended, until
 
-from federated import FederatedError, _program
+from federated import FederatedError
+from federated._util import program
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 TERMS = {"epsilon": 3, "delta": 1e-5, "unit": "row", "sampling_rate": 0.2, "steps": 10}
@@ -40,13 +41,13 @@ class Machine:
 
     def island(self, workload, /, is_held=False, **terms):
         name = f"{workload}-{len(self.commands)}"
-        island, key = add_island(self.cluster, name), _program.run("island", "keygen", f"{name}.key").strip()
+        island, key = add_island(self.cluster, name), program.run("island", "keygen", f"{name}.key").strip()
         with self.cluster.connect() as admin:
             admin.execute("SELECT federated_enroll_identity(%s, %s)", (name, bytes.fromhex(key)))
-        _program.run("island", "trust", "trust", name, key)
+        program.run("island", "trust", "trust", name, key)
         terms = {**TERMS, "ledger": "ledger", "workload": workload, **terms}
         island._options.update(identity=f"{name}.key", trust="trust", record_privacy=json.dumps(terms))
-        self.commands[name] = [_program.path(), *island._arguments(workload), "--train", TRAINER]
+        self.commands[name] = [program.path(), *island._arguments(workload), "--train", TRAINER]
         if is_held:
             Path(f"{name}.held").touch()
         self.start(name)
@@ -181,7 +182,7 @@ def test_an_island_takes_no_share_of_a_session_beyond_its_own_limit(machine):
 def test_an_own_limit_is_a_positive_number(value, tmp_path):
     terms = {**TERMS, "ledger": str(tmp_path / "ledger"), "own_epsilon": value}
     with pytest.raises(FederatedError, match="--record-privacy"):
-        _program.run("island", "budget", json.dumps(terms))
+        program.run("island", "budget", json.dumps(terms))
 
 
 # One round of the first session and all of the second cost 3.3, and both sessions 4.3.

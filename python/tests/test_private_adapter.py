@@ -28,8 +28,9 @@ from test_output_correction import (  # noqa: F401 - a fixture
 )
 from test_public_examples import conversations, write
 
-from federated import FederatedError, _program
+from federated import FederatedError
 from federated._commands import run as fed
+from federated._util import program
 from federated.recipes import describe, new_training, recipe_of, with_privacy
 from federated.recipes.chat.private_adapter import MAX_SIGNAL_STEP, REFERENCE_RMS, base_scale
 from federated.recipes.loop import mean_loss
@@ -180,7 +181,7 @@ def test_a_site_that_does_not_know_the_key_cannot_train(server, base, tmp_path):
     training = server.create("new", "chat", base=base, epsilon=8, privacy=ADAPTER, public_examples=examples).training
     # Older packages pass all terms to fed.
     terms = json.dumps({**training["privacy"], "ledger": str(tmp_path / "ledger")})
-    done = subprocess.run([_program.path(), "island", "budget", terms], capture_output=True, text=True)
+    done = subprocess.run([program.path(), "island", "budget", terms], capture_output=True, text=True)
     assert done.returncode and "trains" in done.stderr
 
 

@@ -9,10 +9,10 @@ import psycopg
 import pytest
 
 from federated import FederatedError
-from federated._data.database import first_statement
-from federated._data.reader import read
-from federated._data.tenants import Source
-from federated._simulation.cluster import server_user
+from federated._local.cluster import server_user
+from federated._read.formats.database import first_statement
+from federated._read.reader import read
+from federated._read.tenants import Source
 
 PGBOUNCER = os.environ.get("PGBOUNCER") or shutil.which("pgbouncer")
 SESSION_STATE = """
@@ -103,7 +103,7 @@ def test_a_streamed_query_gives_the_same_rows(pooler, tmp_path, monkeypatch):
     pytest.importorskip("pyarrow")
     (query := tmp_path / "rows.sql").write_text(TYPED_ROWS)
     whole = read(query)
-    monkeypatch.setattr("federated._data.database.BATCH_ROWS", 4)
+    monkeypatch.setattr("federated._read.formats.database.BATCH_ROWS", 4)
     streamed = read(query)
     assert set(streamed._stored.objects) == {"odd", "zoned", "id", "list", "document"}
     assert streamed.rejected == whole.rejected and [row.line for row, _ in streamed.rejected] == [6]

@@ -6,7 +6,7 @@ import pytest
 
 from federated import _commands as commands
 from federated._commands.connection import settle
-from federated._data.sheet import Question
+from federated._read.sheet import Question
 
 
 class Keyboard(io.StringIO):

@@ -11,8 +11,8 @@ from chat_bases import TOOLS, write_base
 from sites import saved_site
 from tickets import exchange, read, site_recipe, write_tickets
 
-from federated._data.conversations.thread_ids import MIN_THREADS
-from federated._data.sheet import GROUP
+from federated._read.conversations.thread_ids import MIN_THREADS
+from federated._read.sheet import GROUP
 from federated._site.doubts import InDoubt
 from federated._site.enrollment import invited_site
 from federated._site.settings import Budget, Tenancy

@@ -13,7 +13,7 @@ import test_text
 from conftest import add_island
 
 from federated import FederatedError
-from federated._models import adapt
+from federated._island.models import adapt
 from federated._site import dataset
 from federated.recipes import RECIPES, recipe_of
 from federated.recipes.privacy import PrivateTrainer

@@ -17,9 +17,9 @@ from conftest import Desk
 import federated
 from federated import FederatedError
 from federated import _bases as bases
-from federated._data import read
+from federated._island.models.adapters import module_model
 from federated._island.worker import Worker
-from federated._models.adapters import module_model
+from federated._read import read
 from federated.recipes import RECIPES, new_training, recipe_of
 
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")

@@ -18,6 +18,8 @@ from test_record_privacy import task as private_task
 from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 
 from federated._evaluate.audit import forgetting_note, memorisation_note
+from federated._evaluate.memorisation import recital
+from federated._evaluate.memorisation.recital import RecitalTest
 from federated._evaluate.protection import Protection
 from federated._island.worker import Declined
 from federated._site import lifecycle, memorised
@@ -27,8 +29,6 @@ from federated._site.folder import read_json
 from federated._site.model.tune import MemberTraining
 from federated._site.site import Site
 from federated.recipes import new_training, with_privacy
-from federated.recipes.chat.memorisation import recital
-from federated.recipes.chat.memorisation.recital import RecitalTest
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 STREET, ADDRESS = "17 Quorn Wynd", "zq7@mail.example"

@@ -18,12 +18,13 @@ from sites import saved_site, settings_with
 from support.coordinator import ignoring_conditions
 from terminal import on_a_terminal
 
-from federated import FederatedError, _program
+from federated import FederatedError
+from federated._util import program
 
 torch = pytest.importorskip("torch")
 
-from federated._connections.coordinator import Database  # noqa: E402
-from federated._data import read  # noqa: E402
+from federated._client.connections.coordinator import Database  # noqa: E402
+from federated._read import read  # noqa: E402
 from federated._site.budget import accounts, caps  # noqa: E402
 from federated._site.consent import policy  # noqa: E402
 from federated._site.report import outlook  # noqa: E402
@@ -209,7 +210,7 @@ def test_a_person_is_one_unit_and_a_row_without_one_is_left_out(tmp_path):
 
 
 def test_a_conversation_has_the_messages_of_one_person(tmp_path):
-    formats = pytest.importorskip("federated._data.conversations.formats")
+    formats = pytest.importorskip("federated._read.conversations.formats")
     lines = [f"{who},1,{role},{role} of {who}\n" for who in "ab" for role in ("user", "assistant")]
     (tmp_path / "a.csv").write_text("patient,conversation,role,text\n" + "".join(lines))
     found, _ = formats.conversations(read(tmp_path / "a.csv", ["role"]), "patient", True)
@@ -312,7 +313,7 @@ def test_only_noisy_values_leave_and_both_ledgers_agree(cluster, server, tmp_pat
     for line in (session, on_a_terminal(*versions)[1]):
         assert re.search(r"accuracy [\d.]+ \(noisy, [\d.]+ to [\d.]+\)", line) and "95% CI" not in line
     # A pipe gets the bare evaluation, in which the accuracy would lack its interval.
-    assert _program.run(*versions).splitlines()[0].endswith("\t-")
+    assert program.run(*versions).splitlines()[0].endswith("\t-")
 
 
 def test_a_site_has_one_budget_for_each_dataset_and_unit(cluster, server, tmp_path):
@@ -381,11 +382,11 @@ def test_secure_aggregation_sums_the_histogram_and_a_failed_key_agreement_is_fre
     recipe = recipe_of(server.create(name, "table", columns=COLUMNS, target="ill", epsilon=3).training)
     islands, trust = [], tmp_path / "trust"
     for host_id in (f"{name}-{number}" for number in range(3)):
-        island, key = add_island(cluster, host_id), _program.run("island", "keygen", str(tmp_path / host_id)).strip()
+        island, key = add_island(cluster, host_id), program.run("island", "keygen", str(tmp_path / host_id)).strip()
         with cluster.connect() as admin:
             admin.execute("SELECT federated_enroll_identity(%s, %s)", (host_id, bytes.fromhex(key)))
         if name == "verified" or not islands:
-            _program.run("island", "trust", str(trust), host_id, key)
+            program.run("island", "trust", str(trust), host_id, key)
         terms = json.dumps({**recipe.privacy, "ledger": str(tmp_path / f"{host_id}.ledger")})
         island._options.update(identity=tmp_path / host_id, trust=trust, record_privacy=terms)
         islands.append(island)

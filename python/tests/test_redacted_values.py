@@ -11,7 +11,7 @@ from test_masking import masked_texts
 from test_redaction import USUAL, base, chat, examples_of, own_home, step  # noqa: F401 - fixtures
 from tickets import exchange
 
-from federated._data.identifiers import Detector
+from federated._protect.detectors.identifiers import Detector
 from federated.recipes.chat.redaction.redactor import Redactor
 from federated.recipes.context import rebind
 

@@ -15,12 +15,12 @@ from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 from tickets import exchange, read, said, site_recipe
 
 from federated._bases.chat_template import render
-from federated._data.conversations.messages import with_system
-from federated._results.system_message import tokenizer_of, write_system
+from federated._bases.loss_mask import Encoder
+from federated._evaluate.memorisation.probes import ProbeFinder
+from federated._read.conversations.messages import with_system
 from federated._site.model import tune
+from federated._use.exports.system_message import tokenizer_of, write_system
 from federated.recipes import recipe_of, with_privacy
-from federated.recipes.chat.mask import Encoder
-from federated.recipes.chat.memorisation.probes import ProbeFinder
 from federated.recipes.chat.redaction.redactor import Redactor
 from federated.recipes.context import rebind
 from federated.recipes.loop import train_round

@@ -17,15 +17,15 @@ from sites import settings_with
 from test_sql_export import assert_agree, clinic, database  # noqa: F401 - fixtures
 
 import federated
-from federated._evaluate.statistics.distributions import critical_value, log_p_value
+from federated._read.split import Examples
 from federated._site import dataset
 from federated._site.data import SiteData
 from federated._site.folder import Folder
 from federated._site.site import Site
+from federated._util.statistics.distributions import critical_value, log_p_value
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of, with_privacy
 from federated.recipes.context import rebind
-from federated.recipes.examples import Examples
 from federated.recipes.regression.draft import draft
 from federated.recipes.regression.families import concordance
 from federated.recipes.regression.newton import Newton

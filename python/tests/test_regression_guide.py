@@ -11,7 +11,7 @@ from test_hospitals import HEART, MANUAL, command_in
 from test_join import fed, said
 
 import federated
-from federated import _program
+from federated._util import program
 
 PAGE = MANUAL.with_name("regression.md")
 FILES = [HEART.parent / "tables" / name for name in ("brca.csv.gz", "brca-split.csv.gz")]
@@ -30,7 +30,7 @@ def test_six_regions(cluster, url, tmp_path):  # noqa: F811
     sites = [fed(tmp_path, "join", url, file, "--yes", *options, code=code) for file, code in codes.items()]
     try:
         while_running(sites, lambda: sum(row["ready"] for row in admin.islands("brca")) == 6)
-        watched = _program.run(*command_in(PAGE, "session start"), "--watch", "--dsn", cluster.dsn("alice"))
+        watched = program.run(*command_in(PAGE, "session start"), "--watch", "--dsn", cluster.dsn("alice"))
     finally:
         for site in sites:
             site.terminate()

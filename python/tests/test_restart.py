@@ -12,7 +12,7 @@ from support.waiting import PATIENCE
 
 import federated
 from federated import Task
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 
 Weights = dict[str, Any]
 

@@ -14,9 +14,9 @@ from safetensors.numpy import load_file, save_file
 from support.waiting import PATIENCE, status_of, until
 
 import federated
-from federated import _program
 from federated._commands import run as fed
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._util import program
 
 
 def step(weights: dict[str, Any], task: federated.Task) -> None:
@@ -60,12 +60,12 @@ def test_results_arrive_after_a_secure_session_was_refused(
     with ExitStack() as stack, cluster.connect() as admin:
         for name in ("distrusts-a", "distrusts-b", "distrusts-c"):
             island = add_island(cluster, name)
-            key = _program.run("island", "keygen", str(tmp_path / f"{name}.key")).strip()
+            key = program.run("island", "keygen", str(tmp_path / f"{name}.key")).strip()
             admin.execute("SELECT federated_enroll_identity(%s, %s)", (name, bytes.fromhex(key)))
             island._options.update(identity=tmp_path / f"{name}.key", trust=tmp_path / "trust", train=train)
             island._options.update(on_version=f'echo "$FED_SESSION" >>{tmp_path}/{name}.got', heartbeat=0.2)
             with (tmp_path / f"{name}.log").open("w") as log:
-                process = subprocess.Popen([_program.path(), *island._arguments("beside", 9)], stderr=log)
+                process = subprocess.Popen([program.path(), *island._arguments("beside", 9)], stderr=log)
             stack.enter_context(process)
             stack.callback(process.terminate)
         masked = server.start("beside", 1, min_participants=3, secure_aggregation=True)

@@ -24,14 +24,14 @@ from safetensors.torch import load_file, save_file
 
 import federated
 from federated._bases import base_of
-from federated._models.adapters import module_model
-from federated._results.forms import unpack, write_merged
-from federated._results.training_file import write_training
+from federated._island.models.adapters import module_model
+from federated._read.split import fold_of
 from federated._site import dataset
 from federated._site.consent.dry_run import DEFAULTS, DryRunTask
-from federated._training import DESCRIPTORS, descriptor_of
+from federated._use.exports.formats import unpack, write_merged
+from federated._use.training_file import write_training
+from federated._workload.training import DESCRIPTORS, descriptor_of
 from federated.recipes import recipe_class, recipe_of
-from federated.recipes.examples import fold_of
 
 PINS = Path(__file__).with_name("revision_pins")
 CASES = {

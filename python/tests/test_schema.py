@@ -12,7 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from support.coordinator import TREE
 
 from federated._commands.config import pair
-from federated._data.schema import (
+from federated._workload.schema import (
     ignored_marks,
     new_schema,
     parsed_schema,
@@ -21,7 +21,7 @@ from federated._data.schema import (
     schema_summary,
     stored_text,
 )
-from federated._data.schema.copies import checked_copies
+from federated._workload.schema.copies import checked_copies
 from federated.errors import FederatedError
 
 Verbatim = Annotated[str, Field(json_schema_extra={"format": "verbatim"})]
@@ -292,7 +292,7 @@ def test_a_recursive_union_cannot_hang_a_site():
 
 
 def test_the_shapes_of_a_whole_schema_are_limited(monkeypatch):
-    monkeypatch.setattr("federated._data.schema.branches.MAX_TOTAL_BRANCHES", 100)
+    monkeypatch.setattr("federated._workload.schema.branches.MAX_TOTAL_BRANCHES", 100)
     with pytest.raises(FederatedError, match="more than 100 shapes"):
         schema_of(doubling(7))
 

@@ -16,10 +16,10 @@ import pyarrow.parquet as pq
 import pytest
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, ValidationError, create_model
 
-from federated._data.declared import declared_prompts, read_declared
-from federated._data.schema import parsed_schema, stored_text
-from federated._declaration import JSON, Declaration
-from federated._results.answer_scores import answer_measures, answer_scores, field_counts, is_exact
+from federated._evaluate.scoring.answer_scores import answer_measures, answer_scores, field_counts, is_exact
+from federated._workload.declaration import JSON, Declaration
+from federated._workload.declared import declared_prompts, read_declared
+from federated._workload.schema import parsed_schema, stored_text
 
 MODELS, ROWS = 150, 8
 # For each type, some values with their spellings.

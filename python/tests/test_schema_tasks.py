@@ -10,10 +10,10 @@ from test_declared_values import base, drafted, with_answers  # noqa: F401
 
 import federated
 from federated._commands import run as fed
-from federated._data.schema.rows import VIOLATION
-from federated._data.values import decoded
+from federated._local.fed_simulate.reading import read_task_rows
+from federated._read.values import decoded
 from federated._site import dataset
-from federated._study.reading import read_task_rows
+from federated._workload.schema.rows import VIOLATION
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of
 from federated.recipes.chat.draft import offered_schema

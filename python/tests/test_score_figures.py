@@ -7,8 +7,8 @@ import pytest
 from psycopg.types.json import Jsonb
 
 from federated._client.display import picture, summary
-from federated._results.scoring.measures import difference, mean_score, share
-from federated._tables import Table
+from federated._evaluate.scoring.measures import difference, mean_score, share
+from federated._util.tables import Table
 
 RUNS = 400
 

@@ -12,11 +12,11 @@ from rouge_score.rouge_scorer import RougeScorer
 from scipy import stats
 from statsmodels.stats.proportion import proportion_confint
 
-from federated._evaluate.statistics.distributions import student_quantile
-from federated._evaluate.statistics.intervals import auc_figure, mean_figure
-from federated._results.answer_scores import answer_measures, answer_scores, field_counts, is_exact
-from federated._results.scoring import measures
-from federated._results.scoring.texts import tokens_of
+from federated._evaluate.scoring import measures
+from federated._evaluate.scoring.answer_scores import answer_measures, answer_scores, field_counts, is_exact
+from federated._evaluate.scoring.texts import tokens_of
+from federated._util.statistics.distributions import student_quantile
+from federated._util.statistics.intervals import auc_figure, mean_figure
 
 WORDS = ["The", "the", "patient's", "follow-up", "had", "no", "fever.", "120/80,", "2.5", "mg!", "a"]
 DOSES = '[{"drug": "a", "dose": 1}, {"drug": "b", "dose": 2}]'

@@ -15,14 +15,14 @@ from support.site import clinic  # noqa: F401 - a fixture
 from terminal import in_this_process
 
 from federated._commands import ask
-from federated._notes import NoteCode, coded
-from federated._results.scoring.measures import figure_table
-from federated._results.scoring.thresholds import threshold_scores, threshold_table
+from federated._evaluate.scoring.measures import figure_table
+from federated._evaluate.scoring.thresholds import threshold_scores, threshold_table
+from federated._local.fed_simulate.chat import answer_lines
 from federated._site import runner
 from federated._site.consent import forms, screen
 from federated._site.data import SiteData
-from federated._study.chat import answer_lines
-from federated._text import fitted, say
+from federated._util.notes import NoteCode, coded
+from federated._util.text import fitted, say
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 FIGURE = {"value": -0.123, "low": -0.234, "high": -0.012}

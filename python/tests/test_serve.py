@@ -32,13 +32,13 @@ from support.waiting import until
 import federated
 from federated import FederatedError
 from federated import _commands as commands
+from federated._client.connections.trial import SSL_REQUEST, LoginRefused, TrialDatabase, conninfo
+from federated._client.connections.web import Web, trusting
 from federated._commands import serve
 from federated._commands.invite import has_installer
-from federated._connections.trial import SSL_REQUEST, LoginRefused, TrialDatabase, conninfo
-from federated._connections.web import Web, trusting
-from federated._serve import http
-from federated._serve.trial import TrialCoordinator, make_certificates, user_name
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._local.fed_serve import http
+from federated._local.fed_serve.trial import TrialCoordinator, make_certificates, user_name
 from federated._site import enrollment, lifecycle, runner
 from federated._site.invitation import code_digest, connect_as_invited, fetch_ca, fetch_invitation, locate
 from federated._site.site import Site, folder_of
@@ -282,7 +282,7 @@ def test_a_site_waits_at_its_connection_limit(trial: TrialCoordinator, monkeypat
     site = enroll(trial, invite(trial, "crowded"))
     role = json.loads(site.folder.login.read_text())["role"]
     sql(trial, f'ALTER ROLE "{role}" CONNECTION LIMIT 0')
-    monkeypatch.setattr("federated._connections.retry.time", clock := SimpleNamespace(sleep=lambda _: None))
+    monkeypatch.setattr("federated._client.connections.retry.time", clock := SimpleNamespace(sleep=lambda _: None))
     clock.monotonic = count().__next__
     with pytest.raises(FederatedError, match=r"too many connections .* other fed commands have finished"):
         site.connection.open()

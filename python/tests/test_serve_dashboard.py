@@ -25,8 +25,8 @@ from support.waiting import PATIENCE, until
 from test_serve import Terminals, common_path, folder  # noqa: F401 - fixtures
 
 from federated import _commands as commands
-from federated._serve import http, postgrest
-from federated._simulation.cluster import give_to_server
+from federated._local.cluster import give_to_server
+from federated._local.fed_serve import http, postgrest
 
 pytestmark = pytest.mark.skipif(
     not http.find("nginx") or bool(http.find("postgrest")), reason="needs nginx, and no postgrest on the PATH"
@@ -36,7 +36,7 @@ STANDIN = "postgrest-standin"
 SERVE = f"""
 import pathlib, sys
 from federated import _commands
-from federated._serve import http, postgrest
+from federated._local.fed_serve import http, postgrest
 http.shared = lambda programs: pathlib.Path("share").resolve()
 postgrest.CONNECT_SECONDS = postgrest.SILENT_SECONDS = {PATIENCE}
 sys.exit(_commands.run(["serve", *sys.argv[1:]]))

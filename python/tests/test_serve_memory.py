@@ -7,7 +7,7 @@ from pathlib import Path
 
 from support.coordinator import sql
 
-from federated._simulation import cluster
+from federated._local import cluster
 
 
 def test_a_new_server_gets_a_quarter_of_the_memory_and_keeps_a_changed_value(monkeypatch):

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from support.site import COLUMNS, clinic  # noqa: F401 - a fixture
 
-from federated import _program
+from federated._util import program
 
 STATE = """
 SELECT ARRAY[(SELECT count(*) FROM federated.sessions), (SELECT count(*) FROM federated.events),
@@ -21,7 +21,7 @@ def start(clinic):  # noqa: F811
 
     def run(*options, workload=clinic.name, status=0):
         command = ["session", "start", "--workload", workload, "--dsn", clinic.cluster.dsn("alice")]
-        done = subprocess.run([_program.path(), *command, *options], capture_output=True, text=True, check=False)
+        done = subprocess.run([program.path(), *command, *options], capture_output=True, text=True, check=False)
         assert done.returncode == status, done.stderr
         return done
 

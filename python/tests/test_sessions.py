@@ -15,8 +15,8 @@ from support.waiting import PATIENCE, status_of, until
 
 import federated
 from federated import FederatedError, Task
-from federated._connections.coordinator import OVER
-from federated._simulation.cluster import Cluster
+from federated._client.connections.coordinator import OVER
+from federated._local.cluster import Cluster
 
 
 def step(weights: dict[str, Any], task: Task) -> None:
@@ -136,7 +136,7 @@ def test_a_connection_that_is_lost_with_a_late_answer(
     cluster: Cluster, server: federated.Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert server._database.connection.info.get_parameters()["tcp_user_timeout"] == "30000"
-    monkeypatch.setattr("federated._connections.coordinator.PATIENCE", 1e-6)
+    monkeypatch.setattr("federated._client.connections.coordinator.PATIENCE", 1e-6)
     with cluster.connect() as admin:
         admin.execute("SELECT pg_terminate_backend(%s)", [server._database.connection.info.backend_pid])
     assert server.query("SELECT * FROM (VALUES (1)) AS here (n)") == [{"n": 1}]

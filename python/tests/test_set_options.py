@@ -14,12 +14,12 @@ from test_declared import write
 
 from federated import FederatedError
 from federated._commands import run as fed
-from federated._results.answers import Answerer
 from federated._site import dataset
 from federated._site.budget import accounts
 from federated._site.consent.changes import differences
 from federated._site.context import context_of
 from federated._site.site import folder_of
+from federated._use.generation.answers import Answerer
 from federated.recipes import recipe_in, recipe_of
 
 TASK = {"inputs": ["mail"], "target": "reply"}

@@ -17,8 +17,8 @@ from support.site import clinic, idle  # noqa: F401 - fixtures
 from support.waiting import until
 from test_privacy_reservations import TERMS, TRAINER, ended, machine  # noqa: F401 - a fixture
 
-from federated import FederatedError, _program
-from federated._data.sheet import GROUP
+from federated import FederatedError
+from federated._read.sheet import GROUP
 from federated._site.budget import accounts, caps, describe, ledger, repair
 from federated._site.consent import gaps, guarantees
 from federated._site.folder import root, write_json
@@ -27,6 +27,7 @@ from federated._site.options import apply_options
 from federated._site.settings import Budget, Tenancy
 from federated._site.site import Site
 from federated._site.status import State
+from federated._util import program
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 TABLE = {"recipe": "table", "recipe_revision": 3}
@@ -262,7 +263,7 @@ def island(machine, tmp_path):  # noqa: F811
         policy = Gate(site.settings).write_policy(site.folder)
         accounts.write_terms(site, site.members.known())
         client._options.update(policy=policy, dp_sgd="row", state_dir=site.folder.fed_state)
-        machine.commands[name] = [_program.path(), *client._arguments(workload), "--train", TRAINER]
+        machine.commands[name] = [program.path(), *client._arguments(workload), "--train", TRAINER]
         if is_held:
             Path(f"{name}.held").touch()
         machine.start(name)
@@ -323,7 +324,7 @@ def test_neither_the_weekly_job_nor_a_start_without_a_share_spends_all_epsilon(s
         (session,) = owner.execute(job).fetchone()
         (document,) = owner.execute("SELECT federated_session(%s)", [session]).fetchone()
     assert document["privacy"]["workload_epsilon_left"] == 7
-    start = [_program.path(), "session", "start", "--workload=deliberate", "--rounds=3", "--dsn", cluster.dsn("alice")]
+    start = [program.path(), "session", "start", "--workload=deliberate", "--rounds=3", "--dsn", cluster.dsn("alice")]
     refused = subprocess.run(start, capture_output=True, text=True)
     said = " ".join(refused.stderr.split())
     assert refused.returncode and "of which 7 is left" in said and "--config epsilon_budget=7" in said

@@ -10,7 +10,7 @@ from support.coordinator import free_port
 from support.waiting import PATIENCE, until
 
 from federated import _commands as commands
-from federated._signals import resending_lost
+from federated._util.signals import resending_lost
 
 
 def in_finalizer(function, *arguments):
@@ -38,7 +38,7 @@ def test_fed_serve_stops(common_path, monkeypatch, request, capsys):
 
 
 def test_a_second_ctrl_c_is_not_followed_by_a_third(monkeypatch):
-    monkeypatch.setattr("federated._signals.RESEND_SECONDS", PATIENCE)
+    monkeypatch.setattr("federated._util.signals.RESEND_SECONDS", PATIENCE)
     threads = set(threading.enumerate())
     with pytest.raises(KeyboardInterrupt), resending_lost(signal.SIGINT, KeyboardInterrupt):
         in_finalizer(signal.raise_signal, signal.SIGINT)

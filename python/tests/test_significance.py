@@ -11,8 +11,8 @@ import pytest
 from psycopg.types.json import Jsonb
 from scipy import stats
 
-from federated._evaluate.statistics import Array
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._util.statistics import Array
 from federated.recipes.pairs import by_person, paired_sums
 from federated.recipes.sums import Predictions, header, sums_of
 

@@ -319,7 +319,7 @@ def test_a_byte_order_mark_that_now_overrides_the_answer_cannot_move_rows_unaske
 
 def test_a_site_does_not_start_before_its_coordinator_is_upgraded(joined, monkeypatch):
     monkeypatch.setattr(runner, "run", lambda data: pytest.fail("the site has started"))
-    monkeypatch.setattr("federated._connections.coordinator.VERSION", "99.0.0")
+    monkeypatch.setattr("federated._client.connections.coordinator.VERSION", "99.0.0")
     assert "upgrade it first" in said_by(joined, "join", "--resume", joined.name, status=1)
 
 

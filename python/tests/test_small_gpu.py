@@ -7,10 +7,10 @@ from test_gpu import gpu, workload  # noqa: F401
 
 from federated import FederatedError
 from federated._bases import loading
-from federated._results.answers import Answerer
-from federated._results.predictor import classifier_of
 from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.shared_model import SharedModel
+from federated._use.generation.answers import Answerer
+from federated._use.predictors.loading import classifier_of
 from federated.recipes import Examples, clipping, memory
 from federated.recipes.creation import tried_model
 from federated.recipes.loop import train_round

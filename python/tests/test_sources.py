@@ -12,10 +12,10 @@ from test_redaction import all_learned
 from tickets import exchange, read, said, site_recipe, write_tickets
 
 from federated import FederatedError
-from federated._data.conversations.decisions import BASIS, completed
-from federated._data.conversations.units import stored_unit
-from federated._data.sheet import GROUP
 from federated._island.worker import Declined
+from federated._read.conversations.decisions import BASIS, completed
+from federated._read.conversations.units import stored_unit
+from federated._read.sheet import GROUP
 from federated._site.consent.gaps import person_doubt
 from federated._site.consent.units import spent_word, unit_word
 from federated._site.settings import Tenancy

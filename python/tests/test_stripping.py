@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from federated._data.conversations.mail import stripped
+from federated._read.conversations.mail import stripped
 
 HEADER = "On Mon, 3 Mar 2025 at 10:00, Bo wrote:"
 GMAIL = f'<div class="gmail_quote">{HEADER}<blockquote>4111</blockquote></div>'

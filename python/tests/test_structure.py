@@ -19,26 +19,25 @@ from typing import Any
 import pytest
 
 import federated
-from federated._training import DESCRIPTORS
 from federated._version import VERSION
+from federated._workload.training import DESCRIPTORS
 
 ROOT = Path(federated.__file__).parent
 # From the bottom up, as in ARCHITECTURE.md. Parts of one layer do not import each other.
 LAYERS = (
-    "_evaluate.statistics _files _notes _terminal",
-    "errors _cgroups _children _collector _markdown _metrics _signals _tables _text _version",
-    "_declaration _json _progress",
-    "_program _training _values",
-    "_bases _connections _data",
-    "_base_transfer _models",
-    "_island recipes",
+    "errors _version",
+    "_util",
+    "_read",
+    "_workload",
+    "_bases",
+    "_island _protect",
+    "recipes",
     "_evaluate",
-    "_results",
+    "_use",
     "_client",
-    "_simulation _site",
-    "_model_server _serve flower writers",
-    "_doctor _study",
-    "_commands",
+    "_site",
+    "_local _model_server",
+    "_commands flower writers",
     "commands",
 )
 
@@ -73,8 +72,7 @@ def test_no_module_needs_itself() -> None:
 
 
 def part_of(module: str) -> str:
-    """Name a module's part. The statistics are a part of their own, because the recipes need them too."""
-    return "_evaluate.statistics" if module.startswith("federated._evaluate.statistics") else module.split(".")[1]
+    return module.split(".")[1]
 
 
 def test_packages_import_only_from_lower_layers() -> None:
@@ -91,7 +89,7 @@ def test_packages_import_only_from_lower_layers() -> None:
 
 
 def test_the_readers_of_conversations_do_without_pytorch() -> None:
-    readers = [name for name in files() if name.startswith("federated._data.conversations.")]
+    readers = [name for name in files() if name.startswith("federated._read.conversations.")]
     subprocess.run(
         [sys.executable, "-c", f"import sys, {', '.join(readers)}; sys.exit('torch' in sys.modules)"], check=True
     )
@@ -163,11 +161,12 @@ def test_a_comparison_of_recipes_is_detected(source: str) -> None:
 
 
 def test_only_recipes_and_descriptors_compare_names_and_revisions() -> None:
+    # In a conversation, "text" is a role and a column.
+    exempt = ("recipes", "_workload.training", "_read.conversations", "_bases.loss_mask")
     found = {
         f"{name.removeprefix('federated.')}: {comparison}"
         for name, path in files().items()
-        # Among conversations, "text" is a role and a column.
-        if not name.startswith(("federated.recipes", "federated._training", "federated._data.conversations"))
+        if not name.removeprefix("federated.").startswith(exempt)
         for comparison in recipe_comparisons(path.read_text())
     }
     # These ask whether a recipe is custom, or is the one that the site has named. None singles out a built-in recipe.

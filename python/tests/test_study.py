@@ -26,12 +26,12 @@ from support.waiting import until
 from federated._client.versions import Version
 from federated._commands import run, simulate
 from federated._evaluate import losses
-from federated._evaluate.statistics.intervals import accuracy_figure, auc_figure, mean_figure
 from federated._evaluate.verdict import direction
-from federated._study import partition, saving
-from federated._study.consortium import Consortium
-from federated._study.forks import Fork
-from federated._study.loss_report import figure_text
+from federated._local.fed_simulate import partition, saving
+from federated._local.fed_simulate.consortium import Consortium
+from federated._local.fed_simulate.forks import Fork
+from federated._local.fed_simulate.loss_report import figure_text
+from federated._util.statistics.intervals import accuracy_figure, auc_figure, mean_figure
 
 HOSPITALS = "patients.csv --by hospital --target died"
 

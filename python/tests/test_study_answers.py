@@ -16,11 +16,11 @@ from test_study import fed, leftovers, workspace  # noqa: F401 - a fixture
 
 from federated._commands import workload
 from federated._evaluate.comparison import Scoreboard
-from federated._results.scoring.thresholds import threshold_scores
+from federated._evaluate.scoring.thresholds import threshold_scores
+from federated._local.fed_simulate import capacity, comparing, language, task_report, timeline
+from federated._local.fed_simulate.answer_scorer import Answered, AnswerScorer
+from federated._local.fed_simulate.forecast import Forecast, Speed
 from federated._site.data import SiteData
-from federated._study import capacity, comparing, language, task_report, timeline
-from federated._study.answer_scorer import Answered, AnswerScorer
-from federated._study.forecast import Forecast, Speed
 from federated.recipes import Examples, loop
 
 STATES = {"north": ["left", "today"], "south": ["left", "No"]}

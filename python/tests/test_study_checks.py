@@ -8,12 +8,12 @@ import pytest
 from test_study import cells
 
 from federated._commands import simulate
-from federated._data.dates import reading
-from federated._data.sheet import GROUP
-from federated._notes import NoteCode, coded
-from federated._study import partition
-from federated._study.notes import Notes
-from federated._study.reading import IDENTITY
+from federated._local.fed_simulate import partition
+from federated._local.fed_simulate.notes import Notes
+from federated._local.fed_simulate.reading import IDENTITY
+from federated._read.parsing.dates import reading
+from federated._read.sheet import GROUP
+from federated._util.notes import NoteCode, coded
 
 
 @pytest.fixture
@@ -116,7 +116,7 @@ def test_measurements_that_are_unique_in_each_file_reveal_copies_between_files(t
 
 
 def test_equal_test_rows_are_independent_unless_they_are_marked_as_copies(check, tmp_path):
-    from federated._study.study import Study
+    from federated._local.fed_simulate.study import Study
     from federated.recipes import new_training, recipe_of
 
     args = check(people(100).assign(x1=lambda rows: rows.x1 // 50)[["site", "x1", "y"]])
@@ -188,7 +188,7 @@ def test_each_file_is_grouped_by_its_own_column_of_persons(tmp_path, recipe, nam
 
 
 def test_a_site_without_a_column_of_persons_is_read_without_a_group(tmp_path):
-    from federated._study.study import Study
+    from federated._local.fed_simulate.study import Study
     from federated.recipes import new_training, recipe_of
 
     people(60).to_csv(tmp_path / "a.csv", index=False)

@@ -10,8 +10,8 @@ from test_study import workspace  # noqa: F401 - a fixture
 
 from federated._commands import simulate
 from federated._evaluate.baselines import BaselinePlan, concatenated
-from federated._study.consortium import Consortium
-from federated._study.saving import ResultFolder
+from federated._local.fed_simulate.consortium import Consortium
+from federated._local.fed_simulate.saving import ResultFolder
 
 pytestmark = pytest.mark.slow
 SESSIONS = {

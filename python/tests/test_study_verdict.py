@@ -26,8 +26,8 @@ from federated._evaluate.verdict import (
     Gain,
     overall_verdict,
 )
-from federated._study import loss_report
-from federated._study.result import StudyResult
+from federated._local.fed_simulate import loss_report
+from federated._local.fed_simulate.result import StudyResult
 from federated.recipes.sums import Predictions
 
 TABLES = 200

@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from psycopg.types.json import Jsonb
 
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 
 pytest.importorskip("torch")
 metrics = pytest.importorskip("sklearn.metrics")

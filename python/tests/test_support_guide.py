@@ -19,8 +19,8 @@ from support.waiting import until
 import federated
 from federated import _commands as commands
 from federated._commands import serve
-from federated._serve import http
-from federated._serve.trial import TrialCoordinator
+from federated._local.fed_serve import http
+from federated._local.fed_serve.trial import TrialCoordinator
 
 pytestmark = pytest.mark.skipif(not http.find("nginx"), reason="there is no nginx")
 SERVICES = {"bank": "Banks_1", "buses": "Buses_2", "hotels": "Hotels_3"}

@@ -16,12 +16,12 @@ from sklearn import metrics as reference
 import federated
 from federated import FederatedError
 from federated import _commands as commands
-from federated._data import Question, read
-from federated._data.mapping import as_answers, parse_maps
-from federated._results.table_predictor import Predictor
+from federated._read import Question, read
+from federated._read.parsing.mapping import as_answers, parse_maps
 from federated._site import dataset
 from federated._site.data import evaluation_of
 from federated._site.model.report import held_out
+from federated._use.predictors.table import Predictor
 from federated.recipes import new_training, recipe_of
 from federated.recipes.metrics import classification_metrics, regression_metrics
 from federated.recipes.table.draft import Wishes, draft
@@ -394,7 +394,7 @@ def fitted(columns, target, rows, **options):
     """A model that is trained on these rows for ten rounds."""
     predictor = Predictor(new_training("table", columns=columns, target=target, **options))
     recipe = predictor._recipe
-    sheet = federated._data.Sheet(list(rows[0]), [federated._data.Row(line, row) for line, row in enumerate(rows)])
+    sheet = federated._read.Sheet(list(rows[0]), [federated._read.Row(line, row) for line, row in enumerate(rows)])
     task = {"data": recipe.examples(sheet), "seed": 1, "total_rounds": 10, "log": dict, "proximal": lambda net: 0}
     for number in range(10):
         recipe.train(predictor.net, SimpleNamespace(round=number, **task, **recipe.config))

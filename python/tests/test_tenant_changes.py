@@ -17,7 +17,7 @@ from test_tenants import TABLE, own_home, provider, table_rows, write  # noqa: F
 from federated import FederatedError
 from federated import _commands as commands
 from federated._island.conversation import Interruptible
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 from federated._site import runner
 from federated._site.budget import accounts, ledger
 from federated._site.consent import screen

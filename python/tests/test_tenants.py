@@ -30,8 +30,8 @@ import federated
 from federated import FederatedError
 from federated import _commands as commands
 from federated._commands import serve
-from federated._serve.trial import TrialCoordinator
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._local.fed_serve.trial import TrialCoordinator
 from federated._site.budget import ledger
 from federated._site.consent.changes import source_changes
 from federated._site.enrollment import invited_site

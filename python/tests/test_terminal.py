@@ -13,11 +13,12 @@ import pytest
 from conftest import package_programs
 from terminal import on_a_terminal
 
-from federated import __version__, _program
+from federated import __version__
 from federated._client.display import Judgement, card, summary, words
-from federated._study.study import held_out_metrics
-from federated._tables import Table
-from federated._terminal import wrap
+from federated._local.fed_simulate.study import held_out_metrics
+from federated._util import program
+from federated._util.tables import Table
+from federated._util.terminal import wrap
 
 ID = "1a2b3c4d-0000-4000-8000-000000000001"
 TIME = "2030-01-31T12:00:00+00:00"
@@ -122,7 +123,7 @@ def shown(coordinator, command, width=80):
 
 
 def piped(coordinator, command):
-    arguments = [_program.path(), *command.split(), *coordinator.options]
+    arguments = [program.path(), *command.split(), *coordinator.options]
     return subprocess.run(arguments, capture_output=True, text=True, check=True)
 
 
@@ -333,7 +334,7 @@ def test_a_deletion_asks_only_on_a_terminal(coordinator, option, typed, deletes)
     coordinator.answers["delete_session"] = lambda: calls.append("delete") or {}
     words = ["session", "delete", ID, *coordinator.options]
     if option == "pipe":
-        subprocess.run([_program.path(), *words], stdin=subprocess.DEVNULL, capture_output=True, check=True)
+        subprocess.run([program.path(), *words], stdin=subprocess.DEVNULL, capture_output=True, check=True)
     else:
         lines = on_a_terminal(*words, *option.split(), typed=typed, status=0 if deletes else 1)
         assert any('Delete session "nightly"' in line for line in lines) == bool(typed)
@@ -388,14 +389,14 @@ def python_commands(tmp_path, monkeypatch):
 def test_an_error_wraps_only_on_a_terminal(command):
     words = [*command.split(), "surplus " * 15]
     lines = on_a_terminal(*words, status=2)
-    in_pipe = subprocess.run([_program.path(), *words], capture_output=True, text=True).stderr
+    in_pipe = subprocess.run([program.path(), *words], capture_output=True, text=True).stderr
     assert in_pipe.startswith("fed: unexpected argument")
     assert max(map(len, lines)) <= 80 < len(in_pipe.splitlines()[0]) and " ".join(lines).split() == in_pipe.split()
 
 
 def test_the_help_leads_with_the_main_commands_and_lists_all():
     lines = on_a_terminal("--help")
-    in_pipe = subprocess.run([_program.path(), "--help"], capture_output=True, text=True).stdout
+    in_pipe = subprocess.run([program.path(), "--help"], capture_output=True, text=True).stdout
     names, all_names = (re.findall(r"(?m)^  (\w[\w-]*(?: [\w-]+)?)  ", text) for text in ("\n".join(lines), in_pipe))
     main = [cells(line)[1] for line in lines[3 : lines.index("", 3)]]
     assert {"simulate", "workload create", "join", "session start", "ask"} <= set(main) and len(main) <= 20
@@ -407,5 +408,5 @@ def test_the_help_leads_with_the_main_commands_and_lists_all():
 def test_the_help_of_a_command_fits_the_terminal(command):
     words = [*command.split(), "--help"]
     lines = on_a_terminal(*words)
-    in_pipe = subprocess.run([_program.path(), *words], capture_output=True, text=True).stdout
+    in_pipe = subprocess.run([program.path(), *words], capture_output=True, text=True).stdout
     assert max(map(len, lines)) <= 80 and "".join(" ".join(lines).split()) == "".join(in_pipe.split())

@@ -17,12 +17,12 @@ import federated
 from federated import FederatedError
 from federated._bases import base_of, describe
 from federated._commands import run
-from federated._data import read
-from federated._models import adapt
-from federated._results.forms import FORMS
+from federated._island.models import adapt
+from federated._read import read
 from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.model.install import ModelFile, install
 from federated._site.model.report import held_out
+from federated._use.exports.formats import FORMS
 from federated.recipes import Examples, new_training, recipe_of
 from federated.recipes.classifier import Head
 

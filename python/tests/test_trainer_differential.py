@@ -22,7 +22,7 @@ from conftest import add_island
 from forked import Forked, fork_server
 
 import federated
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 
 pytest.importorskip("trl")
 

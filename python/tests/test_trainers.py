@@ -11,8 +11,8 @@ import pytest
 from psycopg.types.json import Jsonb
 
 from federated import ModelError
-from federated._models import adapt
-from federated._simulation.cluster import Cluster
+from federated._island.models import adapt
+from federated._local.cluster import Cluster
 
 pytest.importorskip("torch")
 pytest.importorskip("transformers")
@@ -273,7 +273,7 @@ def test_the_fixed_schedule_of_a_subclass_restarts(desk, tmp_path, create):
 
 @pytest.mark.parametrize("rounds", [2, 4])
 def test_a_schedule_that_drops_once_a_round_continues(rounds):
-    from federated._models.schedules import spans_session
+    from federated._island.models.schedules import spans_session
 
     assert spans_session(lambda _, steps: [0.5 ** (step // 10) for step in range(steps)], 10, 10 * rounds)
 

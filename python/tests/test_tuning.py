@@ -9,7 +9,7 @@ from support.site import clinic, patients  # noqa: F401 - a fixture
 from test_comparison import examples_of, ward  # noqa: F401 - a fixture
 
 from federated._evaluate.training import Alone, recipe_trainer, stopping_point
-from federated._models.adapters import module_model
+from federated._island.models.adapters import module_model
 from federated._site.model.compare import pending_comparisons
 
 

@@ -15,8 +15,9 @@ import pytest
 from pyarrow import parquet
 
 from federated import FederatedError
-from federated._data import read, typed_files
-from federated._results.predictor import Predictor
+from federated._read import read
+from federated._read.formats import typed_files
+from federated._use.predictors.loading import Predictor
 from federated.recipes import new_training, recipe_of
 from federated.recipes.table.draft import Wishes, draft
 

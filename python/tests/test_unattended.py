@@ -15,13 +15,13 @@ from test_field_redaction import STOCK, training_of, write, write_notes
 from test_public_examples import in_own_folder  # noqa: F401 - a fixture
 from test_screens import paragraphs, use_terminal
 
-from federated import _program
 from federated._client.invitations import create_invitation
-from federated._data.sheet import GROUP
+from federated._read.sheet import GROUP
 from federated._site import doubts, runner, service
 from federated._site.data import SiteData
 from federated._site.settings import Bounds
 from federated._site.site import Site, folder_of, open_site
+from federated._util import program
 from federated.recipes import new_training
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -208,14 +208,14 @@ def test_a_site_requires_the_secure_aggregation_that_its_workload_promises(idle)
 
 
 def test_a_plain_join_asks_the_gate_once_and_names_no_unused_feature(idle, monkeypatch):
-    requests, run = [], _program.run
+    requests, run = [], program.run
 
     def record(*arguments, **options):
         if arguments == ("island", "gate") and '"agreed"' not in options["given"]:
             requests.append(options["given"])
         return run(*arguments, **options)
 
-    monkeypatch.setattr(_program, "run", record)
+    monkeypatch.setattr(program, "run", record)
     said = idle.fed("join", *idle.invitation(), "--yes") + idle.fed("status")
     assert len(requests) == 1
     assert not [word for word in ("ecure aggregation", "Noise", "dp_mode", "fed keys", "redact") if word in said]

@@ -20,6 +20,7 @@ from terminal import on_a_terminal
 import federated
 from federated import _commands as commands
 from federated._client.validation import Validation
+from federated._read.split import fold_of
 from federated._site import dataset
 from federated._site.folder import Folder
 from federated._site.gate import Gate
@@ -27,7 +28,6 @@ from federated._site.settings import SHARES
 from federated._site.site import open_site
 from federated._site.validation import Declined, Turn, evaluations_this_year
 from federated.recipes import new_training, recipe_of, split
-from federated.recipes.examples import fold_of
 
 NAME = "risk <script>"
 ROWS = {"north": 300, "south": 200, "west": 12, "lake": 150}

@@ -9,8 +9,8 @@ import numpy as np
 import pytest
 
 from federated import FederatedError, Island
+from federated._island.models import adapt
 from federated._island.worker import Worker
-from federated._models import adapt
 
 X, Y = np.zeros((30, 2)), np.zeros(30)
 

@@ -4,8 +4,8 @@ import unicodedata
 
 import pytest
 
-from federated._data.field_paths import path_of, walk
-from federated._data.verbatim import SearchedText, is_copied
+from federated._workload.field_paths import path_of, walk
+from federated._workload.verbatim import SearchedText, is_copied
 
 
 def test_each_field_has_its_own_path():

@@ -27,11 +27,12 @@ from support.coordinator import token, url  # noqa: F401 - a fixture
 from support.waiting import PATIENCE
 
 import federated
-from federated import FederatedError, Task, _program
+from federated import FederatedError, Task
 from federated import _commands as commands
-from federated._connections.web import Web
+from federated._client.connections.web import Web
 from federated._island.group import write_members
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._util import program
 from federated._version import VERSION
 
 Weights = dict[str, Any]
@@ -80,7 +81,7 @@ def test_a_group_until_its_token_is_revoked(cluster: Cluster, url: str, tmp_path
     server.publish("web-group", {"w": np.zeros(1)})
     trainer = """cp "$FED_MODEL" "$FED_UPDATE" && echo "{\\"num_samples\\": ${FED_HOST_ID#shop.}}" >"$FED_RESULT" """
     options = f"--host-id shop --members members --accept web-group --url {url} --token-file token".split()
-    command = [_program.path(), "island", "run", *options, "--train", trainer]
+    command = [program.path(), "island", "run", *options, "--train", trainer]
     with subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as fed:
         try:
             run = server.start("web-group", 1, min_participants=2).wait(show=False)
@@ -176,7 +177,7 @@ def test_a_page_to_sign_in_is_no_answer(monkeypatch: pytest.MonkeyPatch, tmp_pat
     with recording() as (url, _):
         server = federated.connect(url=url, token="t")
         monkeypatch.setattr(Recorder, "kind", "text/html; charset=latin-1")
-        monkeypatch.setattr("federated._connections.web.PATIENCE", 0)
+        monkeypatch.setattr("federated._client.connections.web.PATIENCE", 0)
         for ask in (server.runs, lambda: federated.connect(url=url, token="t")):
             with pytest.raises(FederatedError, match="received a web page instead of an API response"):
                 ask()
@@ -220,7 +221,7 @@ def test_a_wrong_address_is_told_at_once(monkeypatch: pytest.MonkeyPatch) -> Non
             federated.connect(url=url, token="t")
         monkeypatch.setattr(Recorder, "cut_off", 2)
         assert server.runs() == [] and len(asked) == 5, "a server that was there is asked again"
-    monkeypatch.setattr("federated._connections.retry.time", SimpleNamespace(monotonic=time.monotonic))
+    monkeypatch.setattr("federated._client.connections.retry.time", SimpleNamespace(monotonic=time.monotonic))
     with pytest.raises(FederatedError, match=r"no connection to .*refused"):
         federated.connect(url=url, token="t")
 
@@ -292,7 +293,7 @@ def test_inviting_without_the_python_package(
     where = ["--url", url, "--token-file", str(tmp_path / "token")] if over_http else ["--dsn", dsn]
 
     def in_c(*arguments: str) -> subprocess.CompletedProcess[str]:
-        command = [_program.path(), "workload", "invite", *arguments, *where]
+        command = [program.path(), "workload", "invite", *arguments, *where]
         env = {**os.environ, "FEDERATED_PYTHON": "/nonexistent"}
         return subprocess.run(command, env=env, capture_output=True, text=True)
 
@@ -324,7 +325,7 @@ def test_inviting_without_the_python_package(
     assert commands.run(["workload", "invite", name, f"{name}-group", *where]) == 0
     assert in_c(name, f"{name}-group").stderr == capsys.readouterr().err == done.stderr, "still a group of 7"
 
-    revoke = [_program.path(), "workload", "revoke", name, f"{name}-group", *where]
+    revoke = [program.path(), "workload", "revoke", name, f"{name}-group", *where]
     assert subprocess.run(revoke, capture_output=True).returncode == 0
     again = subprocess.run(revoke, capture_output=True, text=True)
     assert again.returncode == 1 and "has no unused invitation" in again.stderr
@@ -392,7 +393,7 @@ def test_a_database_without_the_extension_is_named(cluster: Cluster) -> None:
 @pytest.mark.parametrize("over_http", [False, True])
 def test_only_a_coordinator_of_an_older_minor_version_is_refused(cluster, url, monkeypatch, over_http):
     def connect_as(version):
-        monkeypatch.setattr("federated._connections.coordinator.VERSION", version)
+        monkeypatch.setattr("federated._client.connections.coordinator.VERSION", version)
         if over_http:
             return federated.connect(url=url, token=token(cluster, "ada", "creator"))
         return federated.connect(cluster.dsn("alice"))

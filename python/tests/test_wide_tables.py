@@ -3,8 +3,8 @@
 import subprocess
 import sys
 
-from federated._tables import Table, table_rows
-from federated._text import fitted, one_line
+from federated._util.tables import Table, table_rows
+from federated._util.text import fitted, one_line
 
 
 def test_a_wide_table_continues_below_itself_and_its_cells_stay_text():
@@ -41,7 +41,7 @@ def test_a_cell_stays_whole_and_cannot_control_the_terminal():
 
 def test_only_a_wide_table_imports_rich():
     code = (
-        "import sys; from federated import _notes, _text;"
-        " list(_text.fitted(['word ' * 50, *_notes.aligned_rows(['ab'])], 80)); sys.exit('rich' in sys.modules)"
+        "import sys; from federated._util import notes, text;"
+        " list(text.fitted(['word ' * 50, *notes.aligned_rows(['ab'])], 80)); sys.exit('rich' in sys.modules)"
     )
     subprocess.run([sys.executable, "-c", code], check=True)

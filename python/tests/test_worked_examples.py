@@ -14,8 +14,8 @@ from support.coordinator import TREE, free_port, own_home  # noqa: F401 - a fixt
 from support.guides import bash, watched, workspace  # noqa: F401 - a fixture
 from test_serve import manual
 
-from federated._data.text_files import CONTENT, read_texts
-from federated._serve.trial import TrialCoordinator
+from federated._local.fed_serve.trial import TrialCoordinator
+from federated._read.text_files import CONTENT, read_texts
 
 TAIWAN = Path(os.environ.get("FEDERATED_DATA", "/nowhere"), "tables/taiwan.csv.gz").absolute()
 

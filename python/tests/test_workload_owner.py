@@ -10,7 +10,8 @@ from support.coordinator import sql, token, url  # noqa: F401 - a fixture
 from support.waiting import until
 from terminal import on_a_terminal
 
-from federated import FederatedError, _program
+from federated import FederatedError
+from federated._util import program
 from federated._version import VERSION
 
 
@@ -21,13 +22,13 @@ def workload(server, request):
 
 @pytest.fixture
 def fed(cluster):
-    return lambda *words, user="alice": _program.run(*words, "--dsn", cluster.dsn(user))
+    return lambda *words, user="alice": program.run(*words, "--dsn", cluster.dsn(user))
 
 
 @contextmanager
 def running_island(cluster, workload, name, folder, *connection):
     """Provide a process that has accepted the workload and polls for its tasks."""
-    command = [_program.path(), "island", "run", "--host-id", name, "--accept", f"{workload}:40", "--train", "true"]
+    command = [program.path(), "island", "run", "--host-id", name, "--accept", f"{workload}:40", "--train", "true"]
     command += ["--state-dir", folder, "--heartbeat", "1", *connection]
     with subprocess.Popen(command, stderr=subprocess.PIPE) as fed:
         try:
@@ -112,5 +113,5 @@ def test_a_replaced_machine_is_told(cluster, workload, url, tmp_path, monkeypatc
         code = on_a_terminal(*invite, typed="y\n")[-1]
         invitation = sql(cluster, "SELECT federated.open_invitation(%s, %s) ->> 'invite'", code, VERSION)
         enroll = ["island", "enroll", "--url", url, "--invite", "-", "--token-file", str(tmp_path / "new")]
-        _program.run(*enroll, given=invitation)
+        program.run(*enroll, given=invitation)
         assert "Another machine has redeemed a new invitation" in island.communicate(timeout=60)[1].decode()

@@ -33,7 +33,7 @@ provide_postgrest() {
 	if [ -n "${POSTGREST:-}" ]; then require_postgrest; fi
 	if postgrest_command >/dev/null; then return; fi
 	mkdir --mode=755 "$1"
-	problem=$(/usr/bin/python3 -I "$top/python/federated/_serve/postgrest.py" "$top/http/postgrest-release.conf" "$1" \
+	problem=$(/usr/bin/python3 -I "$top/python/federated/_local/fed_serve/postgrest.py" "$top/http/postgrest-release.conf" "$1" \
 		2>&1) || status=$?
 	POSTGREST=$1/postgrest
 	if [ "$status" = 0 ]; then return; fi
@@ -123,7 +123,7 @@ render_http() {
 		render nginx-loopback.conf "$dir" 8080 "$loopback_port"
 		sed -i 's/absolute_redirect off;/& include nginx-loopback.conf;/' "$dir/nginx-site.conf"
 	fi
-	# This adapts the files to conda-forge's nginx, as python/federated/_serve/http.py does.
+	# This adapts the files to conda-forge's nginx, as python/federated/_local/fed_serve/http.py does.
 	if [[ $("$(nginx_command)" -V 2>&1) != *http_slice_module* ]]; then
 		sed -i -e '/^\s*slice /d' -e '/X-Federated-Cache redirect/d' -e '/[$]slice_range/d' "$dir/nginx-site.conf"
 		sed -i 's|/etc/nginx/mime.types|nginx-types.conf|' "$dir/nginx.conf"

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 from machine import free_port, prepared_folder
 from packaging.version import Version
 from releases import RELEASES, TREE, released

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
 from forked import Forked
 from inputs import COLUMNS, write_data
 from relay import Relay

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import numpy as np
 import pandas as pd
-from federated._declaration import Declaration
+from federated._workload.declaration import Declaration
 
 from quality.datasets import banking77
 from quality.tasks.data import MAIN_SERVICES, SEED, SERVICES, Row, Task, extraction, notes

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from federated._evaluate.statistics import Array
+from federated._util.statistics import Array
 
 from lib.published import record
 from quality.optimizer.training import ROUNDS, Arm

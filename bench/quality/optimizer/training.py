@@ -8,12 +8,12 @@ from typing import Any
 
 import numpy as np
 import torch
+from federated._evaluate.scoring.texts import rouge_l
 from federated._evaluate.training import LocalTask, weights_of
-from federated._models.model import Arrays
-from federated._models.rates import scheduled_rate
-from federated._results.answers import Answerer
-from federated._results.chat_predictor import answer_all
-from federated._results.scoring.texts import rouge_l
+from federated._island.models.model import Arrays
+from federated._island.models.rates import scheduled_rate
+from federated._use.generation.answers import Answerer
+from federated._use.predictors.chat import answer_all
 from federated.recipes import Examples, describe, new_training
 
 from quality.finetune import talk_scores

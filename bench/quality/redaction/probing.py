@@ -5,8 +5,8 @@ from pathlib import Path
 from typing import Any
 
 import torch
-from federated._results.answers import Answerer
-from federated._results.chat_predictor import answer_all
+from federated._use.generation.answers import Answerer
+from federated._use.predictors.chat import answer_all
 from transformers import AutoModelForCausalLM, AutoTokenizer
 
 from quality.redaction.tasks import Task

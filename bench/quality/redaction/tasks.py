@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from federated._declaration import Declaration
-from federated._results.scoring.texts import rouge_l
+from federated._evaluate.scoring.texts import rouge_l
+from federated._workload.declaration import Declaration
 
 from quality.tasks.data import Row, dialogues_by_service, extraction
 

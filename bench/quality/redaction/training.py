@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Any
 
 from federated._commands import run as fed
+from federated._local.fed_simulate.consortium import Consortium
 from federated._site import dataset
 from federated._site.context import context_of
 from federated._site.folder import Folder
 from federated._site.settings import read_settings
-from federated._study.consortium import Consortium
 from federated.recipes import recipe_in, recipe_of
 
 from quality.redaction.tasks import PERSON, SEED, Task

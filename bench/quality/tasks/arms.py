@@ -10,10 +10,10 @@ from typing import Any
 from unittest.mock import patch
 
 import federated
-from federated._results import chat_predictor
-from federated._results.answers import Answerer
-from federated._results.chat_predictor import answer_all
-from federated._results.schema_checks import checked
+from federated._use.generation.answers import Answerer
+from federated._use.predictors import chat
+from federated._use.predictors.chat import answer_all
+from federated._use.predictors.schema_checks import checked
 from transformers import AutoModelForCausalLM, AutoTokenizer
 
 from quality.stored import log, store
@@ -124,7 +124,7 @@ def base_answers(arm: Arm, task: Task) -> list[str]:
 def generated(model: Any, task: Task) -> dict[str, Any]:
     """Return the answers of predict(), and with a schema also the same answers as they were before its checks."""
     rows = [{name: row[name] for name in task.declaration.inputs} for row in task.tests]
-    with patch.object(chat_predictor, "checked", wraps=checked) as check:
+    with patch.object(chat, "checked", wraps=checked) as check:
         predicted = model.predict(rows, max_new_tokens=task.max_new_tokens)
     result: dict[str, Any] = {
         "answers": [row[model.target] for row in predicted],

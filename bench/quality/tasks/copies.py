@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import numpy as np
-from federated._results.scoring.thresholds import share_of_rows
+from federated._evaluate.scoring.thresholds import share_of_rows
 
 from quality.tasks.data import Row
 from quality.tasks.drugs import TERMS

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from federated._declaration import Declaration
+from federated._workload.declaration import Declaration
 
 Row = dict[str, Any]
 SEED = 1

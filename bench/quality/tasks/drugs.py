@@ -8,7 +8,7 @@ from itertools import product
 from pathlib import Path
 from typing import Annotated, Any
 
-from federated._declaration import Declaration
+from federated._workload.declaration import Declaration
 from pydantic import BaseModel, Field
 
 from quality.planted import FIRST_NAMES

@@ -16,14 +16,14 @@ from typing import Any
 from unittest.mock import patch
 
 import pandas as pd
-from federated._children import start_kept
 from federated._commands import run as fed
-from federated._simulation.cluster import Cluster
+from federated._local.cluster import Cluster
+from federated._local.fed_simulate.consortium import Consortium
 from federated._site import dataset
 from federated._site.context import context_of
 from federated._site.folder import Folder
 from federated._site.settings import read_settings
-from federated._study.consortium import Consortium
+from federated._util.children import start_kept
 from federated.recipes import recipe_in
 from psycopg.types.json import Jsonb
 

@@ -10,9 +10,9 @@ from functools import cache
 from itertools import cycle
 from typing import Any
 
-from federated._results.answers import Answerer
-from federated.recipes.chat.mask import IGNORED
-from federated.recipes.examples import HELD_OUT
+from federated._bases.loss_mask import IGNORED
+from federated._read.split import HELD_OUT
+from federated._use.generation.answers import Answerer
 
 from quality.planted import ASKING, Planter
 from quality.tasks.data import MAIN_SERVICES, SEED, Row, Task

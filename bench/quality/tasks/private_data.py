@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from federated._declaration import Declaration
+from federated._workload.declaration import Declaration
 
 from quality import public_starts
 from quality.finetune_plan import Sizes

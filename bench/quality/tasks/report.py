@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from federated._declaration import JSON, TEXT
-from federated._evaluate.statistics.means import numbered
-from federated._results.answer_scores import answer_measures, field_counts, is_exact
-from federated._results.scoring.measures import LABELS, Measure, defined, difference, share
+from federated._evaluate.scoring.answer_scores import answer_measures, field_counts, is_exact
+from federated._evaluate.scoring.measures import LABELS, Measure, defined, difference, share
+from federated._util.statistics.means import numbered
+from federated._workload.declaration import JSON, TEXT
 
 from lib.published import record
 from quality.tasks.arms import ARMS

@@ -16,10 +16,10 @@ from typing import Any
 import psutil
 from federated._client.run import Run
 from federated._commands import run as fed
-from federated._declaration import OPTIONS
-from federated._serve import http, tokens
-from federated._serve.network import free_port
-from federated._study.consortium import Consortium
+from federated._local.fed_serve import http, tokens
+from federated._local.fed_serve.network import free_port
+from federated._local.fed_simulate.consortium import Consortium
+from federated._workload.declaration import OPTIONS
 
 from quality.stored import log
 from quality.tasks.data import SEED, Row, Task

@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from .._training import TrainingSpec, descriptor_of
+from .._workload.training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 from .files import fetch, is_of_hub
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-from .._progress import progress
+from .._util.progress import progress
 from .state import state_folder
 
 # A smaller file is hashed in a moment.

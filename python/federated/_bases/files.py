@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from .._text import one_line
+from .._util.text import one_line
 from ..errors import FederatedError
 from .checksums import digest
 from .contents import POOLING, PREPROCESSING, SETTINGS, WEIGHTS, defect_of, matches, model_files, names_in, weights_of

@@ -11,7 +11,7 @@ from importlib.util import find_spec
 from threading import RLock
 from typing import Any, NoReturn, cast
 
-from .._text import one_line, warn
+from .._util.text import one_line, warn
 
 # The variable of transformers, and the values that it takes for true. Its default is true, but ours is false.
 VARIABLE, TRUE_VALUES = "USE_HUB_KERNELS", ("1", "true", "y", "yes", "on")

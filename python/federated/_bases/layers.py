@@ -12,7 +12,7 @@ from typing import Any
 
 import torch
 
-from .._text import one_line
+from .._util.text import one_line
 from ..errors import FederatedError
 from .hub_kernels import import_bitsandbytes, without_hub_kernels
 from .loading import from_files

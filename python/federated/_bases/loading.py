@@ -15,9 +15,9 @@ from typing import Any
 
 from safetensors import SafetensorError, safe_open
 
-from .._cgroups import total_memory
-from .._progress import progress
-from .._text import one_line, pip_command, warn
+from .._util.cgroups import total_memory
+from .._util.progress import progress
+from .._util.text import one_line, pip_command, warn
 from ..errors import FederatedError
 from .contents import INDEX, PREPROCESSING, WEIGHTS, defect_of, matches, settings_defect, weights_of
 from .hub_kernels import import_bitsandbytes, refuse_hub_experts, without_hub_kernels

@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import cache
 from typing import NamedTuple
 
-from .._text import warn
+from .._util.text import warn
 
 # The oldest driver for each major version of CUDA, by NVIDIA's rule of minor version compatibility.
 MIN_DRIVERS = {11: 450, 12: 525, 13: 580}

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from .._text import size_text
+from .._util.text import size_text
 from .layers import is_routed, linear_layers
 from .loading import LARGE_BASE
 

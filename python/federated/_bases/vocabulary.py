@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from .._training import Input, descriptor_of
+from .._workload.training import Input, descriptor_of
 from ..errors import FederatedError
 from .contents import VOCABULARIES, settings_defect
 from .files import fetch

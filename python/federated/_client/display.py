@@ -10,10 +10,10 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-from .._metrics import NON_METRICS
-from .._notes import aligned_rows
-from .._tables import Table, show
-from .._text import one_line, print_wrapped, shortened
+from .._util.notes import aligned_rows
+from .._util.tables import Table, show
+from .._util.text import one_line, print_wrapped, shortened
+from .._workload.metrics import NON_METRICS
 
 WIDTH, HEIGHT, MARGIN = 560, 180, 36
 MAX_PATH_LENGTH = 26

@@ -7,9 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .._text import one_line, say
-from .._training import descriptor_named
-from .._values import plain
+from .._util.text import one_line, say
+from .._util.values import plain
+from .._workload.training import descriptor_named
 
 if TYPE_CHECKING:
     from ..recipes.drafts import Drafted

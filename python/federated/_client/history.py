@@ -7,8 +7,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from .._results.scoring.next_step import ENOUGH_STEPS, VersionHistory
-from .._training import TrainingSpec
+from .._evaluate.scoring.next_step import ENOUGH_STEPS, VersionHistory
+from .._workload.training import TrainingSpec
 from ..errors import FederatedError
 from .versions import Version, find_version
 

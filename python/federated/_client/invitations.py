@@ -5,9 +5,9 @@ from __future__ import annotations
 import warnings
 from typing import Any
 
-from .._connections.coordinator import Coordinator, Database
-from .._connections.web import Web
-from .._text import one_line
+from .._util.text import one_line
+from .connections.coordinator import Coordinator, Database
+from .connections.web import Web
 
 
 def invitation_notice(coordinator: Coordinator, workload_id: int, island: str) -> str | None:

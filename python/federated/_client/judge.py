@@ -7,10 +7,10 @@ import warnings
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from .._metrics import less_is_better
-from .._models import Model
-from .._models.task import numbers
-from .._values import need_function
+from .._island.models import Model
+from .._island.task import numbers
+from .._util.values import need_function
+from .._workload.metrics import less_is_better
 from ..errors import FederatedError
 from .versions import TEST_ROWS, Version
 

@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from contextlib import nullcontext
 from typing import Any
 
-from .._base_transfer.download import download_base, is_missing
-from .._connections.coordinator import Coordinator
-from .._data.schema import new_schema
-from .._training import Input, TrainingSpec
+from .._workload.schema import new_schema
+from .._workload.training import Input, TrainingSpec
 from ..errors import FederatedError
+from .base_transfer.download import download_base, is_missing
+from .connections.coordinator import Coordinator
 
 LENGTH_OPTIONS = ("max_length", "longest")
 CHANGEABLE_OPTIONS = (*LENGTH_OPTIONS, "system", "schema")

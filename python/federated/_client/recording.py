@@ -7,10 +7,10 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-from .._connections.web import Web
-from .._results.scoring.scorecard import Scorecard
-from .._text import print_wrapped, shell_words, warn
+from .._use.scorecards.scorecard import Scorecard
+from .._util.text import print_wrapped, shell_words, warn
 from ..errors import NO_CONNECTION, FederatedError
+from .connections.web import Web
 from .versions import TEST_ROWS, Version, find_version
 
 NOTICE = (

@@ -9,10 +9,10 @@ import warnings
 from collections.abc import Callable
 from typing import Any
 
-from .._connections.coordinator import OVER, Coordinator
-from .._signals import resending_lost
-from .._tables import Table, frame_if_possible
+from .._util.signals import resending_lost
+from .._util.tables import Table, frame_if_possible
 from ..errors import FederatedError, SessionError
+from .connections.coordinator import OVER, Coordinator
 from .display import NOT_METRICS, Screen, has_noisy_metrics, lost, summary
 from .judge import Judge
 from .versions import Version, find_version

@@ -15,20 +15,20 @@ from typing import Any, SupportsIndex
 
 from safetensors import safe_open
 
-from .._base_transfer.selection import for_creation
-from .._base_transfer.upload import NO_BASE, Upload, upload_by_default
 from .._bases.contents import weights_of
 from .._bases.memory import free_memory
 from .._bases.vocabulary import require_tokenizer
-from .._connections.coordinator import Coordinator, Database, check_tls
-from .._connections.web import Web, token_of
-from .._models import Model, adapt
-from .._results.origins import origin_of
-from .._tables import Table
-from .._text import say, shell_words
-from .._training import TrainingSpec, descriptor_named
-from .._values import plain, whole
+from .._island.models import Model, adapt
+from .._use.origins import origin_of
+from .._util.tables import Table
+from .._util.text import say, shell_words
+from .._util.values import plain, whole
+from .._workload.training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
+from .base_transfer.selection import for_creation
+from .base_transfer.upload import NO_BASE, Upload, upload_by_default
+from .connections.coordinator import Coordinator, Database, check_tls
+from .connections.web import Web, token_of
 from .display import Judgement
 from .drafting import drafted_workload
 from .invitations import create_invitation, invitation_notice

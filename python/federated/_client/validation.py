@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from .._connections.coordinator import OVER, Coordinator
 from ..errors import FederatedError
+from .connections.coordinator import OVER, Coordinator
 from .run import LOOK_SECONDS, Run
 from .versions import Version
 

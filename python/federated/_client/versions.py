@@ -11,23 +11,23 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, SupportsIndex, TypeVar
 
-from .._base_transfer.download import download_base, is_missing
 from .._bases import Base, base_of, load_tokenizer, terms
 from .._bases.files import with_other_files
-from .._connections.coordinator import Coordinator
-from .._models import adapt
-from .._results.cards import card_of, libraries
-from .._results.correction import NO_ADAPTER, is_corrected
-from .._results.forms import FORMS, open_model, template_of, unpack
-from .._results.origins import FACTS, refuse_strangers, replace_export, write_origin
-from .._results.predictor import table_predictor
-from .._results.text_predictor import NgramPredictor
-from .._results.training_file import RECIPE, write_training
-from .._results.unmerged import can_stay_unmerged, open_unmerged, write_unmerged
-from .._text import pip_command, warn
-from .._training import TrainingSpec, descriptor_of
-from .._values import whole
+from .._island.models import adapt
+from .._use.exports.cards import card_of, libraries
+from .._use.exports.correction import NO_ADAPTER, is_corrected
+from .._use.exports.formats import FORMS, open_model, template_of, unpack
+from .._use.origins import FACTS, refuse_strangers, replace_export, write_origin
+from .._use.predictors.loading import table_predictor
+from .._use.predictors.text import NgramPredictor
+from .._use.training_file import RECIPE, write_training
+from .._use.unmerged import can_stay_unmerged, open_unmerged, write_unmerged
+from .._util.text import pip_command, warn
+from .._util.values import whole
+from .._workload.training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
+from .base_transfer.download import download_base, is_missing
+from .connections.coordinator import Coordinator
 
 M = TypeVar("M")
 

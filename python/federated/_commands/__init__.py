@@ -11,8 +11,8 @@ import io
 import os
 import sys
 
-from .. import _program
-from .._collector import defer_full_collections
+from .._util import program
+from .._util.collector import defer_full_collections
 from ..errors import NEEDED, FederatedError
 
 # Each command and its module. The table in client/fed/commands.c describes them for `fed --help`.
@@ -32,7 +32,7 @@ COMMANDS = {
     "trace": "trace",
     "new": "new",
     "install-model": "keep",
-    "doctor": "doctor",
+    "doctor": "doctor.command",
     "serve": "serve",
     "simulate": "simulate",
     # Only with --as. The fed executable handles the other exports itself.
@@ -61,7 +61,7 @@ def discard_closed_output() -> bool:
 
 
 def print_error(message: str) -> None:
-    from .._text import print_wrapped
+    from .._util.text import print_wrapped
 
     print_wrapped(message, file=sys.stderr)
 
@@ -71,7 +71,7 @@ def report_unexpected(name: str, error: Exception) -> None:
     import tempfile
     import traceback
 
-    from .._text import one_line
+    from .._util.text import one_line
 
     with tempfile.NamedTemporaryFile("w", prefix="fed-", suffix=".log", delete=False) as file:
         traceback.print_exception(error, file=file)
@@ -84,8 +84,8 @@ def run(arguments: list[str]) -> int:
     import signal
     import warnings
 
-    from .._signals import resending_lost
-    from .._text import warn
+    from .._util.signals import resending_lost
+    from .._util.text import warn
 
     if isinstance(sys.stdout, io.TextIOWrapper):
         # The data may contain characters that the terminal cannot encode.
@@ -151,4 +151,4 @@ def fed() -> None:
     # The executable hands some commands back, and this folder need not be on the PATH.
     folder = os.path.dirname(os.path.realpath(sys.argv[0]))
     os.environ.setdefault("FEDERATED_PYTHON", os.path.join(folder, "fed-python"))
-    os.execv(_program.path(), ["fed", *sys.argv[1:]])
+    os.execv(program.path(), ["fed", *sys.argv[1:]])

@@ -5,14 +5,14 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 
-from .._data import Sheet
-from .._data.sheet import plain_name
-from .._results.answered_file import AnsweredFile
-from .._results.chat_predictor import ChatPredictor
-from .._results.predictions import BasePredictor, Prediction
-from .._results.scoring.scorecard import ByModel
-from .._results.table_predictor import Predictor
-from .._training import descriptor_of
+from .._read import Sheet
+from .._read.sheet import plain_name
+from .._use.answered_file import AnsweredFile
+from .._use.predictors.base import BasePredictor, Prediction
+from .._use.predictors.chat import ChatPredictor
+from .._use.predictors.table import Predictor
+from .._use.scorecards.scorecard import ByModel
+from .._workload.training import descriptor_of
 from .answer_files import Columns, cell_for
 
 

@@ -14,19 +14,19 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from .._data import Sheet
-from .._data.copies import is_on_disk
-from .._data.declared import answer_key, written
-from .._data.lists import label_list
-from .._data.numbers import currency_of, is_number
-from .._data.reader import WORKBOOKS
-from .._data.values import cell_text
-from .._data.white_space import untrimmed
-from .._declaration import JSON, Declaration
-from .._files import memory_file
-from .._results.partial_file import PartialFile
-from .._text import one_line, print_wrapped
-from .._training import TrainingSpec
+from .._read import Sheet
+from .._read.copies import is_on_disk
+from .._read.parsing.lists import label_list
+from .._read.parsing.numbers import currency_of, is_number
+from .._read.reader import WORKBOOKS
+from .._read.values import cell_text
+from .._read.white_space import untrimmed
+from .._use.predictors.partial_file import PartialFile
+from .._util.files import memory_file
+from .._util.text import one_line, print_wrapped
+from .._workload.declaration import JSON, Declaration
+from .._workload.declared import answer_key, written
+from .._workload.training import TrainingSpec
 from ..errors import FederatedError, with_exit_code
 from .typed_answers import as_numbers, shown_text, write_typed
 

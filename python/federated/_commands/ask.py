@@ -16,22 +16,22 @@ from .._bases.loading import choose_device, device_name
 from .._bases.memory import is_out_of_memory
 from .._client.history import history_of
 from .._client.recording import NOTICE, check_test, check_versions, record
-from .._data import Question, Sheet
-from .._data.copies import restrict_copy
-from .._data.file_sheet import FileSheet
-from .._data.lists import label_list
-from .._data.sheet import WARNING, Doubt
-from .._results.answered_file import AnsweredFile, answer_file, scorecard_for
-from .._results.chat_predictor import ChatPredictor
-from .._results.forms import MEMORY_ADVICE
-from .._results.predict_options import PredictOptions
-from .._results.predictions import sheet_of_records
-from .._results.scoring.answer_scorecard import AnswerScorecard
-from .._results.scoring.next_step import Advisor, NextStep
-from .._results.scoring.scorecard import BASE, Scorecard
-from .._results.table_predictor import Predictor
-from .._text import one_line, print_wrapped, warn
-from .._training import Input
+from .._evaluate.scoring.next_step import Advisor, NextStep
+from .._read import Question, Sheet
+from .._read.copies import restrict_copy
+from .._read.file_sheet import FileSheet
+from .._read.parsing.lists import label_list
+from .._read.sheet import WARNING, Doubt
+from .._use.answered_file import AnsweredFile, answer_file, scorecard_for
+from .._use.exports.formats import MEMORY_ADVICE
+from .._use.predictors.base import sheet_of_records
+from .._use.predictors.chat import ChatPredictor
+from .._use.predictors.options import PredictOptions
+from .._use.predictors.table import Predictor
+from .._use.scorecards.answer_scorecard import AnswerScorecard
+from .._use.scorecards.scorecard import BASE, Scorecard
+from .._util.text import one_line, print_wrapped, warn
+from .._workload.training import Input
 from ..errors import FederatedError
 from .answer_columns import columns_of, rounded_down
 from .answer_files import (

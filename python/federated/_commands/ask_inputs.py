@@ -8,13 +8,13 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from .._data.documents.extractor import Extractor
-from .._data.documents.formats import DOCUMENT_SUFFIXES
-from .._data.folders import as_on_disk
-from .._data.reader import WORKBOOKS
-from .._data.text_files import document_text
-from .._text import print_wrapped
-from .._training import Descriptor, Input
+from .._read.documents.extractor import Extractor
+from .._read.documents.formats import DOCUMENT_SUFFIXES
+from .._read.folders import as_on_disk
+from .._read.reader import WORKBOOKS
+from .._read.text_files import document_text
+from .._util.text import print_wrapped
+from .._workload.training import Descriptor, Input
 from ..errors import FederatedError
 from .connection import answers_of
 
@@ -33,7 +33,7 @@ def question_or_file(args: argparse.Namespace, recipe: Descriptor) -> str | Path
 
 def image_or_file(question: str, workload: str, is_written: bool) -> str | Path:
     # Pillow is optional.
-    from .._data.image_sheet import is_image
+    from .._read.images.sheet import is_image
 
     if not (path := Path(question)).exists():
         raise FederatedError(f'"{workload}" classifies images, but there is no file or folder "{path}"')

@@ -12,18 +12,18 @@ from pathlib import Path
 from typing import Any
 
 from .._client.versions import Version, find_version
-from .._results.chat_predictor import ChatPredictor
-from .._results.forms import BASE_FILE, open_base_of, open_folder
-from .._results.origins import origin_of
-from .._results.predictor import classifier_of
-from .._results.scoring.scorecard import BASE
-from .._results.training_file import training_of
 from .._site.model.install import installed
 from .._site.model.loading import is_weights_file, load_folder, local_model, name_clash, prompt_reader, saved_model
 from .._site.model.lookup import models_to_compare, site_of
 from .._site.site import all_sites, readable_sites
-from .._text import one_line, print_wrapped, warn
-from .._training import TrainingSpec
+from .._use.exports.formats import BASE_FILE, open_base_of, open_folder
+from .._use.origins import origin_of
+from .._use.predictors.chat import ChatPredictor
+from .._use.predictors.loading import classifier_of
+from .._use.scorecards.scorecard import BASE
+from .._use.training_file import training_of
+from .._util.text import one_line, print_wrapped, warn
+from .._workload.training import TrainingSpec
 from ..errors import FederatedError, with_exit_code
 from .connection import CONNECTION, connection_options, server_of, settings_of
 from .options import given_options, warn_ignored

@@ -6,12 +6,12 @@ import argparse
 from pathlib import Path
 
 from .._bases.loading import DEVICES
-from .._results.predictions import ALLOWANCES
-from .._results.prompts import MAX_NEW_TOKENS
-from .._results.schema_checks import require_positions
-from .._results.scoring.scorecard import BASE
-from .._results.training_file import RECIPE
-from .._text import warn
+from .._use.predictors.base import ALLOWANCES
+from .._use.predictors.prompts import MAX_NEW_TOKENS
+from .._use.predictors.schema_checks import require_positions
+from .._use.scorecards.scorecard import BASE
+from .._use.training_file import RECIPE
+from .._util.text import warn
 from ..errors import FederatedError
 from .answer_files import STREAM, format_named_by, refuse_other_format
 from .ask_models import Models

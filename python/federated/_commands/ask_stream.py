@@ -10,16 +10,16 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from .._data import Row, Sheet
-from .._data.sheet import WARNING
-from .._progress import hiding_progress
-from .._results.answered_file import AnsweredFile, failure_notes, scorecard_for
-from .._results.chat_predictor import ChatPredictor
-from .._results.predict_options import PredictOptions
-from .._results.predictions import Prediction, refused, sheet_of_records
-from .._results.scoring.prediction_scorecard import PredictionScorecard
-from .._results.scoring.scorecard import Scorecard
-from .._text import short_list, warn
+from .._read import Row, Sheet
+from .._read.sheet import WARNING
+from .._use.answered_file import AnsweredFile, failure_notes, scorecard_for
+from .._use.predictors.base import Prediction, refused, sheet_of_records
+from .._use.predictors.chat import ChatPredictor
+from .._use.predictors.options import PredictOptions
+from .._use.scorecards.prediction_scorecard import PredictionScorecard
+from .._use.scorecards.scorecard import Scorecard
+from .._util.progress import hiding_progress
+from .._util.text import short_list, warn
 from ..errors import FederatedError
 from .answer_columns import columns_of
 from .answer_files import STREAM, standard_input, write_answers

@@ -6,8 +6,8 @@ import os
 import sys
 from typing import Any
 
-from .._json import parse_json
-from .._text import warn
+from .._util.json import parse_json
+from .._util.text import warn
 from ..errors import FederatedError
 from .connection import text_of
 from .options import Parser

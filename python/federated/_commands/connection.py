@@ -11,16 +11,16 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .. import _program
-from .._connections.web import Web, token_of
-from .._text import one_line, print_wrapped, prompt, short_list
+from .._client.connections.web import Web, token_of
+from .._util import program
+from .._util.text import one_line, print_wrapped, prompt, short_list
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 from .options import Parser, given_options
 
 # These import numpy and the recipes, which many commands do without.
 if TYPE_CHECKING:
     from .._client.server import Server
-    from .._data import Question
+    from .._read import Question
 
 CONNECTION = ("--dsn", "--url", "--token-file", "--ca-file", "--insecure")
 
@@ -60,17 +60,17 @@ def connection_options(args: argparse.Namespace) -> list[str]:
 
 def settings_of(options: list[str]) -> dict[str, Any]:
     """Resolve the options with `fed connection`, so all commands use the same environment, login and TLS rule."""
-    process = subprocess.run([_program.path(), "connection", "--json", *options], capture_output=True, text=True)
+    process = subprocess.run([program.path(), "connection", "--json", *options], capture_output=True, text=True)
     if process.returncode != 0:
-        raise with_exit_code(_program.explain(process.stderr), max(process.returncode, 1))
+        raise with_exit_code(program.explain(process.stderr), max(process.returncode, 1))
     print_wrapped(*process.stderr.split("\n")[:-1], file=sys.stderr)
     return dict(json.loads(process.stdout))
 
 
 def server_of(args: argparse.Namespace) -> Server:
     """Return the client of the coordinator that the connection options select."""
+    from .._client.connections.coordinator import Database
     from .._client.server import Server
-    from .._connections.coordinator import Database
 
     settings = settings_of(connection_options(args))
     if settings["url"] is not None:
@@ -119,8 +119,8 @@ def add_maps(command: argparse._ActionsContainer, purpose: str) -> None:
 
 
 def answers_of(args: argparse.Namespace) -> dict[str, str]:
-    """Return the answers that --answer and --map give to questions about a file, for _data.read()."""
-    from .._data.mapping import as_answers, parse_maps
+    """Return the answers that --answer and --map give to questions about a file, for _read.read()."""
+    from .._read.parsing.mapping import as_answers, parse_maps
 
     return {**dict(answer.partition("=")[::2] for answer in args.answer), **as_answers(parse_maps(args.map))}
 

@@ -15,14 +15,14 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from .._data import Question
-from .._data.copies import restrict_copy
-from .._data.mapping import parse_maps
-from .._data.schema import schema_summary
-from .._data.schema.stored import indented, stored_text
-from .._declaration import JSON, LABEL
-from .._text import one_line, print_wrapped, prompt, say, shell_words
-from .._training import descriptor_named
+from .._read import Question
+from .._read.copies import restrict_copy
+from .._read.parsing.mapping import parse_maps
+from .._util.text import one_line, print_wrapped, prompt, say, shell_words
+from .._workload.declaration import JSON, LABEL
+from .._workload.schema import schema_summary
+from .._workload.schema.stored import indented, stored_text
+from .._workload.training import descriptor_named
 from ..errors import FederatedError
 from ..recipes.drafts import UNPROTECTED, Drafted, Drafter, DraftSample, refuse_guessed_event
 from .connection import add_answers, add_maps, connection_options, settle

@@ -13,19 +13,19 @@ from typing import Any
 from .._bases.loading import DEVICES, choose_device, device
 from .._client.server import Server
 from .._client.versions import Version
-from .._results.forms import FORMS
-from .._results.ollama import model_name
-from .._results.sql.script import TITLE, default_name, sql_script
-from .._results.system_message import write_system
-from .._results.table_predictor import SITE_ANSWERS, Predictor
-from .._results.training_file import training_of, write_training
 from .._site.model.install import export_tuned, site_answers
 from .._site.model.loading import load_folder, local_model, name_clash
 from .._site.model.lookup import tuned_model
 from .._site.site import Site, all_sites
 from .._site.status import State
-from .._text import print_wrapped, shell_words, warn
-from .._training import TrainingSpec, descriptor_of
+from .._use.exports.formats import FORMS
+from .._use.exports.ollama import model_name
+from .._use.exports.sql.script import TITLE, default_name, sql_script
+from .._use.exports.system_message import write_system
+from .._use.predictors.table import SITE_ANSWERS, Predictor
+from .._use.training_file import training_of, write_training
+from .._util.text import print_wrapped, shell_words, warn
+from .._workload.training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 from ..recipes import TABULAR
 from .answer_files import STREAM

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from http.client import HTTPException
 from urllib.error import HTTPError
 
+from .._client.connections.trial import is_trial
+from .._client.connections.web import Web
 from .._client.invitations import create_invitation, invitation_notice
-from .._connections.trial import is_trial
-from .._connections.web import Web
-from .._text import print_wrapped
-from .._training import Input, descriptor_named
+from .._util.text import print_wrapped
+from .._workload.training import Input, descriptor_named
 from ..errors import FederatedError
 from .connection import parser, print_json, server_of, text_of
 from .options import ask_yes_or_no

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 from .._bases.loading import DEVICES
-from .._connections.trial import is_trial
-from .._connections.web import trusting
-from .._data.sheet import GROUP
+from .._client.connections.trial import is_trial
+from .._client.connections.web import trusting
+from .._read.sheet import GROUP
 from .._site import lifecycle
 from .._site.consent import policy
 from .._site.invitation import locate
@@ -25,7 +25,7 @@ from .._site.runner import AlreadyShown
 from .._site.settings import RECORD_NOISE, SHARES
 from .._site.site import open_site
 from .._site.tenants.lifecycle import take_back
-from .._text import WARNING_FILTER
+from .._util.text import WARNING_FILTER
 from ..errors import FederatedError
 from .connection import add_answers, add_maps, answers_of, settle, text_of
 from .options import Parser, ask_yes_or_no, given_options, warn_ignored

@@ -8,7 +8,7 @@ from pathlib import Path
 from .._bases.loading import DEVICES, choose_device, device
 from .._site.model.install import ModelFile, install, installed
 from .._site.settings import read_settings
-from .._text import print_wrapped
+from .._util.text import print_wrapped
 from ..errors import FederatedError
 from .options import Parser
 

@@ -6,7 +6,7 @@ import sys
 
 from .._site import keys
 from .._site.site import open_site
-from .._text import print_wrapped, say
+from .._util.text import print_wrapped, say
 from ..errors import FederatedError
 from .connection import about_island
 from .options import ask_yes_or_no

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from .._data.tenant_ids import true_id
+from .._read.tenant_ids import true_id
 from .._site import leaving
 from .._site.site import open_site, open_sites
 from .._site.tenants.lifecycle import Departure, opt_out
-from .._text import say
+from .._util.text import say
 from .connection import about_island
 from .options import given_options
 

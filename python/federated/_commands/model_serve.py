@@ -13,9 +13,9 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from .._bases.loading import DEVICES, choose_device
-from .._serve.network import host_and_port, is_address, require_free
-from .._signals import resending_lost
-from .._text import pip_command, print_wrapped, shell_words, warn
+from .._local.fed_serve.network import host_and_port, is_address, require_free
+from .._util.signals import resending_lost
+from .._util.text import pip_command, print_wrapped, shell_words, warn
 from ..errors import FederatedError
 from .connection import text_of
 from .options import Parser, warn_ignored

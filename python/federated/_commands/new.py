@@ -7,7 +7,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from .._text import print_wrapped, shell_words
+from .._util.text import print_wrapped, shell_words
 from .options import Parser
 
 TEMPLATE = Path(__file__).parents[1] / "template"

@@ -10,8 +10,8 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn
 
-from .._terminal import terminal_size, wrap
-from .._text import print_wrapped, prompt, warn
+from .._util.terminal import terminal_size, wrap
+from .._util.text import print_wrapped, prompt, warn
 
 INDENT, USAGE_INDENT, WIDTH = 24, 11, 118
 

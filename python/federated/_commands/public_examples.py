@@ -7,11 +7,11 @@ import json
 import sys
 from typing import TYPE_CHECKING
 
-from .._data import Question
-from .._data.conversations.units import NO_UNIT_NOTE
-from .._declaration import KIND_NAMES, TEXT
-from .._text import say, shell_words, short_list, warn
-from .._training import ADAPTER, TRAINS
+from .._read import Question
+from .._read.conversations.units import NO_UNIT_NOTE
+from .._util.text import say, shell_words, short_list, warn
+from .._workload.declaration import KIND_NAMES, TEXT
+from .._workload.training import ADAPTER, TRAINS
 from ..errors import FederatedError
 from .connection import settle
 from .options import ask_yes_or_no

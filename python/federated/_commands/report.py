@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from .._text import say
+from .._util.text import say
 from ..errors import FederatedError
 from .connection import parser, print_json, server_of
 

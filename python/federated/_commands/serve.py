@@ -15,13 +15,13 @@ from pathlib import Path
 
 from psycopg.conninfo import conninfo_to_dict
 
-from .._files import replacing
-from .._serve import http, tokens
-from .._serve.network import free_port, is_address, own_address
-from .._serve.trial import TrialCoordinator, dump
-from .._signals import resending_lost
-from .._simulation.cluster import find_programs
-from .._text import print_wrapped, shell_words, warn
+from .._local.cluster import find_programs
+from .._local.fed_serve import http, tokens
+from .._local.fed_serve.network import free_port, is_address, own_address
+from .._local.fed_serve.trial import TrialCoordinator, dump
+from .._util.files import replacing
+from .._util.signals import resending_lost
+from .._util.text import print_wrapped, shell_words, warn
 from ..errors import FederatedError
 from .connection import settings_of
 from .options import Parser, given_options

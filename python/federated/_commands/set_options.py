@@ -8,9 +8,9 @@ from contextlib import redirect_stdout
 from typing import Any
 
 from .._client.option_change import OptionChange
-from .._data.schema import schema_caveats, schema_changes
 from .._site.folder import full_name
-from .._text import one_line, say, shell_words
+from .._util.text import one_line, say, shell_words
+from .._workload.schema import schema_caveats, schema_changes
 from .config import pairs
 from .connection import add_server, print_json, server_of
 from .options import Parser

@@ -20,24 +20,24 @@ from .._bases.memory import free_memory
 from .._bases.shared import sharing_bases
 from .._client.run import Run
 from .._client.versions import Version
-from .._data.conversations.misreading import ADVICE, lost_indentation
-from .._data.copies import restrict_copy
-from .._data.mapping import as_answers, parse_maps
-from .._data.schema.stored import indented, stored_text
-from .._data.sheet import GROUP, NO_GROUP, PERCENT, VALUES, WARNING, Question, Sheet, plain_name
-from .._data.summary import by_cause
-from .._declaration import JSON, LABEL, TEXT, Declaration, input_names
-from .._notes import NoteCode, coded
+from .._local.fed_simulate import checks, identifiers, notation, partition, reading
+from .._local.fed_simulate.consortium import Consortium, say_round
+from .._local.fed_simulate.forks import can_fork
+from .._local.fed_simulate.notes import Notes
+from .._local.fed_simulate.saving import ResultFolder
+from .._local.fed_simulate.timeline import SAVING, SESSION, Timeline
+from .._read.conversations.misreading import ADVICE, lost_indentation
+from .._read.copies import restrict_copy
+from .._read.parsing.mapping import as_answers, parse_maps
+from .._read.sheet import GROUP, NO_GROUP, PERCENT, VALUES, WARNING, Question, Sheet, plain_name
+from .._read.summary import by_cause
 from .._site.consent import fields
 from .._site.settings import Settings
-from .._study import checks, identifiers, notation, partition, reading
-from .._study.consortium import Consortium, say_round
-from .._study.forks import can_fork
-from .._study.notes import Notes
-from .._study.saving import ResultFolder
-from .._study.timeline import SAVING, SESSION, Timeline
-from .._text import first_sentence, say, shell_words
-from .._training import Input, descriptor_named
+from .._util.notes import NoteCode, coded
+from .._util.text import first_sentence, say, shell_words
+from .._workload.declaration import JSON, LABEL, TEXT, Declaration, input_names
+from .._workload.schema.stored import indented, stored_text
+from .._workload.training import Input, descriptor_named
 from ..errors import FederatedError
 from ..recipes import recipe_class, recipe_in
 from ..recipes.context import SiteContext
@@ -49,9 +49,9 @@ from .options import Parser, given_options
 from .simulate_steps import CELL_BOUNDS, MASK_LISTS, ROUNDS, SCHEMA, WORKLOAD, next_steps, site_options
 
 if TYPE_CHECKING:
-    from .._study.language import LanguageStudy
-    from .._study.result import StudyResult
-    from .._study.study import Study
+    from .._local.fed_simulate.language import LanguageStudy
+    from .._local.fed_simulate.result import StudyResult
+    from .._local.fed_simulate.study import Study
     from ..recipes.public import PublicExamples, Reader
 
 DRAFT = "columns.json"
@@ -385,7 +385,7 @@ def redacts(args: argparse.Namespace, config: dict[str, Any]) -> bool:
 
 def confirm_redaction(args: argparse.Namespace, study: Study) -> None:
     """Let the user decide if redaction would ruin a site's free text. One answer applies to all sites."""
-    from ..recipes.chat.redaction.cost import CHOICES
+    from .._protect.free_text.cost import CHOICES
 
     if args.redact or args.options.get("redact") or not (loss := study.costly_redaction()):
         return
@@ -418,7 +418,7 @@ def prepare_study(
 ) -> Study:
     """Create the workload, and read the rows of the sites and of the test as the sites will."""
     # PyTorch takes seconds to load, and --help does without it.
-    from .._study.study import Study
+    from .._local.fed_simulate.study import Study
     from ..recipes import Recipe
 
     has_losses = recipe_class(args.recipe).example_losses is not Recipe.example_losses
@@ -466,7 +466,7 @@ def site_context(
 
 
 def start_sites(args: argparse.Namespace, study: Study, consortium: Consortium) -> None:
-    from .._study.capacity import fit_together
+    from .._local.fed_simulate.capacity import fit_together
 
     recipe, context = study.recipe, study.recipe._site_context
     if args.epsilon or not args.descriptor.is_tabular:
@@ -493,7 +493,7 @@ def simulate(
         study = prepare_study(args, sites, config, out, consortium)
         start_sites(args, study, consortium)
         if args.descriptor.generates_text:
-            from .._study.language import LanguageStudy
+            from .._local.fed_simulate.language import LanguageStudy
 
             language = LanguageStudy(study, consortium.plan(args.rounds, config), args.rounds, consortium.takes_turns)
             timeline = language.state_cost()
@@ -531,7 +531,7 @@ def simulate_language(
 
 
 def save_result(args: argparse.Namespace, study: Study, session: Run, out: ResultFolder) -> None:
-    from .._study.study import save_companions
+    from .._local.fed_simulate.study import save_companions
 
     out.keep_weights(version := session.best())
     version.save(out.path, format="merged" if "base" in version.training else None)
@@ -558,10 +558,10 @@ def compare_losses(
 ) -> None:
     """Compare with the baselines, or without test rows print the sites' own evaluation."""
     from .._evaluate.baselines import BaselinePlan
-    from .._study.comparing import ModelComparison
-    from .._study.loss_report import loss_page, loss_summary
-    from .._study.result import write_result
-    from .._study.study import held_out_metrics
+    from .._local.fed_simulate.comparing import ModelComparison
+    from .._local.fed_simulate.loss_report import loss_page, loss_summary
+    from .._local.fed_simulate.result import write_result
+    from .._local.fed_simulate.study import held_out_metrics
 
     version = session.best()
     if study.tests:
@@ -580,7 +580,7 @@ def compare_losses(
 def remedies(args: argparse.Namespace, result: StudyResult, session: Run, version: Version) -> Iterator[str]:
     """Say what may give a better federated model."""
     from .._evaluate.comparison import POOLED
-    from .._study.loss_report import standing
+    from .._local.fed_simulate.loss_report import standing
 
     config, is_behind = session.document["config"], standing(result, POOLED) < 0
     if args.epsilon or config.get("dp_sigma"):

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from .._text import shell_words
-from .._training import Input
+from .._util.text import shell_words
+from .._workload.training import Input
 from .options import given_options
 
 WORKLOAD, SCHEMA = "study", "schema.json"

@@ -10,8 +10,8 @@ from .._site.settings import NewerSettings
 from .._site.site import Site, all_sites, open_sites, readable_sites
 from .._site.tenants import report
 from .._site.tenants.members import find_tenant, groups_among
-from .._tables import table_rows
-from .._text import print_wrapped, say
+from .._util.tables import table_rows
+from .._util.text import print_wrapped, say
 from .options import Parser, given_options, warn_ignored
 
 NO_SITES = "No Island has joined from this machine. Start with fed join ADDRESS FILE."

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .._text import print_wrapped
+from .._util.text import print_wrapped
 from .connection import parser, print_json, server_of
 
 

@@ -10,8 +10,8 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
-from .._data.conversations.messages import text_of
-from .._data.sheet import text_of_cell
+from .._read.conversations.messages import text_of
+from .._read.sheet import text_of_cell
 from ..errors import FederatedError
 
 MAX_ROWS, MAX_COLUMNS, MAX_CELL = 2**20 - 1, 2**14, 2**15 - 1

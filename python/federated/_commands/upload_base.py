@@ -6,8 +6,8 @@ import sys
 from contextlib import redirect_stdout
 from typing import TYPE_CHECKING
 
-from .._base_transfer.upload import Upload
-from .._text import say, shell_words
+from .._client.base_transfer.upload import Upload
+from .._util.text import say, shell_words
 from ..errors import FederatedError
 from .connection import add_server, print_json, server_of
 from .options import Parser, ask_yes_or_no

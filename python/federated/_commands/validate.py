@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from .._client.validation import Validation
-from .._tables import Table, table_rows
-from .._text import one_line, print_wrapped, say, shell_words
+from .._util.tables import Table, table_rows
+from .._util.text import one_line, print_wrapped, say, shell_words
 from ..errors import FederatedError
 from .config import add_config, read_config, without_replaced_objects
 from .connection import parser, print_json, server_of

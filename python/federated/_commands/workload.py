@@ -9,12 +9,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .._base_transfer.upload import upload_by_default
 from .._bases.loading import DEVICES, choose_device
+from .._client.base_transfer.upload import upload_by_default
 from .._client.server import Server, check_workload_name
 from .._client.versions import Version
-from .._text import print_wrapped, say, shell_words
-from .._training import TrainingSpec, descriptor_named
+from .._util.text import print_wrapped, say, shell_words
+from .._workload.training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
 from ..recipes.drafts import with_plain_group
 from ..recipes.privacy_option import check_privacy_option

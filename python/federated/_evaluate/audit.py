@@ -8,11 +8,11 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from .._models.model import Arrays, Model
+from .._island.models.model import Arrays, Model
+from .._util.statistics.means import effective_groups, numbered
+from .._util.statistics.ranks import auc
 from .protection import Protection
 from .scores import Scores
-from .statistics.means import effective_groups, numbered
-from .statistics.ranks import auc
 from .training import LocalTrainer
 
 # The normal quantile of the alarm's one-sided test at 1%.
@@ -53,7 +53,7 @@ class Recital(NamedTuple):
 
 def recital(recipe: Any, model: Model, trained: Sequence[Any], held_out: Sequence[Any]) -> Recital:
     """Test one site's training examples. Its examples that the model has not seen are the control group."""
-    from ..recipes.chat.memorisation.recital import RecitalTest
+    from .memorisation.recital import RecitalTest
 
     test = RecitalTest(recipe, trained, held_out)
     probes = test.watched(model.target, test.all_probes())
@@ -69,7 +69,7 @@ def with_recitals(found: Mapping[str, Any], recitals: Sequence[Recital]) -> dict
 
 def forgetting(recipe: Any, model: Model, examples: Sequence[Any], weights: Mapping[str, Arrays]) -> dict[str, int]:
     """Count the general questions that the base answers, and those that it answers with each set of weights."""
-    from ..recipes.chat.memorisation.forgetting import QUESTIONS, general_answers, has_quiz
+    from .memorisation.forgetting import QUESTIONS, general_answers, has_quiz
 
     if not has_quiz(recipe):
         return {"questions": 0, "base": 0}

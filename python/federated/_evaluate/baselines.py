@@ -12,16 +12,16 @@ from typing import Any, NamedTuple
 import numpy as np
 import torch
 
-from .._models.adapters import module_model
-from .._models.model import Arrays
-from .._training import descriptor_of
+from .._island.models.adapters import module_model
+from .._island.models.model import Arrays
+from .._read.split import ExampleArray, all_held_out
+from .._util.statistics import Array
+from .._workload.training import descriptor_of
 from ..recipes import Examples, Recipe
-from ..recipes.examples import ExampleArray, all_held_out
 from ..recipes.memory import build
 from ..recipes.sums import Predictions
 from .losses import Tested, constant_model
 from .scores import TEMPERATURES, recipe_scores
-from .statistics import Array
 from .training import LocalTrainer, recipe_trainer, stopping_point, weights_of, with_prior
 
 

@@ -12,9 +12,9 @@ from typing import Generic, Protocol, TypeVar
 
 import numpy as np
 
-from .statistics import Array
-from .statistics.intervals import Figures
-from .statistics.means import effective_groups, numbered
+from .._util.statistics import Array
+from .._util.statistics.intervals import Figures
+from .._util.statistics.means import effective_groups, numbered
 from .verdict import ALONE, FEDERATED, ROLES, TUNED, Gain, Gains, headline, overall_verdict, site_verdict
 
 BASE, POOLED = "base model", "all data pooled"

@@ -12,13 +12,13 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from .._models.model import Arrays
+from .._island.models.model import Arrays
+from .._util.statistics import Array
+from .._util.statistics.distributions import Z_95, Z_POWER
+from .._util.statistics.intervals import Figures, figure
+from .._util.statistics.means import Difference, numbered, paired
 from .comparison import compare
 from .scores import TEMPERATURES, Scores
-from .statistics import Array
-from .statistics.distributions import Z_95, Z_POWER
-from .statistics.intervals import Figures, figure
-from .statistics.means import Difference, numbered, paired
 from .training import Alone, LocalTrainer
 from .verdict import (
     ALONE,

@@ -8,13 +8,13 @@ from typing import NamedTuple
 
 import numpy as np
 
+from .._util.statistics import Array
+from .._util.statistics.distributions import Z_95
+from .._util.statistics.intervals import Figure, Figures, accuracy_figure, auc_figure, figure, mean_figure
+from .._util.statistics.means import paired
 from ..recipes.metrics import UNKNOWN, YES
 from ..recipes.sums import Predictions
 from .held_out import MIN_CASES, are_enough
-from .statistics import Array
-from .statistics.distributions import Z_95
-from .statistics.intervals import Figure, Figures, accuracy_figure, auc_figure, figure, mean_figure
-from .statistics.means import paired
 from .verdict import ALONE, CANNOT_TELL, GAINS, LOSES, MIN_TEST_GROUPS, RELEVANT, TRIVIAL, Gain, direction
 
 

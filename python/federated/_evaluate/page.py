@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 import jinja2
 
-from .._notes import WARNING
-from .._tables import Table
+from .._util.notes import WARNING
+from .._util.tables import Table
 from .plots import Plot
 
 TEMPLATES = jinja2.Environment(

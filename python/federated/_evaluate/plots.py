@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 import numpy as np
 
+from .._util.statistics import Array
+from .._util.statistics.intervals import Figure
 from .comparison import Evaluation
 from .losses import Tested
-from .statistics import Array
-from .statistics.intervals import Figure
 from .verdict import FEDERATED, TUNED
 
 BLUE, ORANGE = "#0072b2", "#d55e00"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from .._training import TrainingSpec
+from .._workload.training import TrainingSpec
 
 
 class Protection(NamedTuple):

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from .._notes import aligned_rows
+from .._util.notes import aligned_rows
 from .held_out import MIN_CASES, MIN_GROUPS, NO_GAIN, PAID
 from .verdict import CANNOT_TELL, RELEVANT
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from .statistics import Array
+from .._util.statistics import Array
 
 # For temperature scaling (Guo et al. 2017). The first leaves the model as it is.
 TEMPERATURES = (1, *(2 ** (step / 3) for step in range(-6, 10) if step))

@@ -13,13 +13,13 @@ from typing import Any
 
 import numpy as np
 
-from .._models.model import Arrays, Model
-from .._models.rates import decayed_rate, schedule_in, scheduled_rate
+from .._island.models.model import Arrays, Model
+from .._island.models.rates import decayed_rate, schedule_in, scheduled_rate
+from .._util.statistics import Array
+from .._util.statistics.means import numbered
 from ..errors import FederatedError
 from ..recipes.protocol import scaled_config
 from .scores import TEMPERATURES, Scores, recipe_scores
-from .statistics import Array
-from .statistics.means import numbered
 
 # The share of the training groups on which stopping rounds and the temperature of "alone" are chosen.
 VALIDATION = 0.2
@@ -181,7 +181,7 @@ def recipe_trainer(
     recipe: Any, model: Model, data: Any, config: Mapping[str, Any], host_id: str, folder: Path, rounds: int = 1
 ) -> LocalTrainer:
     """Return a trainer with a session's config and rounds, unless its rate suits only the gradients of DP-SGD."""
-    from ..recipes.examples import Examples, take
+    from .._read.split import Examples, take
 
     is_private = "privacy" in recipe.training
     chosen = {} if is_private else {**recipe.training.get("config", {}), **config}
@@ -235,7 +235,7 @@ def replica_start(recipe: Any) -> Arrays | None:
     """Draw other initial weights, as the joint model had. A pretrained base is too large to load a second time."""
     import torch
 
-    from .._models.adapters import module_model
+    from .._island.models.adapters import module_model
 
     if "base" in recipe.training:
         return None

@@ -6,9 +6,9 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from statistics import NormalDist
 
-from .._text import short_list
-from .statistics.distributions import Z_95
-from .statistics.intervals import Figure, Figures
+from .._util.statistics.distributions import Z_95
+from .._util.statistics.intervals import Figure, Figures
+from .._util.text import short_list
 
 # The models that are compared on a site's rows.
 ROLES = TRIVIAL, ALONE, FEDERATED, TUNED = "trivial", "alone", "federated", "tuned"

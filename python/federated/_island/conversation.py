@@ -16,8 +16,8 @@ import warnings
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
-from .. import _program
-from .._children import ends_with_this
+from .._util import program
+from .._util.children import ends_with_this
 from ..errors import FederatedError
 
 T = TypeVar("T")
@@ -116,7 +116,7 @@ class Conversation:
         self, arguments: Sequence[str], env: dict[str, str], on_event: Callable[[dict[str, Any]], None]
     ) -> None:
         self.process = subprocess.Popen(
-            [_program.path(), *arguments, "--worker", "-", "--json"],
+            [program.path(), *arguments, "--worker", "-", "--json"],
             env=env,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -188,7 +188,7 @@ class Conversation:
         status = self.process.wait()
         self.listeners[1].join(5)
         if status != 0:
-            raise FederatedError(_program.reason("".join(self.last_words)) or f"fed exited with status {status}")
+            raise FederatedError(program.reason("".join(self.last_words)) or f"fed exited with status {status}")
 
     def request_charge(self, task: dict[str, str]) -> None:
         """Have fed charge the privacy ledger, now that the task is accepted. If it cannot, it cancels the task."""

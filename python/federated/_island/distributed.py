@@ -22,9 +22,9 @@ import torch.distributed
 from safetensors.numpy import load_file
 from transformers import TrainerCallback
 
-from .._models.model import Arrays
 from ..errors import ModelError
 from .conversation import TAKEN_BACK, Cancelled, Conversation
+from .models.model import Arrays
 from .worker import Worker, say
 
 T = TypeVar("T")

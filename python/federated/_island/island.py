@@ -8,11 +8,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .. import _program
-from .._models import adapt
-from .._values import plain
+from .._util import program
+from .._util.values import plain
 from ..errors import FederatedError
 from .conversation import Conversation
+from .models import adapt
 from .worker import Evaluate, Train, Worker, say
 
 __all__ = ["Evaluate", "Island", "Train", "Worker"]
@@ -50,7 +50,7 @@ class Island:
         self._options = {"url": url, **options}
         self._env = {**os.environ, **{name: str(plain(value)) for name, value in (env or {}).items()}}
         if dsn is not None:
-            self._options["dsn"], secret = _program.without_password(dsn)
+            self._options["dsn"], secret = program.without_password(dsn)
             self._env.update(secret)
 
     def _arguments(self, workload: str, samples: int | None = None) -> list[str]:
@@ -69,7 +69,7 @@ class Island:
             # An Island does not use the saved login.
             chosen["dsn"] = ""
         env = self._env if member is None else {**self._env, "FED_MEMBER": member}
-        _program.run("model", "export", workload, str(path), *flags(chosen), env=env)
+        program.run("model", "export", workload, str(path), *flags(chosen), env=env)
 
     def run(
         self,

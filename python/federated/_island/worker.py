@@ -21,13 +21,13 @@ from typing import Any
 import numpy as np
 from safetensors.numpy import load_file, save_file
 
-from .._models.model import Arrays, Model, is_a, some
-from .._models.task import Task, numbers
-from .._progress import erase_bar
-from .._text import print_wrapped
-from .._values import count, is_number, need_function, whole
+from .._util.progress import erase_bar
+from .._util.text import print_wrapped
+from .._util.values import count, is_number, need_function, whole
 from ..errors import ModelError
 from .conversation import TAKEN_BACK, Cancelled, Conversation
+from .models.model import Arrays, Model, is_a, some
+from .task import Task, numbers
 
 Train = Callable[[Any, Task], Any]
 Evaluate = Callable[..., Any]

@@ -17,7 +17,7 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
-from .._json import parse_json
+from .._util.json import parse_json
 from ..errors import FederatedError
 from .completions import CompletionWriter, server_event
 from .guard import Guard, error_document, error_response, json_response

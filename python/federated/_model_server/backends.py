@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from typing import Any
 
-from .._data import Sheet
-from .._data.sheet import WARNING
-from .._files import memory_file
-from .._results.predictions import Prediction, refused, result_for, sheet_of_records
+from .._read import Sheet
+from .._read.sheet import WARNING
+from .._use.predictors.base import Prediction, refused, result_for, sheet_of_records
+from .._util.files import memory_file
 from ..errors import FederatedError
 from .queries import MAX_BODY_BYTES, MAX_IMAGE_BODY_BYTES, MAX_TOKENS, Query, Slot, internal_error
 

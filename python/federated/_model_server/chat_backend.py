@@ -7,12 +7,12 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from .._data.decoding import HALF_PAIR, has_half_pair
-from .._results.chat_predictor import KEYWORD, ChatPredictor, Questions
-from .._results.generation.continuous import ContinuousBatch, shared_prefix
-from .._results.generation.drafts import AnswerDraft
-from .._results.predictions import Prediction, refused, result_for
-from .._results.schema_checks import checked, require_positions
+from .._read.formats.decoding import HALF_PAIR, has_half_pair
+from .._use.generation.continuous import ContinuousBatch, shared_prefix
+from .._use.generation.drafts import AnswerDraft
+from .._use.predictors.base import Prediction, refused, result_for
+from .._use.predictors.chat import KEYWORD, ChatPredictor, Questions
+from .._use.predictors.schema_checks import checked, require_positions
 from ..errors import FederatedError
 from .backends import Backend
 from .queries import MAX_TOKENS, Query, Slot

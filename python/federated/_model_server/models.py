@@ -10,15 +10,15 @@ from pathlib import Path
 from threading import Event, Thread
 
 from .._bases.memory import free_memory
-from .._results.chat_predictor import ChatPredictor
-from .._results.origins import origin_of
-from .._results.table_predictor import Predictor
-from .._results.text_predictor import BaseTextPredictor
 from .._site.model.install import installed
 from .._site.model.loading import load_folder, saved_model
 from .._site.model.lookup import folder_in_use, site_of
 from .._site.site import Site
-from .._text import print_wrapped, warn
+from .._use.origins import origin_of
+from .._use.predictors.chat import ChatPredictor
+from .._use.predictors.table import Predictor
+from .._use.predictors.text import BaseTextPredictor
+from .._util.text import print_wrapped, warn
 from ..errors import FederatedError
 from .backends import Backend, ImageBackend, TextBackend
 

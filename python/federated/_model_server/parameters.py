@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from .._declaration import Declaration
-from .._results.chat_predictor import KEYWORD, ChatPredictor
-from .._results.predictions import ALLOWANCES
+from .._use.predictors.base import ALLOWANCES
+from .._use.predictors.chat import KEYWORD, ChatPredictor
+from .._workload.declaration import Declaration
 from .models import ServedModel
 from .queries import MAX_ROWS, HttpError, Query, invalid
 

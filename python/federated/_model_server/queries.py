@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from .._results.predictions import Prediction
-from .._text import print_wrapped
+from .._use.predictors.base import Prediction
+from .._util.text import print_wrapped
 from ..errors import FederatedError
 
 MAX_BODY_BYTES, MAX_IMAGE_BODY_BYTES = 4 * 2**20, 32 * 2**20

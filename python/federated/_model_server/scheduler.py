@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from queue import SimpleQueue
 from threading import Thread
 
-from .._progress import hiding_progress
+from .._util.progress import hiding_progress
 from ..errors import FederatedError
 from .backends import Backend
 from .queries import HttpError, Query, Slot, internal_error

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import numpy as np
 
-from .._data.cells import Array
+from .._read.cells import Array
 from .folder import write_file
 
 # A site is not told when a session ends, so it keeps the newest ones.

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from .._connections.coordinator import OVER, Coordinator
+from .._client.connections.coordinator import OVER, Coordinator
+from .._island.task import Task
 from .._island.worker import Train
-from .._models.task import Task
 from .._version import VERSION
 from .dataset import Reading, file_digest
 from .folder import Folder

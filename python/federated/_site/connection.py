@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .. import _program
-from .._connections import trial
-from .._connections.coordinator import Coordinator
-from .._connections.web import Web
+from .._client.connections import trial
+from .._client.connections.coordinator import Coordinator
+from .._client.connections.web import Web
+from .._util import program
 from ..errors import NO_CONNECTION, FederatedError
 from .folder import Folder, read_json, write_file, write_json
 from .invitation import connect_as_invited, connect_unverified, fetch_invitation, tls_context
@@ -140,7 +140,7 @@ class Connection:
             write_file(self.folder.ca, ca)
             arguments += ["--ca-file", str(self.save_ca_bundle())]
         arguments += ["--capabilities", json.dumps(capabilities)]
-        _program.run("island", "enroll", *arguments, given=invitation["invite"])
+        program.run("island", "enroll", *arguments, given=invitation["invite"])
         self.folder.login.unlink(missing_ok=True)
 
 

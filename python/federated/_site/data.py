@@ -16,20 +16,20 @@ from typing import TYPE_CHECKING, Any, cast
 
 from .._bases.loading import choose_device
 from .._bases.memory import free_memory
+from .._client.connections.coordinator import Coordinator
 from .._client.versions import training_at
-from .._collector import freeze_imports
-from .._connections.coordinator import Coordinator
-from .._data import Sheet
-from .._data.conversations.decisions import completed, decisions_in, without_decisions
-from .._data.decoding import EncodingError
-from .._data.memory import memory_errors_explained
-from .._data.sheet import Doubt
-from .._data.tenant_ids import true_id
 from .._island.island import show_event
+from .._island.models import Model, adapt
+from .._island.task import Task
 from .._island.worker import Declined, Evaluate, Train, Worker
-from .._models import Model, adapt
-from .._models.task import Task
-from .._text import one_line, say
+from .._read import Sheet
+from .._read.conversations.decisions import completed, decisions_in, without_decisions
+from .._read.formats.decoding import EncodingError
+from .._read.memory import memory_errors_explained
+from .._read.sheet import Doubt
+from .._read.tenant_ids import true_id
+from .._util.collector import freeze_imports
+from .._util.text import one_line, say
 from ..errors import FederatedError
 from ..recipes import recipe_in
 from ..recipes.context import rebind

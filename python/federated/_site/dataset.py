@@ -14,13 +14,13 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .._data import Row, Sheet
-from .._data.folders import table_parts
-from .._data.memory import memory_errors_explained
-from .._data.numbers import is_missing
-from .._data.sheet import GROUP
-from .._data.summary import by_cause
-from .._text import one_line, short_list
+from .._read import Row, Sheet
+from .._read.folders import table_parts
+from .._read.memory import memory_errors_explained
+from .._read.parsing.numbers import is_missing
+from .._read.sheet import GROUP
+from .._read.summary import by_cause
+from .._util.text import one_line, short_list
 from ..recipes.protocol import ExactFit, TableRecipe
 
 if TYPE_CHECKING:
@@ -92,7 +92,7 @@ class Reading:
     @cached_property
     def evaluated(self) -> Examples:
         """The examples, with the test rows among the held-out ones. Nothing may divide them anew for training."""
-        from ..recipes.examples import ExampleArray
+        from .._read.split import ExampleArray
 
         if self.test is None:
             return self.examples

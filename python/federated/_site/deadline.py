@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-from .._text import duration
+from .._util.text import duration
 from .consent.changes import usable
 from .settings import Settings
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from .._data.sheet import Doubt, Question
-from .._text import one_line
+from .._read.sheet import Doubt, Question
+from .._util.text import one_line
 from ..errors import FederatedError
 from . import new_rows, service
 from .consent import gaps

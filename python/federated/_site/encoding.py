@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from .._data import decoding
-from .._data.sheet import GROUP
-from .._text import one_line
+from .._read.formats import decoding
+from .._read.sheet import GROUP
+from .._util.text import one_line
 from ..errors import FederatedError
 from . import new_rows
 from .data import MemberData, SiteData

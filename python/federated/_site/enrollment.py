@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from .._connections import trial
-from .._text import one_line, shell_words
-from .._training import TrainingSpec
+from .._client.connections import trial
+from .._util.text import one_line, shell_words
+from .._workload.training import TrainingSpec
 from ..errors import FederatedError
 from .consent import policy
 from .folder import full_name, read_json, root, write_json

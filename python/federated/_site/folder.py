@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 from typing import IO, Any
 
-from .._files import replacing
+from .._util.files import replacing
 from ..errors import FederatedError
 
 

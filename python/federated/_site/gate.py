@@ -12,11 +12,11 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from .. import _program
-from .._connections.coordinator import Coordinator
-from .._declaration import Declaration
-from .._training import RECIPE_CONTENTS
+from .._client.connections.coordinator import Coordinator
+from .._util import program
 from .._version import VERSION
+from .._workload.declaration import Declaration
+from .._workload.training import RECIPE_CONTENTS
 from ..errors import FederatedError
 from .consent import policy, units
 from .folder import Folder, write_json
@@ -109,7 +109,7 @@ class Gate:
     def ask_all(self, *requests: Mapping[str, Any]) -> list[Any]:
         """Return the replies to several requests, for which fed starts only once."""
         lines = "\n".join(json.dumps({"policy": self.rules, **request}) for request in requests)
-        return [json.loads(line) for line in _program.run("island", "gate", given=lines).splitlines()]
+        return [json.loads(line) for line in program.run("island", "gate", given=lines).splitlines()]
 
     def write_policy(self, folder: Folder) -> Path:
         """Write the terms for fed island run, and return their file."""

@@ -19,12 +19,12 @@ from typing import Any
 
 import torch
 
+from .._evaluate.memorisation.probes import Probe
+from .._evaluate.memorisation.recital import RecitalTest, memorised
 from .._evaluate.protection import Protection
+from .._island.task import Task
 from .._island.worker import Declined, Train
-from .._models.task import Task
-from .._text import say
-from ..recipes.chat.memorisation.probes import Probe
-from ..recipes.chat.memorisation.recital import RecitalTest, memorised
+from .._util.text import say
 from ..recipes.chat.recipe import Chat
 from ..recipes.loop import continued_batches, local_steps, step_count
 from .members import Member

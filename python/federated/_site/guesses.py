@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from .._data.conversations.units import PERSON, person_answer
-from .._text import shell_words
+from .._read.conversations.units import PERSON, person_answer
+from .._util.text import shell_words
 from . import service
 from .dataset import Reading
 from .site import Site

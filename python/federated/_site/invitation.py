@@ -9,8 +9,8 @@ import re
 import ssl
 from typing import Any
 
-from .._connections import trial
-from .._connections.web import Web
+from .._client.connections import trial
+from .._client.connections.web import Web
 from ..errors import FederatedError
 
 
@@ -41,7 +41,7 @@ def tls_context(cas: str | None) -> ssl.SSLContext | None:
 
 
 def connect_as_invited(url: str, code: str) -> trial.TrialDatabase:
-    """Log in to fed serve with the role and password that _serve/trial.sql derives from the code."""
+    """Log in to fed serve with the role and password that _local/fed_serve/trial.sql derives from the code."""
     role = f"invited:{code_digest('place', code).hex()[:32]}"
     try:
         return trial.TrialDatabase(url, role, code_digest("password", code).hex())

@@ -8,9 +8,9 @@ import shutil
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from .. import _program
-from .._connections.coordinator import Coordinator
-from .._text import say
+from .._client.connections.coordinator import Coordinator
+from .._util import program
+from .._util.text import say
 from ..errors import FederatedError
 from .folder import read_json, write_json
 from .site import Site, folders_of
@@ -28,7 +28,7 @@ def create_key(site: Site) -> None:
         shutil.copy(other.identity, new)
         shutil.copy(other.public_key, folder.public_key)
     else:
-        folder.public_key.write_text(_program.run("island", "keygen", str(new)))
+        folder.public_key.write_text(program.run("island", "keygen", str(new)))
     new.rename(folder.identity)
 
 
@@ -94,7 +94,7 @@ def word(number: int) -> str:
 
 def trust(site: Site, keys: Iterable[str]) -> None:
     for key in unverified(site, keys):
-        _program.run("island", "trust", str(site.folder.trust), f"site-{key[:16]}", key)
+        program.run("island", "trust", str(site.folder.trust), f"site-{key[:16]}", key)
     # The Island reports them too, but later: a session that starts at once would warn of unverified keys.
     with contextlib.suppress(FederatedError, OSError):
         site.connection.open().call("report_trust", keys=f"\\x{''.join(read_json(site.folder.trust).values())}")

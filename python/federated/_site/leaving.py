@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 
-from .._text import one_line
+from .._util.text import one_line
 from ..errors import FederatedError
 from . import service
 from .budget import ledger

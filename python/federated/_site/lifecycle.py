@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from .._connections import trial
-from .._connections.coordinator import OutdatedCoordinator
-from .._text import print_wrapped, say, warn
+from .._client.connections import trial
+from .._client.connections.coordinator import OutdatedCoordinator
+from .._util.text import print_wrapped, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, runner, service
 from .budget import accounts, caps, describe

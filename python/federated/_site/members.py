@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 
-from .._connections.coordinator import OVER, Coordinator
+from .._client.connections.coordinator import OVER, Coordinator
 from ..errors import FederatedError
 from .folder import Folder
 from .journal import Journal

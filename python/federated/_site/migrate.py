@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from .._data.schema import parsed_schema
-from .._training import Input, TrainingSpec
+from .._workload.schema import parsed_schema
+from .._workload.training import Input, TrainingSpec
 from ..errors import FederatedError
 from .folder import Folder, joined_folders, read_json, root, write_file
 from .journal import Journal

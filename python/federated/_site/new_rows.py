@@ -17,11 +17,11 @@ from typing import Any
 
 import numpy as np
 
-from .._data.cells import Array
-from .._data.losses import Kind, Loss
-from .._data.sheet import ALSO_TRAINED, BAD_ANSWER, MIN_DOUBTED_VALUES, ONLY_NOTES, values_key
-from .._data.summary import by_cause
-from .._text import one_line
+from .._read.cells import Array
+from .._read.losses import Kind, Loss
+from .._read.sheet import ALSO_TRAINED, BAD_ANSWER, MIN_DOUBTED_VALUES, ONLY_NOTES, values_key
+from .._read.summary import by_cause
+from .._util.text import one_line
 from .dataset import Reading
 from .folder import Folder, read_json, write_json
 

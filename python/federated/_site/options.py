@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from .._data.sheet import MAP, VALUES
-from .._data.tenants import PLACEHOLDER
-from .._text import shell_words
+from .._read.sheet import MAP, VALUES
+from .._read.tenants import PLACEHOLDER
+from .._util.text import shell_words
 from ..errors import FederatedError
 from .budget import accounts
 from .consent import policy

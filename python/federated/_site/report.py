@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
 
+from .._client.connections.coordinator import Coordinator
 from .._client.display import basis_words, lost, metric_words
-from .._connections.coordinator import Coordinator
-from .._text import one_line
+from .._util.text import one_line
 from ..errors import NO_CONNECTION, FederatedError
 from . import guesses, keys, leaving, lifecycle, memorised, new_rows, runner, service
 from .budget import accounts, describe, readiness, repair

@@ -18,12 +18,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, NoReturn
 
-from .._connections.coordinator import Coordinator
-from .._connections.trial import LoginRefused
+from .._client.connections.coordinator import Coordinator
+from .._client.connections.trial import LoginRefused
 from .._island.conversation import TAKEN_BACK, Conversation
 from .._island.worker import Declined
-from .._signals import resending_lost
-from .._text import WARNING_FILTER, one_line, print_wrapped, say, shell_words
+from .._util.signals import resending_lost
+from .._util.text import WARNING_FILTER, one_line, print_wrapped, say, shell_words
 from ..errors import FederatedError
 from . import checkpoints, keys, service
 from .budget import accounts, describe, repair

@@ -13,8 +13,8 @@ from typing import Any
 
 import numpy as np
 
-from .._data.schema import parsed_schema
-from .._declaration import JSON, LABEL, Declaration
+from .._workload.declaration import JSON, LABEL, Declaration
+from .._workload.schema import parsed_schema
 
 # An Island answers at most so many rows. fed's gate withholds the scores of fewer persons.
 MAX_ROWS, MIN_PERSONS = 200, 10

@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from .._text import one_line, print_wrapped
+from .._util.text import one_line, print_wrapped
 from ..errors import FederatedError
 from .dataset import CONNECTION
 from .folder import write_file

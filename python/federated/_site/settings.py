@@ -15,11 +15,11 @@ from pathlib import Path
 from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
-from .._data.schema import parsed_schema
-from .._declaration import JSON, LABEL
 from .._evaluate.protection import Protection
-from .._results.unmerged import can_stay_unmerged
-from .._training import TrainingSpec
+from .._use.unmerged import can_stay_unmerged
+from .._workload.declaration import JSON, LABEL
+from .._workload.schema import parsed_schema
+from .._workload.training import TrainingSpec
 from ..errors import FederatedError
 from .folder import Folder, write_json
 from .journal import Journal

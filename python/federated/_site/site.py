@@ -8,10 +8,10 @@ from functools import partial
 from itertools import starmap
 from typing import Any
 
-from .._base_transfer.download import download_base, is_missing, needs_coordinator
 from .._bases.files import fetch_by_name
-from .._connections.coordinator import Coordinator
-from .._text import warn
+from .._client.base_transfer.download import download_base, is_missing, needs_coordinator
+from .._client.connections.coordinator import Coordinator
+from .._util.text import warn
 from ..errors import FederatedError
 from .connection import Connection
 from .consent import policy

@@ -17,19 +17,19 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from safetensors.numpy import load_file
 
-from .._data import Row, Sheet
-from .._data.cells import Array
-from .._declaration import JSON, LABEL
-from .._progress import progress
-from .._results.adapter_files import is_trained_adapter
-from .._results.answer_scores import exact_matches
-from .._results.chat_predictor import ChatPredictor
-from .._results.generation.running import batch_limits
-from .._results.predict_options import PredictOptions
-from .._results.prompts import with_system
-from .._results.scoring.answer_scorecard import AnswerScorecard
-from .._results.scoring.texts import rouge_l
+from .._evaluate.scoring.answer_scores import exact_matches
+from .._evaluate.scoring.texts import rouge_l
+from .._read import Row, Sheet
+from .._read.cells import Array
+from .._use.exports.adapter_files import is_trained_adapter
+from .._use.generation.running import batch_limits
+from .._use.predictors.chat import ChatPredictor
+from .._use.predictors.options import PredictOptions
+from .._use.predictors.prompts import with_system
+from .._use.scorecards.answer_scorecard import AnswerScorecard
+from .._util.progress import progress
 from .._version import VERSION
+from .._workload.declaration import JSON, LABEL
 from . import base_losses
 from .consent.changes import definition
 from .folder import read_json

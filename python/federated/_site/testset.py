@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from .._data import Question
-from .._data.cells import Array
-from .._data.example import Example
-from .._data.sheet import WARNING
-from .._data.summary import by_cause
-from .._text import one_line
+from .._read import Question
+from .._read.cells import Array
+from .._read.example import Example
+from .._read.sheet import WARNING
+from .._read.summary import by_cause
+from .._util.text import one_line
 from ..errors import FederatedError
 from . import dataset
 from .dataset import Reading
@@ -30,7 +30,7 @@ MAX_CAUSES = 5
 
 def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings) -> Reading:
     """Return the reading with the rows of the site's test file, if it has one."""
-    from ..recipes.examples import all_held_out, divided, reading_test_set
+    from .._read.split import all_held_out, divided, reading_test_set
     from ..recipes.recipe import copy_of
 
     if not settings.test:
@@ -59,7 +59,7 @@ def overlap(recipe: Recipe, test: Examples, own: Examples) -> Array:
 
     Its held-out rows count too. A cross-validation trains on them, and a copy would be evaluated twice.
     """
-    from ..recipes.examples import ExampleArray
+    from .._read.split import ExampleArray
 
     if len(test.held_out_groups) != len(test.held_out) or len(own.groups) != len(own.trained):
         raise FederatedError("--test needs a recipe that splits with hold_out(), to find the rows that are trained on")

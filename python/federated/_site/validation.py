@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
+from .._island.task import Task, numbers
 from .._island.worker import Declined, Evaluate
-from .._models.task import Task, numbers
-from .._text import say
+from .._util.text import say
 from ..recipes.protocol import ExactFit
 from . import base_losses
 from .consent.policy import in_force
@@ -106,7 +106,7 @@ class Turn:
         return self.folder.evaluations / f"{file_digest(self.model, hashlib.sha256(state.encode()).digest())}.json"
 
     def examples(self) -> Examples:
-        from ..recipes.examples import all_held_out, fold_of
+        from .._read.split import all_held_out, fold_of
 
         # A fold trains on held-out rows too, so it must not get the test rows.
         data = self.reading.examples if self.fold else self.reading.evaluated

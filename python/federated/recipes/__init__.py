@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from .._bases import describe
-from .._data.sheet import FileLine, Row, Sheet
-from .._training import DESCRIPTORS, TrainingSpec, descriptor_named
+from .._read.sheet import FileLine, Row, Sheet
+from .._read.split import Examples, split
 from .._version import REQUIRES_FED
+from .._workload.training import DESCRIPTORS, TrainingSpec, descriptor_named
 from ..errors import NEEDED, FederatedError
 from .context import SiteContext
-from .examples import Examples, split
 
 if TYPE_CHECKING:
     from .recipe import Recipe, steps

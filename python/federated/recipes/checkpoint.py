@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 
 import torch
 
-from .._files import replacing
-from .._text import say, warn
+from .._util.files import replacing
+from .._util.text import say, warn
 
 INTERVAL_SECONDS = 180.0
 

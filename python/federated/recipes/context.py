@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Protocol
 
-from .._training import TrainingSpec
+from .._workload.training import TrainingSpec
 
 
 @dataclass(frozen=True, kw_only=True)

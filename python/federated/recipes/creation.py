@@ -11,12 +11,12 @@ import torch
 from .._bases.layers import ALL_LINEAR
 from .._bases.memory import is_out_of_memory
 from .._bases.weight_size import weight_rms
-from .._data.schema import parsed_schema
-from .._declaration import TEXT
-from .._progress import progress
-from .._text import one_line, warn
-from .._training import TrainingSpec, descriptor_of
-from .._values import plain
+from .._util.progress import progress
+from .._util.text import one_line, warn
+from .._util.values import plain
+from .._workload.declaration import TEXT
+from .._workload.schema import parsed_schema
+from .._workload.training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 from . import recipe_of
 from .lora import requested_targets

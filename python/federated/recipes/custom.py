@@ -14,7 +14,7 @@ import torch
 
 from .._bases import load, precision
 from .._bases.hub_kernels import without_hub_kernels
-from .._models.task import Task
+from .._island.task import Task
 from .recipe import Recipe
 
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .._data.sheet import NO_GROUP
-from .._text import shell_words
-from .._training import Input, descriptor_named
+from .._read.sheet import NO_GROUP
+from .._util.text import shell_words
+from .._workload.training import Input, descriptor_named
 from ..errors import FederatedError
 from . import describe, new_training, recipe_class, recipe_of
 

@@ -10,13 +10,13 @@ from statistics import median
 from typing import Any
 
 from .._bases.files import place
-from .._data import Question
-from .._data.declared import unnest
-from .._data.documents.formats import DOCUMENT_SUFFIXES
-from .._data.folders import is_parquet_folder, table_parts
-from .._data.numbers import is_number
-from .._data.sheet import FILE_ANSWERS
-from .._data.values import Pairs, cell_text, decoded
+from .._read import Question
+from .._read.documents.formats import DOCUMENT_SUFFIXES
+from .._read.folders import is_parquet_folder, table_parts
+from .._read.parsing.numbers import is_number
+from .._read.sheet import FILE_ANSWERS
+from .._read.values import Pairs, cell_text, decoded
+from .._workload.declared import unnest
 from ..errors import FederatedError
 from .drafts import DraftSample
 from .table.draft import Wishes, column_of, draft, read_sample

@@ -12,13 +12,13 @@ import numpy as np
 import torch
 
 from .._bases.memory import free_memory, is_out_of_memory
-from .._data.cells import Array
-from .._models.modules import report_step
-from .._models.task import Task
-from .._progress import progress
-from .._text import say, warn
+from .._island.models.modules import report_step
+from .._island.task import Task
+from .._read.cells import Array
+from .._read.split import ExampleArray, take
+from .._util.progress import progress
+from .._util.text import say, warn
 from .checkpoint import Checkpoint
-from .examples import ExampleArray, take
 
 T = TypeVar("T")
 # The share of a round's steps in which the learning rate rises. The optimizer starts anew in each round, and its first

@@ -12,9 +12,9 @@ from .._bases.fallback import with_cpu_fallback
 from .._bases.loading import device_name, has_native_bf16, leave_gpu, may_leave_gpu
 from .._bases.memory import free_memory, is_out_of_memory
 from .._bases.widening import compute_in_float32
-from .._data.memory import available_memory
-from .._models.model import is_a
-from .._text import warn
+from .._island.models.model import is_a
+from .._read.memory import available_memory
+from .._util.text import warn
 from ..errors import FederatedError
 from .loop import MemoryBudget, Objective, computed_lengths, lengths_of, weights_of
 

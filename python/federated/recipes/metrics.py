@@ -8,9 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from .._data.classes import Lookup, loose_name
-from .._evaluate.statistics import Array
-from .._evaluate.statistics.ranks import auc
+from .._read.parsing.classes import Lookup, loose_name
+from .._util.statistics import Array
+from .._util.statistics.ranks import auc
 from ..errors import FederatedError
 
 # Names that mark the positive one of two classes.

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from .._evaluate.statistics import Array
+from .._util.statistics import Array
 from .persons import person_numbers
 from .sums import MAX_MOMENT
 

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from .._data import Sheet
-from .._data.conversations.helpdesk import field_name
-from .._data.numbers import is_missing
-from .table.column_names import hints_of
+from .._read import Sheet
+from .._read.column_names import hints_of
+from .._read.conversations.helpdesk import field_name
+from .._read.parsing.numbers import is_missing
 from .table.people import MANY_VALUES
 
 # This many rows show a repeated identifier even in a shuffled table of millions.

@@ -7,9 +7,9 @@ from typing import Any
 
 import numpy as np
 
-from .._data.cells import Array
-from .._data.classes import plain_class
-from .._data.numbers import is_missing
+from .._read.cells import Array
+from .._read.parsing.classes import plain_class
+from .._read.parsing.numbers import is_missing
 
 
 def person_key(cell: Any) -> str:

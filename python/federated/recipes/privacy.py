@@ -15,10 +15,10 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from .._data.example import Example
-from .._models.task import Task, declare_content
-from .._progress import tracked
-from .._training import TRAINS
+from .._island.task import Task, declare_content
+from .._read.example import Example
+from .._util.progress import tracked
+from .._workload.training import TRAINS
 from ..errors import FederatedError
 from .clipping import ROWS_AT_ONCE, Unit, clip_factors, parts
 from .loop import micro_batches

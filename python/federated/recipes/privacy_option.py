@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from .._training import ADAPTER, TRAINS, descriptor_named
+from .._workload.training import ADAPTER, TRAINS, descriptor_named
 from ..errors import FederatedError
 
 # A custom recipe can have further ones.

@@ -17,12 +17,12 @@ from ..errors import FederatedError
 if TYPE_CHECKING:
     import torch
 
-    from .._data import Sheet
-    from .._models.task import Task
-    from .._training import TrainingSpec
+    from .._island.task import Task
+    from .._read import Sheet
+    from .._read.split import Examples
+    from .._workload.training import TrainingSpec
     from .clipping import Descent
     from .context import SiteContext
-    from .examples import Examples
     from .sums import Predictions
 
 

@@ -12,17 +12,17 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from .._data import Question
-from .._data.answer_kinds import drafted_kind, kind_of
-from .._data.identifiers import KINDS, Detector, plain
-from .._data.sheet import WARNING
-from .._data.summary import by_cause
-from .._declaration import Declaration
-from .._text import one_line, short_list, size_text
-from .._training import TrainingSpec, descriptor_named
+from .._protect.detectors.identifiers import KINDS, Detector, plain
+from .._read import Question
+from .._read.sheet import WARNING
+from .._read.split import reading_test_set, serialized
+from .._read.summary import by_cause
+from .._util.text import one_line, short_list, size_text
+from .._workload.answer_kinds import drafted_kind, kind_of
+from .._workload.declaration import Declaration
+from .._workload.training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
 from . import recipe_class, recipe_of
-from .examples import reading_test_set, serialized
 
 MAX_EXAMPLES, MAX_FILE_BYTES = 10_000, 20_000_000
 # The answers are sent to the coordinator with the workload's definition, and each site stores them.

@@ -15,16 +15,16 @@ import torch
 from .._bases import device, fetch, precision
 from .._bases.loading import device_memory, has_native_bf16, load_for_training
 from .._bases.shared import shared
-from .._data import Question, Sheet, read
-from .._data.numbers import is_missing
-from .._data.sheet import GROUP, NO_GROUP
-from .._models.task import Task
-from .._progress import progress
-from .._training import TrainingSpec
+from .._island.task import Task
+from .._read import Question, Sheet, read
+from .._read.parsing.numbers import is_missing
+from .._read.sheet import GROUP, NO_GROUP
+from .._read.split import Examples, split
+from .._util.progress import progress
+from .._workload.training import TrainingSpec
 from ..errors import FederatedError
 from .clipping import Descent, clipped_sum, trainable
 from .context import SiteContext
-from .examples import Examples, split
 from .loop import MemoryBudget, mean_loss, steps, train_round
 from .memory import fit, make_room, transformer_of
 from .persons import person_key

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from .._evaluate.statistics import Array
-from .._evaluate.statistics.ranks import auc, auc_influence
+from .._util.statistics import Array
+from .._util.statistics.ranks import auc, auc_influence
 from .metrics import UNKNOWN, YES, label_accuracies
 from .persons import person_numbers, persons_by_cell
 

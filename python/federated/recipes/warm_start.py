@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from .._read.split import Examples
 from ..errors import FederatedError
-from .examples import Examples
 from .loop import train_round
 from .recipe import Recipe, copy_of
 

@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 
 import federated
-from federated._simulation import cluster as clusters
-from federated._simulation.cluster import Cluster
+from federated._local import cluster as clusters
+from federated._local.cluster import Cluster
 from support.waiting import PATIENCE
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[3]))

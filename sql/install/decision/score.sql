@@ -1,7 +1,7 @@
 -- The score of a declared task: its figures, and its place in the decision and the judgement.
 --
 -- All figures are derived here, once, when the round closes. They equal those of "fed ask" on the union of the sites'
--- rows (python/federated/_results/scoring/measures.py). A person counts as one observation in every interval.
+-- rows (python/federated/_evaluate/scoring/measures.py). A person counts as one observation in every interval.
 
 CREATE OR REPLACE FUNCTION federated.clustered_mean(w numeric, x numeric, ww numeric, wx numeric, xx numeric,
 													OUT mean float8, OUT variance float8, OUT units float8)

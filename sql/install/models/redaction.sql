@@ -1,6 +1,7 @@
 -- What a model card says about redaction. The coordinator knows what a workload demanded, but not what a site chose.
 --
--- The rule for "x-personal" is that of python/federated/_data/schema/schema.py. test_card_redaction.py compares them.
+-- The rule for "x-personal" is that of python/federated/_workload/schema/schema.py.
+-- test_card_redaction.py compares them.
 -- A shape is one form that the value at a "path" can have. Its "parts" are the subschemas that all apply to it, and
 -- those in "pending" still have to be added. Each is named by its JSON Pointer, as are the "outer" ones on the way there.
 

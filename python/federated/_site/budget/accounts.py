@@ -10,9 +10,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ... import _program
-from ..._text import say
-from ..._training import TRAINS
+from ..._util import program
+from ..._util.text import say
+from ..._workload.training import TRAINS
 from ...errors import FederatedError
 from ..consent import policy, wording
 from ..consent.wording import EXCEPTIONS
@@ -56,7 +56,7 @@ def tenants_have_spent(workload: str) -> bool:
 def spent(own: Mapping[str, Any]) -> dict[str, float]:
     """Return what the workload of these terms, and all workloads together, have spent on their data."""
     names = ledger.names_of(own["dataset"]) if ledger.entries() else []
-    totals = [json.loads(_program.run("island", "budget", json.dumps({**own, "dataset": name}))) for name in names]
+    totals = [json.loads(program.run("island", "budget", json.dumps({**own, "dataset": name}))) for name in names]
     return {key: max((float(one[key]) for one in totals), default=0.0) for key in ("spent", "site_spent")}
 
 

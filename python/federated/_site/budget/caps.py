@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from ..._text import say
+from ..._util.text import say
 from ...errors import FederatedError
 from ..consent import wording
 from ..folder import read_json, root, write_file

@@ -7,7 +7,7 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ..._text import epsilon_text
+from ..._util.text import epsilon_text
 from ...errors import FederatedError
 from ..consent import forms, policy, wording
 from ..gate import Gate

@@ -17,8 +17,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import IO, Any
 
-from ... import _program
-from ..._data.sheet import plain_name
+from ..._read.sheet import plain_name
+from ..._util import program
 from ...errors import FederatedError
 from ..folder import Folder, root, write_file
 from ..members import Member
@@ -79,7 +79,7 @@ def totals(ledger: Path, unit: str, **scope: str) -> dict[str, float]:
     # fed asks for complete terms, but the totals depend on none of these.
     unused = dict.fromkeys(("epsilon", "sampling_rate", "steps", "learning_rate", "clip_norm"), 1)
     terms = {**unused, **scope, "ledger": str(ledger), "unit": unit, "delta": DELTA}
-    return dict(json.loads(_program.run("island", "budget", json.dumps(terms))))
+    return dict(json.loads(program.run("island", "budget", json.dumps(terms))))
 
 
 def hashed(dataset: str) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..._data.conversations.units import EACH_ROW
+from ..._read.conversations.units import EACH_ROW
 from ..gate import Gate
 from ..site import Site
 from ..status import Readiness, read_status

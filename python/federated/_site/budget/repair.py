@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from ..._text import say
+from ..._util.text import say
 from ..site import Site, readable_sites
 from . import ledger
 from .ledger import dataset_of, scope_of

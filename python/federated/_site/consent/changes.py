@@ -8,11 +8,11 @@ from contextlib import suppress
 from itertools import takewhile
 from typing import Any
 
-from ..._data.schema import schema_changes
-from ..._data.sheet import BAD_ANSWER, FILTER, ONLY_NOTES, plain_name
-from ..._data.summary import by_cause
-from ..._text import one_line
-from ..._training import TrainingSpec
+from ..._read.sheet import BAD_ANSWER, FILTER, ONLY_NOTES, plain_name
+from ..._read.summary import by_cause
+from ..._util.text import one_line
+from ..._workload.schema import schema_changes
+from ..._workload.training import TrainingSpec
 from ...errors import FederatedError
 from ..dataset import Reading, is_query, query_connection
 from ..settings import Baseline, Settings, options_of

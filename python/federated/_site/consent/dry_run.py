@@ -13,12 +13,12 @@ from typing import Any, cast
 from ..._bases.loading import device_name
 from ..._bases.memory import recording_peak, resident_memory
 from ..._bases.widening import storage_type
-from ..._models import Model
-from ..._models.adapters import module_model
-from ..._progress import progress
-from ..._text import duration
+from ..._island.models import Model
+from ..._island.models.adapters import module_model
+from ..._read.split import ExampleArray
+from ..._util.progress import progress
+from ..._util.text import duration
 from ...recipes import Examples, Recipe
-from ...recipes.examples import ExampleArray
 from ...recipes.loop import micro_batches
 from ...recipes.memory import build, has_checkpointing, transformer_of
 from ...recipes.protocol import scaled_config

@@ -12,14 +12,14 @@ from contextlib import suppress
 from dataclasses import replace
 from random import Random
 
-from ..._data import Question, Sheet
-from ..._data.declared import declared_prompts
-from ..._data.field_paths import path_of, walk
-from ..._data.schema import parsed_schema
-from ..._declaration import Declaration
-from ..._notes import WARNING
-from ..._terminal import terminal_size
-from ..._text import say, shell_words, short_list, shortened
+from ..._read import Question, Sheet
+from ..._util.notes import WARNING
+from ..._util.terminal import terminal_size
+from ..._util.text import say, shell_words, short_list, shortened
+from ..._workload.declaration import Declaration
+from ..._workload.declared import declared_prompts
+from ..._workload.field_paths import path_of, walk
+from ..._workload.schema import parsed_schema
 from ...errors import FederatedError
 from ..settings import Settings
 from .forms import detail

@@ -8,9 +8,9 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Mapping, Sequence
 
-from ..._data.sheet import WARNING
-from ..._notes import NoteCode, has_code
-from ..._text import WARNING_FILTER, first_sentence, fitted, one_line
+from ..._read.sheet import WARNING
+from ..._util.notes import NoteCode, has_code
+from ..._util.text import WARNING_FILTER, first_sentence, fitted, one_line
 
 
 class Line(str):

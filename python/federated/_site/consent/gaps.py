@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from ..._data.conversations.units import PERSON, PERSON_SPLIT
-from ..._data.sheet import FILTER, GROUP, NO_GROUP, Doubt, Question, Sheet
-from ..._notes import NoteCode, coded
-from ..._text import shell_words
+from ..._read.conversations.units import PERSON, PERSON_SPLIT
+from ..._read.sheet import FILTER, GROUP, NO_GROUP, Doubt, Question, Sheet
+from ..._util.notes import NoteCode, coded
+from ..._util.text import shell_words
 from ...errors import FederatedError
 from ..budget import ledger
 from ..dataset import Reading, is_query

@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ..._connections.coordinator import Coordinator
+from ..._client.connections.coordinator import Coordinator
 from ...errors import FederatedError
 from ..folder import Folder, read_json, write_json
 

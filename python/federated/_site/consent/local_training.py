@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ..._evaluate.training import MAX_TUNING_ROUNDS
-from ..._text import duration
+from ..._util.text import duration
 from ..settings import Settings
 from .forms import detail, summary
 

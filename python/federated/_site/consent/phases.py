@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from ..._bases.loading import answers_in_float32, device_memory, stored_weights
-from ..._data.memory import size_text
+from ..._read.memory import size_text
 from ...recipes import Recipe
 from ..settings import Settings
 from .forms import detail

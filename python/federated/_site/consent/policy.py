@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ... import _program
-from ..._text import one_line
-from ..._training import TrainingSpec
+from ..._util import program
+from ..._util.text import one_line
+from ..._workload.training import TrainingSpec
 from ...errors import FederatedError
 from ..settings import RECORD_NOISE, SECURE_AGGREGATION, Settings
 
@@ -33,7 +33,7 @@ def read(path: str | Path) -> dict[str, Any]:
     if not isinstance(rules, dict):
         raise FederatedError(f'--policy "{path}" is not a JSON object')
     try:
-        _program.run("island", "policy", str(path))
+        program.run("island", "policy", str(path))
     except FederatedError as error:
         if not str(error).startswith(f"{path}: "):
             raise

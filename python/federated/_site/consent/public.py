@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from ..._data.sheet import WARNING
+from ..._read.sheet import WARNING
 from ...recipes import Examples
 from ...recipes.public import MAX_CORRECTED_TOKENS
 from ..settings import Settings

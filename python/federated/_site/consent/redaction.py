@@ -30,7 +30,7 @@ def loss_text(data: SiteData, learned: float) -> str:
 
 def question(data: SiteData) -> list[str]:
     """Return the paragraphs that end in the question. It recommends redaction unless that would lose much."""
-    from ...recipes.chat.redaction import cost
+    from ..._protect.free_text import cost
 
     settings = data.site.settings
     if settings.is_always_noisy:
@@ -46,7 +46,7 @@ def question(data: SiteData) -> list[str]:
 
 def refusal(data: SiteData) -> str | None:
     """Say why redaction must not be chosen on the owner's behalf, or return None if it is the safe answer."""
-    from ...recipes.chat.redaction import cost
+    from ..._protect.free_text import cost
 
     learned = learned_share(data)
     if learned is None or not cost.is_costly(learned):

@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Any
 from ..._bases import files
 from ..._bases.contents import weights_of
 from ..._bases.loading import stored_weights
-from ..._data.conversations.units import NO_UNIT_NOTE
-from ..._data.sheet import WARNING
-from ..._terminal import terminal_size
-from ..._text import duration, one_line, say, size_text
-from ..._training import RECIPE_CONTENTS, TrainingSpec
+from ..._read.conversations.units import NO_UNIT_NOTE
+from ..._read.sheet import WARNING
+from ..._util.terminal import terminal_size
+from ..._util.text import duration, one_line, say, size_text
+from ..._workload.training import RECIPE_CONTENTS, TrainingSpec
 from ...errors import FederatedError
 from .. import testset
 from ..budget import accounts, describe, readiness, repair
@@ -155,7 +155,7 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
     if private and settings.redacts and settings.requires_record_noise:
         shown = private
     elif private and settings.redacts:
-        from ...recipes.chat.redaction.fields.report import private_session_notes
+        from ..._protect.fields.report import private_session_notes
 
         notes += private_session_notes(private.reading.examples.notes)
         notes.append("Sessions with dp_mode record replace only identifiers, not names. There the model will see:")

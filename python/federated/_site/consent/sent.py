@@ -7,8 +7,8 @@ from dataclasses import replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
-from ..._text import size_text
-from ..._training import DESCRIPTORS, RECIPE_CONTENTS
+from ..._util.text import size_text
+from ..._workload.training import DESCRIPTORS, RECIPE_CONTENTS
 from ...recipes.protocol import ExactFit
 from ..data import SiteData
 from ..gate import Disclosure, Gate, has_only_loss_sums, offers_pairs, scored_task

@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from ..._read.split import take
 from ...recipes import Recipe
-from ...recipes.examples import take
 from ...recipes.loop import computed_lengths, lengths_of, micro_batches
 
 # The typical batch is chosen among this many.

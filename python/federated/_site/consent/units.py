@@ -8,8 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ..._data.conversations.units import UNIT, stored_unit
-from ..._notes import NoteCode, has_code
+from ..._read.conversations.units import UNIT, stored_unit
+from ..._util.notes import NoteCode, has_code
 from ..dataset import Reading
 from ..journal import Journal
 from ..settings import Baseline, Settings

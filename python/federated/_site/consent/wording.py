@@ -6,9 +6,9 @@ import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from ..._data.conversations.layout import NONE
-from ..._data.sheet import GROUP, NO_GROUP
-from ..._text import epsilon_text
+from ..._read.conversations.layout import NONE
+from ..._read.sheet import GROUP, NO_GROUP
+from ..._util.text import epsilon_text
 from ..members import Member
 from ..settings import Settings
 from .forms import detail

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ..._bases.memory import free_memory
-from ..._data import Question
-from ..._text import say
+from ..._read import Question
+from ..._util.text import say
 from ...errors import FederatedError
 from ..consent import policy, screen
 from ..doubts import InDoubt, with_remedy

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from ..._data.conversations.decisions import decisions_in
-from ..._data.sheet import GROUP, MAP
+from ..._read.conversations.decisions import decisions_in
+from ..._read.sheet import GROUP, MAP
 from ...errors import FederatedError
 from .. import dataset, encoding, runner
 from ..consent import gaps

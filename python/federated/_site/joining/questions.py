@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from ..._data import Question
-from ..._data.sheet import Doubt
-from ..._text import say
+from ..._read import Question
+from ..._read.sheet import Doubt
+from ..._util.text import say
 from .. import service
 from ..consent import fields, redaction, units
 from ..options import check_conversations

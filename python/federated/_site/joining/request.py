@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any
 
-from ..._data import Question
+from ..._read import Question
 
 
 class Approver(Enum):

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from ..._data.conversations.units import UNIT
-from ..._data.decoding import sample_line
-from ..._data.sheet import GROUP
-from ..._text import one_line
+from ..._read.conversations.units import UNIT
+from ..._read.formats.decoding import sample_line
+from ..._read.sheet import GROUP
+from ..._util.text import one_line
 from .. import encoding, new_rows, runner, service
 from ..consent import local_training, units
 from ..consent.changes import sharing_changes, source_changes, workload_change

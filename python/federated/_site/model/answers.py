@@ -5,13 +5,13 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from ..._data.conversations.prompts import prompt_of
-from ..._declaration import LABEL
-from ..._evaluate.statistics.means import numbered
-from ..._results.answer_scores import answer_measures, majority, references_of
-from ..._results.answers import Answerer
-from ..._results.scoring.measures import Figure, figures_of
-from ...recipes.examples import Examples
+from ..._evaluate.scoring.answer_scores import answer_measures, majority, references_of
+from ..._evaluate.scoring.measures import Figure, figures_of
+from ..._read.conversations.prompts import prompt_of
+from ..._read.split import Examples
+from ..._use.generation.answers import Answerer
+from ..._util.statistics.means import numbered
+from ..._workload.declaration import LABEL
 
 # A model answers at most so many prompts, and generates at most so many tokens for all of them.
 MAX_EXAMPLES, MAX_TOKENS = 50, 8192

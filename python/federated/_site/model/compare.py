@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from ..._children import ends_with_this
-from ..._connections.coordinator import Coordinator
+from ..._client.connections.coordinator import Coordinator
 from ..._evaluate.audit import forgetting_note, memorisation_note
 from ..._evaluate.report import NAMES, advice, table, untested_note, verdict
-from ..._results.scoring.measures import figure_table
-from ..._text import one_line, say
+from ..._evaluate.scoring.measures import figure_table
+from ..._util.children import ends_with_this
+from ..._util.text import one_line, say
 from ..folder import read_json
 from ..members import Member
 from ..site import Site

@@ -10,9 +10,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ..._data.folders import files_in
-from ..._results.predictor import load
-from ..._training import descriptor_of
+from ..._read.folders import files_in
+from ..._use.predictors.loading import load
+from ..._workload.training import descriptor_of
 from ...errors import FederatedError
 from .. import dataset, testset
 from ..context import context_of

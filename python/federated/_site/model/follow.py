@@ -20,13 +20,13 @@ from ..._bases.files import fetch
 from ..._bases.loading import stored_weights
 from ..._bases.memory import free_memory
 from ..._bases.state import state_folder
+from ..._client.connections.coordinator import Coordinator
 from ..._client.versions import training_at
-from ..._connections.coordinator import Coordinator
-from ..._data.folders import files_in
-from ..._data.memory import available_memory
-from ..._progress import progress
-from ..._results.adapter_files import is_trained_adapter
-from ..._text import one_line, say
+from ..._read.folders import files_in
+from ..._read.memory import available_memory
+from ..._use.exports.adapter_files import is_trained_adapter
+from ..._util.progress import progress
+from ..._util.text import one_line, say
 from ...errors import FederatedError
 from ..consent import guarantees
 from ..consent.changes import definition

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ..._children import ends_with_this
-from ..._text import one_line, say
+from ..._util.children import ends_with_this
+from ..._util.text import one_line, say
 from ..folder import read_json, write_json
 from ..site import Site
 from .install import NEWEST, installed

@@ -12,19 +12,19 @@ from typing import Any
 
 from ..._bases import base_of
 from ..._bases.memory import free_memory
-from ..._data import Sheet
-from ..._data.sheet import MAP, PERCENT, VALUES
-from ..._markdown import markdown
-from ..._results.cards import card_of
-from ..._results.forms import FORMS, unpack
-from ..._results.ollama import into_ollama, model_names
-from ..._results.origins import origin_of, refuse_strangers, replace_export, write_origin
-from ..._results.system_message import write_system
-from ..._results.table_predictor import SITE_ANSWERS
-from ..._results.training_file import RECIPE, training_of, write_training
-from ..._results.unmerged import write_unmerged
-from ..._text import shell_words, warn
-from ..._training import Input, TrainingSpec, descriptor_of
+from ..._read import Sheet
+from ..._read.sheet import MAP, PERCENT, VALUES
+from ..._use.exports.cards import card_of
+from ..._use.exports.formats import FORMS, unpack
+from ..._use.exports.ollama import into_ollama, model_names
+from ..._use.exports.system_message import write_system
+from ..._use.origins import origin_of, refuse_strangers, replace_export, write_origin
+from ..._use.predictors.table import SITE_ANSWERS
+from ..._use.training_file import RECIPE, training_of, write_training
+from ..._use.unmerged import write_unmerged
+from ..._util.markdown import markdown
+from ..._util.text import shell_words, warn
+from ..._workload.training import Input, TrainingSpec, descriptor_of
 from ...errors import FederatedError
 from ...recipes import schema_of
 from ..dataset import is_query

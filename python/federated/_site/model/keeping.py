@@ -12,13 +12,13 @@ from typing import Any, cast
 import numpy as np
 
 from ..._bases.memory import free_memory
+from ..._client.connections.coordinator import Coordinator
 from ..._client.versions import training_at
-from ..._connections.coordinator import Coordinator
-from ..._data.cells import Array
 from ..._evaluate.scores import Scores, recipe_scores
-from ..._evaluate.statistics.means import paired
-from ..._models import Model, adapt
-from ..._results.scoring.measures import LABELS, difference, mean_score, share
+from ..._evaluate.scoring.measures import LABELS, difference, mean_score, share
+from ..._island.models import Model, adapt
+from ..._read.cells import Array
+from ..._util.statistics.means import paired
 from ...errors import FederatedError
 from ...recipes.persons import person_numbers
 from .. import service

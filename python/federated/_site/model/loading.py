@@ -13,14 +13,14 @@ from typing import Any
 from safetensors import SafetensorError, safe_open
 
 from ..._bases.contents import json_object
-from ..._results import predictor
-from ..._results.chat_predictor import ChatPredictor
-from ..._results.origins import PREFIX, origin_of
-from ..._results.prompts import PromptReader
-from ..._results.table_predictor import Predictor
-from ..._results.training_file import COLUMNS, RECIPE, training_of
-from ..._results.unmerged import UNMERGED
-from ..._training import TrainingSpec, descriptor_of
+from ..._use.origins import PREFIX, origin_of
+from ..._use.predictors import loading
+from ..._use.predictors.chat import ChatPredictor
+from ..._use.predictors.prompts import PromptReader
+from ..._use.predictors.table import Predictor
+from ..._use.training_file import COLUMNS, RECIPE, training_of
+from ..._use.unmerged import UNMERGED
+from ..._workload.training import TrainingSpec, descriptor_of
 from ...errors import FederatedError
 from ..site import all_sites, readable_sites
 from .install import installed, site_answers, write_model
@@ -50,7 +50,7 @@ def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = Fals
 
 def load_folder(folder: Path, site_maps: bool = True) -> Any:
     """Return a folder's predictor. A site's own table model gets the maps that the site has now."""
-    loaded = predictor.load(folder)
+    loaded = loading.load(folder)
     if isinstance(loaded, ChatPredictor) and site_maps:
         loaded._reader = prompt_reader(training_of(folder), folder)
     if not isinstance(loaded, Predictor):

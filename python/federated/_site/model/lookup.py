@@ -13,9 +13,9 @@ from typing import Any
 from ..._bases.fallback import with_cpu_fallback
 from ..._bases.files import fetch
 from ..._bases.loading import choose_device, device, load, load_for_training
-from ..._results.forms import open_folder
-from ..._results.system_message import tokenizer_of, write_system
-from ..._text import one_line, print_wrapped, warn
+from ..._use.exports.formats import open_folder
+from ..._use.exports.system_message import tokenizer_of, write_system
+from ..._util.text import one_line, print_wrapped, warn
 from ...errors import FederatedError
 from ..folder import Folder, joined_folders
 from ..site import Site, all_sites

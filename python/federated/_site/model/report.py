@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ..._client.display import confidence
-from ..._tables import Table, table_rows
+from ..._util.tables import Table, table_rows
 from ..dataset import is_query
 from ..settings import Settings
 from .evaluate import current_report, weakness

@@ -20,19 +20,19 @@ import torch
 from safetensors.numpy import load_file
 
 from ..._bases.memory import free_memory
-from ..._collector import defer_full_collections
-from ..._connections.coordinator import Coordinator
+from ..._client.connections.coordinator import Coordinator
 from ..._evaluate.audit import audit, forgetting, forgetting_note, memorisation_note, recital, with_recitals
 from ..._evaluate.held_out import Fold, compare_folds, tuned_fold
 from ..._evaluate.report import shortfall, verdict
 from ..._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
-from ..._models.adapters import module_model
-from ..._models.model import Arrays
-from ..._results.origins import write_origin
-from ..._text import one_line, say
+from ..._island.models.adapters import module_model
+from ..._island.models.model import Arrays
+from ..._read.split import fold_of
+from ..._use.origins import write_origin
+from ..._util.collector import defer_full_collections
+from ..._util.text import one_line, say
 from ...errors import FederatedError
 from ...recipes.context import rebind
-from ...recipes.examples import fold_of
 from ..consent.changes import definition
 from ..consent.local_training import USUAL_ROUNDS, extra_time
 from ..data import MemberData

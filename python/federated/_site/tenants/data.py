@@ -10,18 +10,18 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..._connections.coordinator import Coordinator
-from ..._data import Question, Sheet
-from ..._data.conversations.decisions import completed, decisions_in, without_decisions
-from ..._data.conversations.units import UNIT
-from ..._data.sheet import Doubt, plain_name
-from ..._data.tenant_ids import true_id
-from ..._data.tenants import Source
+from ..._client.connections.coordinator import Coordinator
 from ..._island import worker as workers
 from ..._island.island import show_event
-from ..._models import adapt
-from ..._models.task import Task
-from ..._text import one_line, say
+from ..._island.models import adapt
+from ..._island.task import Task
+from ..._read import Question, Sheet
+from ..._read.conversations.decisions import completed, decisions_in, without_decisions
+from ..._read.conversations.units import UNIT
+from ..._read.sheet import Doubt, plain_name
+from ..._read.tenant_ids import true_id
+from ..._read.tenants import Source
+from ..._util.text import one_line, say
 from ...errors import FederatedError
 from ...recipes.context import rebind
 from .. import dataset
@@ -219,7 +219,7 @@ class TenantData(SiteData):
             yield from self.field_notes()
 
     def field_notes(self) -> Iterator[str]:
-        from ...recipes.chat.redaction.fields.report import tenant_notes
+        from ..._protect.fields.report import tenant_notes
 
         others = (data for data in self.members.values() if data is not self.largest)
         return tenant_notes({true_id(name_of(data)): data.reading.examples.notes for data in others})

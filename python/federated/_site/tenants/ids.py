@@ -7,8 +7,8 @@ import unicodedata
 from collections.abc import Collection, Iterable
 from decimal import MAX_PREC, Context, Decimal
 
-from ..._data.tenant_ids import UUID, bytes_of, id_key, text_of_bytes, true_id
-from ..._text import one_line
+from ..._read.tenant_ids import UUID, bytes_of, id_key, text_of_bytes, true_id
+from ..._util.text import one_line
 from ...errors import FederatedError
 
 # An exponent needs its sign or a decimal point, because "12e3" is more likely a hexadecimal ID.

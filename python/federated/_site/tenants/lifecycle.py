@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass, field
 
-from ..._data.tenant_ids import id_key, true_id
-from ..._text import one_line, say
+from ..._read.tenant_ids import id_key, true_id
+from ..._util.text import one_line, say
 from ...errors import FederatedError
 from .. import lifecycle, runner
 from ..budget import ledger

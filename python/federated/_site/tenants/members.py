@@ -14,9 +14,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from ..._connections.coordinator import Coordinator
-from ..._data.tenant_ids import id_key, likely_names
-from ..._text import one_line
+from ..._client.connections.coordinator import Coordinator
+from ..._read.tenant_ids import id_key, likely_names
+from ..._util.text import one_line
 from ...errors import FederatedError
 from ..folder import Folder, full_name, joined_folders, read_json, write_file, write_json
 from ..members import Member, Members

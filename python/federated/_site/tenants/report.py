@@ -7,9 +7,9 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from ..._data.tenant_ids import true_id
-from ..._tables import Table
-from ..._text import one_line
+from ..._read.tenant_ids import true_id
+from ..._util.tables import Table
+from ..._util.text import one_line
 from ...errors import FederatedError
 from .. import memorised, new_rows
 from ..budget import accounts

@@ -17,10 +17,10 @@ import torch
 from torch import Tensor
 from torch.nn.functional import threshold
 
-from ..._models.task import Task
-from ..._progress import progress
+from ..._island.task import Task
+from ..._read.split import Examples
+from ..._util.progress import progress
 from ..clipping import Descent, Unit, clip_factors, total_norm
-from ..examples import Examples
 from ..loop import micro_batches
 from ..privacy import frozen
 from ..warm_start import warm_start

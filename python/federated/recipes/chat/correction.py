@@ -13,7 +13,7 @@ import torch
 from peft.tuners.lora import LoraLayer
 from torch import Tensor, nn
 
-from ..._training import CORRECTION
+from ..._workload.training import CORRECTION
 
 # The weights are this many times smaller than their effect on a logit. Their updates then have the size of an
 # adapter's, for which the ranges of secure aggregation and FedProx's coefficient are meant.

@@ -7,23 +7,23 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from ..._data import Question, Row, Sheet
-from ..._data.answer_kinds import kind_description, warn_of_spelling
-from ..._data.conversations.id_columns import IdColumn, candidates, columns_of
-from ..._data.conversations.layout import NONE
-from ..._data.conversations.units import PERSON
-from ..._data.declared import answer_key, columns_found, declared_cells, input_texts, key_cell, key_text, unnest
-from ..._data.decoding import HALF_PAIR, has_half_pair
-from ..._data.example import Example, Report
-from ..._data.lists import parsed
-from ..._data.schema import ignored_marks, parsed_schema
-from ..._data.schema.rows import VIOLATION, doubtful_rows, violating_rows
-from ..._declaration import Declaration
-from ..._notes import WARNING, NoteCode, coded, has_code
-from ..._text import shell_words, warn
+from ..._read import Question, Row, Sheet
+from ..._read.column_names import hints_of
+from ..._read.conversations.id_columns import IdColumn, candidates, columns_of
+from ..._read.conversations.layout import NONE
+from ..._read.conversations.units import PERSON
+from ..._read.example import Example, Report
+from ..._read.formats.decoding import HALF_PAIR, has_half_pair
+from ..._read.parsing.lists import parsed
+from ..._read.split import Examples, RowSources
+from ..._util.notes import WARNING, NoteCode, coded, has_code
+from ..._util.text import shell_words, warn
+from ..._workload.answer_kinds import kind_description, warn_of_spelling
+from ..._workload.declaration import Declaration
+from ..._workload.declared import answer_key, columns_found, declared_cells, input_texts, key_cell, key_text, unnest
+from ..._workload.schema import ignored_marks, parsed_schema
+from ..._workload.schema.rows import VIOLATION, doubtful_rows, violating_rows
 from ...errors import FederatedError
-from ..examples import Examples, RowSources
-from ..table.column_names import hints_of
 from ..table.people import MANY_VALUES
 from .encoding import ChatEncoding, TooLong
 from .examples import ExampleMaker, Rows

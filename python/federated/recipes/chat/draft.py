@@ -10,27 +10,27 @@ from pathlib import Path
 from typing import Any
 
 from ..._bases.chat_template import takes_system
-from ..._data import Sheet
-from ..._data.answer_kinds import drafted_kind, kind_description
-from ..._data.conversations.helpdesk import field_name
-from ..._data.conversations.id_columns import fields_of
-from ..._data.declared import KEY_PREFIX, key_text, read_declared, unnest
-from ..._data.example import Example
-from ..._data.schema import schema_caveats, stored_text
-from ..._data.schema.rows import VIOLATION
-from ..._data.sheet import WARNING
-from ..._data.summary import by_cause
-from ..._data.values import cell_text
-from ..._declaration import JSON, LABEL, Declaration, input_names
-from ..._text import shell_words, short_list
+from ..._bases.loss_mask import Unlearnable
+from ..._read import Sheet
+from ..._read.column_names import hints_of
+from ..._read.conversations.helpdesk import field_name
+from ..._read.conversations.id_columns import fields_of
+from ..._read.example import Example
+from ..._read.sheet import WARNING
+from ..._read.summary import by_cause
+from ..._read.values import cell_text
+from ..._util.text import shell_words, short_list
+from ..._workload.answer_kinds import drafted_kind, kind_description
+from ..._workload.declaration import JSON, LABEL, Declaration, input_names
+from ..._workload.declared import KEY_PREFIX, key_text, read_declared, unnest
+from ..._workload.schema import schema_caveats, stored_text
+from ..._workload.schema.rows import VIOLATION
 from ...errors import FederatedError
 from .. import new_training, recipe_of
 from ..person_columns import drafted_group_note, person_column
-from ..table.column_names import hints_of
 from ..table.people import identifier_kind
 from .declared import declared_examples, print_violations
 from .loops import drafted_loops
-from .mask import Unlearnable
 from .redaction.trial import draft_notes
 from .schema_draft import SchemaOffer, drafted_schema, null_notes
 

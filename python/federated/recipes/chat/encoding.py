@@ -13,10 +13,10 @@ from ..._bases import load_tokenizer
 from ..._bases.layers import (
     load_config,
 )
-from ..._data.example import Example, Message
+from ..._bases.loss_mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
+from ..._read.example import Example, Message
 from ...errors import FederatedError
 from ..recipe import Recipe
-from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
 
 
 class TooLong(Unlearnable):

@@ -8,23 +8,23 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from ..._data import Sheet
-from ..._data.conversations import missing_ids
-from ..._data.conversations.formats import conversations
-from ..._data.conversations.id_columns import candidates, columns_of
-from ..._data.conversations.messages import learned, problem, with_system
-from ..._data.conversations.misreading import warn_of_misreading
-from ..._data.conversations.units import PERSON, stored_unit
-from ..._data.example import Example, Report
-from ..._data.file_sheet import FileSheet
-from ..._data.sheet import ALSO_TRAINED, GROUP
-from ..._data.site_patterns import slow_rows
-from ..._data.text_files import CONTENT
+from ..._bases.loss_mask import Unlearnable
+from ..._protect.detectors.site_patterns import slow_rows
+from ..._read import Sheet
+from ..._read.conversations import missing_ids
+from ..._read.conversations.formats import conversations
+from ..._read.conversations.id_columns import candidates, columns_of
+from ..._read.conversations.messages import learned, problem, with_system
+from ..._read.conversations.misreading import warn_of_misreading
+from ..._read.conversations.units import PERSON, stored_unit
+from ..._read.example import Example, Report
+from ..._read.file_sheet import FileSheet
+from ..._read.sheet import ALSO_TRAINED, GROUP
+from ..._read.split import Examples, RowSources
+from ..._read.text_files import CONTENT
 from ...errors import FederatedError
-from ..examples import Examples, RowSources
 from ..persons import person_key
 from .encoding import ChatEncoding, TooLong
-from .mask import Unlearnable
 from .passages import passages_of
 from .redaction.redactor import Redactor
 from .report import notes_on, system_notes

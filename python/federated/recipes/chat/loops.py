@@ -8,11 +8,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from ..._data.loops import has_loop
-from ..._data.summary import lines_of
-from ..._declaration import TEXT, Declaration
+from ..._bases.loss_mask import IGNORED, Unlearnable
+from ..._read.loops import has_loop
+from ..._read.summary import lines_of
+from ..._workload.declaration import TEXT, Declaration
 from .encoding import ChatEncoding
-from .mask import IGNORED, Unlearnable
 
 # If none of so many different answers repeats itself, fewer than 3% of all do, with 95% confidence.
 MIN_ANSWERS = 100

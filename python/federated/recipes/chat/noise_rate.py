@@ -9,7 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from ..._models.task import Task
+from ..._island.task import Task
 from ..clipping import total_norm
 from ..privacy import DIVISOR
 

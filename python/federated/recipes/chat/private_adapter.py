@@ -14,9 +14,9 @@ from typing import Any
 from torch import Tensor
 
 from ..._bases.weight_size import weight_rms
-from ..._models.task import Task
+from ..._island.task import Task
+from ..._read.split import Examples
 from ..clipping import Descent, Unit, clipped_sum, trainable
-from ..examples import Examples
 from ..privacy import frozen
 from ..warm_start import warm_start
 from .noise_rate import sgd_for_noise

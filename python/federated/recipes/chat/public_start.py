@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..examples import Examples
+from ..._read.split import Examples
 from ..warm_start import WarmStartTask
 
 # The learning rate on public examples, for a base up to this hidden size.

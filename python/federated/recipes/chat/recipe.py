@@ -25,22 +25,25 @@ from ..._bases.layers import (
     matching,
     skeleton,
 )
+from ..._bases.loss_mask import IGNORED, Tokens, stretches
 from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
-from ..._data import Sheet
-from ..._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
-from ..._data.conversations.messages import learned
-from ..._data.declared import read_declared
-from ..._data.example import Example
-from ..._data.file_sheet import FileSheet
-from ..._data.identifiers import Detector
-from ..._data.schema import check_kind, new_schema
-from ..._data.text_files import read_texts, without_copies
-from ..._declaration import DEFAULT_MAX_LENGTH
-from ..._declaration import OPTIONS as DECLARATION_OPTIONS
-from ..._models.task import Task
-from ..._progress import tracked
-from ..._text import one_line
+from ..._island.task import Task
+from ..._protect.detectors.identifiers import Detector
+from ..._protect.free_text.limit import within_limit
+from ..._protect.masking import identifiers
+from ..._read import Sheet
+from ..._read.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
+from ..._read.conversations.messages import learned
+from ..._read.example import Example
+from ..._read.file_sheet import FileSheet
+from ..._read.text_files import read_texts, without_copies
+from ..._util.progress import tracked
+from ..._util.text import one_line
+from ..._workload.declaration import DEFAULT_MAX_LENGTH
+from ..._workload.declaration import OPTIONS as DECLARATION_OPTIONS
+from ..._workload.declared import read_declared
+from ..._workload.schema import check_kind, new_schema
 from ...errors import FederatedError
 from ..context import SiteContext
 from ..loop import batches, micro_batches, within_memory
@@ -51,11 +54,8 @@ from .declared import DeclaredExampleMaker
 from .encoding import ChatEncoding
 from .examples import ExampleMaker
 from .fused import fuse_layers
-from .mask import IGNORED, Tokens, stretches
 from .packing import ScoredRow, UnpackableError, logits_at, packed_lengths, packed_logits
 from .packing_trial import max_packed_length
-from .redaction.limit import within_limit
-from .redaction.masking import identifiers
 from .redaction.redactor import Redactor
 
 # Only the built-in recipe applies these options, from revision 2 on.

@@ -7,9 +7,10 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
-from ..._data import Sheet
-from ..._data.conversations.helpdesk import is_author_field
-from ..._data.conversations.messages import (
+from ..._bases.loss_mask import Encoder, Unlearnable
+from ..._read import Sheet
+from ..._read.conversations.helpdesk import is_author_field
+from ..._read.conversations.messages import (
     CONTENT_FIELDS,
     ROLE_FIELDS,
     WEIGHT_FIELDS,
@@ -19,9 +20,8 @@ from ..._data.conversations.messages import (
     has_system,
     learned,
 )
-from ..._data.lists import parsed
-from ..._data.sheet import WARNING
-from .mask import Encoder, Unlearnable
+from ..._read.parsing.lists import parsed
+from ..._read.sheet import WARNING
 
 # How many conversations with a field are rendered to find out whether the chat template reads it.
 SAMPLE = 20

@@ -10,17 +10,17 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from ..._data import Sheet
-from ..._data.answer_kinds import merged_order
-from ..._data.classes import plain_class
-from ..._data.declared import columns_found, input_texts, written
-from ..._data.field_paths import Steps, is_frequent_key, path_of, walk
-from ..._data.sheet import WARNING
-from ..._data.values import Pairs, decoded, normalised
-from ..._data.verbatim import COPIED_SHARE, SearchedText, is_copied
-from ..._declaration import JSON, Declaration
-from ..._text import short_list
-from ..examples import reading_test_set
+from ..._read import Sheet
+from ..._read.parsing.classes import plain_class
+from ..._read.sheet import WARNING
+from ..._read.split import reading_test_set
+from ..._read.values import Pairs, decoded, normalised
+from ..._util.text import short_list
+from ..._workload.answer_kinds import merged_order
+from ..._workload.declaration import JSON, Declaration
+from ..._workload.declared import columns_found, input_texts, written
+from ..._workload.field_paths import Steps, is_frequent_key, path_of, walk
+from ..._workload.verbatim import COPIED_SHARE, SearchedText, is_copied
 from .redaction.trial import redacted
 
 MAX_DEPTH = 12

@@ -12,7 +12,7 @@ import torch
 from torch import Tensor
 
 from ..._bases.loading import device_memory
-from ..._training import CORRECTION
+from ..._workload.training import CORRECTION
 from ...errors import FederatedError
 from .correction import correction_of
 

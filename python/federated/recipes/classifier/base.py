@@ -11,10 +11,10 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from ..._data import Sheet
-from ..._data.classes import plain_class
-from ..._data.lists import label_list
-from ..._models.task import Task
+from ..._island.task import Task
+from ..._read import Sheet
+from ..._read.parsing.classes import plain_class
+from ..._read.parsing.lists import label_list
 from ..metrics import YES, classification_report, multi_label_report
 from ..recipe import Recipe
 from ..sums import MAX_CURVES, Predictions

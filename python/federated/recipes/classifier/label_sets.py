@@ -8,13 +8,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Any
 
-from ..._data import Sheet
-from ..._data.classes import LABEL_COLUMNS, Lookup, loose_name
-from ..._data.lists import parsed
-from ..._data.mapping import site_mapping
-from ..._data.numbers import is_missing
-from ..._data.sheet import text_of_cell
-from ..._text import shell_words
+from ..._read import Sheet
+from ..._read.parsing.classes import LABEL_COLUMNS, Lookup, loose_name
+from ..._read.parsing.lists import parsed
+from ..._read.parsing.mapping import site_mapping
+from ..._read.parsing.numbers import is_missing
+from ..._read.sheet import text_of_cell
+from ..._util.text import shell_words
 from ...errors import FederatedError
 from ..metrics import NO, UNKNOWN, YES
 from .labels import listed

@@ -6,11 +6,11 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ..._data import Sheet
-from ..._data.classes import LABEL_COLUMNS, Lookup, classes
-from ..._data.codes import is_stray_code, shift_warning
-from ..._data.mapping import site_mapping
-from ..._data.sheet import text_of_cell
+from ..._read import Sheet
+from ..._read.parsing.classes import LABEL_COLUMNS, Lookup, classes
+from ..._read.parsing.codes import is_stray_code, shift_warning
+from ..._read.parsing.mapping import site_mapping
+from ..._read.sheet import text_of_cell
 from ...errors import FederatedError
 from ..metrics import positive_class
 

@@ -8,7 +8,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from ..._data.cells import Array
+from ..._read.cells import Array
 from ..metrics import UNKNOWN
 from ..persons import cell_sizes
 

@@ -12,8 +12,8 @@ import torch
 from torch import Tensor
 
 from ..._bases.loading import from_files
-from ..._models.task import Task, declare_content
-from ..._progress import tracked
+from ..._island.task import Task, declare_content
+from ..._util.progress import tracked
 from ..loop import is_exact_mean, micro_batches, round_seed, within_memory
 from ..persons import person_numbers
 from ..recipe import Examples, Recipe, Statistic

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from ..._data import Row, Sheet
-from ..._data.classes import LABEL_COLUMNS, Lookup, class_name, plain_class
-from ..._data.lists import parsed
-from ..._data.sheet import text_of_cell
+from ..._read import Row, Sheet
+from ..._read.parsing.classes import LABEL_COLUMNS, Lookup, class_name, plain_class
+from ..._read.parsing.lists import parsed
+from ..._read.sheet import text_of_cell
 from ..metrics import NO, YES
 from .label_sets import LIST_COLUMNS, items_of, mark_of
 

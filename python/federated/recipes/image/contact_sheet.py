@@ -8,7 +8,7 @@ from typing import Any
 
 from PIL import Image, ImageDraw, ImageOps
 
-from ..._data.image_sheet import Picture
+from ..._read.images.sheet import Picture
 
 MAX_ROWS, MAX_COLUMNS = 40, 8
 # In pixels.

@@ -10,15 +10,15 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
-from ..._data import Row
-from ..._data.cache import Cache
-from ..._data.classes import plain_class
-from ..._data.image_sheet import PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
-from ..._data.intensity import Scale, draft_ranges
-from ..._data.numbers import is_missing
-from ..._data.sheet import GROUP, MAP, text_of_cell
-from ..._data.summary import by_cause
-from ..._text import shell_words
+from ..._read import Row
+from ..._read.cache import Cache
+from ..._read.images.intensity import Scale, draft_ranges
+from ..._read.images.sheet import PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
+from ..._read.parsing.classes import plain_class
+from ..._read.parsing.numbers import is_missing
+from ..._read.sheet import GROUP, MAP, text_of_cell
+from ..._read.summary import by_cause
+from ..._util.text import shell_words
 from ...errors import FederatedError
 from ..classifier.labels import listed
 from ..classifier.sample import LabelDraft, draft_labels

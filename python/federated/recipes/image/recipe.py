@@ -18,16 +18,16 @@ from torch import Tensor
 from transformers import AutoModelForImageClassification
 
 from ..._bases.loading import load, load_image_processor
-from ..._data import Sheet
-from ..._data.cache import Cache
-from ..._data.copies import NO_FILE, restrict_copy
-from ..._data.image_sheet import COLUMNS, PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
-from ..._data.images import Unusable
-from ..._data.intensity import RANGE_OPTIONS, Scale, parse_range
-from ..._data.sheet import GROUP, WARNING, FileLine
-from ..._data.summary import NAMED_FILES
-from ..._text import one_line, print_wrapped
-from ..._training import TrainingSpec
+from ..._read import Sheet
+from ..._read.cache import Cache
+from ..._read.copies import NO_FILE, restrict_copy
+from ..._read.images.intensity import RANGE_OPTIONS, Scale, parse_range
+from ..._read.images.pixels import Unusable
+from ..._read.images.sheet import COLUMNS, PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
+from ..._read.sheet import GROUP, WARNING, FileLine
+from ..._read.summary import NAMED_FILES
+from ..._util.text import one_line, print_wrapped
+from ..._workload.training import TrainingSpec
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.centring import CentredHead

@@ -10,7 +10,7 @@ from dataclasses import astuple, dataclass, fields
 
 import numpy as np
 
-from ..._data.cells import Array
+from ..._read.cells import Array
 from .state import ADJUSTED, TENSOR, State, read_state
 
 # With fewer sites, the two fits can be solved for each site's means.

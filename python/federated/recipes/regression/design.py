@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
-from ..._data import Sheet
-from ..._data.cells import Array
-from ..._data.sheet import text_of_cell
+from ..._read import Sheet
+from ..._read.cells import Array
+from ..._read.sheet import text_of_cell
 from ...errors import FederatedError
 from ..table import formula
 from ..table.cells import EncodedTable, name_columns, read_cells

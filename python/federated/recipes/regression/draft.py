@@ -9,9 +9,9 @@ from typing import Any
 
 import numpy as np
 
-from ..._data.classes import loose_name
-from ..._data.sheet import WARNING, Question
-from ..._text import shell_words
+from ..._read.parsing.classes import loose_name
+from ..._read.sheet import WARNING, Question
+from ..._util.text import shell_words
 from ..table import draft as table
 from ..table.sample import SampleColumn
 from .design import Design

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ..._data.classes import loose_name
-from ..._data.sheet import plain_name
+from ..._read.parsing.classes import loose_name
+from ..._read.sheet import plain_name
 from ..metrics import AFFIRMATIVE
 
 YES = {*AFFIRMATIVE, "y", "t", "ja", "j", "oui", "si", "s\u00ed", "sim", "checked"} - {"1"}

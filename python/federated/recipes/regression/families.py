@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ..._data.cells import Array
+from ..._read.cells import Array
 
 
 class Sample(NamedTuple):

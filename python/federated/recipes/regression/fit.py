@@ -6,8 +6,8 @@ import math
 
 import numpy as np
 
-from ..._data.cells import Array
-from ..._evaluate.statistics.distributions import critical_value, log_p_value
+from ..._read.cells import Array
+from ..._util.statistics.distributions import critical_value, log_p_value
 from .design import Design
 from .families import derivatives, stratum_derivatives
 from .newton import ALIASED, LEAP, Newton, independent_terms

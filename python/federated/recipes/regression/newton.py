@@ -7,7 +7,7 @@ from functools import cached_property
 
 import numpy as np
 
-from ..._data.cells import Array
+from ..._read.cells import Array
 from .design import Design
 from .state import State, count_sites, unpack
 

@@ -8,9 +8,9 @@ from itertools import combinations
 
 import numpy as np
 
-from ..._data.cells import Array
-from ..._data.sheet import plain_name
-from ..._text import shell_words
+from ..._read.cells import Array
+from ..._read.sheet import plain_name
+from ..._util.text import shell_words
 from ...errors import FederatedError
 from ..table.sample import SampleColumn
 from .design import Design

@@ -9,14 +9,14 @@ from typing import Any, ClassVar
 
 import numpy as np
 
-from ..._data import Sheet
-from ..._data.cells import Array
-from ..._data.sheet import WARNING, text_of_cell
-from ..._data.summary import by_cause
-from ..._data.totals import TOTALS, total_rows
-from ..._models.task import Task, declare_content
+from ..._island.task import Task, declare_content
+from ..._read import Sheet
+from ..._read.cells import Array
+from ..._read.formats.totals import TOTALS, total_rows
+from ..._read.sheet import WARNING, text_of_cell
+from ..._read.split import fold_of, require_enough
+from ..._read.summary import by_cause
 from ...errors import FederatedError
-from ..examples import fold_of, require_enough
 from ..metrics import classification_report, regression_metrics
 from ..protocol import ExactFit
 from ..recipe import Examples, Recipe

@@ -13,8 +13,8 @@ from typing import cast
 
 import numpy as np
 
-from ..._data.cells import Array
-from ..examples import Examples
+from ..._read.cells import Array
+from ..._read.split import Examples
 from ..persons import person_numbers
 from ..table.rows import Rows
 from .ballot import SMALL_SITE_ROWS, Ballot, read_adjusted, write_adjusted

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from ..._data.cells import Array
-from ..._data.sheet import text_of_cell
+from ..._read.cells import Array
+from ..._read.sheet import text_of_cell
 from ..persons import cell_sizes, person_numbers
 from ..table.columns import Column
 from .design import Design

@@ -13,8 +13,8 @@ from typing import Any
 
 import numpy as np
 
-from ..._data.cells import Array
-from ..._training import ADJUSTED_TENSOR
+from ..._read.cells import Array
+from ..._workload.training import ADJUSTED_TENSOR
 from ...errors import FederatedError
 
 # Secure aggregation sums a tensor of this name in 128 bits, whatever secagg_range is.

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from ..._data.cells import Array
+from ..._read.cells import Array
 from .ballot import SMALL_SITE_ROWS, Ballot, read_adjusted
 from .design import Design
 from .state import ADJUSTED, TENSOR, FitStatus, Flag, State, read_state

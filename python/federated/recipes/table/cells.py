@@ -11,18 +11,18 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from ..._data import Question, Sheet
-from ..._data.cells import Array, Cells, Factors
-from ..._data.classes import Lookup
-from ..._data.codes import NON_ANSWER, is_stray_code, shift_warning
-from ..._data.dates import chosen_epoch, day_number, first_part
-from ..._data.durations import are_durations, in_unit, unit_of
-from ..._data.mapping import site_mapping
-from ..._data.numbers import CURRENCY, currency_of, decimal_sign, is_missing, is_number, limit_of, number
-from ..._data.sheet import PERCENT, Percent, confirming_option, text_of_cell, yes_or_no
-from ..._data.units import known_unit, unit_in_name
-from ..._progress import tracked
-from ..._text import one_line, shell_words
+from ..._read import Question, Sheet
+from ..._read.cells import Array, Cells, Factors
+from ..._read.parsing.classes import Lookup
+from ..._read.parsing.codes import NON_ANSWER, is_stray_code, shift_warning
+from ..._read.parsing.dates import chosen_epoch, day_number, first_part
+from ..._read.parsing.durations import are_durations, in_unit, unit_of
+from ..._read.parsing.mapping import site_mapping
+from ..._read.parsing.numbers import CURRENCY, currency_of, decimal_sign, is_missing, is_number, limit_of, number
+from ..._read.parsing.units import known_unit, unit_in_name
+from ..._read.sheet import PERCENT, Percent, confirming_option, text_of_cell, yes_or_no
+from ..._util.progress import tracked
+from ..._util.text import one_line, shell_words
 from ...errors import FederatedError
 from .columns import Column
 from .encoded import Cell, EncodedColumn, losses_of

@@ -12,9 +12,9 @@ from typing import Any
 
 import numpy as np
 
-from ..._data.classes import classes
-from ..._data.mapping import ValueMap
-from ..._data.sheet import text_of_cell
+from ..._read.parsing.classes import classes
+from ..._read.parsing.mapping import ValueMap
+from ..._read.sheet import text_of_cell
 from ...errors import FederatedError
 
 KEYS = ("name", "range", "values", "ignore", "unit", "scale", "mean", "sd", "missing", "map", "description")

@@ -9,20 +9,20 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from ..._data import Question, Row, Sheet, read
-from ..._data.classes import loose_name
-from ..._data.dates import first_part
-from ..._data.header import is_quantity
-from ..._data.numbers import decimal_sign, is_missing, is_number
-from ..._data.sheet import NO_GROUP, text_of_cell
-from ..._data.summary import by_cause, lines_of
-from ..._data.totals import reject_totals
-from ..._notes import NoteCode, coded
-from ..._text import shell_words, short_list
+from ..._read import Question, Row, Sheet, read
+from ..._read.column_names import bookkeeping_columns
+from ..._read.formats.header import is_quantity
+from ..._read.formats.totals import reject_totals
+from ..._read.parsing.classes import loose_name
+from ..._read.parsing.dates import first_part
+from ..._read.parsing.numbers import decimal_sign, is_missing, is_number
+from ..._read.sheet import NO_GROUP, text_of_cell
+from ..._read.summary import by_cause, lines_of
+from ..._util.notes import NoteCode, coded
+from ..._util.text import shell_words, short_list
 from ...errors import FederatedError
 from ..metrics import AFFIRMATIVE
 from ..person_columns import drafted_group_note, person_column
-from .column_names import bookkeeping_columns
 from .leakage import gives_away
 from .people import MANY_VALUES
 from .sample import FEW_TARGET_VALUES, IDENTIFIER, About, Context, SampleColumn

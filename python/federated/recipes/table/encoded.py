@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ..._data.cells import Array
-from ..._data.losses import Kind, Loss, RowLosses
-from ..._data.summary import by_cause
+from ..._read.cells import Array
+from ..._read.losses import Kind, Loss, RowLosses
+from ..._read.summary import by_cause
 
 # Multiplying by this odd number, 2**64 over the golden ratio, carries every bit into the upper half.
 SPREAD = np.uint64(0x9E3779B97F4A7C15)

@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 
 import numpy as np
 
-from ..._data.cells import Array
+from ..._read.cells import Array
 from .calibration import slope_and_intercept
 from .columns import Column
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import numpy as np
 
-from ..._evaluate.statistics.ranks import midranks
+from ..._util.statistics.ranks import midranks
 
 # A class is a string, a number or date is a float, and a missing cell is None.
 Value = str | float | None

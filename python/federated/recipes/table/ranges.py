@@ -11,7 +11,7 @@ from itertools import pairwise
 
 import numpy as np
 
-from ..._data.sheet import text_of_cell
+from ..._read.sheet import text_of_cell
 
 # Codes for "not measured" or "no answer", if they are a column's only negative values.
 NEGATIVE_CODES = {-1, -7, -8, -9, -77, -88, -99, -999, -9999}

@@ -12,10 +12,10 @@ import numpy as np
 import torch
 from torch import nn
 
-from ..._data import Sheet
-from ..._evaluate.statistics import Array
-from ..._models.task import Task
-from ..examples import Examples, require_enough
+from ..._island.task import Task
+from ..._read import Sheet
+from ..._read.split import Examples, require_enough
+from ..._util.statistics import Array
 from ..loop import is_exact_mean
 from ..metrics import classification_report, regression_metrics
 from ..protocol import Statistic, TableRecipe

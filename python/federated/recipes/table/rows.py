@@ -10,11 +10,11 @@ from typing import Any
 
 import numpy as np
 
-from ..._data import Sheet
-from ..._data.cells import Array
-from ..._data.classes import plain_class
-from ..._data.numbers import is_missing
-from ..examples import HELD_OUT, ExampleArray, Examples, held_out_count, rebalanced
+from ..._read import Sheet
+from ..._read.cells import Array
+from ..._read.parsing.classes import plain_class
+from ..._read.parsing.numbers import is_missing
+from ..._read.split import HELD_OUT, ExampleArray, Examples, held_out_count, rebalanced
 from .columns import Column
 
 

@@ -14,17 +14,17 @@ from functools import cached_property
 from itertools import compress, islice
 from typing import Any
 
-from ..._data import Sheet
-from ..._data.classes import Lookup, loose_name, plain_class
-from ..._data.codes import NON_ANSWER
-from ..._data.dates import EPOCHS, day_number, is_short_year, reading
-from ..._data.durations import are_durations, in_unit, unit_of
-from ..._data.mapping import ValueMap
-from ..._data.numbers import currency_of, is_missing, is_number, limit_of, number
-from ..._data.sheet import text_of_cell
-from ..._notes import NoteCode, coded, has_code
-from ..._text import shell_words
-from .column_names import hints_of
+from ..._read import Sheet
+from ..._read.column_names import hints_of
+from ..._read.parsing.classes import Lookup, loose_name, plain_class
+from ..._read.parsing.codes import NON_ANSWER
+from ..._read.parsing.dates import EPOCHS, day_number, is_short_year, reading
+from ..._read.parsing.durations import are_durations, in_unit, unit_of
+from ..._read.parsing.mapping import ValueMap
+from ..._read.parsing.numbers import currency_of, is_missing, is_number, limit_of, number
+from ..._read.sheet import text_of_cell
+from ..._util.notes import NoteCode, coded, has_code
+from ..._util.text import shell_words
 from .leakage import Value
 from .people import MANY_VALUES, are_people, identifier_kind
 from .ranges import (

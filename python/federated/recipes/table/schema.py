@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from ..._data import Sheet
-from ..._data.cells import Array
-from ..._data.sheet import text_of_cell
-from ..._training import TrainingSpec
+from ..._read import Sheet
+from ..._read.cells import Array
+from ..._read.sheet import text_of_cell
+from ..._workload.training import TrainingSpec
 from ...errors import FederatedError
 from ..metrics import positive_class
 from .cells import EncodedTable, name_columns, read_cells

@@ -8,10 +8,10 @@ from functools import partial
 
 import numpy as np
 
-from ..._data import Sheet
-from ..._data.cells import Array, Cells
-from ..._data.numbers import is_number, number
-from .column_names import hints_of
+from ..._read import Sheet
+from ..._read.cells import Array, Cells
+from ..._read.column_names import hints_of
+from ..._read.parsing.numbers import is_number, number
 from .sample import ENOUGH_PEOPLE, MOST_CLASSES, MOST_CODES
 
 # A draft examines about this many cells, within the limits on rows.

@@ -10,8 +10,8 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from ..._evaluate.statistics import Array
-from ..._models.task import Task, declare_content
+from ..._island.task import Task, declare_content
+from ..._util.statistics import Array
 from ...errors import FederatedError
 from ..classifier.base import Example
 from ..classifier.head import BIAS_INPUT

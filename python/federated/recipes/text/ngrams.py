@@ -13,7 +13,7 @@ from itertools import pairwise
 
 import numpy as np
 
-from ..._evaluate.statistics import Array
+from ..._util.statistics import Array
 
 BUCKETS = 2**14
 # Thai, Lao, Burmese, Khmer, Japanese, Chinese and emoji have no spaces between words, so each character is a token.

@@ -7,16 +7,16 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from ..._data import Sheet
-from ..._data.classes import LABEL_COLUMNS, class_name
-from ..._data.decoding import SURROGATE
-from ..._data.file_sheet import FileSheet
-from ..._data.identifiers import Detector
-from ..._data.numbers import is_missing
-from ..._data.sheet import text_of_cell
-from ..._data.summary import by_cause
-from ..._data.text_files import CONTENT, TEXT_COLUMNS, has_file_names, is_folder, read_texts, without_copies
-from ..._text import shell_words
+from ..._protect.detectors.identifiers import Detector
+from ..._read import Sheet
+from ..._read.file_sheet import FileSheet
+from ..._read.formats.decoding import SURROGATE
+from ..._read.parsing.classes import LABEL_COLUMNS, class_name
+from ..._read.parsing.numbers import is_missing
+from ..._read.sheet import text_of_cell
+from ..._read.summary import by_cause
+from ..._read.text_files import CONTENT, TEXT_COLUMNS, has_file_names, is_folder, read_texts, without_copies
+from ..._util.text import shell_words
 from ...errors import FederatedError
 from ..classifier.base import BaseClassifier, Example
 from ..classifier.sample import LabelDraft, draft_labels

@@ -16,13 +16,13 @@ from itertools import cycle, islice
 from random import Random
 from typing import Any
 
-from ...._data import Sheet
-from ...._data.conversations.units import PERSON, person_answer
-from ...examples import Examples
-from ..mask import IGNORED, Tokens
-from .names import WORDS
-from .phrases import MIN_SOURCES, Speller
-from .rule import SAMPLE, readers_of
+from ...._bases.loss_mask import IGNORED, Tokens
+from ...._protect.free_text.names import WORDS
+from ...._protect.free_text.phrases import MIN_SOURCES, Speller
+from ...._protect.free_text.rule import SAMPLE, readers_of
+from ...._read import Sheet
+from ...._read.conversations.units import PERSON, person_answer
+from ...._read.split import Examples
 from .trial import redacted
 
 # A guess is costly if the answers, or one of their fields, lose this share.

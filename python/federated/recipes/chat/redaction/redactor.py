@@ -7,24 +7,24 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from random import Random
 
-from ...._data import Sheet
-from ...._data.conversations.messages import Message
-from ...._data.declared import answer_key
-from ...._data.example import Example, Report
-from ...._data.identifiers import Detector
-from ...._data.sheet import GROUP
+from ...._bases.loss_mask import Tokens
+from ...._protect.detectors.identifiers import Detector
+from ...._protect.fields.protection import FieldMasking, FieldRedaction
+from ...._protect.fields.scalars import has_fields
+from ...._protect.free_text.authors import author_names
+from ...._protect.free_text.copies import origins
+from ...._protect.free_text.rule import Origins, Redaction
+from ...._protect.masking import masked, masking_notes
+from ...._protect.protection import ExampleProtection, Masking, sparing_codes
+from ...._protect.public import PublicAnswers
+from ...._read import Sheet
+from ...._read.conversations.messages import Message
+from ...._read.example import Example, Report
+from ...._read.sheet import GROUP
+from ...._read.split import Examples
+from ...._workload.declared import answer_key
 from ...context import SiteContext
-from ...examples import Examples
 from ..encoding import ChatEncoding
-from ..mask import Tokens
-from .authors import author_names
-from .copies import origins
-from .fields.protection import FieldMasking, FieldRedaction
-from .fields.scalars import has_fields
-from .masking import masked, masking_notes
-from .protection import ExampleProtection, Masking, sparing_codes
-from .public import PublicAnswers
-from .rule import Origins, Redaction
 
 
 class Redactor:

@@ -7,17 +7,17 @@ from collections.abc import Iterator, Sequence
 from random import Random
 from typing import Any
 
-from ...._data import Sheet
-from ...._data.declared import columns_found, key_text
-from ...._data.sheet import WARNING
-from ...._declaration import TEXT
-from ...._progress import progress
+from ...._protect.fields.report import is_about_shares
+from ...._protect.free_text import cost
+from ...._read import Sheet
+from ...._read.sheet import WARNING
+from ...._read.split import Examples, reading_test_set
+from ...._util.progress import progress
+from ...._workload.declaration import TEXT
+from ...._workload.declared import columns_found, key_text
 from ....errors import FederatedError
 from ...context import rebind
-from ...examples import Examples, reading_test_set
 from ...recipe import copy_of
-from . import cost
-from .fields.report import is_about_shares
 
 # Redaction takes about 10 ms for a short row, so a draft estimates its cost from a part of the sample.
 MAX_TRIAL_ROWS, MAX_TRIAL_CHARACTERS = 500, 500_000

@@ -11,22 +11,22 @@ from dataclasses import replace
 from functools import cached_property
 from itertools import accumulate
 
-from ...._data import Question, Sheet
-from ...._data.conversations import missing_ids
-from ...._data.conversations.decisions import BASIS, DECIDED
-from ...._data.conversations.id_columns import IdColumn, answered_column, column_named
-from ...._data.conversations.layout import NONE
-from ...._data.conversations.messages import problem
-from ...._data.conversations.origins import MIN_IDS, opening_of, origin_of, raw_texts
-from ...._data.conversations.thread_ids import filled_down
-from ...._data.conversations.units import EACH_ROW, GROUP_JOINS, NO_UNIT_NOTE, OPENING, UNIT, fit_key
-from ...._data.example import Example, Message
-from ...._data.sheet import FILTER, GROUP
-from ...._notes import NoteCode, coded
-from ...._text import shell_words
+from ...._protect.free_text.copies import conversation_ids, overlaps
+from ...._read import Question, Sheet
+from ...._read.conversations import missing_ids
+from ...._read.conversations.decisions import BASIS, DECIDED
+from ...._read.conversations.id_columns import IdColumn, answered_column, column_named
+from ...._read.conversations.layout import NONE
+from ...._read.conversations.messages import problem
+from ...._read.conversations.origins import MIN_IDS, opening_of, origin_of, raw_texts
+from ...._read.conversations.thread_ids import filled_down
+from ...._read.conversations.units import EACH_ROW, GROUP_JOINS, NO_UNIT_NOTE, OPENING, UNIT, fit_key
+from ...._read.example import Example, Message
+from ...._read.sheet import FILTER, GROUP
+from ...._read.split import RowSources
+from ...._util.notes import NoteCode, coded
+from ...._util.text import shell_words
 from ...context import SiteContext
-from ...examples import RowSources
-from ..redaction.copies import conversation_ids, overlaps
 
 Keys = Mapping[int, Hashable]
 # If IDs or the user tell the conversations apart, this share of the rows may overlap by chance.

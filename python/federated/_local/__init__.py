@@ -1,0 +1,1 @@
+"""Runs a private coordinator on this machine, for fed serve, fed simulate and the function simulate()."""

@@ -1,0 +1,101 @@
+"""Protects the declared JSON answers and labels of one Island by field, and describes the result."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from random import Random
+
+from ..._bases.loss_mask import Encoder
+from ..._read.example import Example
+from ..._read.split import Examples
+from ..._workload.declaration import LABEL
+from ..detectors.identifiers import plain
+from ..free_text.phrases import MIN_SOURCES
+from ..free_text.rule import SAMPLE, Redaction, label_count, readers_of, script_warnings
+from ..masking import identifiers
+from ..protection import ExampleProtection, Masking, sparing_codes
+from . import report
+from .rule import FieldRule, RowRule
+
+
+class FieldMasking(ExampleProtection):
+    """Serves masking alone, and redaction under record-level privacy. Neither may count other rows."""
+
+    def __init__(self, encoder: Encoder, masking: Masking) -> None:
+        assert masking.task, "only a declared task has fields"
+        self.encoder, self.masking = encoder, masking
+        self.row_rule = RowRule(masking.task, masking.detector, masking.public, readers_of(encoder)[1])
+
+    def rule_for(self, example: Example, hidden: Collection[str] = ()) -> RowRule:
+        return replace(self.row_rule, detector=sparing_codes(self.masking.detector, example, hidden))
+
+    def stored(self, example: Example) -> Example:
+        """Let evaluations expect the codes that training learns, and none of the site's own names."""
+        rule = self.field_rule or self.row_rule
+        if not (example.replacements or rule.detector.patterns or rule.own_names):
+            return example
+        example = replace(example, freed_codes=rule.judge(rule.row_of(example.original)).codes)
+        judged = replace(self.rule_for(example), own_names=rule.own_names).example(example.original)
+        view = judged.evaluated(Random(0)).encoded(self.encoder)
+        return replace(view, freed_codes=example.freed_codes, hides_value=judged.hides_value)
+
+    def draw(self, example: Example, random: Random, hidden: Collection[str]) -> Example:
+        rule = self.field_rule or self.rule_for(example, hidden)
+        return rule.example(example.original, hidden).draw(random).encoded(self.encoder)
+
+    def notes(self, trained: Sequence[Example], held_out: Sequence[Example]) -> Iterator[str]:
+        sample, shares = [self.rule_for(one).example(one.original) for one in trained[:SAMPLE]], report.FieldShares()
+        keys = Counter(key for example in sample for key in {one.text for one in example.real if one.is_key})
+        listed = {one.text for example in sample for one in example.row.listed if one.is_key}
+        # Persons are not counted here, so a key is named only if it is public, or too common to be one person's.
+        known = listed | {key for key, count in keys.items() if count >= max(MIN_SOURCES, len(sample) / 4)}
+        for example in sample:
+            shares.add(example, example.views(Random(0)), lambda key: key.text in known)
+        yield from self.masking.notes(trained, held_out)
+        if any(example.spans for example in sample):
+            yield from shares.notes("rows")
+        unpublished = (one for one in trained if not self.masking.public.indexes(one))
+        yield from report.listed_notes({code for one in unpublished for code in one.freed_codes})
+
+
+class FieldRedaction(FieldMasking):
+    """Also leaves out the keys and values that too few of the site's persons or rows have. `unit` says which."""
+
+    field_rule: FieldRule
+
+    def __init__(self, text: Redaction, data: Examples, freed_fields: Collection[str], unit: str) -> None:
+        super().__init__(text.encoder, text.masking)
+        ids = defaultdict[str, set[str]](set)
+        for cells in (*data.sources.ids, *data.sources.counted):
+            for one in (*data.trained, *data.held_out):
+                if isinstance(cell := cells.get(one.line), str):
+                    ids[one.original[-2]["content"]].add(cell)
+        originals, sources = [one.original for one in data.trained], text.origins.sources
+        self.field_rule = FieldRule(self.row_rule, text.substitution, originals, sources, ids, freed_fields)
+        self.text, self.unit = text, unit
+
+    @property
+    def text_rule(self) -> Redaction:
+        return self.text
+
+    def notes(self, trained: Sequence[Example], held_out: Sequence[Example]) -> Iterator[str]:
+        rule, text, random = self.field_rule, self.text_rule, Random(0)
+        found = (identifiers(one.original, sparing_codes(rule.detector, one)) for one in (*trained, *held_out))
+        kinds = Counter({plain(value): kind for own in found for value, kind in own.items()}.values())
+        yield from report.identifier_notes(kinds, rule.detector.keep)
+        shares, learned, total = report.FieldShares(), 0, 0
+        for one in trained[:SAMPLE]:
+            views = (example := rule.example(one.original)).views(random)
+            shares.add(example, views, lambda _: True)
+            learned += label_count(views[-1].encoded(self.encoder).tokens or [])
+            total += label_count(text.encode(views[-1].talk))
+        # The screen of a site with tenants states this share for each of them.
+        if not text.has_prose:
+            text.learned_share = learned / total
+        yield from shares.notes(self.unit)
+        yield from report.value_notes(rule.real_values.values(), {code for one in trained for code in one.freed_codes})
+        yield from report.listed_notes(rule.schema_values)
+        yield from report.rule_notes(rule.task.kind == LABEL, bool(rule.task.schema), self.unit)
+        yield from script_warnings(text.caseless_scripts)

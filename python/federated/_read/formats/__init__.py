@@ -1,0 +1,1 @@
+"""Reads a table from each supported source: delimited text, workbooks, typed files and databases."""

@@ -1,0 +1,1 @@
+"""Interprets the text of a cell as a number, date, duration, list or class."""

@@ -1,0 +1,163 @@
+"""Runs a model on texts: a language model generates text, and a classifier returns a label."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any
+
+from ..._bases.chat_template import ANSWER, EXCHANGE, render, stop_ids
+from ..._bases.fallback import on_device, with_cpu_fallback
+from ..._bases.loading import answers_in_float32
+from ..._util.progress import progress
+from ..._workload.declaration import Declaration, ignored_settings
+from ...errors import FederatedError
+from ..exports.ollama import stop_text
+from .drafts import AnswerDraft, Ending
+
+if TYPE_CHECKING:
+    from .padded import PaddedBatches
+
+# The text with which a model shows whether batching changes its logits.
+SAMPLE = "Is it here?"
+
+
+class Completion(str):
+    """Holds a generated text.
+
+    Attributes:
+        cut_after: The number of its tokens if the model had not finished, at the limit or in a loop.
+        has_looped: Whether it was stopped because it repeats itself. It keeps the repetitions up to that point.
+        probability: The product of its tokens' probabilities, including the end token's, before any penalty. It is
+            0 for an unfinished text, which has no end token, and None for a classifier's label.
+    """
+
+    cut_after: int | None = None
+    has_looped: bool = False
+    probability: float | None = None
+
+
+class Answerer:
+    """A transformers model with its tokenizer."""
+
+    def __init__(self, net: Any, tokenizer: Any, task: Declaration | None = None) -> None:
+        import torch
+
+        self.torch = torch
+        self.tokenizer, self.keeps_space = tokenizer, task is not None
+        if net.can_generate():
+            for name in ignored_settings(task):
+                setattr(net.generation_config, name, None)
+        # Emulated bfloat16 is slower, and rounds so coarsely that a batch can change the likeliest token.
+        if net.can_generate() and not getattr(net, "is_quantized", False) and answers_in_float32(net.num_parameters()):
+            net.float()
+        self.net = on_device(net.eval())
+
+    @property
+    def chats(self) -> bool:
+        return bool(self.net.can_generate() and self.tokenizer.chat_template)
+
+    def answer(self, question: Any, max_new_tokens: int, stops_loops: bool = False) -> Completion:
+        """Answer a text or, if the model chats, a list of messages."""
+        with progress("answering"):
+            return dict(self.answers({0: self.encode(question)}, max_new_tokens, stops_loops))[0]
+
+    def answers(
+        self, prompts: Mapping[int, list[int]], max_new_tokens: int, stops_loops: bool = False
+    ) -> Iterator[tuple[int, Completion]]:
+        """Yield each encoded prompt's key with its answer as soon as that is finished, in any order.
+
+        Decoding is greedy, so that the output of two model versions can be compared.
+        """
+        if not self.net.can_generate():
+            for key, ids in prompts.items():
+                yield key, Completion(with_cpu_fallback(self.net.device.type, partial(self.label, ids), self.net.cpu))
+            return
+        drafts = [self.draft(key, ids, max_new_tokens, stops_loops) for key, ids in prompts.items()]
+        for draft in self.generate(drafts):
+            yield draft.key, self.completion(draft)
+
+    def draft(self, key: int, ids: list[int], max_new_tokens: int, stops_loops: bool) -> AnswerDraft:
+        return AnswerDraft(key, ids, int(min(max_new_tokens, self.context_length - len(ids))), self.ending, stops_loops)
+
+    @cached_property
+    def context_length(self) -> float:
+        """The most tokens of a prompt and its answer together."""
+        if not self.net.can_generate() or self.net.config.is_encoder_decoder:
+            return math.inf
+        return getattr(self.net.config.get_text_config(), "max_position_embeddings", None) or math.inf
+
+    def encode(self, question: Any) -> list[int]:
+        if self.chats:
+            ids = self.tokenizer(self.prompt(question), add_special_tokens=False)["input_ids"]
+        else:
+            ids = self.tokenizer(question, truncation=not self.net.can_generate())["input_ids"]
+        if len(ids) >= self.context_length:
+            raise FederatedError(
+                f"the prompt is {len(ids)} tokens long, but the model's context length is {self.context_length}"
+            )
+        return list(ids)
+
+    def label(self, ids: list[int]) -> str:
+        with self.torch.no_grad():
+            inputs = self.torch.tensor([ids], device=self.net.device)
+            logits = self.net(input_ids=inputs, attention_mask=self.torch.ones_like(inputs)).logits
+        return str(self.net.config.id2label[int(logits[0].argmax())])
+
+    def prompt(self, question: str | list[dict[str, Any]]) -> str:
+        """Render a question as training does."""
+        if isinstance(question, str):
+            return render(self.tokenizer, [{"role": "user", "content": question}], True)
+        return str(self.encoder.text(question, True))
+
+    @cached_property
+    def encoder(self) -> Any:
+        from ..._bases.loss_mask import Encoder
+
+        return Encoder(self.tokenizer, keeps_reasoning=False)
+
+    def generate(self, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
+        from .continuous import generate_continuously
+
+        if len(drafts) > 1 and self.batches_continuously:
+            return generate_continuously(self.net, drafts)
+        return self.padded_batches.generate(drafts)
+
+    @cached_property
+    def batches_continuously(self) -> bool:
+        from .continuous import allows_continuous_batching
+
+        return allows_continuous_batching(self.net, self.tokenizer(SAMPLE)["input_ids"])
+
+    @cached_property
+    def padded_batches(self) -> PaddedBatches:
+        from .padded import PaddedBatches
+
+        return PaddedBatches(self.net, self.tokenizer(SAMPLE)["input_ids"], self.context_length)
+
+    @cached_property
+    def ending(self) -> Ending:
+        own = self.net.generation_config.eos_token_id
+        if self.chats:
+            return Ending(self.tokenizer, stop_ids(self.tokenizer, own), stop_text(self.tokenizer))
+        return Ending(self.tokenizer, [own] if isinstance(own, int) else list(own or ()))
+
+    def completion(self, draft: AnswerDraft) -> Completion:
+        text = self.ending.text_before(draft.tokens)
+        if self.keeps_space:
+            before, after = self.template_space
+            answer = Completion(text.removeprefix(before).removesuffix(after))
+        else:
+            answer = Completion(text.strip())
+        answer.cut_after = None if draft.has_ended else len(draft.tokens)
+        answer.has_looped = draft.has_looped
+        answer.probability = math.exp(draft.log_probability) if draft.has_ended else 0.0
+        return answer
+
+    @cached_property
+    def template_space(self) -> tuple[str, str]:
+        """The white space that the chat template puts before and after an answer."""
+        text = self.ending.text_before(self.encoder.continuation(self.encoder.completion(list(EXCHANGE))))
+        before, _, after = text.partition(ANSWER)
+        return before if before.isspace() else "", after if after.isspace() else ""

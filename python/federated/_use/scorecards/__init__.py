@@ -1,0 +1,1 @@
+"""Scores a predictor's answers to a test file. Begin with scorecard.py."""

@@ -1,0 +1,1 @@
+"""Helpers that know nothing about federated learning: messages, files, processes and statistics."""
