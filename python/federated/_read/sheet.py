@@ -311,10 +311,9 @@ class Sheet:
     def matches(self, name: str) -> list[str]:
         """Return the closest columns: by exact name, or else by another spelling, or else ignoring a symbol like %."""
         titles = {column: self.renamed.get(column, column) for column in self.columns}
-        plain = plain_name(name)
-        similar = {column: title for column, title in titles.items() if plain_name(title) == plain}
-        return (
-            [column for column, title in similar.items() if title == name]
-            or [column for column, title in similar.items() if signs_of(title) == signs_of(name)]
-            or [column for column, title in similar.items() if not signs_of(title) or not signs_of(name)]
-        )
+        if exact := [column for column, title in titles.items() if title == name]:
+            return exact
+        plain, signs = plain_name(name), signs_of(name)
+        similar = {column: signs_of(title) for column, title in titles.items() if plain_name(title) == plain}
+        alike = [column for column, own in similar.items() if own == signs]
+        return alike or [column for column, own in similar.items() if not own or not signs]

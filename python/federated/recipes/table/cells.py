@@ -166,6 +166,8 @@ class ColumnReader:
     def preferred_codes(self) -> dict[str, Any]:
         """Return the code of each value label, unless the workload's description fits the labels at least as well."""
         column, codes = self.column, self.sheet.codes.get(self.sheet.found.get(self.column.name, ""), {})
+        if not codes:
+            return {}
 
         # Only the spelling counts here, because the label "yes" need not have the code 1.
         classes = Lookup(column.values)
@@ -181,7 +183,7 @@ class ColumnReader:
             classes.index(label) not in (None, index(code)) and not is_number(label) for label, code in codes.items()
         ):
             return {}
-        if column.classes and codes and not self.mapping.known and not column.mapping.known:
+        if column.classes and not self.mapping.known and not column.mapping.known:
             meanings = [(column.classes.index(label), index(code)) for label, code in codes.items()]
             if sum(own is not None for own, _ in meanings) > matches(codes.values()):
                 return {}

@@ -67,8 +67,8 @@ class EncodedColumn:
 
     def where(self, test: Callable[[Cell], bool]) -> Array:
         """Return a mask of the rows whose cell passes a test that does not depend on a plain number's value."""
-        passes = np.array([test(cell) for cell in self.distinct])
-        return np.full(len(self.codes), passes[0]) if (passes == passes[0]).all() else passes.take(self.codes)
+        passes = [test(cell) for cell in self.distinct]
+        return np.full(len(self.codes), passes[0]) if len(set(passes)) == 1 else np.array(passes).take(self.codes)
 
     def numbers(self) -> Array:
         """Return `Cell.number` for each row."""
