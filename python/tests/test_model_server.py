@@ -25,6 +25,7 @@ import torch
 from chat_bases import TEMPLATES, write_base
 from openai.types import Model
 from openai.types.chat import ChatCompletion, ChatCompletionChunk, completion_create_params
+from PIL import Image
 from sites import saved_site
 from support.answering import completion, save_model
 from support.coordinator import TREE
@@ -190,6 +191,10 @@ def test_a_row_that_stops_predict_fails_alone(table, table_server):
     assert [good] == table_server.predict([ROW]) and bad["y"] is None and "day or the month" in bad["note"]
 
 
+def test_an_export_is_not_tuned_by_its_name(table, tmp_path, serve):
+    assert serve(shutil.copytree(table, tmp_path / "fine-tuned")).call("/health")[1]["tuned"] is False
+
+
 def test_another_request_never_settles_an_ambiguous_date(table_server):
     bodies = [{"rows": [{**ROW, "seen": day}]} for day in ("25/02/2022", "01/02/2022")] * 20
     with ThreadPoolExecutor(8) as pool:
@@ -203,6 +208,7 @@ def test_another_request_never_settles_an_ambiguous_date(table_server):
         (b"[" * 100_000, {}, 400, "too many levels"),
         ([ROW], {}, 422, "must be a JSON object"),
         ({}, {}, 422, '"rows" is missing'),
+        ({"rows": ["a"]}, {}, 422, "must be an object"),
         ({"rows": "rows.csv"}, {}, 422, "must be a list"),
         ({"rows": [ROW], "threshold": 2}, {}, 422, "threshold is 2"),
         ({"rows": [ROW], "positions": True}, {}, 422, '"positions" is not supported'),
@@ -235,7 +241,7 @@ def test_a_stalled_body_gives_up_its_place(table_server, monkeypatch):
 def test_a_table_is_no_chat_model(table_server):
     with pytest.raises(openai.UnprocessableEntityError, match="use POST /v1/predict"):
         table_server.chat("Hello")
-    assert "the routes are" in table_server.call("/v1/embeddings", {})[1]["error"]["message"]
+    assert "use POST /v1/predict" in table_server.call("/v1/embeddings", {})[1]["error"]["message"]
 
 
 def test_a_sites_model_is_followed(tmp_path, monkeypatch, serve, capsys):
@@ -314,6 +320,14 @@ def test_images_arrive_as_content_and_never_as_paths(tmp_path, serve):
     expected = federated.load(folder).predict(files)
     assert found == same({key: row[key] for key in row if key != "path"} for row in expected) and found[0] != found[1]
     assert [row["label"] for row in (path, named, other)] == [None] * 3 and "not a PNG" in other["note"]
+
+    Image.new("I;16", (32, 32), 300).save(flat := tmp_path / "flat.png")
+    reply = serve(folder).call("/v1/predict", {"rows": [rows[1], base64.b64encode(flat.read_bytes()).decode()]})[1]
+    assert "images that are nearly flat: row 2." in reply["warnings"]
+
+
+def test_texts_and_objects_can_be_mixed(task_server):
+    assert task_server.predict(["Yes", {"text": "Yes"}]) == same(task_server.predict(["Yes", "Yes"]))
 
 
 @pytest.mark.parametrize("is_continuous", [True, False])
@@ -480,6 +494,8 @@ def test_each_parameter_of_openai_is_honoured_or_refused_by_name(task_server):
         with pytest.raises(openai.UnprocessableEntityError) as error:
             task_server.chat("Yes", extra_body=body)
         assert error.value.param == param
+    unused = {"parallel_tool_calls": False, "tool_choice": "auto", "functions": [], "top_logprobs": 0}
+    assert task_server.chat("Yes", extra_body=unused).choices
     with pytest.raises(openai.UnprocessableEntityError, match="context length is 600"):
         task_server.chat("x" * 700)
     with pytest.raises(openai.NotFoundError, match="this server has"):

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import base64
-from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from .._read import Sheet
 from .._read.sheet import WARNING
-from .._use.predictors.base import Prediction, refused, result_for, sheet_of_records
-from .._util.files import memory_file
+from .._use.predictors.base import Prediction, refused, result_for
 from ..errors import FederatedError
-from .queries import MAX_BODY_BYTES, MAX_IMAGE_BODY_BYTES, MAX_TOKENS, Query, Slot, internal_error
+from .queries import MAX_BODY_BYTES, MAX_TOKENS, Query, Slot, internal_error
 
 
 class Backend:
@@ -53,9 +49,11 @@ class Backend:
         return slots
 
     def read(self, rows: list[Any], query: Query) -> list[Slot]:
+        if rows and not any(isinstance(row, dict) for row in rows):
+            raise FederatedError("a row must be an object, with a value for each column")
         sheet = self.predictor._sheet(rows, query.options.get("answers", {}), query.options.get("allow", ()))
         predictions = self.predictor._predictions(sheet, query.options.get("threshold"))
-        query.warnings += notes_of(sheet)
+        query.warnings += plain_warnings(sheet.notes)
         return [Slot(query, prediction=one) for one in predictions.values()]
 
     def has_room(self) -> bool:
@@ -88,17 +86,18 @@ class TextBackend(Backend):
         if not sheet.columns:
             raise FederatedError("a row must be a text, or an object that has one")
         texts, reasons = self.predictor._texts(sheet)
-        query.warnings += notes_of(sheet)
+        query.warnings += plain_warnings(sheet.notes)
         slots = {line: Slot(query, text) for line, text in texts.items()}
         slots |= {line: Slot(query, prediction=refused(reason)) for line, reason in reasons.items()}
         return [slots[line] for line in sorted(slots)]
 
-    def classify(self, inputs: list[Any]) -> dict[int, Prediction]:
-        predictions: dict[int, Prediction] = self.predictor._classify_all(dict(enumerate(inputs)), {}, None)
+    def classify(self, slots: list[Slot]) -> dict[int, Prediction]:
+        texts = dict(enumerate(slot.input for slot in slots))
+        predictions: dict[int, Prediction] = self.predictor._classify_all(texts, {}, None)
         return predictions
 
     def step(self) -> None:
-        for slot, one in zip(self.batch, self.classify([slot.input for slot in self.batch]).values(), strict=True):
+        for slot, one in zip(self.batch, self.classify(self.batch).values(), strict=True):
             threshold = slot.query.options.get("threshold")
             if one.value is not None and threshold is not None:
                 one = self.predictor._classify([*one.probabilities.values()], threshold, self.predictor._labels)
@@ -106,34 +105,5 @@ class TextBackend(Backend):
         self.clear()
 
 
-class ImageBackend(TextBackend):
-    """Classifies images that arrive in Base64. A path would let a client read this machine's files."""
-
-    options = ("threshold",)
-    max_body_bytes = MAX_IMAGE_BODY_BYTES
-    max_rows = 8
-
-    def read(self, rows: list[Any], query: Query) -> list[Slot]:
-        unreadable = refused("the row must be the content of an image file in Base64, or a data: URL with it")
-        contents = map(image_content, rows)
-        return [Slot(query, content) if content else Slot(query, prediction=unreadable) for content in contents]
-
-    def classify(self, inputs: list[Any]) -> dict[int, Prediction]:
-        with ExitStack() as stack:
-            records = [{"path": str(stack.enter_context(memory_file([content])))} for content in inputs]
-            predictions: dict[int, Prediction] = self.predictor._predictions(sheet_of_records(records, {}))
-        return predictions
-
-
-def image_content(row: Any) -> bytes | None:
-    if not isinstance(row, str):
-        return None
-    text = row.partition(";base64,")[2] if row.startswith("data:") else row
-    try:
-        return base64.b64decode("".join(text.split()), validate=True)
-    except ValueError:
-        return None
-
-
-def notes_of(sheet: Sheet) -> list[str]:
-    return [note.removeprefix(WARNING) for note in sheet.notes]
+def plain_warnings(notes: Iterable[str]) -> list[str]:
+    return [note.removeprefix(WARNING) for note in notes]

@@ -53,6 +53,9 @@ class ChatBackend(Backend):
             questions = Questions(dict(enumerate(rows)), {}, {})
         elif any(row == {} for row in rows):
             raise FederatedError("the row is empty")
+        elif {str, dict} <= set(map(type, rows)):
+            # The caller then reads each row alone, and so answers both kinds.
+            raise FederatedError("the rows mix texts and objects")
         else:
             questions = self.predictor._questions(rows, query.options.get("answers", {}))
         slots = {line: Slot(query, prediction=refused(reason)) for line, reason in questions.reasons.items()}

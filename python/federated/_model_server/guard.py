@@ -17,7 +17,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from ..errors import FederatedError
 from .queries import MAX_REQUESTS, HttpError, internal_error
 
-ROUTES = "POST /v1/predict, POST /v1/chat/completions, GET /v1/models and GET /health"
+ROUTES = "POST /v1/predict, POST /v1/chat/completions, GET /v1/models or GET /health"
 ERROR_HEADERS = {401: {"WWW-Authenticate": "Bearer"}, 429: {"Retry-After": "1"}}
 
 
@@ -40,7 +40,7 @@ def error_document(error: HttpError) -> dict[str, Any]:
 
 async def error_response(request: Request, error: Exception) -> Response:
     if isinstance(error, HTTPException):
-        error = HttpError(error.status_code, f"there is no such route; the routes are {ROUTES}")
+        error = HttpError(error.status_code, f"{request.method} is not served at this path; use {ROUTES}")
     elif isinstance(error, FederatedError) and not isinstance(error, HttpError):
         error = HttpError(422, str(error))
     known = error if isinstance(error, HttpError) else internal_error(error)

@@ -20,7 +20,7 @@ from .._use.predictors.table import Predictor
 from .._use.predictors.text import BaseTextPredictor
 from .._util.text import print_wrapped, warn
 from ..errors import FederatedError
-from .backends import Backend, ImageBackend, TextBackend
+from .backends import Backend, TextBackend
 
 POLL_SECONDS = 1.0
 # A version may have failed for a passing reason, such as a lack of memory.
@@ -62,7 +62,12 @@ def backend_of(folder: Path) -> Backend:
         return ChatBackend(predictor)
     if isinstance(predictor, Predictor):
         return Backend(predictor)
-    return TextBackend(predictor) if isinstance(predictor, BaseTextPredictor) else ImageBackend(predictor)
+    if isinstance(predictor, BaseTextPredictor):
+        return TextBackend(predictor)
+    # This module imports Pillow.
+    from .image_backend import ImageBackend
+
+    return ImageBackend(predictor)
 
 
 def version_of(folder: Path) -> int | None:
@@ -98,8 +103,9 @@ class ModelSource:
 
     def load(self, place: ModelPlace) -> ServedModel:
         folder = place.folder
-        version, is_tuned = version_of(folder), folder.name.endswith("-tuned")
-        return ServedModel(self.name, version, is_tuned, backend_of(folder), int(time.time()))
+        # A user may give an export's folder any name.
+        is_tuned = folder.name.endswith("-tuned") and bool(installed(folder.parent))
+        return ServedModel(self.name, version_of(folder), is_tuned, backend_of(folder), int(time.time()))
 
     def refresh(self) -> None:
         """Load the model in use if it has changed. The current one answers meanwhile, and stays if that fails."""

@@ -45,9 +45,7 @@ CHAT = {
     "stream": BOOLEAN,
     "stream_options": Accepted(
         'an object with "include_usage"',
-        lambda value: (
-            isinstance(value, dict) and all(one is False or key == "include_usage" for key, one in value.items())
-        ),
+        lambda value: isinstance(value, dict) and all(not one or key == "include_usage" for key, one in value.items()),
     ),
     "temperature": only(0, f"0, {GREEDY}"),
     "n": only(1, f"1, {GREEDY}"),
@@ -60,9 +58,14 @@ CHAT = {
     "stop": only([], "empty, because the model ends its answers itself"),
     "store": only(False, "false, because nothing is stored"),
     "tools": only([], "empty"),
-    "tool_choice": only("none", '"none"'),
+    "functions": only([], "empty"),
+    "tool_choice": Accepted('"none" or "auto"', lambda value: value in ("none", "auto")),
+    "top_logprobs": only(0, "0"),
+    "reasoning_effort": only("none", '"none"'),
+    "service_tier": only("auto", '"auto"'),
     # These do not change a greedy answer.
     "top_p": FRACTION,
+    "parallel_tool_calls": BOOLEAN,
     **dict.fromkeys(("model", "seed", "user", "safety_identifier", "prompt_cache_key", "metadata"), ANYTHING),
 }
 LIMITS = ("max_completion_tokens", "max_tokens")
