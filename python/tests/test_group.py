@@ -22,7 +22,7 @@ import federated
 from federated import Island, Task
 from federated._client.connections.coordinator import Database
 from federated._island.conversation import Conversation
-from federated._island.group import write_members
+from federated._island.island import write_members
 from federated._island.models import Arrays, adapt
 from federated._island.worker import Worker, serve_tasks
 from federated._local.cluster import Cluster

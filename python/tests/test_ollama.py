@@ -16,8 +16,7 @@ from test_forms import ask, create, installed_program, ollama  # noqa: F401
 from federated._bases import Base
 from federated._use.exports.formats import write_ollama
 from federated._use.exports.layout import merged_config
-from federated._use.exports.ollama import into_ollama, write_modelfile
-from federated._use.exports.ollama_families import REFUSED, WORKING, conversion_advice
+from federated._use.exports.ollama import REFUSED, WORKING, conversion_advice, into_ollama, write_modelfile
 from federated._use.exports.system_message import write_system
 from federated.errors import FederatedError
 

@@ -11,7 +11,7 @@ from families import FAMILIES, write_family
 
 from federated._bases.loss_mask import IGNORED, Tokens
 from federated._evaluate.memorisation.recital import token_losses
-from federated.recipes.chat import blas
+from federated.recipes.chat import fused
 from federated.recipes.chat import recipe as chat
 from federated.recipes.chat.packing import PackedSequence, ScoredRow, UnpackableError
 from federated.recipes.clipping import clipped_sum, trainable
@@ -303,8 +303,8 @@ def test_openblas_gives_the_same_gradient_and_is_used_only_on_one_thread(threads
     plain.save_pretrained(tmp_path)
     (recipe, net), matmul, shapes = built(tmp_path), np.matmul, []
     expected = separately(recipe, TALKS)
-    monkeypatch.setattr(blas, "MIN_WEIGHTS", 0)
-    monkeypatch.setattr(blas, "has_faster_openblas", lambda: True)
+    monkeypatch.setattr(fused, "MIN_WEIGHTS", 0)
+    monkeypatch.setattr(fused, "has_faster_openblas", lambda: True)
     monkeypatch.setattr(torch, "get_num_threads", lambda: threads)
     monkeypatch.setattr(np, "matmul", lambda x, weight, out: shapes.append(weight.shape) or matmul(x, weight, out=out))
     assert_trains_as(expected, recipe, net, TALKS)

@@ -30,7 +30,7 @@ import federated
 from federated import FederatedError, Task
 from federated import _commands as commands
 from federated._client.connections.web import Web
-from federated._island.group import write_members
+from federated._island.island import write_members
 from federated._local.cluster import Cluster
 from federated._util import program
 from federated._version import VERSION

@@ -13,9 +13,8 @@ from typing import Any
 
 from .._util.text import one_line
 from ..errors import FederatedError
-from .checksums import digest
+from .checksums import differs_in_stamps, digest
 from .contents import POOLING, PREPROCESSING, SETTINGS, WEIGHTS, defect_of, matches, model_files, names_in, weights_of
-from .stamps import differs_in_stamps
 from .state import state_folder
 
 TOKENIZER = ("tokenizer*.json", "vocab*.json", "vocab*.txt", "merges.txt", "*.model", "*.jinja")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -133,3 +134,15 @@ def flags(options: Mapping[str, Any]) -> list[str]:
 def show_event(event: dict[str, Any]) -> None:
     """What fed has to say."""
     say(f"fed: {event.get('message', event)}")
+
+
+def write_members(path: Path, members: Mapping[str, Mapping[str, Any]]) -> None:
+    """Write the file of the option `members`, which puts many Islands behind one `fed`.
+
+    The file is replaced in one step, because a running fed reloads it whenever it changes.
+    """
+    text = json.dumps(members, default=os.fspath, indent=1, sort_keys=True)
+    if not path.exists() or path.read_text() != text:
+        new = path.with_name(f"{path.name}.new")
+        new.write_text(text)
+        new.replace(path)

@@ -10,6 +10,9 @@ from ..errors import FederatedError
 from .loop import train_round
 from .recipe import Recipe, copy_of
 
+# A chat model's learning rate on public examples, for a base up to this hidden size.
+PUBLIC_RATE, REFERENCE_WIDTH = 1.5e-3, 576
+
 
 @dataclass
 class WarmStartTask:
@@ -35,3 +38,10 @@ def warm_start(recipe: Recipe, net: Any, task: Any) -> None:
     train_round(recipe, net, task)
     if not all(parameter.isfinite().all() for parameter in net.parameters() if parameter.requires_grad):
         raise FederatedError("training on the public examples has diverged; choose another base model")
+
+
+def public_task(examples: Examples, rate: float, min_batch_size: int = 1) -> WarmStartTask:
+    """Choose how version 1 of a chat model learns the public examples."""
+    # A large file needs fewer epochs, and a small one needs smaller batches to get enough steps.
+    epochs, batch_size = min(5, max(1, 2000 // len(examples))), min(6, max(min_batch_size, len(examples) // 25))
+    return WarmStartTask(examples, epochs, batch_size, rate)

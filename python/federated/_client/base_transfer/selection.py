@@ -8,10 +8,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ..._bases.checksums import digest
+from ..._bases.checksums import digest, unstamped_digests
 from ..._bases.contents import model_files
 from ..._bases.files import fetch, is_of_hub, is_other_file, place, remember, settings_of, terms
-from ..._bases.stamps import unstamped_digests
 
 CARD = "README.md"
 # The tag, title and command of the card of a model version. An edited card may have lost some of them.

@@ -20,7 +20,7 @@ from transformers.trainer_utils import has_length
 
 from ...errors import ModelError
 from ..task import Task
-from .overrides import overridden
+from .model import overridden
 
 NO_BATCH = "the Trainer's train_dataset yields no batch: it is empty or exhausted, or dataloader_drop_last drops it all"
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -126,3 +126,17 @@ def is_a(value: object, module: str, name: str) -> bool:
         return False
     cls = getattr(sys.modules.get(module), name, None)
     return cls is not None and isinstance(value, cls)
+
+
+@contextmanager
+def overridden(target: object, **values: object) -> Iterator[None]:
+    """Set attributes or methods of one object, and restore them afterwards."""
+    attributes = vars(target)
+    saved = {name: attributes[name] for name in values if name in attributes}
+    try:
+        attributes.update(values)
+        yield
+    finally:
+        for name in values:
+            attributes.pop(name, None)
+        attributes.update(saved)

@@ -14,7 +14,7 @@ import torch
 from transformers import SchedulerType
 
 from ..task import Task
-from .overrides import overridden
+from .model import overridden
 from .rates import DEFAULT_RATE, scheduled_rate
 
 # The keys of a parameter group that PyTorch's schedulers change.

@@ -16,9 +16,8 @@ from ..task import Task
 from .adapters import module_model
 from .batches import SessionBatches
 from .copies import copied
-from .model import Arrays, Model
+from .model import Arrays, Model, overridden
 from .modules import highest_rate
-from .overrides import overridden
 from .schedules import continued_schedule
 
 # The metrics of Trainer.evaluate() that describe its own speed rather than the model.

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping, Sequence
+import sys
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,7 +13,7 @@ from ..._read import text_files
 from ..._read.cache import Cache
 from ..._read.file_sheet import FileSheet
 from ..._read.reader import read
-from ..._read.sheet import GROUP, Row, Sheet
+from ..._read.sheet import GROUP, Doubt, Row, Sheet
 from ..._read.text_files import CONTENT
 from ..._read.values import Pairs, cell_text, decoded, normalised
 from ..._read.white_space import as_written, trimmed
@@ -21,7 +22,7 @@ from ..._workload.declaration import JSON, Declaration
 from ..._workload.declared import find_columns, read_declared, unnest
 from ..._workload.schema import parsed_schema, stored_text
 from ..._workload.training import Input
-from .doubts import raise_open_doubt
+from ...errors import FederatedError
 
 # A row has under this key what it must stay together with if it has no person: its text, its pixels, or the
 # row that it is a copy of.
@@ -170,3 +171,12 @@ def with_person_column(sheet: Sheet, name: str, used: Collection[str]) -> Sheet:
     own = next(iter(repeated_persons(sheet, used)), None)
     rows = [Row(line, {**row, name: row.get(own) if own else ""}) for line, row in sheet.rows]
     return replace(sheet, columns=[*(column for column in sheet.columns if column != own), name], rows=rows)
+
+
+def raise_open_doubt(doubts: Iterable[Doubt], answers: Mapping[str, str]) -> None:
+    """Raise the next question for a user at a terminal, or else an error for a doubt that has no safe answer."""
+    for doubt in doubts:
+        if sys.stdin.isatty() and doubt.choices and doubt.key not in answers:
+            raise doubt
+        if doubt.stops:
+            raise FederatedError(doubt.problem)

@@ -34,11 +34,10 @@ from ...errors import FederatedError
 from ...recipes import Examples, Recipe, recipe_in
 from ...recipes.context import rebind
 from .comparing import ModelComparison
-from .doubts import raise_open_doubt
 from .forks import can_fork
 from .notes import Notes
 from .partition import LINES, with_source_lines, write_part
-from .reading import IDENTITY, group_column
+from .reading import IDENTITY, group_column, raise_open_doubt
 from .result import StudyResult
 
 ROW_GROUP = "group of the test row"

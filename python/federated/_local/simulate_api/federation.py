@@ -15,8 +15,7 @@ import psycopg
 
 from ..._client.connections.coordinator import words_of
 from ..._client.server import Server, connect
-from ..._island.group import write_members
-from ..._island.island import Island
+from ..._island.island import Island, write_members
 from ..._util import program
 from ...errors import FederatedError, SessionError
 from ..cluster import Cluster

@@ -1,4 +1,8 @@
-"""Reads files whose columns have types: Parquet, SPSS, Stata and SAS. Line 1 is the first row of such a file."""
+"""Reads files whose columns have types: Parquet, SPSS, Stata and SAS. Line 1 is the first row of such a file.
+
+Dates and times are converted here, because pyreadstat would fail on a whole file for one impossible date, and would
+drop the days of a duration.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,6 @@ from .archives import PARQUET, SAS, SAS_TRANSPORT, SPSS, STATA
 from .header import add_columns
 from .parquet import parquet_file, parquet_folder
 from .separated import SAMPLE_ROWS
-from .statistical_dates import converted
 
 READSTAT_FUNCTIONS = {SPSS: "read_sav", STATA: "read_dta", SAS: "read_sas7bdat", SAS_TRANSPORT: "read_xport"}
 # pyreadstat returns a Python object for each cell, so it reads only this many at a time.
@@ -33,6 +36,10 @@ IMPOSSIBLE = "beyond the years 1 to 9999"
 
 # The label of each code, by column.
 Labels = dict[str, dict[Any, str]]
+
+DAY = 86_400 * 10**6
+# This is far beyond the year 9999, and fits 64 bits.
+MAX_MICROSECONDS = 4e18
 
 
 def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str], keeps_space: bool = False) -> Sheet:
@@ -213,7 +220,7 @@ def with_dates(table: pa.Table, kind: str, about: Any, read: Callable[..., Any])
             except OverflowError:
                 meanings[style] = date
         if meanings[style] in (date, datetime, time):
-            columns[name] = converted(column, kind, meanings[style], style.startswith("DTIME"))
+            columns[name] = converted_dates(column, kind, meanings[style], style.startswith("DTIME"))
     return pa.table(columns)
 
 
@@ -256,3 +263,19 @@ def distinct(labels: Mapping[Any, str], kind: pa.DataType) -> dict[Any, str]:
     }
     counts = Counter(usable.values())
     return {code: label if counts[label] == 1 else f"{label} ({text_of_cell(code)})" for code, label in usable.items()}
+
+
+def converted_dates(column: pa.ChunkedArray, kind: str, meaning: type, is_duration: bool) -> pa.Array:
+    """Return raw numbers as the type that their format stands for."""
+    raw = column.to_numpy().astype(float)
+    unit = DAY if meaning is date and kind != SPSS else 10**3 if kind == STATA else 10**6
+    microseconds = (np.nan_to_num(raw).clip(-1e19, 1e19) * unit).clip(-MAX_MICROSECONDS, MAX_MICROSECONDS)
+    values, is_null = microseconds.round().astype(np.int64), np.isnan(raw)
+    if meaning is time and kind != STATA and (is_duration or (values // DAY).any()):
+        return pa.array(values, pa.duration("us"), mask=is_null)
+    if meaning is time:
+        return pa.array(values % DAY, pa.time64("us"), mask=is_null)
+    values += ((date(1582, 10, 14) if kind == SPSS else date(1960, 1, 1)) - date(1970, 1, 1)).days * DAY
+    if meaning is datetime:
+        return pa.array(values, pa.timestamp("us"), mask=is_null)
+    return pa.array((values // DAY).astype(np.int32), pa.date32(), mask=is_null)

@@ -23,10 +23,9 @@ from ..._util.progress import progress
 from ..clipping import Descent, Unit, clip_factors, total_norm
 from ..loop import micro_batches
 from ..privacy import frozen
-from ..warm_start import warm_start
+from ..warm_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task, warm_start
 from .correction import LOGIT_SCALE, add_correction, correction_of
 from .noise_rate import sgd_for_noise
-from .public_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task
 from .recipe import Chat
 from .states import AnswerStates, StateCache, final_states
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -25,7 +26,6 @@ from ..._read.text_files import CONTENT
 from ...errors import FederatedError
 from ..persons import person_key
 from .encoding import ChatEncoding, TooLong
-from .passages import passages_of
 from .redaction.redactor import Redactor
 from .report import notes_on, system_notes
 from .sources.conversations import ConversationFinder
@@ -38,6 +38,12 @@ GREETING = "Conversations whose opening greeting is skipped, because the base mo
 CUT = "Conversations that are too long, and keep only the answers that fit"
 # The length of a conversation is checked after this many answers, and again whenever their number has doubled.
 FIRST_ANSWERS = 16
+
+# The places at which to cut a document, best first. Digits around a space may be one phone number, which masking must
+# see whole.
+BOUNDARIES = (r"\n\s*\n", r"(?<=[^\W\d][.!?])\s|(?<=\u3002)", r"\n", r"(?<!\d)\s(?!\d)", r"\s", "")
+# A longer text is cut without counting its tokens.
+MAX_CHARACTERS = 100_000
 
 
 class ExampleMaker:
@@ -218,3 +224,16 @@ def without_greeting(messages: list[Any]) -> list[Any] | None:
     kept = [part for index, part in enumerate(messages) if index >= first or roles[index] != "assistant"]
     tools = {"tools": messages[0]["tools"]} if roles[0] and "tools" in messages[0] else {}
     return [{**kept[0], **tools}, *kept[1:]] if tools else kept
+
+
+def passages_of(text: str, is_too_long: Callable[[str], bool]) -> Iterator[str]:
+    """Divide a document into passages that fit the model's length."""
+    if len(text) < 4 or (len(text) <= MAX_CHARACTERS and not is_too_long(text)):
+        yield text
+        return
+    for pattern in BOUNDARIES:
+        if cuts := [match.end() for match in re.compile(pattern).finditer(text, len(text) // 4, 3 * len(text) // 4)]:
+            break
+    cut = min(cuts, key=lambda place: abs(2 * place - len(text)))
+    for part in (text[:cut].rstrip(), text[cut:].lstrip()):
+        yield from passages_of(part, is_too_long)

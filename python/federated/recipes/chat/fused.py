@@ -1,17 +1,28 @@
-"""Computes LoRA and RMSNorm in fewer operations, because on a CPU those between the large products add up."""
+"""Computes LoRA and RMSNorm in fewer operations, because on a CPU those between the large products add up.
+
+Products with a frozen weight use numpy's OpenBLAS where that is faster than PyTorch. On an AMD CPU with AVX2 alone,
+PyTorch's MKL has three quarters of OpenBLAS's speed. The two libraries have separate pools of threads, which would
+compete for the cores, so OpenBLAS is only used in a process with one thread.
+"""
 
 from __future__ import annotations
 
+import ctypes
+from contextlib import suppress
+from functools import cache
 from inspect import signature
+from pathlib import Path
 from typing import Any
 
+import numpy as np
 import torch
 from peft.tuners.lora import Linear
 from torch import Tensor
 
-from .blas import linear, prefers_openblas
-
 DTYPES = (torch.float32, torch.bfloat16)
+
+# With fewer weights, the conversions take as long as OpenBLAS saves.
+MIN_WEIGHTS = 2**18
 
 
 class LoraFunction(torch.autograd.Function):
@@ -136,3 +147,34 @@ def fuse_layers(net: torch.nn.Module) -> None:
             layer.__class__ = FrozenLinear
         elif is_plain_rms_norm(layer):
             net.set_submodule(name, FusedRmsNorm(layer.weight, layer.variance_epsilon).train(layer.training))
+
+
+@cache
+def has_faster_openblas() -> bool:
+    """Return whether numpy has the OpenBLAS of its wheels, on one thread, and on a CPU on which that beats MKL."""
+    if not torch.backends.mkl.is_available() or torch.backends.cpu.get_cpu_capability() != "AVX2":
+        return False
+    with suppress(OSError, AttributeError, ImportError):
+        from numpy.linalg import _umath_linalg
+
+        threads: int = ctypes.CDLL(_umath_linalg.__file__).scipy_openblas_get_num_threads64_()
+        return threads == 1 and "AuthenticAMD" in Path("/proc/cpuinfo").read_text()
+    return False
+
+
+def prefers_openblas(x: Tensor, weight: Tensor) -> bool:
+    # A subclass, such as a weight that is held in 16 bits, has no array to share.
+    is_plain = all(type(one) in (Tensor, torch.nn.Parameter) and one.dtype == torch.float32 for one in (x, weight))
+    is_large = weight.numel() >= MIN_WEIGHTS
+    return is_plain and is_large and x.is_cpu and torch.get_num_threads() == 1 and has_faster_openblas()
+
+
+def linear(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
+    """Compute PyTorch's function of this name, for callers that need no autograd."""
+    if not prefers_openblas(x, weight):
+        return torch.nn.functional.linear(x, weight, bias)
+    rows, output = x.detach().reshape(-1, x.shape[-1]).contiguous(), x.new_empty(*x.shape[:-1], len(weight))
+    # PyTorch does not warn of an overflow either.
+    with np.errstate(all="ignore"):
+        np.matmul(rows.numpy(), weight.detach().numpy().T, out=output.view(-1, len(weight)).numpy())
+    return output if bias is None else output.add_(bias)

@@ -18,9 +18,8 @@ from ..._island.task import Task
 from ..._read.split import Examples
 from ..clipping import Descent, Unit, clipped_sum, trainable
 from ..privacy import frozen
-from ..warm_start import warm_start
+from ..warm_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task, warm_start
 from .noise_rate import sgd_for_noise
-from .public_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task
 from .recipe import Chat
 
 # The constants suit an adapter of this rank on SmolLM2-135M, whose weights have this RMS.

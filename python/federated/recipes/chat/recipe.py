@@ -54,8 +54,7 @@ from .declared import DeclaredExampleMaker
 from .encoding import ChatEncoding
 from .examples import ExampleMaker
 from .fused import fuse_layers
-from .packing import ScoredRow, UnpackableError, logits_at, packed_lengths, packed_logits
-from .packing_trial import max_packed_length
+from .packing import ScoredRow, UnpackableError, logits_at, max_packed_length, packed_lengths, packed_logits
 from .redaction.redactor import Redactor
 
 # Only the built-in recipe applies these options, from revision 2 on.
