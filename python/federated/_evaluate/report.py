@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from .._util.notes import aligned_rows
+from .._util.text import short_list
 from .held_out import MIN_CASES, MIN_GROUPS, NO_GAIN, PAID
 from .verdict import CANNOT_TELL, RELEVANT
 
@@ -102,5 +103,5 @@ def advice(report: Mapping[str, Any], in_use: str, host_id: str) -> Iterator[str
 
 
 def untested_note(labels: list[str]) -> str:
-    named = ", ".join(f'"{label}"' for label in labels[:10]) + f" and {len(labels) - 10:,} more" * (len(labels) > 10)
+    named = short_list([f'"{label}"' for label in labels], limit=10)
     return f"These examples have no case of {named}, so they cannot show what the other sites taught about that."

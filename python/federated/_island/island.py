@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from .._util import program
+from .._util.files import replacing
 from .._util.values import plain
 from ..errors import FederatedError
 from .conversation import Conversation
@@ -143,6 +144,5 @@ def write_members(path: Path, members: Mapping[str, Mapping[str, Any]]) -> None:
     """
     text = json.dumps(members, default=os.fspath, indent=1, sort_keys=True)
     if not path.exists() or path.read_text() != text:
-        new = path.with_name(f"{path.name}.new")
-        new.write_text(text)
-        new.replace(path)
+        with replacing(path) as new:
+            new.write_text(text)

@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from ..._util.text import short_list
 from ...errors import ModelError
 
 Arrays = dict[str, NDArray[Any]]
@@ -116,7 +117,7 @@ def require(values: Mapping[str, Any], shapes: Mapping[str, tuple[int, ...]]) ->
 
 def some(names: list[str]) -> str:
     """Format the first few names for a message."""
-    return ", ".join(names[:5]) + (f" and {len(names) - 5} more" if len(names) > 5 else "")
+    return short_list(names, limit=5)
 
 
 def is_a(value: object, module: str, name: str) -> bool:

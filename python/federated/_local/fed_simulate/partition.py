@@ -22,7 +22,7 @@ from ..._read.sheet import Percent, Row, Sheet, text_of_cell
 from ..._read.tenants import Source, left_out_note
 from ..._read.white_space import untrimmed
 from ..._util.notes import NoteCode, has_code, with_text
-from ..._util.text import say
+from ..._util.text import say, short_list
 from ...errors import FederatedError
 from .reading import IDENTITY, group_column
 
@@ -86,8 +86,7 @@ def usable_sites(sites: Sites) -> Sites:
             f" of {len(sites):,} have that many. {remedy} among fewer sites with --sites N or --by COLUMN"
         )
     if small := [name for name in sites if name not in usable]:
-        more = f" and {len(small) - 10:,} more" * (len(small) > 10)
-        say(f"Left out, because they have fewer than {MIN_SITE_ROWS} rows: {', '.join(small[:10])}{more}.")
+        say(f"Left out, because they have fewer than {MIN_SITE_ROWS} rows: {short_list(small, limit=10)}.")
     return usable
 
 

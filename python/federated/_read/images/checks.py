@@ -9,6 +9,7 @@ from pathlib import PurePosixPath
 import numpy as np
 from PIL import Image
 
+from ..._util.text import short_list
 from ..sheet import WARNING
 from ..summary import NAMED_FILES
 from .intensity import OUTLIERS, Facts, covering_range
@@ -61,8 +62,7 @@ def image_warnings(images: Sequence[tuple[str, Facts]]) -> Iterator[str]:
     """Yield a warning for each problem of these named images, and the range that would solve it."""
     for key, text in WARNINGS.items():
         if names := [name for name, facts in images if key in facts.warnings]:
-            more = f" and {len(names) - NAMED_FILES:,} more" if len(names) > NAMED_FILES else ""
-            yield f"{WARNING}{text}: {', '.join(names[:NAMED_FILES])}{more}."
+            yield f"{WARNING}{text}: {short_list(names, limit=NAMED_FILES)}."
     doubtful = {facts.option for _, facts in images if {"flat", "clipped", "unscaled"}.intersection(facts.warnings)}
     for option in sorted(doubtful - {""}):
         low, high = covering_range([facts.values for _, facts in images if facts.option == option and facts.values])

@@ -8,7 +8,8 @@ from typing import Any
 
 import numpy as np
 
-from .intensity import Array, Facts, Range, rescale, robust_range
+from ..cells import Array
+from .intensity import Facts, Range, rescale, robust_range
 
 HOUNSFIELD_RANGE = (-1024.0, 3071.0)
 # A window misses the values if it makes more than this share of them black, or white.

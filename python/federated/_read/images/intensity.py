@@ -9,11 +9,10 @@ from statistics import mode
 from typing import Any, NamedTuple
 
 import numpy as np
-from numpy.typing import NDArray
 
 from ...errors import FederatedError
+from ..cells import Array
 
-Array = NDArray[Any]
 # The values that become black and white.
 Range = tuple[float, float]
 RANGE_OPTIONS = ("pixel_range", "dicom_range")

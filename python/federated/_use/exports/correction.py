@@ -13,6 +13,7 @@ from typing import Any
 from safetensors import safe_open
 from safetensors.numpy import load_file, save_file
 
+from ..._util.files import replacing
 from ..._workload.training import CORRECTION
 from ...errors import FederatedError
 
@@ -46,8 +47,8 @@ def separate_correction(adapter: Path) -> None:
     with safe_open(adapter, "np") as file:
         metadata = file.metadata()
     tensors = {name: tensor for name, tensor in load_file(adapter).items() if f".{CORRECTION}." not in name}
-    save_file(tensors, adapter.with_suffix(".new"), metadata)
-    adapter.with_suffix(".new").replace(adapter)
+    with replacing(adapter) as new:
+        save_file(tensors, new, metadata)
 
 
 def merge_correction(source: Path, net: Any) -> None:

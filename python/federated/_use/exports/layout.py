@@ -10,6 +10,7 @@ from typing import Any
 from safetensors import safe_open
 
 from ..._bases.contents import weights_of
+from ..._util.files import replacing
 from .correction import UNTIED
 
 INDEX = "model.safetensors.index.json"
@@ -42,8 +43,8 @@ def add_unloaded_tensors(base: Path, folder: Path, loaded: Collection[str]) -> N
         return
     last = max(saved.values())
     # The loaded tensors map the old file, so it cannot be overwritten in place.
-    save_file(load_file(last) | extra, last.with_suffix(".new"), {"format": "pt"})
-    last.with_suffix(".new").replace(last)
+    with replacing(last) as new:
+        save_file(load_file(last) | extra, new, {"format": "pt"})
     if (folder / INDEX).exists():
         index = json.loads((folder / INDEX).read_text())
         index["weight_map"].update(dict.fromkeys(sorted(extra), last.name))
@@ -111,8 +112,7 @@ def add_multimodal_names(base: Path, weights: Path, config: dict[str, Any]) -> N
     if not tensors or any(name.startswith(ROOT + own) for name in tensors):
         return
     tensors |= {name.replace(ROOT + trained, ROOT + own, 1): one.clone() for name, one in tensors.items()}
-    with safe_open(weights, "pt") as file:
-        save_file(tensors, weights.with_suffix(".new"), file.metadata())
-    weights.with_suffix(".new").replace(weights)
+    with replacing(weights) as new, safe_open(weights, "pt") as file:
+        save_file(tensors, new, file.metadata())
     layers = {name.removeprefix(ROOT).partition(".lora_")[0] for name in tensors if ".lora_" in name}
     config["target_modules"] = sorted(layers)

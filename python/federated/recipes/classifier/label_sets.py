@@ -14,10 +14,9 @@ from ..._read.parsing.lists import parsed
 from ..._read.parsing.mapping import site_mapping
 from ..._read.parsing.numbers import is_missing
 from ..._read.sheet import text_of_cell
-from ..._util.text import shell_words
+from ..._util.text import shell_words, short_list
 from ...errors import FederatedError
 from ..metrics import NO, UNKNOWN, YES
-from .labels import listed
 
 # YES, NO or UNKNOWN for each label of the workload.
 LabelSet = tuple[int, ...]
@@ -123,7 +122,7 @@ def from_lists(sheet: Sheet, names: Sequence[str], keys: Mapping[int, Any]) -> F
             elif not is_missing(item):
                 others[text_of_cell(item)] += 1
     if others:
-        counts = listed([f'"{name:.40}" ({count:,})' for name, count in others.most_common()], 10)
+        counts = short_list([f'"{name:.40}" ({count:,})' for name, count in others.most_common()], limit=10)
         sheet.warn(f"labels that the workload lacks are ignored: {counts}. To use one, add --map label:OLD=NEW.")
     annotated = annotated_labels(sheet, names, set().union(*present.values()))
     absent = [NO if index in annotated else UNKNOWN for index in range(len(names))]
@@ -144,19 +143,21 @@ def annotated_labels(sheet: Sheet, names: Sequence[str], occurring: set[int]) ->
         return set(range(len(names)))
     if answer is None:
         if not occurring and sheet.rows:
-            raise FederatedError(f"none of the workload's labels occurs in the data; they are {listed(names, 12)}")
+            raise FederatedError(
+                f"none of the workload's labels occurs in the data; they are {short_list(names, limit=12)}"
+            )
         if len(occurring) < len(names):
             sheet.notes.append(f"If you looked for all labels and some never applied, add --answer {ANNOTATED}=all.")
         return occurring
     chosen = [labels.index(item) for item in items_of(answer, labels)]
     if None in chosen or not chosen:
-        raise FederatedError(f'{ANNOTATED} is "{answer}", but must be "all" or some of {listed(names, 12)}')
+        raise FederatedError(f'{ANNOTATED} is "{answer}", but must be "all" or some of {short_list(names, limit=12)}')
     return {index for index in chosen if index is not None}
 
 
 def annotation_notes(sets: Iterable[LabelSet], names: Sequence[str]) -> Iterator[str]:
     counts = dict(zip(names, map(Counter, zip(*sets, strict=True)), strict=False))
     known = {name: f"{name} {one[YES]:,}/{one[NO]:,}" for name, one in counts.items() if one[YES] or one[NO]}
-    yield f"Examples with/without each label: {listed(list(known.values()), 40)}."
+    yield f"Examples with/without each label: {short_list(list(known.values()), limit=40)}."
     if unknown := [name for name in names if name not in known]:
-        yield f"Not annotated here, and so learned only from other sites: {listed(unknown, 40)}."
+        yield f"Not annotated here, and so learned only from other sites: {short_list(unknown, limit=40)}."

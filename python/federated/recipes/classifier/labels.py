@@ -11,6 +11,7 @@ from ..._read.parsing.classes import LABEL_COLUMNS, Lookup, classes
 from ..._read.parsing.codes import is_stray_code, shift_warning
 from ..._read.parsing.mapping import site_mapping
 from ..._read.sheet import text_of_cell
+from ..._util.text import short_list
 from ...errors import FederatedError
 from ..metrics import positive_class
 
@@ -36,7 +37,7 @@ def row_labels(sheet: Sheet, labels: Lookup, names: Sequence[Any]) -> tuple[dict
     """The index of the label by line, and the reason for each other line."""
     column = sheet.need("label", "the labels", *LABEL_COLUMNS)
     mapping = site_mapping(sheet, "label")
-    known = ", ".join(map(str, names[:12])) + (f" and {len(names) - 12} more" if len(names) > 12 else "")
+    known = short_list([str(name) for name in names], limit=12)
     found, left_out = {}, {}
     for line, row in sheet.rows:
         if (index := labels.index(mapping(row.get(column)))) is not None:
@@ -48,7 +49,3 @@ def row_labels(sheet: Sheet, labels: Lookup, names: Sequence[Any]) -> tuple[dict
     shift = shift_warning("label", cells, names)
     sheet.doubt_values("label", [shift] if shift else [], cells.total() - cells[""], is_stray_code(cells, names))
     return found, left_out
-
-
-def listed(items: Sequence[str], limit: int) -> str:
-    return ", ".join(items[:limit]) + (f" and {len(items) - limit:,} more" if len(items) > limit else "")

@@ -14,6 +14,7 @@ from torch import Tensor
 from ..._bases.loading import from_files
 from ..._island.task import Task, declare_content
 from ..._util.progress import tracked
+from ..._util.text import short_list
 from ..loop import is_exact_mean, micro_batches, round_seed, within_memory
 from ..persons import person_numbers
 from ..recipe import Examples, Recipe, Statistic
@@ -22,7 +23,6 @@ from .base import BaseClassifier, Example
 from .calibration import CountedStatistics, LabelSetStatistics
 from .centring import RADII, Centre, CentredHead, SessionCentre
 from .head import LOGIT_SCALE, Head, Statistics
-from .labels import listed
 from .network import Network
 from .public_head import SCALE_RATE
 from .rare_labels import SharedLabels, shared_labels
@@ -201,7 +201,8 @@ class Classifier(BaseClassifier):
         if rare := self._shared_labels(examples, MIN_PERSONS).rare_labels:
             yield (
                 f"Labels that are left out of these statistics, because a mean would describe fewer than {MIN_PERSONS}"
-                f" persons: {listed([self.class_names[index] for index in rare], 10)}. Later rounds train on them."
+                f" persons: {short_list([self.class_names[index] for index in rare], limit=10)}."
+                " Later rounds train on them."
             )
 
 

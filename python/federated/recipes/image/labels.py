@@ -18,9 +18,8 @@ from ..._read.parsing.classes import plain_class
 from ..._read.parsing.numbers import is_missing
 from ..._read.sheet import GROUP, MAP, text_of_cell
 from ..._read.summary import by_cause
-from ..._util.text import shell_words
+from ..._util.text import shell_words, short_list
 from ...errors import FederatedError
-from ..classifier.labels import listed
 from ..classifier.sample import LabelDraft, draft_labels
 
 # Names of folders that divide a data set, and are no classes.
@@ -69,7 +68,7 @@ def read_sample(path: Path, options: Mapping[str, Any], answers: Mapping[str, st
 def label_notes(sheet: ImageSheet, labels: Mapping[int, int], names: Sequence[str]) -> Iterator[str]:
     """The images of each label, and what to do about unknown labels. `labels` has the known ones by line."""
     counts = Counter(labels.values())
-    yield f"Images by label: {listed([f'{name} {counts[index]:,}' for index, name in enumerate(names)], 40)}."
+    yield f"Images by label: {short_list([f'{name} {counts[index]:,}' for index, name in enumerate(names)], limit=40)}."
     cells = (text_of_cell(row.get(sheet.found["label"])).strip() for line, row in sheet.rows if line not in labels)
     for cell, count in Counter(filter(None, cells)).most_common(MAX_NOTES):
         (meant,) = get_close_matches(cell, names, 1) or ["LABEL"]
@@ -85,7 +84,7 @@ def duplicate_notes(examples: Collection[tuple[Picture, int]]) -> Iterator[str]:
         yield f"Duplicates of another image: {len(examples) - len(copies):,}."
     conflicts = [files for files in copies.values() if len({label for _, label in files}) > 1]
     for files in conflicts[:MAX_NOTES]:
-        yield f"Warning: the same image has different labels: {listed([name for name, _ in files], 5)}."
+        yield f"Warning: the same image has different labels: {short_list([name for name, _ in files], limit=5)}."
     if len(conflicts) > MAX_NOTES:
         yield f"Other images with different labels: {len(conflicts) - MAX_NOTES:,}."
 
