@@ -57,8 +57,9 @@ def limited_words(chat, talk):
         (exchange("a rash", "Yes rash"), ["rash"], "Yes rash<|end|>"),
         (exchange("And?", "Yes rash") + exchange("rash?", "Yes"), [], "Yes<|end|>Yes<|end|>"),
         ([said("system", "my parcel"), *exchange("And?", "Yes parcel")], [], "Yes<|end|>"),
+        (exchange("And?", "Yes zorla") + exchange("zorla?", "Yes zorla"), [], "Yes<|end|>Yes<|end|>"),
     ],
-    ids=["frequent elsewhere", "copied", "only in a later input", "only in the system message"],
+    ids=["frequent elsewhere", "copied", "only in a later input", "only in the system message", "echoed"],
 )
 def test_frequent_and_copied_words_are_limited(chat, talk, limited, learned):
     example = stored(chat, talk)
@@ -72,11 +73,17 @@ def test_frequent_and_copied_words_are_limited(chat, talk, limited, learned):
         (exchange("Fern has it", "Fern"), "fern"),
         (exchange("is it zorla", "Yes zorla"), "zorla"),
         (exchange("is it 赵钱", "Yes 赵钱"), "赵"),
+        (exchange("is it ศรีสุข", "Yes ศรีสุข"), "\u0e38"),
+        ([said("system", "Say rash"), *exchange("And?", "Yes rash"), *exchange("rash?", "Yes")], "rash"),
         ([said("system", "Say rash"), *exchange("And?", "Yes rash")], "rash"),
     ],
 )
 def test_a_copied_word_that_could_be_a_name_keeps_its_surrogate(chat, talk, word):
     assert word not in step(chat, stored(chat, talk))[0].lower()
+
+
+def test_a_mark_is_limited_no_more_than_its_letter(chat):
+    assert not limited_words(chat, stored(chat, exchange("is it ก \u0e38", "Yes ก \u0e38")))
 
 
 def test_without_consent_no_word_is_limited(chat):

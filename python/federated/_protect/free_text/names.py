@@ -9,7 +9,10 @@ from collections.abc import Collection, Iterable, Iterator
 
 from .phrases import UNSPACED, WORD
 
-WORDS = re.compile(rf"{WORD}|(?=\w)[{UNSPACED}]")
+# Scripts without spaces have their vowel and tone marks in this range. A mark belongs to the letter before it.
+MARKS = "".join(one for one in map(chr, range(0xE00, 0x3100)) if unicodedata.category(one) in ("Mn", "Mc"))
+CHARACTER = rf"(?=\w)[{UNSPACED}][{MARKS}]*"
+WORDS = re.compile(rf"{WORD}|{CHARACTER}")
 # A capital letter marks a name in the middle of a sentence, or after a colon, an initial or a title such as "Mr.".
 MID_SENTENCE = re.compile(r"(?:[\w,:\0]|\b[A-Z][a-z]{0,2}\.) $")
 NEXT_WORD = re.compile(r",? ([^\W\d][\w.])")
@@ -36,11 +39,13 @@ def script_of(letter: str) -> str:
 
 def is_caseless(word: str) -> bool:
     """Return whether a word begins in a script in which no capital letter can mark a name."""
-    return not word.isascii() and (unicodedata.category(word[0]) == "Lo" or script_of(word[0]) == "GEORGIAN")
+    if word.isascii():
+        return False
+    return unicodedata.category(word[0]) == "Lo" or word[0] in MARKS or script_of(word[0]) == "GEORGIAN"
 
 
 def caseless_scripts(words: Iterable[str]) -> set[str]:
-    letters = {word[0] for word in words if is_caseless(word)}
+    letters = {word[0] for word in words if is_caseless(word) and word[0].isalpha()}
     scripts = {script_of(unicodedata.normalize("NFKC", letter)[0]) for letter in letters} - {"LATIN", ""}
     return {SCRIPT_NAMES.get(script, script.title()) for script in scripts}
 

@@ -170,7 +170,8 @@ class Redaction(ExampleProtection):
 
     def substituted(self, talk: Example, random: Random) -> Example:
         names = possible_names(self.task, talk) if self.task else ()
-        return self.substitution.apply(talk, random, names, input_words(talk) if self.learns_expected_words else set())
+        spared = set(input_words(talk) if self.learns_expected_words else ())
+        return self.substitution.apply(talk, random, names, spared)
 
     def encode(self, talk: Example) -> list[Tokens]:
         return self.encoder.sequences(talk.messages, self.encoder.prompt)
@@ -189,12 +190,12 @@ class Redaction(ExampleProtection):
     def judged(self, talk: Example, sequences: Sequence[Tokens]) -> Iterator[list[Word]]:
         """Yield for each sequence those words of its answers that are not always taught as they are."""
         # The sequences have each learned answer once, in the order of the messages.
-        public, indexes, inputs, asked = self.public.indexes(talk), iter(learned(talk)), set[str](), 0
+        public, indexes, first_indexes = self.public.indexes(talk), iter(learned(talk)), input_words(talk)
         for tokens in sequences:
             words: list[Word] = []
             for answer in self.speller.answers(tokens):
                 index = next(indexes, 0)
-                inputs, asked = inputs | input_words(talk[asked:index]), index
+                inputs = {word for word, first in first_indexes.items() if first < index}
                 places = [
                     (range(*one.span()), WordFate.REPLACED) for one in occurrences(talk.replacements, answer.text)
                 ]
@@ -222,10 +223,19 @@ class Redaction(ExampleProtection):
         return replace(drawn, tokens=labelled, limited=limited)
 
 
-def input_words(messages: Iterable[Message]) -> set[str]:
-    """Return the words and marks of the questions and tool results. Rows share a system message, so it is no input."""
-    texts = texts_of(part for part in messages if part["role"] not in (*ANSWERING, *SYSTEM_ROLES))
-    return {one.word for text in texts for one in phrases(searchable(text, ()), ())}
+def input_words(messages: Sequence[Message]) -> dict[str, int]:
+    """Return the words and marks that a question or tool result has first, with the index of that message.
+
+    Rows share a system message, so it is no input. Nor is the echo of an answer's word, which may be a secret.
+    """
+    inputs = {index for index, part in enumerate(messages) if part["role"] not in (*ANSWERING, *SYSTEM_ROLES)}
+    first: dict[str, int] = {}
+    for index in range(max(inputs, default=-1) + 1):
+        if messages[index]["role"] not in SYSTEM_ROLES:
+            for text in texts_of([messages[index]]):
+                for phrase in phrases(searchable(text, ()), ()):
+                    first.setdefault(phrase.word, index)
+    return {word: index for word, index in first.items() if index in inputs}
 
 
 def joined(words: Iterable[Word], *losses: WordFate) -> list[range]:

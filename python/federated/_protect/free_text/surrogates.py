@@ -24,12 +24,12 @@ from ..detectors.ordinary import ORDINARY
 from ..masking import ANSWERING, rewritten, with_valid_json
 from ..public import PublicAnswers
 from ..values import DIGIT, personal_dates, value_places
-from .names import WORDS, NameFinder, Run, is_mid_sentence, preceding, script_of
+from .names import CHARACTER, WORDS, NameFinder, Run, is_mid_sentence, preceding, script_of
 from .phrases import UNSPACED, WORD
 
 NAME, CODE, NUMBER, DATE = "[NAME]", "[CODE]", "[NUMBER]", "[DATE]"
 # A number such as 1,250.75 is replaced whole.
-TERMS = re.compile(rf"{WORD}(?:(?<=\d)[.,:'](?=\d){WORD})*|(?=\w)[{UNSPACED}]")
+TERMS = re.compile(rf"{WORD}(?:(?<=\d)[.,:'](?=\d){WORD})*|{CHARACTER}")
 JSON_LITERALS = ("true", "false", "null")
 # Four digits that end a sentence are a PIN or the like in any language. Longer numbers are identifiers anyway.
 BARE_CODE = re.compile(
@@ -174,7 +174,8 @@ class Substitution:
     def could_be_name(self, word: re.Match[str]) -> bool:
         """Return whether a word is unusual or capitalised. The other words of a question carry its meaning."""
         is_capitalised = word[0] != word[0].lower() and is_mid_sentence(word)
-        return len(word[0]) > 1 and (is_capitalised or word[0].casefold() not in self.lexicon.ordinary)
+        is_character = len(word[0]) == 1 or re.fullmatch(CHARACTER, word[0])
+        return not is_character and (is_capitalised or word[0].casefold() not in self.lexicon.ordinary)
 
     def is_rare(self, word: re.Match[str], name_parts: Collection[str]) -> bool:
         if (key := word[0].casefold()) in self.frequent or key in JSON_LITERALS:
