@@ -5,10 +5,10 @@ The session trains three rounds from version 1 with config key "islands", is eva
 
 from functools import partial
 
-from benchmarks.control_plane import COHORT, ENROLLED, Survey, surveying
 from lib.federation import PATIENCE
 from lib.main import Bench
 from lib.report import Report
+from lib.survey import COHORT, ENROLLED, Survey, surveying
 from lib.timing import in_turns
 
 SITES = ["island-1", "island-2", "island-3"]

@@ -79,4 +79,4 @@ def run(bench: Bench, report: Report) -> None:
         measure_polls(meter, app, list(devices.values()))
     rows = [[name, f"{wal:,.0f}", f"{ids:.2f}"] for name, (wal, ids) in meter.costs.items()]
     report.note("costs of each call\n\n" + table(["", "bytes of WAL", "transaction IDs"], rows))
-    report.ratio("the 390 bytes of a paced poll in 0.6.0, over its WAL now", 390 / meter.costs["poll, paced"][0], 2)
+    report.ratio("195 bytes over the WAL of a paced poll", 195 / meter.costs["poll, paced"][0], 1)

@@ -1,46 +1,40 @@
-"""Measures how fast a file of clinical notes is answered, beside release 0.9.0 and beside Ollama.
+"""Measures how fast a file of clinical notes is answered, beside Ollama.
 
 The notes are the first of MTS-Dialog's validation set that the base ends within a limit, and without a loop.
 A second start keeps that choice and all times that are stored, so the arms can run one after another.
 """
 
-import inspect
-import io
 import json
-import multiprocessing
 import os
 import shutil
 import socket
 import subprocess
 import sys
-import tarfile
 import tempfile
 import time
 import urllib.request
 from collections.abc import Iterator
-from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import psutil
 from federated._bases import describe, fetch
 from federated._use.exports.ollama import write_modelfile
 from federated._use.generation.answers import Answerer
 
-from lib.published import BENCH, record
+from lib.published import record
 from quality.options import common_parser, start_run
 from quality.stored import log, store
 from quality.tasks.data import notes
 
 BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
-RELEASE, COMMIT = "0.9.0", "d3ca96b2c3b08568e8567187a15a3d081ca4189c"
 MAX_NEW_TOKENS, PARALLEL = 2048, 16
 # The name of each arm's row in the table.
-ARMS = {"release": f"federated {RELEASE}", "current": "federated", "ollama": "Ollama"}
-HEAD = ["generation", "CPU seconds", f"speed beside {RELEASE}", f"answers as in {RELEASE}", "tokens of the answers"]
+ARMS = {"current": "federated", "ollama": "Ollama"}
+HEAD = ["generation", "CPU seconds", "answers as from federated", "tokens of the answers"]
 Prompt = list[dict[str, Any]]
 
 
@@ -73,33 +67,12 @@ def ending_by_themselves(answerer: Answerer, prompts: list[Prompt], count: int, 
     return sorted(chosen)[:count]
 
 
-def answer_groups(package: Path, base: Path, groups: dict[Path, list[Prompt]], limit: int) -> None:
-    """Store the time and the answers of each group of prompts in its file, unless that exists."""
-    assert Path(inspect.getfile(Answerer)).is_relative_to(package)
-    answerer = answerer_of(base)
+def with_package(answerer: Answerer, prompts: list[Prompt], limit: int) -> Timing:
     # The first pass reads the weights from their file.
     answerer.answer("Hello", 1)
-    for file, prompts in groups.items():
-        if not file.exists():
-            began = time.process_time()
-            answers = dict(answerer.answers(dict(enumerate(map(answerer.encode, prompts))), limit))
-            store(file, {"seconds": time.process_time() - began, "answers": [answers[at] for at in sorted(answers)]})
-
-
-def with_package(package: Path, base: Path, groups: dict[Path, list[Prompt]], limit: int) -> Timing:
-    """Answer in a new process that imports federated from the folder `package`."""
-    context = multiprocessing.get_context("spawn")
-    with patch.object(sys, "path", [str(package), *sys.path]), ProcessPoolExecutor(1, context) as pool:
-        pool.submit(answer_groups, package, base, groups, limit).result()
-    parts = list(map(read_timing, groups))
-    return Timing(sum(part.seconds for part in parts), [text for part in parts for text in part.answers])
-
-
-def released_package(work: Path, commit: str = COMMIT) -> Path:
-    archive = subprocess.check_output(["git", "-C", BENCH.parent, "archive", commit, "python/federated"])
-    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
-        files.extractall(work)
-    return work / "python"
+    began = time.process_time()
+    answers = dict(answerer.answers(dict(enumerate(map(answerer.encode, prompts))), limit))
+    return Timing(time.process_time() - began, [str(answers[at]) for at in sorted(answers)])
 
 
 def ollama_program() -> str:
@@ -147,25 +120,20 @@ def with_ollama(program: str, work: Path, base: Path, texts: list[str], limit: i
         return Timing(seconds() - began, answers)
 
 
-def measure(arm: str, answerer: Answerer, base: Path, prompts: dict[int, Prompt], limit: int, results: Path) -> Timing:
-    with tempfile.TemporaryDirectory() as name:
-        work = Path(name)
-        if arm == "release":
-            # At a limit of 2,048 the release answers one row at a time, so its rows can be timed separately.
-            single = {results / f"release-row-{at}.json": [prompt] for at, prompt in prompts.items()}
-            return with_package(released_package(work), base, single, limit)
-        if arm == "current":
-            return with_package(BENCH.parent / "python", base, {work / "all.json": list(prompts.values())}, limit)
-        return with_ollama(ollama_program(), work, base, list(map(answerer.prompt, prompts.values())), limit)
+def measure(arm: str, answerer: Answerer, base: Path, prompts: list[Prompt], limit: int) -> Timing:
+    if arm == "current":
+        return with_package(answerer, prompts, limit)
+    with tempfile.TemporaryDirectory() as work:
+        return with_ollama(ollama_program(), Path(work), base, list(map(answerer.prompt, prompts)), limit)
 
 
-def table_row(name: str, timing: Timing, released: Timing | None, tokenizer: Any) -> list[str]:
+def table_row(name: str, timing: Timing, own: Timing | None, tokenizer: Any) -> list[str]:
     tokens = sum(map(len, tokenizer(timing.answers, add_special_tokens=False)["input_ids"]))
-    speed = same = ""
-    if released:
-        count = sum(one == other for one, other in zip(timing.answers, released.answers, strict=True))
-        speed, same = f"{released.seconds / timing.seconds:.1f}", f"{count} of {len(timing.answers)}"
-    return [name, f"{timing.seconds:.1f}", speed, same, f"{tokens:,}"]
+    same = ""
+    if own:
+        count = sum(one == other for one, other in zip(timing.answers, own.answers, strict=True))
+        same = f"{count} of {len(timing.answers)}"
+    return [name, f"{timing.seconds:.1f}", same, f"{tokens:,}"]
 
 
 def main() -> None:
@@ -187,11 +155,11 @@ def main() -> None:
         if arm == "ollama" and not ollama_program():
             log("Ollama is left out, because neither it nor micromamba is installed")
         elif not files[arm].exists():
-            timing = measure(arm, answerer, base, {at: prompts[at] for at in chosen}, limit, results)
+            timing = measure(arm, answerer, base, [prompts[at] for at in chosen], limit)
             store(files[arm], asdict(timing))
             log(f"{ARMS[arm]}: {timing.seconds:.1f} CPU seconds")
     found = {arm: read_timing(file) for arm, file in files.items() if file.exists()}
-    rows = [table_row(ARMS[arm], timing, found.get("release"), answerer.tokenizer) for arm, timing in found.items()]
+    rows = [table_row(ARMS[arm], timing, found.get("current"), answerer.tokenizer) for arm, timing in found.items()]
     print(record(given.results, "answering", HEAD, rows))
 
 

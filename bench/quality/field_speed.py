@@ -1,25 +1,20 @@
-"""Measures the CPU time that redaction by field takes on long letters, beside release 0.10.0. No model runs."""
+"""Measures the CPU time that redaction takes on long letters. No model runs."""
 
 import argparse
 import json
-import multiprocessing
-import sys
 import tempfile
 import time
-from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from random import Random
 from typing import Any
-from unittest.mock import patch
 
 from federated import recipes
 from federated._bases import describe, fetch
 
-from lib.published import BENCH, record
-from quality.answering import BASE, released_package
+from lib.published import record
+from quality.answering import BASE
 from quality.options import start_run
 
-RELEASE, COMMIT = "0.10.0", "24fc7b931018cf0b4589e50486459fa3a4574c8c"
 WORDS, DRUGS, READINGS, LETTERS, STEPS = 400, 10, 16, 12, 2
 SENTENCES = (
     "The patient was admitted with shortness of breath and a productive cough.",
@@ -28,7 +23,7 @@ SENTENCES = (
     "The symptoms settled with rest, and the patient was able to walk without help.",
     "An ultrasound of the kidneys showed nothing of concern.",
 )
-HEAD = ["rule", "reading, CPU seconds a letter", "a step, CPU seconds a letter", f"a step, share of {RELEASE}'s time"]
+HEAD = ["rule", "reading, CPU seconds a letter", "a step, CPU seconds a letter"]
 
 
 def letter(random: Random) -> dict[str, Any]:
@@ -50,7 +45,6 @@ def letter(random: Random) -> dict[str, Any]:
 def seconds(base: Path, file: Path, by_field: bool) -> tuple[float, float]:
     """Return the time to read a letter, and to redact and tokenise it for one step."""
     training = recipes.new_training("chat", inputs=["letter"], target="answer", max_length=2048, redact=True)
-    # Free text is redacted by the rule for conversations.
     answer: dict[str, Any] = {"kind": "json" if by_field else "text", "keys": []}
     recipe: Any = recipes.recipe_of({**training, "base": {"name": str(base)}, "answer": answer}, "salt")
     sheet = recipe.read_data(file, {})
@@ -63,13 +57,6 @@ def seconds(base: Path, file: Path, by_field: bool) -> tuple[float, float]:
     return (middle - start) / sheet.row_count, (time.process_time() - middle) / len(talks)
 
 
-def with_package(package: Path, base: Path, file: Path, by_field: bool) -> tuple[float, float]:
-    """Measure in a new process that imports federated from the folder `package`."""
-    context = multiprocessing.get_context("spawn")
-    with patch.object(sys, "path", [str(package), *sys.path]), ProcessPoolExecutor(1, context) as pool:
-        return pool.submit(seconds, base, file, by_field).result()
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--results", type=Path, required=True)
@@ -78,13 +65,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as work:
         rows = [letter(random) for _ in range(3 if given.quick else LETTERS)]
         (file := Path(work, "letters.jsonl")).write_text("".join(json.dumps(row) + "\n" for row in rows))
-        times = {
-            f"by field, in {RELEASE}": with_package(released_package(Path(work), COMMIT), base, file, True),
-            "by field": with_package(BENCH.parent / "python", base, file, True),
-            "for conversations": with_package(BENCH.parent / "python", base, file, False),
-        }
-    (_, before), *_ = times.values()
-    cells = [[name, f"{read:.3f}", f"{step:.3f}", f"{step / before:.1%}"] for name, (read, step) in times.items()]
+        times = {"by field": seconds(base, file, True), "as free text": seconds(base, file, False)}
+    cells = [[name, f"{read:.3f}", f"{step:.3f}"] for name, (read, step) in times.items()]
     print(record(given.results, "field-speed", HEAD, cells))
 
 

@@ -35,7 +35,7 @@ class Settings(NamedTuple):
     has_short_rounds: bool = False
 
 
-# Most figures were measured at this rate, which auto_settings chose in 0.9.0.
+# Most figures were measured at this rate, which is below the automatic one.
 AUTOMATIC: dict[str, Any] = {"auto_settings": True, "learning_rate": 0.002}
 PLAIN = {
     "defaults": Settings(),

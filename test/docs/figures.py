@@ -89,10 +89,7 @@ QUOTES: dict[str, dict[str, list[Figure]]] = {
         "[{} times as fast as Flower]": [Figure("speed.md", "name", ("`fedavg-live`",), "ratio", 1)],
     },
     "docs/protect.md": {
-        "#redact) | [{}% exact](../bench/quality.md#triage) | {}% |": [
-            intents(row) for row in ("federated", "federated, with redaction")
-        ],
-        "#fixed-answers) | {}% exact | [{}%]": [
+        "#fixed-answers) | [{}% exact](../bench/quality.md#triage) | [{}%]": [
             intents("federated"),
             quality("public-chat", "real queries, seed 1", "epsilon 8"),
         ],

@@ -33,9 +33,7 @@ def main() -> None:
     tasks = {experiment: task_of(experiment, given.data, given.quick) for experiment in needed}
     for arm in arms:
         with claimed(arm.file(folder)) as is_mine:
-            if is_mine and arm.commit:
-                log(f"{arm} is skipped; run it at commit {arm.commit}, with the same --results")
-            elif is_mine:
+            if is_mine:
                 log(str(arm))
                 sized = replace(arm, config=QUICK) if given.quick and arm.config else arm
                 store(arm.file(folder), measure(sized, tasks[arm.experiment], given.data, folder))

@@ -45,8 +45,6 @@ FREED = tuple(f"{name}[]" for name in TERMS)
 QUICK = {"rounds": 1, "local_steps": 1}
 # A session trains on a row about four times.
 DRAWS = 10
-# This commit has both the rule by which 0.10.0 redacts fields and the arms that measure it.
-EARLIER_RULE = "8b54d740"
 BASELINES = {"tagger": baselines.tagged, "term tagger": baselines.tagged_findings, "retrieval": baselines.retrieved}
 
 
@@ -66,8 +64,6 @@ class Arm:
     freed: tuple[str, ...] = ()
     # The workload has the schema of the dialogues' slots.
     lists_slots: bool = False
-    # The arm runs only at this commit. A later one reports its stored answers.
-    commit: str = ""
 
     def __str__(self) -> str:
         return f"{self.experiment}/{self.name}"
@@ -87,13 +83,12 @@ ARMS = [
     Arm("extraction", "one-epoch", "1.7B, federated for one epoch", config=ONE_EPOCH, base=LARGE),
     Arm("request", "tagger-pooled", "tagger, pooled", "tagger"),
     Arm("request", "federated", "135M, federated by the README's request"),
-    Arm("files", "automatic", "135M, redacted as in 0.10.0", commit=EARLIER_RULE),
     Arm("files", "unredacted", "135M, unredacted", config=EVALUATED_ONCE, redacts=False),
     Arm("files", "no-schema", "135M, redacted", config=EVALUATED_ONCE, redacts=True),
     Arm("files", "schema", "135M, redacted with a schema", config=EVALUATED_ONCE, redacts=True, lists_slots=True),
     Arm("drugs", "tagger-pooled", "tagger, pooled", "term tagger"),
     Arm("drugs", "plain", "135M, unredacted", config=TWO_EPOCHS, redacts=False),
-    Arm("drugs", "earlier", "135M, redacted as in 0.10.0", commit=EARLIER_RULE),
+    Arm("drugs", "redacted", "135M, redacted", config=TWO_EPOCHS, redacts=True),
     Arm("drugs", "declared", "135M, redacted with two fields declared", config=TWO_EPOCHS, redacts=True, freed=FREED),
     Arm("notes", "base", "135M base", "zero-shot"),
     Arm("notes", "retrieved", "note of the most similar dialogue, pooled", "retrieval"),

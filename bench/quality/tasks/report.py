@@ -30,7 +30,7 @@ COMPARISONS = {
     "mixes": [("federated", site) for site in MAIN_SERVICES],
     "request": [("federated", "tagger-pooled")],
     "files": [("no-schema", "unredacted"), ("schema", "unredacted"), ("schema", "no-schema")],
-    "drugs": [("plain", "tagger-pooled"), ("earlier", "plain"), ("declared", "plain"), ("declared", "earlier")],
+    "drugs": [("plain", "tagger-pooled"), ("redacted", "plain"), ("declared", "plain")],
     "notes": [("federated", "base"), ("federated", "retrieved")],
 }
 # The table of bases has these arms of the extraction.
