@@ -107,9 +107,8 @@ has_package(void)
 
 /* The commands of the guides, in the order in which a new user needs them. */
 static const char *const main_commands[] = {
-	"simulate", "serve", "login", "workload create", "workload invite", "join", "session start", "session watch",
-	"workload show", "status", "ask", "model serve", "model export", "model list", "model rollback", "workload set",
-	"keys", "leave", NULL
+	"simulate", "serve", "login", "workload create", "workload invite", "join", "session start", "status",
+	"workload show", "ask", "model serve", "model export", NULL
 };
 
 static bool
