@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
@@ -34,8 +33,6 @@ from .tenants.members import Tenants
 OVER = {"completed": "completed", "failed": "failed", "cancelled": "was cancelled"}
 # federated.record_share() refuses a session with less.
 MIN_EPSILON_SHARE = 0.05
-# This advice in a session's reason is only for the workload's creator.
-ROLLBACK = re.compile(r"[.;] (SELECT )?federated_rollback\(.*?\) makes version \d+ current( again)?")
 
 
 class SiteReport:
@@ -131,7 +128,8 @@ class SiteReport:
                 with contextlib.suppress(FederatedError):
                     self.model_guarantee = guarantees.of_version(coordinator, version)
             upcoming = outlook(coordinator, sessions, site.settings.has_record_privacy) if continues else ""
-            yield f"{self.state(change or reason)} {self.last_session(sessions, version.get('session_id'), upcoming)}"
+            state = self.state(change or reason)
+            yield f"{state} {self.last_session(coordinator, sessions, version.get('session_id'), upcoming)}"
             yield from [] if site.settings.tenants else exclusions(coordinator, sessions)
             yield from self.session_privacy(coordinator, sessions, version.get("session_id"))
             if workload is None:
@@ -223,11 +221,17 @@ class SiteReport:
             return f'{name} takes part in "{workload}" and is training.'
         return f'{name} takes part in "{workload}" and is running.'
 
-    def last_session(self, sessions: list[dict[str, Any]], source: str | None, upcoming: str) -> str:
+    def last_session(
+        self, coordinator: Coordinator, sessions: list[dict[str, Any]], source: str | None, upcoming: str
+    ) -> str:
         """Describe the newest session. `source` is the one whose result the site uses."""
         latest = newest(sessions)
         if latest is None:
             return f"No session has started yet.{upcoming}"
+        if latest["status"] in ("completed", "cancelled") and latest["reason"]:
+            # The reason of a session with a result includes advice that only the workload's creator can follow.
+            parts = coordinator.ask("session", id=latest["id"])["reason_details"]
+            latest = {**latest, "reason": "; ".join(part["text"] for part in parts if part.get("text"))}
         sent = sum(member.journal.updates_sent() for member in self.site.members.known())
         is_noisy = self.site.settings.has_record_privacy or latest.get("dp_mode") == "record"
         return f"{progress(latest, latest['id'] == source, is_noisy)}{upcoming} Updates sent so far: {sent}."
@@ -357,7 +361,7 @@ def progress(session: dict[str, Any], is_in_use: bool, is_noisy: bool = False) -
     whose = "the model" if is_in_use else "that session's model, which is not in use here"
     result = f" Metrics of {whose}: {measured}." if measured else ""
     if session["status"] in OVER:
-        reason = f": {ROLLBACK.sub('', session['reason'])}" if session["reason"] else ""
+        reason = f": {session['reason']}" if session["reason"] else ""
         return f'The last session, "{session["name"]}", {OVER[session["status"]]}{reason}.{result}'
     done, total = session["rounds_done"], session["total_rounds"]
     return f'Session "{session["name"]}" is {session["status"]}: {done} of {total} rounds done.{result}'
