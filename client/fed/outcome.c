@@ -46,6 +46,38 @@ print_other_reasons(const FedSession *session)
 	}
 }
 
+/* Joins the parts as the coordinator does for "reason", but advises commands where that text advises SQL. */
+static void
+print_whole_reason(const FedSession *session)
+{
+	char	   *text = NULL;
+	size_t		length;
+	FILE	   *joined = open_memstream(&text, &length);
+	bool		has_command = false;
+	json_t	   *part;
+	size_t		i;
+
+	if (joined == NULL)
+		return;
+	json_array_foreach(json_object_get(session->document, "reason_details"), i, part)
+	{
+		const char *command = fed_json_text(part, "fed_hint");
+		const char *hint = command != NULL ? command : fed_json_text(part, "hint");
+
+		if (fed_json_text(part, "text") == NULL)
+			continue;
+		fprintf(joined, "%s%s", ftell(joined) == 0 ? "" : "; ", fed_json_text(part, "text"));
+		if (hint != NULL)
+			fprintf(joined, ". %s", hint);
+		has_command |= command != NULL;
+	}
+	/* Without a command, "reason" is preferred: only that tells an Island why it has dropped out. */
+	if (fclose(joined) == 0)
+		print_paragraph(stdout, 2, "%s: %s", session->status,
+						has_command ? text : fed_json_text(session->document, "reason"));
+	free(text);
+}
+
 static void
 print_version(FILE *stream, const json_t *document)
 {
@@ -161,7 +193,7 @@ fed_print_outcome(const FedSession *session, bool with_details)
 	if (is_terminal && session->judgement != NULL)
 		print_other_reasons(session);
 	else if (session->reason[0] != '\0')
-		print_paragraph(stdout, 2, "%s: %s", session->status, fed_json_text(session->document, "reason"));
+		print_whole_reason(session);
 	if (session->privacy_said != NULL)
 		fed_print_lines(stdout, session->privacy_said, 0);
 	fflush(stdout);

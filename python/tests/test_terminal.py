@@ -318,6 +318,18 @@ def test_a_notice_advises_a_command_instead_of_sql(coordinator):
     assert "notice: it is unchecked. Run fed model rollback digits 2" in shown(coordinator, f"session show {ID}")
 
 
+def test_a_reason_advises_a_command_instead_of_sql(coordinator):
+    document = coordinator.answers["session"]
+    stop, veto = document["reason_details"]
+    stop.update(hint="Raise patience")
+    veto.update(hint="SELECT 1;", fed_hint="Run fed model rollback digits 7")
+    document["outcome"]["judgement"] = None
+    reason = f"{stop['text']}. Raise patience; {veto['text']}. Run fed model rollback digits 7"
+    assert f"completed: {reason}" in shown(coordinator, f"session show {ID}", width=200)
+    assert f"completed: {reason}\n" in piped(coordinator, f"session watch {ID}").stdout
+    assert summary(document).endswith(reason)
+
+
 def test_a_start_is_watched_only_on_a_terminal(coordinator):
     start = "session start --workload digits"
     assert VERDICT[0] in shown(coordinator, start)
@@ -399,7 +411,8 @@ def test_the_help_leads_with_the_main_commands_and_lists_all():
     in_pipe = subprocess.run([program.path(), "--help"], capture_output=True, text=True).stdout
     names, all_names = (re.findall(r"(?m)^  (\w[\w-]*(?: [\w-]+)?)  ", text) for text in ("\n".join(lines), in_pipe))
     main = [cells(line)[1] for line in lines[3 : lines.index("", 3)]]
-    assert {"simulate", "workload create", "join", "session start", "ask"} <= set(main) and len(main) <= 20
+    usual_way = ["simulate", "workload create", "workload invite", "join", "session start", "ask", "model serve"]
+    assert [name for name in main if name in usual_way] == usual_way and len(main) <= 12
     assert names[: len(main)] == main and sorted(names) == sorted(all_names) and max(map(len, lines)) <= 80
 
 

@@ -136,10 +136,18 @@ class Judgement(dict[str, Any]):
 
 def shown_reason(document: Mapping[str, Any]) -> str | None:
     """Return the session's reason, without the decision if the verdict's caveat explains that."""
-    if not judgement_of(document):
-        return document["reason"] or None
-    decision = document["outcome"]["code"]
-    return "; ".join(part["text"] for part in document["reason_details"] if part["code"] != decision)
+    parts = document.get("reason_details") or []
+    if judgement_of(document):
+        return "; ".join(part["text"] for part in parts if part["code"] != document["outcome"]["code"])
+    if any("fed_hint" in part for part in parts):
+        return "; ".join(map(with_advice, parts))
+    return document["reason"] or None
+
+
+def with_advice(message: Mapping[str, Any]) -> str:
+    """Return a message with its hint, as a command instead of SQL if the coordinator has both."""
+    hint = message.get("fed_hint") or message.get("hint")
+    return f"{message['text']}. {hint}" if hint else str(message["text"])
 
 
 def summary_lines(document: dict[str, Any], with_score: bool = True) -> list[str]:
