@@ -1,10 +1,10 @@
-"""Tables of results on a terminal that is too narrow for them."""
+"""Tables of results and commands on a terminal that is too narrow for them."""
 
 import subprocess
 import sys
 
 from federated._util.tables import Table, table_rows
-from federated._util.text import fitted, one_line
+from federated._util.text import command_line, fitted, one_line
 
 
 def test_a_wide_table_continues_below_itself_and_its_cells_stay_text():
@@ -37,6 +37,12 @@ def test_a_cell_stays_whole_and_cannot_control_the_terminal():
         "site   remark",
         "a [2J  three four",
     ]
+
+
+def test_a_command_stays_whole_although_its_arguments_look_like_prose():
+    line = command_line("fed", "join", "mail.csv", "--ignore", "to", "--group", "No.", "a b", comment="at each site")
+    whole = "  fed join mail.csv --ignore to --group No. 'a b'    # at each site"
+    assert list(fitted([one_line(line)], 20)) == [whole]
 
 
 def test_only_a_wide_table_imports_rich():

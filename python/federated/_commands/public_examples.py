@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from .._read import Question
 from .._read.conversations.units import NO_UNIT_NOTE
-from .._util.text import say, shell_words, short_list, warn
+from .._util.text import command_line, say, short_list, warn
 from .._workload.declaration import KIND_NAMES, TEXT
 from .._workload.training import ADAPTER, TRAINS
 from ..errors import FederatedError
@@ -72,7 +72,7 @@ def privacy_advice(args: argparse.Namespace, kind: str) -> list[str]:
         "These answers are free text, for which the default training with epsilon can leave the model worse than it"
         " was. We recommend training the adapter, starting from ten or more examples that everybody may see."
         " To choose that, add:",
-        f"    {shell_words(*words)}",
+        command_line(*words, indent=4),
     ]
 
 

@@ -8,14 +8,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from .._util.text import shell_words
+from .._util.text import command_line, shell_words
 from .._workload.training import Input
 from .options import given_options
 
 WORKLOAD, SCHEMA = "study", "schema.json"
 MASK_LISTS = ("--mask-pattern", "--keep")
 CELL_BOUNDS = ("--min-class-rows", "--min-rows-per-term")
-SERVE = "  fed serve trial/ --listen 0.0.0.0    # and in another terminal:"
+SERVE = command_line("fed", "serve", "trial/", "--listen", "0.0.0.0", comment="and in another terminal:")
 # The default of federated_start_session().
 ROUNDS = 10
 
@@ -44,7 +44,7 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
         create += repeated(args, "--columns", "--map", "--missing", "--ignore", "--answer")
         create += ["--ignore", args.by] if args.by and not args.descriptor.is_classifier and not args.like else []
     create += ["--option", f"schema=@{out / SCHEMA}"] if args.drafted_schema else []
-    creation = f"  fed workload create {WORKLOAD} {shell_words(*create)}"
+    creation = command_line("fed", "workload", "create", WORKLOAD, *create)
     joining = site_options(args) + (repeated(args, "--redact", "--answer") if args.descriptor.generates_text else [])
     questions = {Input.ROWS: "--file NEW.csv", Input.IMAGES: "FOLDER"}
     if args.declares:
@@ -59,11 +59,11 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
         yield "After you have created the real workload (see below), invite its sites and start training:"
     else:
         yield from ("To do this with real sites:", SERVE, creation)
-    yield f"  fed workload invite {WORKLOAD} {shell_words(sites[0])}    # for each site, which then runs:"
-    yield f"  {shell_words('fed', 'join', 'HOST:7432', 'FILE', *joining)}"
+    yield command_line("fed", "workload", "invite", WORKLOAD, sites[0], comment="for each site, which then runs:")
+    yield command_line("fed", "join", "HOST:7432", "FILE", *joining)
     if config.get("secure_aggregation"):
-        yield f"  fed keys {shell_words(sites[0])}    # at each site, when all have joined"
-    yield f"  {shell_words('fed', 'session', 'start', '--workload', WORKLOAD, *start)}"
+        yield command_line("fed", "keys", sites[0], comment="at each site, when all have joined")
+    yield command_line("fed", "session", "start", "--workload", WORKLOAD, *start)
     if args.declares:
         review = f"Review {out / SCHEMA}, whose values every site will see. " if args.drafted_schema else ""
         yield from (f"{review}To create the real workload:", SERVE, creation)

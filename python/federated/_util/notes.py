@@ -10,8 +10,8 @@ WARNING = "Warning: "
 
 class NoteCode(Enum):
     # The output does not wrap these two like prose.
-    MODEL_ANSWER = auto()
     TABLE_ROW = auto()
+    VERBATIM = auto()
 
     IDENTIFIERS_REPLACED = auto()
     LOST_FIELDS = auto()

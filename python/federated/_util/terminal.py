@@ -13,6 +13,7 @@ MIN_WIDTH = 20
 HANGING_INDENT = 2
 COLUMN_GAP = 2
 
+# Sentences also come from the coordinator and from exceptions, as plain text, so their commands must be recognised.
 # A command begins with a program, and ends with its clause or before an English word that continues the sentence.
 PROGRAM = r"(?:fed|pip|ollama|systemctl|loginctl|apt-get|chmod|cd)(?= )|[^ ]{2,}(?= -[a-zA-Z])"
 CONNECTIVE = r"(?:and|or|to|in|on|of|for|with|if|is|the|that) "

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import TextIO
 
-from .notes import WARNING, Note, NoteCode, has_code, with_text
+from .notes import WARNING, Note, NoteCode, coded, has_code, with_text
 from .terminal import fit_table, terminal_size, wrap
 
 CONTROL_CHARACTERS = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]+")
@@ -24,6 +24,12 @@ def one_line(text: str) -> str:
 def shell_words(*words: object) -> str:
     """Quote the words of a printed command, so that a shell takes each one literally when the user pastes it."""
     return shlex.join(map(str, words))
+
+
+def command_line(*words: object, indent: int = 2, comment: str = "") -> str:
+    """Return a line that holds only a command. It is never wrapped, even if an argument looks like prose."""
+    line = " " * indent + shell_words(*words)
+    return coded(NoteCode.VERBATIM, f"{line}    # {comment}" if comment else line)
 
 
 def pip_command(*libraries: str) -> str:
@@ -70,7 +76,7 @@ def fitted(texts: Iterable[str], width: int) -> Iterator[str]:
             continue
         for text in group:
             for line in text.split("\n"):
-                yield from [line] if has_code(text, NoteCode.MODEL_ANSWER) else wrap(line, width)
+                yield from [line] if has_code(text, NoteCode.VERBATIM) else wrap(line, width)
 
 
 def print_wrapped(*texts: str, file: TextIO | None = None, flush: bool = False) -> None:

@@ -51,7 +51,7 @@ def answer_lines(sample: Mapping[str, str]) -> Iterator[str]:
     for key, label in LABELS.items():
         text = " ".join(str(sample[key]).split())
         line = f"    {label + ':':<13}{text if len(text) <= 200 else text[:199] + '…'}"
-        yield coded(NoteCode.MODEL_ANSWER, line) if key in ("before", "after") else line
+        yield coded(NoteCode.VERBATIM, line) if key in ("before", "after") else line
 
 
 def examine(
