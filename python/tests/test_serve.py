@@ -583,7 +583,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         terminals.start("fed join --resume north", "north", "is now taking part")
         until(lambda: "north\tyes" in terminals.run("fed island list --workload mortality"))
         versions = terminals.run("fed model list mortality")
-    Terminals().run(manual("--dump", "reference/serve.md"))
+    Terminals().run(manual("--dump", "reference/installation.md"))
     assert Path("trial.sql").stat().st_mode & 0o777 == 0o600
     monkeypatch.setattr("federated._site.runner.run", lambda data: None)
     moves_to_a_lasting_coordinator(fed, versions)
@@ -620,7 +620,7 @@ def moves_to_a_lasting_coordinator(fed: Callable[..., str], versions: str) -> No
         terminals.callback(lasting.close)
         with lasting.connect("postgres") as admin:
             admin.execute("DROP DATABASE federated WITH (FORCE)")
-        restore = manual("createdb", "reference/serve.md").replace("alice", user_name(os.geteuid()))
+        restore = manual("-f trial.sql", "reference/installation.md").replace("alice", user_name(os.geteuid()))
         token = terminals.run(restore, PGHOST=str(lasting.socket), PGUSER="postgres").split()[-1]
         assert terminals.run(f"fed model list mortality --dsn '{lasting.dsn()}'") == versions
         assert sql(lasting, "SELECT to_regnamespace('federated_trial')") is None

@@ -104,7 +104,7 @@ def cpu_seconds() -> float:
 def main() -> None:
     faulthandler.dump_traceback_later(1200, exit=True)  # no wait below has a time limit of its own
     serve, create, join, start = map(manual, ("--listen", "workload create", "fed join", "session start"))
-    dump = manual("--dump", "reference/serve.md")
+    dump = manual("--dump", "reference/installation.md")
     prepare(Path(sys.argv[1]), Path(sys.argv[2]))
     for name in USERS:
         install = f"""
