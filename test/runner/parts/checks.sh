@@ -79,7 +79,7 @@ part_docs() {
 	"$top/scripts/reference" --check || status=$?
 	/usr/bin/python3 -B "$top/test/docs/links.py" || status=$?
 	/usr/bin/python3 -B "$top/test/docs/figures.py" || status=$?
-	/usr/bin/python3 -B "$top/test/docs/guides.py" || status=$?
+	/usr/bin/python3 -B "$top/test/docs/length.py" || status=$?
 	"$top/bench/publish" --check || status=$?
 	with_default_server sql-page /usr/bin/python3 -B "$top/test/docs/test_sql_page.py" || status=$?
 	use_new_node || status=$?
