@@ -17,10 +17,9 @@ PG_CFLAGS  = $(FED_CFLAGS)
 MAIN_LINK  = $(shell $(PKG_CONFIG) --libs jansson libcrypto)
 
 # The extension script: first all tables, then all functions, then views, triggers and policies. Within each of
-# the three, subjects come in this order, which is that of their foreign keys.
-SUBJECTS   = base events vectors models bases accounts islands sessions decision regions credits privacy secagg \
-             validation regression webhooks monitoring migration http
-sql_of     = $(foreach s,$(SUBJECTS),$(sort $(wildcard sql/install/$s/$1)))
+# the three, the folders come in the order of their layers.
+LAYERS    := $(shell awk '/^[a-z]/ { print $$1 }' sql/install/layers.txt)
+sql_of     = $(foreach layer,$(LAYERS),$(sort $(wildcard sql/install/$(layer)/$1)))
 SQL_TABLES = $(call sql_of,tables.sql)
 SQL_ACCESS = $(call sql_of,access.sql) $(sort $(wildcard sql/install/http/endpoints/*.sql)) \
              sql/install/last/view-columns.sql sql/install/last/references.sql

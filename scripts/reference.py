@@ -48,6 +48,20 @@ USER_TABLES = {
     "workloads",
 }
 
+# The manual groups functions by subject. A file's subject is its folder, unless this lists the file or the folder.
+SUBJECT_PATHS = {
+    "models": "commands/options commands/rollback commands/sharing maintenance/trash maintenance/workloads"
+    " reports/card reports/statement",
+    "validation": "commands/validation reports/estimates reports/study",
+    "islands": "commands/consents engine/groups sessions/eligibility",
+    "sessions": "commands engine maintenance",
+    "decision": "commands/early-stopping",
+    "monitoring": "reports",
+    "privacy": "reports/privacy",
+    "vectors": "sessions/inspect",
+}
+SUBJECTS = {path: subject for subject, paths in SUBJECT_PATHS.items() for path in paths.split()}
+
 Row = dict[str, Any]
 
 USER_ROLES = "SELECT oid, substr(rolname, 11) AS name FROM pg_roles WHERE rolname LIKE 'federated\\_%'"
@@ -275,6 +289,11 @@ def default_and_meaning(key: Row, stages: list[Row]) -> tuple[str, str]:
     return "".join(defaults), meaning
 
 
+def subject_of(path: Path) -> str:
+    folder = path.parent.name
+    return SUBJECTS.get(f"{folder}/{path.stem}") or SUBJECTS.get(folder, folder)
+
+
 class Reference:
     """What there is to list, and what has been listed."""
 
@@ -358,10 +377,10 @@ class Reference:
         return table(*rows)
 
     def of_subject(self, subject: str) -> list[Row]:
-        """Functions for users that the folder of a subject defines; a name with a point is one function."""
+        """Functions for users that the files of a subject define; a name with a point is one function."""
         if "." in subject:
             return [f for f in self.functions if f"{f['schema']}.{f['name']}" == subject]
-        text = "".join(path.read_text() for path in sorted((SOURCES / subject).rglob("*.sql")))
+        text = "".join(path.read_text() for path in SOURCES.glob("*/*.sql") if subject_of(path) == subject)
         names = set(re.findall(r"(?:FUNCTION|AGGREGATE) @extschema@\.(federated_\w+) ?\(", text))
         return [f for f in self.functions if f["name"] in names]
 

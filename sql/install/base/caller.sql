@@ -146,3 +146,71 @@ END
 $$;
 COMMENT ON FUNCTION federated.limit_wait(text) IS
 	'Let a worker wait no longer than this for a lock. Returns lock_timeout as it was, to be set again afterwards';
+
+CREATE OR REPLACE FUNCTION federated.login_name(role name) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	here CONSTANT bigint := (federated.server_identity()).system_identifier;
+	own CONSTANT oid := to_regrole(quote_ident(role));
+	known text;
+BEGIN
+	SELECT l.name INTO known FROM federated.logins l WHERE l.role_oid = own AND l.system_identifier = here;
+	IF known IS NULL THEN
+		-- Restored from another cluster, and not confirmed yet. Of several that had this name there, the last one.
+		SELECT l.name INTO known FROM federated.logins l
+		WHERE l.role_name = role AND l.system_identifier <> here AND l.role_oid IS NOT NULL ORDER BY l.role_oid DESC LIMIT 1;
+	END IF;
+	IF known IS NULL AND EXISTS (SELECT FROM federated.logins l WHERE l.name = role) THEN
+		known := format('%s (%s)', left(role, 50), own);
+	END IF;
+	RETURN coalesce(known, role);
+END
+$$;
+COMMENT ON FUNCTION federated.login_name(name) IS
+	'As whom a role acts: its name, or the one that it had at first. Where that belonged to another role, with its OID';
+
+-- The first call may stay open for long: another one of the same role does not wait for it.
+CREATE OR REPLACE FUNCTION federated.note_login(role name) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	here bigint;
+	own CONSTANT oid := to_regrole(quote_ident(role));
+BEGIN
+	IF own IS NULL OR role = 'federated_authenticator' THEN
+		RETURN;
+	END IF;
+	here := (federated.server_identity()).system_identifier;
+	PERFORM FROM federated.logins l WHERE l.role_oid = own AND l.system_identifier = here;
+	IF NOT FOUND AND pg_try_advisory_xact_lock(hashtextextended('federated.logins', own::bigint)) THEN
+		INSERT INTO federated.logins VALUES (federated.login_name(role), role, own, here) ON CONFLICT DO NOTHING;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.note_login(name) IS 'Remember which role acts under this name from now on';
+
+-- Our processes run as a superuser that no person is.
+CREATE OR REPLACE FUNCTION federated.current_actor() RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT starts_with(current_setting('application_name'), 'federated w') THEN
+		RETURN federated.caller_name();
+	END IF;
+	RETURN CASE WHEN current_setting('application_name') IN ('federated worker', 'federated webhook')
+					 AND EXISTS (SELECT FROM pg_stat_get_activity(pg_backend_pid()) a
+								 WHERE a.backend_type = current_setting('application_name'))
+				THEN 'worker' ELSE federated.caller_name() END;
+END
+$$;
+COMMENT ON FUNCTION federated.current_actor() IS 'Actor to write into an event: the caller, or "worker"';
+
+CREATE OR REPLACE FUNCTION federated.claimed_program() RETURNS text
+LANGUAGE sql STABLE
+RETURN coalesce(nullif(current_setting('request.headers', true), '')::json ->> 'user-agent',
+				current_setting('application_name'));
+COMMENT ON FUNCTION federated.claimed_program() IS 'Return the User-Agent or application_name as the caller sent it';

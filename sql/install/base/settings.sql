@@ -43,3 +43,13 @@ SET search_path = pg_catalog, pg_temp
 AS $$ SELECT ('x' || encode(federated.random_bytes(4), 'hex'))::bit(32)::bigint $$;
 COMMENT ON FUNCTION federated.random_seed() IS
 	'A fresh seed from the operating system''s random source, below 2^32: numpy takes no larger one';
+
+CREATE OR REPLACE FUNCTION federated.retention(name text) RETURNS interval
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN make_interval(secs => nullif(federated.setting(name || '_retention')::float8, -1));
+END
+$$;
+COMMENT ON FUNCTION federated.retention(text) IS 'How long something is kept; NULL: forever';

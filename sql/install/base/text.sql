@@ -76,3 +76,14 @@ AS $$
 				  CASE WHEN cardinality(names) > 10 THEN format(' and %s more', cardinality(names) - 10) END)
 $$;
 COMMENT ON FUNCTION federated.first_names(text[]) IS 'List the first ten names, and count the others';
+
+CREATE OR REPLACE FUNCTION federated.base64url(data bytea) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT translate(encode(data, 'base64'), E'+/=\n', '-_') $$;
+COMMENT ON FUNCTION federated.base64url(bytea) IS 'Base64 as tokens have it (RFC 4648, section 5), without padding';
+
+CREATE OR REPLACE FUNCTION federated.shell_word(word text) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN word ~ '^[A-Za-z0-9_.-]+$' THEN word ELSE '''' || replace(word, '''', $q$'"'"'$q$) || '''' END;
+COMMENT ON FUNCTION federated.shell_word(text) IS 'Quote a word for the shell, if it needs that';

@@ -60,17 +60,6 @@ $$;
 COMMENT ON FUNCTION federated.release_base_files(bigint) IS
 	'Delete the files that a workload no longer records, which are all of them once it is permanently deleted';
 
-CREATE OR REPLACE FUNCTION federated.trashed_base_vectors() RETURNS SETOF bigint
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN QUERY SELECT f.vector_id FROM federated.base_files f LEFT JOIN federated.workloads w ON w.id = f.workload_id
-	GROUP BY f.vector_id HAVING count(w.id) = 0;
-END
-$$;
-COMMENT ON FUNCTION federated.trashed_base_vectors() IS 'List the copies that only workloads in the trash use';
-
 -- A deletion in REPEATABLE READ misses the files of an upload that began after its snapshot.
 CREATE OR REPLACE FUNCTION federated.stale_base_files() RETURNS SETOF federated.base_files
 LANGUAGE plpgsql STABLE

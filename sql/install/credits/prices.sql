@@ -236,3 +236,23 @@ $$;
 COMMENT ON FUNCTION @extschema@.federated_set_price(bigint, jsonb) IS
 	'Set the default price for future sessions of a workload. NULL removes the price';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_set_price(bigint, jsonb) TO federated_creator;
+
+-- The price may be the workload's.
+CREATE OR REPLACE FUNCTION federated.check_private_price(config jsonb) RETURNS void
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT config ? 'dp_sigma' OR federated.round_cost(config, 1) = 0 THEN
+		RETURN;
+	ELSIF federated.price_part(config, 'contribution_pool') > 0 THEN
+		PERFORM federated.refuse_private('price', config -> 'price',
+			'contribution_pool pays by contribution, which is measured without noise');
+	ELSIF coalesce(config ->> 'dp_sampling', 'none') <> 'none' THEN
+		PERFORM federated.refuse_private('price', config -> 'price',
+			'dp_sampling keeps the sampled Islands secret, and payments would reveal them');
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.check_private_price(jsonb) IS
+	'Refuse (22023) a price whose payments would tell what a private session keeps secret';

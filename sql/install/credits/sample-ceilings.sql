@@ -3,22 +3,6 @@
 -- How many samples it has is an Island's own word, and it weighs and is paid.
 -- An administrator may set an end to it.
 
-CREATE OR REPLACE FUNCTION federated.approved_samples(island_id bigint, workload_id bigint) RETURNS bigint
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	-- A member gets the lower of its own cap and its group's. A device also has the cap of its token.
-	RETURN least((SELECT d.max_samples FROM federated.devices d WHERE d.island_id = approved_samples.island_id), (
-		SELECT min((SELECT c.max_samples FROM federated.sample_ceilings c
-					WHERE c.island_id = holder.id AND (c.workload_id = approved_samples.workload_id OR c.workload_id IS NULL)
-					ORDER BY c.workload_id LIMIT 1)) -- NULL sorts last
-		FROM federated.islands i JOIN federated.islands holder ON holder.host_id IN (i.host_id, i.group_name)
-		WHERE i.id = approved_samples.island_id));
-END
-$$;
-COMMENT ON FUNCTION federated.approved_samples(bigint, bigint) IS 'Most samples of an Island that count in a workload; NULL: any number';
-
 -- For a view whose readers may not see the group of a participant.
 CREATE OR REPLACE FUNCTION federated.participant_cap(session_id uuid, island_id bigint) RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -38,19 +22,6 @@ COMMENT ON FUNCTION federated.participant_cap(uuid, bigint) IS
 	'The sample cap of a participant, for that Island and for users who see the session; otherwise NULL';
 GRANT EXECUTE ON FUNCTION federated.participant_cap(uuid, bigint)
 	TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor;
-
-CREATE OR REPLACE FUNCTION federated.counted_samples(island_id bigint, workload_id bigint, num_samples bigint)
-RETURNS bigint
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	-- least() passes over a NULL: right for the ceiling, wrong for what nobody knows.
-	RETURN CASE WHEN num_samples IS NOT NULL THEN least(num_samples, federated.approved_samples(island_id, workload_id)) END;
-END
-$$;
-COMMENT ON FUNCTION federated.counted_samples(bigint, bigint, bigint) IS
-	'Samples that count of those that an Island reports; NULL when it reports none';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_approve_samples(host_id text, max_samples bigint,
 																 workload_id bigint DEFAULT NULL) RETURNS void

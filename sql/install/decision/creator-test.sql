@@ -1,7 +1,7 @@
 -- The creator's test: held-out metrics that "fed ask --record" has stored, which have the key creator_test_rows.
 --
 -- The coordinator cannot check such a test, so it never affects which version is current. It can lead the headline of
--- a judgement (test-verdict.sql).
+-- a judgement (reports/test-verdict.sql).
 
 CREATE OR REPLACE FUNCTION federated.is_testable(recipe text) RETURNS boolean
 LANGUAGE sql IMMUTABLE

@@ -2,7 +2,7 @@
 --
 -- publish_version() is the only writer of the current version, and does what decide_current() says. Its cause is an
 -- import, a rollback, the end of a session, early stopping by a client, or the withdrawal of a result that early
--- stopping rejected. A decision is a message (reasons.sql) with the key "current".
+-- stopping rejected. A decision is a message (base/messages.sql) with the key "current".
 
 CREATE OR REPLACE FUNCTION federated.decision_rules(session federated.sessions, workload federated.workloads)
 RETURNS jsonb

@@ -236,3 +236,87 @@ END
 $$;
 COMMENT ON FUNCTION federated.score_verdict(jsonb) IS
 	'Return a score as a verdict of the kind that verdict_on_base() gives; NULL unless the score decides';
+
+-- The sites get the current version's weights only from a session whose result could replace it.
+CREATE OR REPLACE FUNCTION federated.score_rival(session federated.sessions) RETURNS federated.model_versions
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.first_veto(session) IS NULL AND NOT federated.replaces_old_split(session) THEN
+		RETURN federated.current_version(session.workload_id);
+	END IF;
+	RETURN federated.get_version(federated.baseline_id(session));
+END
+$$;
+COMMENT ON FUNCTION federated.score_rival(federated.sessions) IS
+	'Return the version that a session''s result is scored against: the one in use, or else its baseline';
+
+CREATE OR REPLACE FUNCTION federated.ask_for_score(session federated.sessions, round federated.rounds) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	may_be_result CONSTANT boolean := NOT round.compares
+		OR round.base_version_id = federated.version_to_publish(session)
+		OR session.config ->> 'publish' = 'best'
+		   AND round.base_version_id = ANY (federated.inherited_candidates(session));
+	rival federated.model_versions;
+BEGIN
+	IF may_be_result IS NOT TRUE OR federated.scoring_islands(session,
+		ARRAY(SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id)) = '{}' THEN
+		RETURN;
+	END IF;
+	-- The length of masked sums was fixed when training started.
+	IF federated.masks_round(session, 'evaluate')
+		AND federated.masked_slots(session) IS DISTINCT FROM federated.score_slots() THEN
+		RETURN;
+	END IF;
+	rival := federated.score_rival(session);
+	IF rival.status = 'ready' AND rival.id <> round.base_version_id THEN
+		INSERT INTO federated.round_scores (round_id, rival_version) VALUES (round.id, rival.version);
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.ask_for_score(federated.sessions, federated.rounds) IS
+	'Make an evaluation that has just opened ask for a score, if its version may become the session''s result';
+
+CREATE OR REPLACE FUNCTION federated.lacks_score(session federated.sessions) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	result CONSTANT federated.rounds := federated.result_evaluation(session);
+BEGIN
+	RETURN result.kind = 'train' AND EXISTS (
+		SELECT FROM federated.rounds r JOIN federated.round_scores s ON s.round_id = r.id
+		WHERE r.session_id = session.id AND s.score IS NOT NULL);
+END
+$$;
+COMMENT ON FUNCTION federated.lacks_score(federated.sessions) IS
+	'Return whether the sites have scored a session''s last version, but its result is an earlier one';
+
+CREATE OR REPLACE FUNCTION federated.score_label(score jsonb) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN CASE score ->> 'metric' WHEN 'rouge_l' THEN 'ROUGE-L' ELSE federated.metric_label(score ->> 'metric') END;
+END
+$$;
+COMMENT ON FUNCTION federated.score_label(jsonb) IS 'Name the metric of a score';
+
+CREATE OR REPLACE FUNCTION federated.worse_score_reason(score jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	brief CONSTANT text := format('the result''s answers did not reach the score of version %s',
+								  score -> 'compared_version');
+BEGIN
+	RETURN federated.message('worse_score', format('%s: %s %s instead of %s', brief, federated.score_label(score),
+			federated.score_text(score #> '{figure,value}'), federated.score_text(score #> '{rival_figure,value}')),
+		ARRAY[score ->> 'metric'], brief);
+END
+$$;
+COMMENT ON FUNCTION federated.worse_score_reason(jsonb) IS 'Return the reason for a result whose score is worse';

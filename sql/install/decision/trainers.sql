@@ -67,14 +67,6 @@ $$;
 COMMENT ON FUNCTION federated.sites_in(uuid[]) IS
 	'List the sites that are known to have trained in existing or deleted sessions';
 
-CREATE OR REPLACE FUNCTION federated.site_label(site text, members bigint) RETURNS text
-LANGUAGE sql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT site || coalesce(' (' || members || CASE members WHEN 1 THEN ' member)' ELSE ' members)' END, '')
-$$;
-COMMENT ON FUNCTION federated.site_label(text, bigint) IS 'Name a site, and a group with the number of its members';
-
 CREATE OR REPLACE FUNCTION federated.has_unknown_trainers(sessions uuid[]) RETURNS boolean
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -97,20 +89,6 @@ END
 $$;
 COMMENT ON FUNCTION federated.keep_trainers(federated.sessions) IS
 	'Keep the sites of a session that is about to be deleted';
-
-CREATE OR REPLACE FUNCTION federated.joined_islands(workload_id bigint) RETURNS SETOF bigint
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET jit = off
-AS $$
-	SELECT i.id FROM federated.consents c,
-		LATERAL (SELECT e.id, e.suspended_at, e.retired_at, e.max_islands FROM federated.effective_islands e
-				 WHERE e.id = c.island_id OFFSET 0) i
-	WHERE c.workload_id = joined_islands.workload_id AND i.suspended_at IS NULL AND i.retired_at IS NULL
-	  AND i.max_islands IS NULL
-$$;
-COMMENT ON FUNCTION federated.joined_islands(bigint) IS
-	'List the Islands that accept a workload and are neither suspended nor retired, online or not';
 
 CREATE OR REPLACE FUNCTION federated.excluded_trainers(session federated.sessions, version federated.model_versions,
 													   is_full boolean) RETURNS TABLE (site text, excluded bigint)

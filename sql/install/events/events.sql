@@ -35,23 +35,6 @@ $$;
 COMMENT ON FUNCTION federated.check_chain_change() IS
 	'Allow a chain only to grow by one event or up to its newest, or to be purged as a whole';
 
--- Our processes run as a superuser that no person is.
-CREATE OR REPLACE FUNCTION federated.current_actor() RETURNS text
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	IF NOT starts_with(current_setting('application_name'), 'federated w') THEN
-		RETURN federated.caller_name();
-	END IF;
-	RETURN CASE WHEN current_setting('application_name') IN ('federated worker', 'federated webhook')
-					 AND EXISTS (SELECT FROM pg_stat_get_activity(pg_backend_pid()) a
-								 WHERE a.backend_type = current_setting('application_name'))
-				THEN 'worker' ELSE federated.caller_name() END;
-END
-$$;
-COMMENT ON FUNCTION federated.current_actor() IS 'Actor to write into an event: the caller, or "worker"';
-
 -- The chain: bytes that mean one event and no other, in any language. All
 -- numbers are big-endian. Version 1:
 --   1 byte    1, the version
@@ -270,3 +253,7 @@ END
 $$;
 COMMENT ON FUNCTION federated.restoring() IS
 	'Whether a dump is being restored into this database; the worker leaves everything alone until it is there';
+
+CREATE OR REPLACE FUNCTION federated.request_turn() RETURNS void
+LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'federated_request_turn';
+COMMENT ON FUNCTION federated.request_turn() IS 'At commit, wake the worker for work that makes no session due';

@@ -45,38 +45,6 @@ END
 $$;
 COMMENT ON FUNCTION federated.add_device(text, federated.workloads, bigint) IS 'Add a device to the calling group, or change its sample cap';
 
-CREATE OR REPLACE FUNCTION federated.is_device(island_id bigint) RETURNS boolean
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN EXISTS (SELECT FROM federated.devices d WHERE d.island_id = is_device.island_id);
-END
-$$;
-COMMENT ON FUNCTION federated.is_device(bigint) IS 'Test whether an Island is a phone or browser';
-
--- Every user of an app holds a token, so a device gets one small event an hour, in a chain that can be purged.
-CREATE OR REPLACE FUNCTION federated.log_change(island federated.islands, chain uuid, kind text, detail jsonb)
-RETURNS void
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	IF federated.is_device(island.id) THEN
-		UPDATE federated.devices d SET logged_at = clock_timestamp()
-		WHERE d.island_id = island.id AND (d.logged_at > clock_timestamp() - interval '1 hour') IS NOT TRUE;
-		IF NOT FOUND THEN
-			RETURN;
-		END IF;
-		chain := federated.daily_chain();
-		detail := CASE WHEN octet_length(detail::text) > 2000 THEN detail - 'capabilities' ELSE detail END;
-	END IF;
-	PERFORM federated.log_event(chain, kind, detail);
-END
-$$;
-COMMENT ON FUNCTION federated.log_change(federated.islands, uuid, text, jsonb) IS
-	'Log a change that an Island has made to itself';
-
 CREATE OR REPLACE FUNCTION @extschema@.federated_device_token(host_id text, workload text, max_samples bigint, ttl interval DEFAULT '1 hour')
 RETURNS json
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -148,66 +116,3 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.refuse_device_call() IS 'Answer 403, and name the calls that a device may make';
-
-CREATE OR REPLACE FUNCTION federated.revoke_device_tokens(island federated.islands) RETURNS void
-LANGUAGE sql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	UPDATE federated.tokens t SET revoked_at = now() FROM federated.islands i
-	WHERE island.host_id IN (i.host_id, i.group_name) AND t.host_id = i.host_id AND t.for_device AND t.revoked_at IS NULL AND t.expires_at > now()
-$$;
-COMMENT ON FUNCTION federated.revoke_device_tokens(federated.islands) IS 'Revoke the tokens of a device, or of all devices of a group';
-
-CREATE OR REPLACE FUNCTION federated.devices_lack(session federated.sessions) RETURNS text
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN CASE
-		WHEN federated.uses_secagg(session.config) THEN 'secure aggregation'
-		WHEN session.config ->> 'dp_mode' <> 'central' OR federated.protects_records(session.config) THEN 'local noise'
-		WHEN EXISTS (SELECT FROM federated.server_optimizers o WHERE o.name = session.config ->> 'server_optimizer' AND o.correction IS NOT NULL)
-			THEN format('drift correction (%s)', session.config ->> 'server_optimizer')
-		WHEN session.kind = 'fold' THEN 'cross-validation by folds'
-		WHEN EXISTS (SELECT FROM federated.workloads w WHERE w.id = session.workload_id AND w.training IS NOT NULL) THEN 'recipes' END;
-END
-$$;
-COMMENT ON FUNCTION federated.devices_lack(federated.sessions) IS 'Return a feature that a session needs and devices do not support, or NULL';
-
-CREATE OR REPLACE FUNCTION federated.unfit_device(session federated.sessions, island_id bigint) RETURNS text
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN (SELECT CASE WHEN d.workload_id <> session.workload_id THEN 'is a device of another workload'
-						ELSE 'is a phone or browser, which does not support ' || federated.devices_lack(session) END
-			FROM federated.devices d WHERE d.island_id = unfit_device.island_id);
-END
-$$;
-COMMENT ON FUNCTION federated.unfit_device(federated.sessions, bigint) IS 'Return why a device cannot join a session; NULL if it can, or is no device';
-
-CREATE OR REPLACE FUNCTION federated.device_notice(session federated.sessions) RETURNS SETOF text
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN QUERY
-	SELECT format('phones and browsers cannot take part, because they do not support %s', feature) FROM federated.devices_lack(session) feature
-	WHERE feature IS NOT NULL AND EXISTS (SELECT FROM federated.devices d WHERE d.workload_id = session.workload_id);
-END
-$$;
-COMMENT ON FUNCTION federated.device_notice(federated.sessions) IS 'Return a notice if a session excludes the devices of its workload';
-
-CREATE OR REPLACE FUNCTION federated.announce_excluded_devices(session federated.sessions) RETURNS void
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	notice CONSTANT text := (SELECT federated.device_notice(session));
-BEGIN
-	IF notice IS NOT NULL THEN
-		RAISE NOTICE USING MESSAGE = notice;
-	END IF;
-END
-$$;
-COMMENT ON FUNCTION federated.announce_excluded_devices(federated.sessions) IS 'Tell the creator of a new session if it excludes devices';

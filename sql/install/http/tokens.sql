@@ -12,12 +12,6 @@ COMMENT ON FUNCTION federated.add_token_secret() IS 'A new key, which signs from
 
 SELECT federated.add_token_secret() WHERE NOT EXISTS (SELECT FROM federated.token_secrets);
 
-CREATE OR REPLACE FUNCTION federated.base64url(data bytea) RETURNS text
-LANGUAGE sql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ SELECT translate(encode(data, 'base64'), E'+/=\n', '-_') $$;
-COMMENT ON FUNCTION federated.base64url(bytea) IS 'Base64 as tokens have it (RFC 4648, section 5), without padding';
-
 CREATE OR REPLACE FUNCTION federated.public_address() RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -276,18 +270,6 @@ COMMENT ON FUNCTION federated.coordinator_proof(uuid, text) IS
 GRANT EXECUTE ON FUNCTION federated.coordinator_proof(uuid, text) TO federated_anonymous;
 
 -- The caller's own token
-
-CREATE OR REPLACE FUNCTION federated.caller_jti() RETURNS uuid
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	jti CONSTANT text := federated.caller_claims() ->> 'jti';
-BEGIN
-	RETURN CASE WHEN jti ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' THEN jti::uuid END;
-END
-$$;
-COMMENT ON FUNCTION federated.caller_jti() IS 'Identifier of the token of the request; NULL when there is none';
 
 CREATE OR REPLACE FUNCTION federated.renew_token() RETURNS json
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -34,16 +34,13 @@ ALTER TABLE federated.heartbeats ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.spare_heartbeats ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.island_processes ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.group_sizes ENABLE ROW LEVEL SECURITY;
-ALTER TABLE federated.consents ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.islands FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);
 CREATE POLICY read_all ON federated.heartbeats FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);
 CREATE POLICY read_all ON federated.spare_heartbeats FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);
-CREATE POLICY read_all ON federated.consents FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);
 CREATE POLICY read_own ON federated.islands FOR SELECT TO federated_island USING (id = (SELECT federated.caller_island()));
 CREATE POLICY read_own ON federated.heartbeats FOR SELECT TO federated_island USING (island_id = (SELECT federated.caller_island()));
 CREATE POLICY read_own ON federated.spare_heartbeats FOR SELECT TO federated_island USING (island_id = (SELECT federated.caller_island()));
-CREATE POLICY read_own ON federated.consents FOR SELECT TO federated_island USING (island_id = (SELECT federated.caller_island()));
-GRANT SELECT ON federated.islands, federated.heartbeats, federated.spare_heartbeats, federated.consents
+GRANT SELECT ON federated.islands, federated.heartbeats, federated.spare_heartbeats
 	TO federated_admin, federated_viewer, federated_auditor, federated_island;
 
 -- See labels.sql. Viewers and auditors get no rows, but need the privilege for federated_api.islands.

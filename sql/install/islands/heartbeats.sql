@@ -25,12 +25,6 @@ $$;
 COMMENT ON FUNCTION federated.why_out(bigint, bigint) IS
 	'Why an Island gets no tasks of a workload, however short its silence; NULL: it may get some';
 
-CREATE OR REPLACE FUNCTION federated.claimed_program() RETURNS text
-LANGUAGE sql STABLE
-RETURN coalesce(nullif(current_setting('request.headers', true), '')::json ->> 'user-agent',
-				current_setting('application_name'));
-COMMENT ON FUNCTION federated.claimed_program() IS 'Return the User-Agent or application_name as the caller sent it';
-
 CREATE OR REPLACE FUNCTION federated.calling_program() RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

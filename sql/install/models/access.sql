@@ -18,7 +18,7 @@ CREATE POLICY read_all ON federated.version_tags FOR SELECT
 GRANT SELECT ON federated.version_tags
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
 
--- See sessions/details.sql. Islands get no rows, but need the privilege for federated.versions.
+-- See visibility/details.sql. Islands get no rows, but need the privilege for federated.versions.
 CREATE OR REPLACE TRIGGER screen BEFORE INSERT OR UPDATE OF metrics, provenance, session_id ON federated.model_versions
 	FOR EACH ROW EXECUTE FUNCTION federated.screen_version();
 ALTER TABLE federated.model_versions ENABLE ALWAYS TRIGGER screen;
@@ -104,3 +104,8 @@ ALTER TABLE federated.trash ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.trash FOR SELECT TO federated_admin USING (true);
 CREATE POLICY read_own ON federated.trash FOR SELECT TO federated_creator USING (owner_role = (SELECT federated.caller_name()));
 GRANT SELECT (id, workload_id, workload, version, owner_role, deleted_at, deleted_by) ON federated.trash TO federated_admin, federated_creator;
+
+ALTER TABLE federated.consents ENABLE ROW LEVEL SECURITY;
+CREATE POLICY read_all ON federated.consents FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);
+CREATE POLICY read_own ON federated.consents FOR SELECT TO federated_island USING (island_id = (SELECT federated.caller_island()));
+GRANT SELECT ON federated.consents TO federated_admin, federated_viewer, federated_auditor, federated_island;

@@ -129,30 +129,3 @@ END
 $$;
 COMMENT ON FUNCTION federated.delete_import(federated.model_versions) IS
 	'Delete an unfinished import with its row; false if it was completed or deleted meanwhile';
-
-CREATE OR REPLACE FUNCTION @extschema@.federated_delete_version(workload_id bigint, version integer) RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	deleted federated.model_versions := federated.owned_version(workload_id, version, format('delete version %s', version));
-BEGIN
-	IF deleted.status = 'importing' AND federated.delete_import(deleted) THEN
-		RETURN;
-	END IF;
-	PERFORM federated.require_read_committed();
-	-- Asked before the locks as well: no running session then holds what we wait for.
-	PERFORM federated.require_deletable(deleted.id);
-	PERFORM federated.lock_workload(deleted.workload_id);
-	PERFORM FROM federated.model_versions v WHERE v.id = deleted.id FOR UPDATE;
-	deleted := federated.require_deletable(deleted.id);
-	PERFORM federated.trash_version(deleted);
-	PERFORM federated.log_event(NULL, 'version_deleted', jsonb_build_object(
-		'workload_id', deleted.workload_id, 'version_id', deleted.id, 'version', deleted.version,
-		'digest', encode(deleted.digest, 'hex')));
-	PERFORM federated.wake_worker();
-END
-$$;
-COMMENT ON FUNCTION @extschema@.federated_delete_version(bigint, integer) IS
-	'Delete the weights of an unused version. Its row and digest are kept. Unfinished imports are deleted completely';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_delete_version(bigint, integer) TO federated_creator;

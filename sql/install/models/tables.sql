@@ -179,3 +179,30 @@ COMMENT ON TABLE federated.trash IS 'Deleted workloads and weights, kept for fed
 COMMENT ON COLUMN federated.trash.version IS 'Version whose weights were deleted; NULL: the whole workload';
 COMMENT ON COLUMN federated.trash.content IS 'What federated_undelete() puts back';
 COMMENT ON COLUMN federated.trash.vectors IS 'Vectors whose pages wait here';
+
+CREATE TABLE federated.consents (
+	island_id	bigint NOT NULL REFERENCES federated.islands ON DELETE CASCADE,
+	workload_id	bigint NOT NULL REFERENCES federated.workloads ON DELETE CASCADE,
+	num_samples	bigint CHECK (num_samples > 0),
+	given_at	timestamptz NOT NULL DEFAULT now(),
+	judged		integer,
+	unmet		text,
+	privacy_unit text,
+	renewed_at	timestamptz,
+	outdated_digest bytea,
+	conditions	jsonb,
+	PRIMARY KEY (island_id, workload_id)
+);
+CREATE INDEX ON federated.consents (workload_id);
+CREATE INDEX consents_outdated_idx ON federated.consents (workload_id) WHERE outdated_digest IS NOT NULL;
+COMMENT ON TABLE federated.consents IS 'Workloads that each Island has accepted';
+COMMENT ON COLUMN federated.consents.num_samples IS 'Size of its data for the workload, as declared';
+COMMENT ON COLUMN federated.consents.privacy_unit IS
+	'Unit that its trainer can protect by DP-SGD: row or person; NULL if it cannot';
+COMMENT ON COLUMN federated.consents.renewed_at IS 'When the Island last accepted it again, as fed does at each start';
+COMMENT ON COLUMN federated.consents.outdated_digest IS
+	'Digest of the definition that the Island accepted, if the workload has changed since; otherwise NULL';
+COMMENT ON COLUMN federated.consents.conditions IS
+	'Rules of its policy that a session must meet, as it has stated them; NULL if it has stated none';
+COMMENT ON COLUMN federated.consents.judged IS 'Revision of the Island''s capabilities that were last compared with the workload''s requirements';
+COMMENT ON COLUMN federated.consents.unmet IS 'The requirement that they did not meet; NULL if all were met';

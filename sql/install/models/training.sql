@@ -53,60 +53,6 @@ $$;
 COMMENT ON FUNCTION federated.answer_problem(jsonb) IS
 	'Describe what is wrong with "answer" in a training; NULL if nothing is';
 
-CREATE OR REPLACE FUNCTION federated.check_training(training jsonb) RETURNS void
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	unknown CONSTANT text := (SELECT min(key) FROM jsonb_object_keys(CASE jsonb_typeof(training) WHEN 'object' THEN training ELSE '{}' END) key
-							  WHERE key <> ALL ('{recipe,recipe_revision,requires_fed,base,options,config,given_keys,
-												  metric_bounds,privacy,adapter,adjusted,public_examples,answer,
-												  weight_rms}'));
-	problem CONSTANT text := CASE
-		WHEN training IS NULL THEN NULL
-		WHEN jsonb_typeof(training) <> 'object' THEN 'It must be a JSON object.'
-		WHEN unknown IS NOT NULL THEN format('"%s" is not known. The allowed keys are recipe, recipe_revision,'
-			' requires_fed, base, options, config, given_keys, metric_bounds, privacy, adapter, adjusted,'
-			' public_examples, answer and weight_rms.', unknown)
-		WHEN coalesce(jsonb_typeof(training -> 'recipe'), '') <> 'string'
-			OR training ->> 'recipe' !~ '^[A-Za-z_][A-Za-z0-9_]*(([.][A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*)?$' THEN
-			'"recipe" must be the name of a recipe, such as "chat", or "module:class".'
-		WHEN (training -> 'recipe_revision')::text !~ '^[1-9][0-9]{0,8}$' THEN
-			format('"recipe_revision" must be an integer of at least 1, but is %s.', left((training -> 'recipe_revision')::text, 100))
-		WHEN training ? 'requires_fed' AND federated.version_parts(training ->> 'requires_fed') IS NULL THEN
-			format('"requires_fed" must be a version such as "1.2.3", but is %s.', left((training -> 'requires_fed')::text, 100))
-		WHEN training ? 'base' AND federated.base_problem(training -> 'base') IS NOT NULL THEN federated.base_problem(training -> 'base')
-		WHEN jsonb_typeof(training -> 'options') <> 'object' THEN '"options" must be an object.'
-		WHEN training ->> 'recipe' = 'chat' AND jsonb_typeof(training #> '{options,schema}') <> 'string' THEN
-			'The option "schema" must be a string with the JSON text, because jsonb does not keep the order of keys.'
-		WHEN jsonb_typeof(training -> 'adapter') <> 'object' THEN '"adapter" must be an object.'
-		WHEN jsonb_typeof(training -> 'adjusted') <> 'boolean' THEN '"adjusted" must be true or false.'
-		WHEN jsonb_typeof(training -> 'config') <> 'object' THEN '"config" must be an object.'
-		WHEN jsonb_typeof(training -> 'given_keys') <> 'array' THEN '"given_keys" must be a list of config keys.'
-		WHEN jsonb_typeof(training -> 'metric_bounds') <> 'object' THEN '"metric_bounds" must be an object.'
-		WHEN jsonb_typeof(training -> 'weight_rms') <> 'number' OR training -> 'weight_rms' <= '0' THEN
-			format('"weight_rms" must be a positive number, but is %s.', left((training -> 'weight_rms')::text, 100))
-		WHEN federated.public_examples_problem(training -> 'public_examples') IS NOT NULL THEN
-			federated.public_examples_problem(training -> 'public_examples')
-		WHEN training ? 'answer' AND federated.answer_problem(training -> 'answer') IS NOT NULL THEN
-			federated.answer_problem(training -> 'answer')
-		WHEN training ? 'privacy' AND training ->> 'recipe' = 'regression' THEN 'A regression must be exact, so it cannot have "privacy".'
-		WHEN federated.private_adapter_problem(training) IS NOT NULL THEN federated.private_adapter_problem(training)
-		WHEN training ? 'privacy' THEN federated.record_terms_problem(training -> 'privacy')
-	END;
-BEGIN
-	IF problem IS NOT NULL THEN
-		RAISE EXCEPTION USING
-			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'argument "training" is not valid',
-			DETAIL = problem;
-	END IF;
-	PERFORM federated.check_config_keys(coalesce(training -> 'config', '{}'));
-	PERFORM federated.check_metric_bounds(federated.recipe_metric_bounds(training));
-END
-$$;
-COMMENT ON FUNCTION federated.check_training(jsonb) IS 'Refuse (22023) what no Island could train by; NULL is valid';
-
 CREATE OR REPLACE FUNCTION federated.check_recipe(recipe text) RETURNS void
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -183,59 +129,6 @@ $$;
 COMMENT ON FUNCTION federated.training_of(federated.workloads, integer) IS 'The definition by which a version of a workload is read';
 GRANT EXECUTE ON FUNCTION federated.training_of(federated.workloads, integer)
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor;
-
-CREATE OR REPLACE FUNCTION federated.keep_earlier_training(workload_id bigint, training jsonb, with_imports boolean)
-RETURNS void
-LANGUAGE sql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	UPDATE federated.workloads w
-	SET earlier_trainings = w.earlier_trainings || jsonb_build_object('last_version', t.last_version, 'training', w.training)
-	FROM (SELECT max(v.version) FROM federated.model_versions v
-		  WHERE v.workload_id = keep_earlier_training.workload_id
-			AND (with_imports OR v.source_id IS NOT NULL)) t (last_version)
-	WHERE w.id = keep_earlier_training.workload_id AND w.training IS NOT NULL
-	  AND t.last_version > coalesce((w.earlier_trainings -> -1 -> 'last_version')::integer, 0)
-	  AND w.training - '{config,given_keys,metric_bounds,requires_fed,weight_rms}'::text[] IS DISTINCT FROM
-		  keep_earlier_training.training - '{config,given_keys,metric_bounds,requires_fed,weight_rms}'::text[]
-$$;
-COMMENT ON FUNCTION federated.keep_earlier_training(bigint, jsonb, boolean) IS
-	'Before a workload gets this training, keep its present one for the trained versions, if their meaning would change';
-
-CREATE OR REPLACE FUNCTION @extschema@.federated_set_training(workload_id bigint, training jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	workload federated.workloads;
-BEGIN
-	PERFORM federated.require_role('federated_creator', 'set a workload''s recipe');
-	workload := federated.get_workload(workload_id);
-	PERFORM federated.require_owner(workload.owner_role, format('set the recipe of workload "%s"', workload.name));
-	PERFORM federated.require_json_size('training', training, 1048576);
-	PERFORM federated.check_training(training);
-	-- A workload may keep the name that it has, even an unknown one.
-	PERFORM federated.check_recipe(nullif(training ->> 'recipe', workload.training ->> 'recipe'));
-	PERFORM federated.lock_workload(workload.id);
-	training := federated.store_public_answers(federated.get_workload(workload.id), training);
-	PERFORM federated.change_record_terms(federated.get_workload(workload.id), training);
-	PERFORM federated.require_fitting_tensors(federated.get_workload(workload.id), training);
-	PERFORM federated.keep_earlier_training(workload.id, training, with_imports => false);
-	PERFORM federated.outdate_consents(federated.get_workload(workload.id), training);
-	UPDATE federated.workloads w SET training = federated_set_training.training
-	WHERE w.id = workload.id AND w.training IS DISTINCT FROM federated_set_training.training;
-	IF FOUND THEN
-		PERFORM federated.release_base_files(workload.id);
-		PERFORM federated.log_event(NULL, 'training_set', jsonb_build_object('workload', workload.name, 'training', training));
-		PERFORM federated.wake_worker(); -- a lower requires_fed can let a waiting session start
-	END IF;
-END
-$$;
-COMMENT ON FUNCTION @extschema@.federated_set_training(bigint, jsonb) IS
-	'Set the recipe with which Islands train a workload: {"recipe": "chat", "base": {"name": …, "revision": …,'
-	' "files": {FILE: SHA-256}}, "options": {…}, "config": {…}}. config holds the defaults for its sessions.'
-	' recipe_revision, requires_fed and metric_bounds are optional. NULL removes the recipe';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_set_training(bigint, jsonb) TO federated_creator;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_site_data(workload_id bigint) RETURNS TABLE (host_id text, data jsonb)
 LANGUAGE plpgsql STABLE SECURITY DEFINER

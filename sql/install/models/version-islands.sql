@@ -244,24 +244,10 @@ $$;
 COMMENT ON FUNCTION federated.stated_sources(federated.model_versions) IS
 	'Summarize federated.version_islands for the provenance of a version';
 
-CREATE OR REPLACE FUNCTION federated.card_sources(sources jsonb) RETURNS text
-LANGUAGE plpgsql STABLE
+CREATE OR REPLACE FUNCTION federated.site_label(site text, members bigint) RETURNS text
+LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-DECLARE
-	gaps CONSTANT text := (
-		SELECT string_agg(CASE gap
-			WHEN 'imported' THEN 'the data behind the imported weights'
-			WHEN 'hidden' THEN 'participants that you may not see'
-			WHEN 'not_recorded' THEN 'participants of which no record is left'
-			WHEN 'too_large' THEN 'further participants, which only the view `federated.version_islands` lists'
-			WHEN 'parent_coordinator' THEN 'the other Islands of the parent coordinator' END, '; ')
-		FROM jsonb_array_elements_text(sources -> 'gaps') gap);
-BEGIN
-	RETURN concat_ws(E'\n\n',
-		'With its ancestors, it contains updates from: ' || federated.markdown(sources #>> '{islands,text}') || '.',
-		'**No longer taking part: ' || federated.markdown(sources #>> '{departed,text}') || '.**',
-		'Unknown: ' || gaps || '.');
-END
+	SELECT site || coalesce(' (' || members || CASE members WHEN 1 THEN ' member)' ELSE ' members)' END, '')
 $$;
-COMMENT ON FUNCTION federated.card_sources(jsonb) IS 'State in Markdown whose updates a version contains';
+COMMENT ON FUNCTION federated.site_label(text, bigint) IS 'Name a site, and a group with the number of its members';

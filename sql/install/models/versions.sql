@@ -315,21 +315,3 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.require_section(text, text[]) IS 'Refuse (22023) a section that is not among those allowed';
-
-CREATE OR REPLACE FUNCTION federated.name_parameter(vector_id bigint, parameter bigint) RETURNS text
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT format('parameter %s', parameter) || coalesce((
-		SELECT format(', in tensor "%s",', t.name)
-		FROM (SELECT t.name, sum(t.elements) OVER (ORDER BY t.name COLLATE "C") AS ends
-			  FROM federated.tensors t
-			  WHERE t.trainable AND t.elements > 0 AND t.workload_id = (
-					SELECT v.workload_id FROM federated.model_versions v WHERE v.vector_id = name_parameter.vector_id
-					UNION ALL
-					SELECT s.workload_id FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
-					JOIN federated.sessions s ON s.id = r.session_id WHERE u.vector_id = name_parameter.vector_id)) t
-		WHERE t.ends > parameter ORDER BY t.ends LIMIT 1), '')
-$$;
-COMMENT ON FUNCTION federated.name_parameter(bigint, bigint) IS
-	'A value of a version''s or an update''s vector in words, with its tensor';

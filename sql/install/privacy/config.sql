@@ -5,27 +5,6 @@
 -- resolve_privacy() completes them. What depends on the number of participants
 -- (dp_delta, dp_divisor, count_noise) is settled when training starts.
 
-CREATE OR REPLACE FUNCTION federated.is_private(config jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN config ? 'dp_sigma'; END $$;
-COMMENT ON FUNCTION federated.is_private(jsonb) IS 'Whether a session with this config promises differential privacy';
-
-CREATE OR REPLACE FUNCTION federated.refuse_private(key text, given jsonb, reason text) RETURNS void
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RAISE EXCEPTION USING
-		ERRCODE = 'invalid_parameter_value',
-		COLUMN = key,
-		MESSAGE = format('config key "%s" is not valid with differential privacy', key),
-		DETAIL = format('The value is %s; %s.', coalesce(left(given::text, 200), 'nothing'), reason);
-END
-$$;
-COMMENT ON FUNCTION federated.refuse_private(text, jsonb, text) IS
-	'Refuse (22023) a config value that a private session must not have: its key, what was given, the reason';
-
 CREATE OR REPLACE FUNCTION federated.require_private(config jsonb) RETURNS void
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -136,26 +115,6 @@ END
 $$;
 COMMENT ON FUNCTION federated.check_private_step(jsonb) IS
 	'Refuse (22023) optimisers that read more of the updates than a noised mean';
-
--- The price may be the workload's.
-CREATE OR REPLACE FUNCTION federated.check_private_price(config jsonb) RETURNS void
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	IF NOT config ? 'dp_sigma' OR federated.round_cost(config, 1) = 0 THEN
-		RETURN;
-	ELSIF federated.price_part(config, 'contribution_pool') > 0 THEN
-		PERFORM federated.refuse_private('price', config -> 'price',
-			'contribution_pool pays by contribution, which is measured without noise');
-	ELSIF coalesce(config ->> 'dp_sampling', 'none') <> 'none' THEN
-		PERFORM federated.refuse_private('price', config -> 'price',
-			'dp_sampling keeps the sampled Islands secret, and payments would reveal them');
-	END IF;
-END
-$$;
-COMMENT ON FUNCTION federated.check_private_price(jsonb) IS
-	'Refuse (22023) a price whose payments would tell what a private session keeps secret';
 
 -- Participants that delta must be small against; NULL: known when training starts.
 CREATE OR REPLACE FUNCTION federated.privacy_population(config jsonb) RETURNS bigint

@@ -232,3 +232,32 @@ END
 $$;
 COMMENT ON FUNCTION federated.release_fraction(federated.rounds) IS
 	'In the transaction that closes a round: release, with noise, how many updates its clip norm left as they were, or what of that was in the sum with the Islands'' noise; the next round''s follows from it';
+
+CREATE OR REPLACE FUNCTION federated.noise_of_mean(config jsonb, participants bigint) RETURNS float8
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.update_noise((config -> 'dp_sigma')::float8, federated.planned_count_noise(config, participants))
+		* CASE config ->> 'dp_mode' WHEN 'local' THEN sqrt(federated.planned_divisor(config, participants)) ELSE 1 END
+		/ federated.planned_divisor(config, participants);
+END
+$$;
+COMMENT ON FUNCTION federated.noise_of_mean(jsonb, bigint) IS
+	'Standard deviation of the noise on each coordinate of the mean, as a share of the clip norm';
+
+-- The mean of clipped updates is no longer than the clip norm, but its noise grows with the root of the parameters.
+CREATE OR REPLACE FUNCTION federated.noise_ratio(config jsonb, participants bigint, parameters bigint) RETURNS float8
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	-- In distributed mode the honest Islands must add enough noise by themselves, but all add their share.
+	shares CONSTANT float8 := CASE WHEN federated.is_distributed(config)
+		THEN federated.sample_size(config, participants)::float8 / federated.honest_updates(config) END;
+BEGIN
+	RETURN federated.noise_of_mean(config, participants) * sqrt(parameters * greatest(1, shares));
+END
+$$;
+COMMENT ON FUNCTION federated.noise_ratio(jsonb, bigint, bigint) IS
+	'How many times as long as the longest possible step the noise of a round is';

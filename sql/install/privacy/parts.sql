@@ -5,7 +5,7 @@
 -- the earlier parts have paid, and the epsilon that all parts may spend, if there is a limit. Its epsilon_budget covers
 -- the earlier parts too. That plan is copied to record_charges, so deleting a part frees nothing.
 
--- Only a request to plan or start a session checks the key itself, in decision/parts.sql.
+-- Only a request to plan or start a session checks the key itself, in sessions/parts.sql.
 CREATE OR REPLACE FUNCTION federated.earlier_part(given jsonb, workload federated.workloads) RETURNS federated.sessions
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

@@ -3,13 +3,6 @@
 -- Planning and charging are those of record.sql. There is no budget to divide, so the session's noise decides its
 -- epsilon. Other sessions of the workload may train without noise, so a version's guarantee follows its lineage.
 
-CREATE OR REPLACE FUNCTION federated.chooses_record_privacy(config jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN config @> '{"dp_record": {"scope": "session"}}'; END $$;
-COMMENT ON FUNCTION federated.chooses_record_privacy(jsonb) IS
-	'Return whether a session with this config has record-level privacy although its workload has no epsilon';
-
 -- The workload's default
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_set_dp_mode(workload_id bigint, dp_mode text) RETURNS void
@@ -131,47 +124,7 @@ $$;
 COMMENT ON FUNCTION federated.missing_record_consent(federated.sessions, bigint, jsonb) IS
 	'Return why an Island with these site terms cannot join a session that chooses record-level privacy, or NULL';
 
--- Devices have a notice of their own. A participant's remaining epsilon falls as it trains.
-CREATE OR REPLACE FUNCTION federated.unable_islands_notice(session federated.sessions) RETURNS jsonb
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	WITH unable AS (
-		SELECT DISTINCT ON (site) site, reason
-		FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id,
-			 coalesce(i.group_name, i.host_id) site,
-			 coalesce(federated.outdated_fed(session, i.id), federated.missing_consent(session, i.id)) reason
-		WHERE c.workload_id = session.workload_id AND i.retired_at IS NULL AND reason IS NOT NULL
-		  AND federated.is_wanted(session.config, i.host_id)
-		  AND NOT EXISTS (SELECT FROM federated.devices d WHERE d.island_id = i.id)
-		  AND NOT EXISTS (SELECT FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = i.id)
-		ORDER BY site, reason)
-	SELECT federated.message('no_record_privacy',
-		format('these Islands are left out, because they cannot train with record-level privacy: %s%s. %s: %s',
-			   array_to_string(sites[:10], ', '),
-			   CASE WHEN cardinality(sites) > 10 THEN format(' and %s more', cardinality(sites) - 10) END,
-			   sites[1], reasons[1]), sites)
-	FROM (SELECT array_agg(site ORDER BY site COLLATE "C"), array_agg(reason ORDER BY site COLLATE "C")
-		  FROM unable) u (sites, reasons)
-	WHERE sites IS NOT NULL
-$$;
-COMMENT ON FUNCTION federated.unable_islands_notice(federated.sessions) IS
-	'Name the Islands that accept the workload and cannot join a session that chooses record-level privacy';
-
 -- The guarantee
-
-CREATE OR REPLACE FUNCTION federated.lineage_totals(workload_id bigint, stages jsonb[]) RETURNS jsonb
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT jsonb_build_object('lineage_epsilon', guarantee -> 'epsilon', 'statement', guarantee -> 'statement',
-		'lineage', (SELECT jsonb_agg(stage - '{scope,unit,mode,epsilon,epsilon_budget,statement,lineage,lineage_epsilon,
-											   version,regional}'::text[] ORDER BY place DESC)
-					FROM unnest(stages) WITH ORDINALITY s (stage, place) WHERE guarantee ->> 'unit' IS NOT NULL))
-	FROM federated.stages_guarantee(workload_id, stages) guarantee
-$$;
-COMMENT ON FUNCTION federated.lineage_totals(bigint, jsonb[]) IS
-	'Return the guarantee of some stages as the keys lineage, lineage_epsilon and statement of a session''s privacy';
 
 -- A deleted session is known only by the versions that it published.
 CREATE OR REPLACE FUNCTION federated.noiseless_sessions(workload federated.workloads) RETURNS bigint
@@ -203,34 +156,3 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.chosen_exceptions(federated.model_versions) IS
 	'List what else lies outside the epsilon of a version, if its workload has no epsilon';
-
-CREATE OR REPLACE FUNCTION federated.chosen_notices(session federated.sessions) RETURNS SETOF jsonb
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	plan CONSTANT jsonb := session.config -> 'dp_record';
-	epsilon CONSTANT float8 := plan -> 'epsilon_budget';
-	stages CONSTANT jsonb[] := federated.session_stages(session, plan || federated.interruption(session));
-	reason CONSTANT text := federated.unprotected_lineage(stages);
-	guarantee CONSTANT jsonb :=
-		CASE WHEN cardinality(stages) > 1 THEN federated.stages_guarantee(session.workload_id, stages) END;
-	total CONSTANT float8 := guarantee ->> 'epsilon';
-BEGIN
-	RETURN NEXT federated.message('epsilon_share', concat(
-		format('%s, with dp_sigma %s; the protected unit is %s',
-			   federated.spending_text(plan), plan -> 'noise_multiplier', federated.unit_text(session)),
-		'; with the earlier sessions of its lineage, the model will have epsilon ' || federated.short_bound(total)
-			|| CASE WHEN guarantee ->> 'unit' = federated.planned_unit(plan) THEN '' ELSE ' per row' END
-			|| CASE guarantee ->> 'scope' WHEN 'region' THEN ' for the Islands of this region' ELSE '' END,
-		' (' || federated.privacy_warning(greatest(epsilon, total), NULL) || '; raise dp_sigma or set epsilon_budget)'));
-	IF reason IS NOT NULL THEN
-		RETURN NEXT federated.message('unprotected_base', format(
-			'the model will have no epsilon: %s. Set base_version to a version that no session has trained, such as 1',
-			reason));
-	END IF;
-	RETURN QUERY SELECT n FROM federated.unable_islands_notice(session) n WHERE n IS NOT NULL;
-END
-$$;
-COMMENT ON FUNCTION federated.chosen_notices(federated.sessions) IS
-	'Say what a session that chooses record-level privacy spends and guarantees, and which Islands it leaves out';

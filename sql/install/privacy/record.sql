@@ -5,18 +5,6 @@
 -- its own ledger. The charges here divide that epsilon among the sessions and say what was spent. On any other workload, a
 -- session can choose the mode: see record-choice.sql.
 
-CREATE OR REPLACE FUNCTION federated.protects_records(config jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN config ? 'dp_record'; END $$;
-COMMENT ON FUNCTION federated.protects_records(jsonb) IS 'Whether a session with this config has record-level differential privacy';
-
-CREATE OR REPLACE FUNCTION federated.withholds_samples(round federated.rounds) RETURNS boolean
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN (SELECT federated.protects_records(s.config) FROM federated.sessions s WHERE s.id = round.session_id); END $$;
-COMMENT ON FUNCTION federated.withholds_samples(federated.rounds) IS 'Whether the one sample that each update of a round reports is only a placeholder';
-
 -- The workload
 
 CREATE OR REPLACE FUNCTION federated.record_terms_problem(terms jsonb) RETURNS text

@@ -234,3 +234,65 @@ GRANT EXECUTE ON FUNCTION federated.spent_by_session(uuid), federated.spent_by_p
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
 GRANT EXECUTE ON FUNCTION federated.spent_by_workload(bigint, bigint, float8), federated.deleted_record_sessions()
 	TO federated_admin, federated_island;
+
+-- Every round of a region starts from a version that it has received, and only that version names the parent's session.
+CREATE OR REPLACE FUNCTION federated.privacy_stages(version_id bigint) RETURNS jsonb[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	lineage CONSTANT bigint[] := federated.lineage_stages(version_id);
+BEGIN
+	RETURN ARRAY(
+		SELECT coalesce(nullif(v.provenance -> 'privacy', 'null'), '{}') || jsonb_build_object(
+			'version', v.version, 'regional', v.provenance ? 'upper_session' OR parent.provenance ? 'upper_session')
+		FROM federated.model_versions v JOIN federated.model_versions parent ON parent.id = v.parent_id
+		WHERE v.id = ANY (lineage) ORDER BY v.id DESC);
+END
+$$;
+COMMENT ON FUNCTION federated.privacy_stages(bigint) IS
+	'List the privacy of the sessions in a version''s lineage, the newest first';
+
+CREATE OR REPLACE FUNCTION federated.session_stages(session federated.sessions, privacy jsonb DEFAULT '{}')
+RETURNS jsonb[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN array_prepend(privacy || jsonb_build_object('regional', session.upper_session IS NOT NULL),
+						 federated.privacy_stages(session.base_version_id));
+END
+$$;
+COMMENT ON FUNCTION federated.session_stages(federated.sessions, jsonb) IS
+	'List the stages of a version that a session would make with this privacy';
+
+CREATE OR REPLACE FUNCTION federated.region_caveat(stages jsonb[]) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ' This holds only for the Islands of this region. The model also contains weights from the parent'
+		' coordinator, for whose other Islands nothing is claimed.'
+	WHERE to_jsonb(stages) @> '[{"regional": true}]'
+$$;
+COMMENT ON FUNCTION federated.region_caveat(jsonb[]) IS
+	'Return the sentences that limit a statement to a region, or NULL if no stage has a parent coordinator''s weights';
+
+CREATE OR REPLACE FUNCTION federated.compose_stages(stages jsonb[], OUT epsilon float8, OUT delta float8)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF cardinality(stages) > 1 AND (SELECT bool_and(s ->> 'sampling' = 'none') FROM unnest(stages) s) THEN
+		delta := (SELECT min((s ->> 'delta')::float8) FROM unnest(stages) s);
+		epsilon := (federated.compose_privacy(ARRAY(
+			SELECT ROW(s ->> 'noise_multiplier', 1, 'none', s ->> 'rounds',
+					   federated.has_exact_curve(s ->> 'mode'))::federated.privacy_cost
+			FROM unnest(stages) s), delta)).epsilon;
+	ELSE
+		-- A repeated round gains nothing from sampling, and a stage does not say how many it had. Sums always hold.
+		SELECT sum((s ->> 'epsilon')::float8), least(1, sum((s ->> 'delta')::float8)) INTO epsilon, delta
+		FROM unnest(stages) s;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.compose_stages(jsonb[]) IS 'Return the total of stages with participant-level noise';

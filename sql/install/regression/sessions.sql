@@ -1,11 +1,5 @@
 -- Sessions of the recipe "regression". The sites take the Newton steps; the coordinator keeps their sums exact.
 
-CREATE OR REPLACE FUNCTION federated.is_regression(workload_id bigint) RETURNS boolean
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN EXISTS (SELECT FROM federated.workloads w WHERE w.id = workload_id AND w.training ->> 'recipe' = 'regression'); END $$;
-COMMENT ON FUNCTION federated.is_regression(bigint) IS 'Return whether a workload uses the recipe "regression"';
-
 CREATE OR REPLACE FUNCTION federated.with_regression_defaults(given jsonb, workload federated.workloads) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -118,3 +112,20 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.follow_fit(federated.sessions, federated.rounds) IS 'After a round of a regression, stop the session if it has converged, and fail it if it cannot be exact';
+
+CREATE OR REPLACE FUNCTION federated.fit_shortfall(fit jsonb, tally jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE WHEN tally IS NULL THEN 'the workload was created without the adjusted fit'
+		WHEN tally @@ '$.votes < 1' THEN 'a site ran a version of fed that cannot adjust'
+		WHEN tally @@ '$.consents < 1' THEN 'a site withholds the necessary sums (fed join --adjust)'
+		WHEN jsonb_path_match(tally, '$.needs_crowd > 0 && $.informative * $sites < 3.5', fit)
+			THEN 'fewer than four sites contribute, and one that requires secure aggregation has not opted in'
+				 ' (fed join --adjust yes)'
+		WHEN tally @@ '$.small_cells > 0'
+			THEN 'a site has too few persons with some class and outcome (fed join --min-class-rows)'
+		WHEN tally @@ '$.failed > 0' THEN 'the rows do not allow it' ELSE 'the session had too few rounds' END
+$$;
+COMMENT ON FUNCTION federated.fit_shortfall(jsonb, jsonb) IS
+	'Return the reason for any missing result of the adjusted fit';

@@ -1,7 +1,7 @@
 -- Secure aggregation: calls of Islands.
 --
 -- Every call may be repeated: the same bytes succeed and change nothing, other
--- bytes are refused, as an answer and not an error (see sessions/updates.sql). Binary
+-- bytes are refused, as an answer and not an error (see engine/commit.sql). Binary
 -- values come as bytea and go out as hexadecimal digits.
 
 CREATE OR REPLACE FUNCTION federated.enter_attempt(me federated.islands, session_id uuid, round integer,
@@ -140,3 +140,14 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.summed_set(bigint) IS 'U3: whose update is summed, in the order of u; empty before state mask has ended';
+
+CREATE OR REPLACE FUNCTION federated.awaits_messages(round federated.rounds) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN round.state = 'aggregating' AND coalesce((federated.live_attempt(round.id)).state IN ('agree', 'reveal'), false);
+END
+$$;
+COMMENT ON FUNCTION federated.awaits_messages(federated.rounds) IS
+	'Whether Islands still send to a round whose set is frozen: signatures and shares';

@@ -6,32 +6,6 @@
 -- next opens the reveal. An attempt that is given up takes its version with it,
 -- so that another is charged anew; what was charged stays charged.
 
-CREATE OR REPLACE FUNCTION federated.settled_grid(session federated.sessions, OUT honest integer, OUT levels bigint,
-												  OUT noise_var bigint, OUT aux_noise_var bigint)
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	settled CONSTANT federated.session_privacy := federated.settled_privacy(session.id);
-	grid record;
-BEGIN
-	SELECT * INTO grid FROM federated.distributed_grid(session.config, settled.divisor, (session.config -> 'secagg_max_cohort')::integer);
-	IF grid.problem IS NOT NULL OR grid.count_noise IS DISTINCT FROM settled.count_noise THEN
-		RAISE EXCEPTION USING
-			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('the Islands of session %s cannot generate the required noise', session.id),
-			DETAIL = coalesce(grid.problem, format('The noise of the count is %s, but was fixed at %s',
-												   grid.count_noise, settled.count_noise)) || '.';
-	END IF;
-	honest := grid.honest;
-	levels := grid.levels;
-	noise_var := grid.noise_var;
-	aux_noise_var := grid.aux_noise_var;
-END
-$$;
-COMMENT ON FUNCTION federated.settled_grid(federated.sessions) IS
-	'Grid and noise of each Island in a session whose training has started, or an error (55000)';
-
 CREATE OR REPLACE FUNCTION federated.charge_attempt(session federated.sessions, round federated.rounds) RETURNS text
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp

@@ -3,12 +3,6 @@
 -- All keys are unset unless secure_aggregation is true; then they are completed
 -- here, so that what an Island is told is what holds.
 
-CREATE OR REPLACE FUNCTION federated.uses_secagg(config jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN coalesce((config -> 'secure_aggregation')::boolean, false); END $$;
-COMMENT ON FUNCTION federated.uses_secagg(jsonb) IS 'Whether a session''s config asks for secure aggregation';
-
 CREATE OR REPLACE FUNCTION federated.refuse_under_secagg(key text, given jsonb, allowed text) RETURNS void
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -290,3 +284,17 @@ END
 $$;
 COMMENT ON FUNCTION federated.weaker_mode(federated.sessions) IS
 	'That the mode of secure aggregation is the weaker one, and the session did not ask for it; otherwise NULL';
+
+-- The bound of a loss is far above that of any usable model. A larger one would make the masked mean less precise.
+CREATE OR REPLACE FUNCTION federated.recipe_metric_bounds(training jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_build_object(
+		'evaluation', '{"loss": 100, "accuracy": 1, "majority_accuracy": 1, "auc": 1, "recall": 1, "precision": 1, "r2": 100,
+						"num_examples": 10000}'::jsonb
+			|| CASE training ->> 'recipe' WHEN 'chat' THEN '{"token_accuracy": 1, "exact_match": 1}' ELSE '{}' END::jsonb
+			|| coalesce(training -> 'metric_bounds', '{}'),
+		'training', jsonb_build_object('loss', coalesce(training -> 'metric_bounds' -> 'loss', '100')))
+$$;
+COMMENT ON FUNCTION federated.recipe_metric_bounds(jsonb) IS 'secagg_metric_bounds of a recipe: those of the standard metrics, and its own';

@@ -195,17 +195,6 @@ SET search_path = pg_catalog, pg_temp
 AS $$ SELECT CASE WHEN federated.is_distributed(config) THEN 1 ELSE (config -> 'secagg_sample_cap')::bigint END $$;
 COMMENT ON FUNCTION federated.most_samples(jsonb) IS 'n_cap: samples from which on an Island weighs no more; 1 where each update counts the same';
 
-CREATE OR REPLACE FUNCTION federated.masks_round(session federated.sessions, kind text) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN federated.uses_secagg(session.config) AND (kind = 'train' OR session.config ->> 'secagg_metrics' = 'masked');
-END
-$$;
-COMMENT ON FUNCTION federated.masks_round(federated.sessions, text) IS
-	'Whether rounds of a kind go by secure aggregation: the evaluation after the last only for masked metrics';
-
 -- Attempts
 
 CREATE OR REPLACE FUNCTION federated.wire_round(round federated.rounds) RETURNS integer
@@ -220,20 +209,6 @@ $$;
 COMMENT ON FUNCTION federated.wire_round(federated.rounds) IS
 	'Return a round''s number for secure aggregation. Each evaluation after the last round has a number of its own,'
 	' because nothing is revealed twice in one round';
-
-CREATE OR REPLACE FUNCTION federated.live_attempt(round_id bigint) RETURNS federated.secagg_attempts
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	newest federated.secagg_attempts;
-BEGIN
-	SELECT * INTO newest FROM federated.secagg_attempts a
-	WHERE a.round_id = live_attempt.round_id AND a.state IN ('advertise', 'share', 'mask', 'agree', 'reveal', 'sum');
-	RETURN newest;
-END
-$$;
-COMMENT ON FUNCTION federated.live_attempt(bigint) IS 'The attempt of a round that is under way; NULLs if there is none';
 
 CREATE OR REPLACE FUNCTION federated.stage_timeout(session federated.sessions, stage text) RETURNS interval
 LANGUAGE plpgsql IMMUTABLE

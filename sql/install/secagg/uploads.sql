@@ -63,68 +63,6 @@ $$;
 COMMENT ON FUNCTION federated.masking_obstacle(federated.rounds, bigint, federated.updates, bytea, text) IS
 	'Why an update cannot be begun as far as masks are concerned; NULLs when nothing is wrong';
 
-CREATE OR REPLACE FUNCTION federated.masked_problem(round federated.rounds, own federated.updates, digest bytea,
-													num_samples bigint, metrics jsonb, signature bytea, OUT reason text,
-													OUT detail text)
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	config jsonb := (SELECT s.config FROM federated.sessions s WHERE s.id = round.session_id);
-	member record;
-	aux bytea;
-BEGIN
-	SELECT * INTO member FROM federated.masking_member(round, own.island_id);
-	SELECT x.aux INTO aux FROM federated.secagg_aux x WHERE x.attempt_id = (member.attempt).id AND x.u = (member.own).u;
-	IF federated.aux_length(config) = 0 THEN
-		aux := '';
-	END IF;
-	IF digest <> own.digest THEN
-		reason := CASE WHEN own.state = 'accepted' THEN 'conflicting_update' ELSE 'wrong_digest' END;
-		detail := 'the update was started with a different digest';
-	ELSIF own.state = 'accepted' THEN
-		RETURN;
-	ELSIF own.state <> 'uploading' OR own.secagg_attempt <> (member.attempt).attempt OR (member.attempt).state <> 'mask' THEN
-		reason := 'secagg_frozen';
-		detail := format('attempt %s of round %s is in state "%s"; the update belongs to attempt %s',
-						 (member.attempt).attempt, (member.attempt).round_no, (member.attempt).state, own.secagg_attempt);
-	ELSIF (member.own).shared_at IS NULL THEN
-		reason := 'secagg_stale';
-		detail := 'this Island has not sent its shares in this attempt';
-	ELSIF config ->> 'secagg_weights' <> 'declared' AND num_samples IS NOT NULL THEN
-		reason := 'bad_num_samples';
-		detail := format('with secagg_weights %s, the sample count must not be sent', config -> 'secagg_weights');
-	ELSIF config ->> 'secagg_weights' = 'declared' AND coalesce(num_samples, 0) NOT BETWEEN 1 AND 1000000000000 THEN
-		reason := 'bad_num_samples';
-		detail := format('num_samples must be between 1 and 1000000000000, but is %s', coalesce(num_samples::text, 'null'));
-	ELSIF federated.excess_samples(own, num_samples) IS NOT NULL THEN
-		reason := 'bad_num_samples';
-		detail := federated.excess_samples(own, num_samples);
-	ELSIF config ->> 'secagg_metrics' <> 'visible' AND metrics IS DISTINCT FROM '{}' THEN
-		reason := 'bad_metrics';
-		detail := format('with secagg_metrics "%s", unmasked metrics must be {}', config ->> 'secagg_metrics');
-	ELSIF federated.metrics_problem(metrics) IS NOT NULL THEN
-		reason := 'bad_metrics';
-		detail := federated.metrics_problem(metrics);
-	ELSIF own.vector_id IS NOT NULL AND NOT federated.vector_complete(own.vector_id) THEN
-		reason := 'incomplete';
-		detail := format('only slices %s have been received', federated.present_slices(own.vector_id));
-	ELSIF aux IS NULL THEN
-		reason := 'incomplete';
-		detail := 'the masked auxiliary values have not been received';
-	ELSIF digest <> federated.secagg_manifest((member.attempt).ctx, (member.own).u,
-											  ARRAY(SELECT s.sha256 FROM federated.slices s WHERE s.vector_id = own.vector_id ORDER BY s.slice_no), aux) THEN
-		reason := 'wrong_digest';
-		detail := 'the slices and auxiliary values do not match the update''s manifest';
-	ELSIF NOT federated.signature_holds(member.attempt, member.own, 'upload', '', digest, signature) THEN
-		reason := 'secagg_bad_signature';
-		detail := 'the signature of the upload is not valid';
-	END IF;
-END
-$$;
-COMMENT ON FUNCTION federated.masked_problem(federated.rounds, federated.updates, bytea, bigint, jsonb, bytea) IS
-	'Why a masked update cannot be accepted; NULLs when it can, or was before';
-
 CREATE OR REPLACE FUNCTION federated.signature_holds(attempt federated.secagg_attempts, own federated.secagg_members,
 													 what text, context bytea, message bytea, signature bytea)
 RETURNS boolean

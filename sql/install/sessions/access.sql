@@ -36,7 +36,7 @@ CREATE POLICY read_own ON federated.tasks FOR SELECT TO federated_island
 	USING (island_id = (SELECT federated.caller_island()));
 GRANT SELECT ON federated.rounds, federated.tasks TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
 
--- See details.sql. Islands get no rows, but need the privilege for the views that join these tables.
+-- See visibility/details.sql. Islands get no rows, but need the privilege for the views that join these tables.
 CREATE OR REPLACE TRIGGER screen BEFORE INSERT OR UPDATE OF reason, stop_reason, best_value, last_error ON federated.sessions
 	FOR EACH ROW EXECUTE FUNCTION federated.screen_session();
 CREATE OR REPLACE TRIGGER screen BEFORE INSERT OR UPDATE OF few_reports ON federated.rounds
@@ -105,16 +105,6 @@ COMMENT ON VIEW federated.contributions IS 'Contribution of each accepted update
 GRANT SELECT ON federated.contributions
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
 ALTER TABLE federated.optimizer_states ENABLE ROW LEVEL SECURITY;
-
--- When each active session has something to do next; NULL: when somebody calls.
-CREATE OR REPLACE VIEW federated.due AS
-SELECT s.id AS session_id,
-	   CASE WHEN (SELECT federated.restoring()) THEN statement_timestamp() + interval '1 second'
-			WHEN next.due_at IS NOT NULL THEN greatest(s.retry_after, next.due_at) END AS due_at,
-	   next.step, next.reason, s.retry_after
-FROM federated.sessions s CROSS JOIN LATERAL federated.planned_step(s) next
-WHERE s.status IN ('recruiting', 'training');
-COMMENT ON VIEW federated.due IS 'Active sessions, their next step and when it is due';
 
 CREATE OR REPLACE VIEW federated.kept_sessions WITH (security_invoker = true) AS
 SELECT p.session_id, 'It is differentially private, and privacy accounting depends on it.' AS reason FROM federated.session_privacy p

@@ -4,12 +4,6 @@
 -- task moves to the next round, and its update counts there, less the older the model is that it began with. An Island
 -- knows its task by the round in which it was given, whichever round the task has come to.
 
-CREATE OR REPLACE FUNCTION federated.is_buffered(config jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN config ? 'buffer_size'; END $$;
-COMMENT ON FUNCTION federated.is_buffered(jsonb) IS 'Whether Islands of a session with this config train on while rounds close';
-
 CREATE OR REPLACE FUNCTION federated.resolve_buffer(config jsonb, resolved jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -134,18 +128,3 @@ END
 $$;
 COMMENT ON FUNCTION federated.carry_tasks(federated.sessions, federated.rounds) IS
 	'Whoever still trains for an earlier round goes on for this one, with what it has sent so far, unless its model is too old by now';
-
-CREATE OR REPLACE FUNCTION federated.within_concurrency(session federated.sessions, round federated.rounds,
-														present bigint[]) RETURNS bigint[]
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	training CONSTANT bigint[] := federated.task_holders(session.id);
-	places CONSTANT bigint := (session.config -> 'max_concurrency')::bigint - cardinality(training);
-BEGIN
-	RETURN federated.first_ranked(session, round.round_no, federated.ids_except(present, training), greatest(places, 0));
-END
-$$;
-COMMENT ON FUNCTION federated.within_concurrency(federated.sessions, federated.rounds, bigint[]) IS
-	'Sample idle Islands for the places of max_concurrency that the tasks of earlier rounds leave free';

@@ -80,21 +80,6 @@ $$;
 COMMENT ON FUNCTION federated.idle_keys(jsonb) IS
 	'List the notices about keys of a completed config that have no effect';
 
-CREATE OR REPLACE FUNCTION federated.announce_idle_keys(session federated.sessions) RETURNS void
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	notice text;
-BEGIN
-	FOR notice IN SELECT n ->> 'text' FROM federated.config_notices(session) n LOOP
-		RAISE NOTICE '%', notice;
-	END LOOP;
-END
-$$;
-COMMENT ON FUNCTION federated.announce_idle_keys(federated.sessions) IS
-	'As a session is created: say what its config sets in vain';
-
 CREATE OR REPLACE FUNCTION federated.allowed_config(rule federated.config_keys) RETURNS text
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -228,45 +213,59 @@ END
 $$;
 COMMENT ON FUNCTION federated.whole_numbers(jsonb) IS 'A checked config whose integers are written as such';
 
-CREATE OR REPLACE FUNCTION federated.resolve_config(config jsonb) RETURNS jsonb
-LANGUAGE plpgsql STABLE
+CREATE OR REPLACE FUNCTION federated.refuse_private(key text, given jsonb, reason text) RETURNS void
+LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-DECLARE
-	resolved jsonb;
 BEGIN
-	IF jsonb_typeof(config) IS DISTINCT FROM 'object' THEN
-		RAISE EXCEPTION USING
-			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'config must be a JSON object',
-			DETAIL = format('The value is %s.', coalesce(jsonb_typeof(config), 'null'));
-	END IF;
-	PERFORM federated.check_config_keys(config);
-	config := federated.whole_numbers(config);
-	PERFORM federated.check_target(config -> 'target');
-	PERFORM federated.refuse_conflicts('given', config, config);
-	PERFORM federated.check_invited(config -> 'islands');
-	PERFORM federated.check_price(config -> 'price');
-	PERFORM federated.check_credits('budget', config -> 'budget');
-
-	SELECT jsonb_object_agg(k.key, k.default_value) INTO resolved
-	FROM federated.config_keys k WHERE k.default_value IS NOT NULL;
-	resolved := federated.resolve_stages(config, resolved,
-		(SELECT a.settings FROM federated.algorithms a WHERE a.name = coalesce(config ->> 'algorithm', resolved ->> 'algorithm')));
-	resolved := federated.resolve_intermittent(config, resolved);
-
-	PERFORM federated.check_compared(config, resolved);
-	PERFORM federated.refuse_conflicts('complete', config, resolved);
-	IF (SELECT count(DISTINCT i) FROM jsonb_array_elements(config -> 'islands') i) < (resolved -> 'min_participants')::integer
-		AND config ? 'islands' AND NOT federated.lists_group(config) THEN
-		PERFORM federated.refuse_config('islands', config -> 'islands',
-			format('a list of at least min_participants (%s) Islands', resolved -> 'min_participants'));
-	END IF;
-	IF resolved ->> 'update_encoding' = 'top_k' THEN
-		resolved := '{"top_k_fraction": 0.01}' || resolved;
-	END IF;
-	RETURN federated.resolve_secagg(config, federated.resolve_privacy(config, resolved));
+	RAISE EXCEPTION USING
+		ERRCODE = 'invalid_parameter_value',
+		COLUMN = key,
+		MESSAGE = format('config key "%s" is not valid with differential privacy', key),
+		DETAIL = format('The value is %s; %s.', coalesce(left(given::text, 200), 'nothing'), reason);
 END
 $$;
-COMMENT ON FUNCTION federated.resolve_config(jsonb) IS
-	'Check a config and complete it: defaults, then those of the rule and the step, then the algorithm''s preset, then what was given, then what privacy asks for';
+COMMENT ON FUNCTION federated.refuse_private(text, jsonb, text) IS
+	'Refuse (22023) a config value that a private session must not have: its key, what was given, the reason';
+
+CREATE OR REPLACE FUNCTION federated.chooses_record_privacy(config jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN config @> '{"dp_record": {"scope": "session"}}'; END $$;
+COMMENT ON FUNCTION federated.chooses_record_privacy(jsonb) IS
+	'Return whether a session with this config has record-level privacy although its workload has no epsilon';
+
+CREATE OR REPLACE FUNCTION federated.is_regression(workload_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN EXISTS (SELECT FROM federated.workloads w WHERE w.id = workload_id AND w.training ->> 'recipe' = 'regression'); END $$;
+COMMENT ON FUNCTION federated.is_regression(bigint) IS 'Return whether a workload uses the recipe "regression"';
+
+CREATE OR REPLACE FUNCTION federated.is_drawn(round federated.rounds) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN round.kind = 'train' AND federated.draws_islands((SELECT s.config FROM federated.sessions s WHERE s.id = round.session_id)); END $$;
+COMMENT ON FUNCTION federated.is_drawn(federated.rounds) IS 'Whether the Islands of a round were drawn in secret, so that their number is secret, too';
+
+CREATE OR REPLACE FUNCTION federated.sample_size(config jsonb, participants bigint) RETURNS bigint
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN least(participants, (config -> 'max_concurrency')::numeric, greatest(
+		ceil(participants * (config -> 'participation_fraction')::numeric), (config -> 'min_updates')::numeric));
+END
+$$;
+COMMENT ON FUNCTION federated.sample_size(jsonb, bigint) IS 'Islands of a round, of so many participants';
+
+CREATE OR REPLACE FUNCTION federated.drawn_rate(config jsonb, present bigint) RETURNS float8
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN CASE config ->> 'dp_sampling' WHEN 'poisson' THEN (config -> 'participation_fraction')::float8
+		WHEN 'fixed' THEN federated.sample_size(config, greatest(present, 1)) / greatest(present, 1)::float8 ELSE 1 END;
+END
+$$;
+COMMENT ON FUNCTION federated.drawn_rate(jsonb, bigint) IS
+	'Probability that one of so many participants is drawn; 1 where nothing may be gained from it';

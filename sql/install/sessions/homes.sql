@@ -4,31 +4,6 @@
 -- masked updates that were opened. A restored dump is in another cluster, and a failover or a recovery begins another
 -- timeline. A base backup that is unpacked and started, or a snapshot, has neither; these functions find it out.
 
-CREATE OR REPLACE FUNCTION federated.server_identity(OUT system_identifier bigint, OUT database_oid oid,
-													 OUT timeline integer)
-LANGUAGE c STABLE STRICT
-AS 'MODULE_PATHNAME', 'federated_cluster_identity';
-COMMENT ON FUNCTION federated.server_identity() IS 'Cluster, database and timeline, as PostgreSQL counts them';
-
-CREATE OR REPLACE FUNCTION federated.data_directory() RETURNS text
-LANGUAGE c STABLE STRICT
-AS 'MODULE_PATHNAME', 'federated_data_directory';
-COMMENT ON FUNCTION federated.data_directory() IS 'Tells the data directory from a copy of it';
-
-CREATE OR REPLACE FUNCTION federated.cluster_identity(OUT system_identifier bigint, OUT database_oid oid,
-													  OUT timeline integer)
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	SELECT s.system_identifier, s.database_oid, s.timeline INTO system_identifier, database_oid, timeline
-	FROM federated.server_identity() s;
-	timeline := timeline + (SELECT count(*) FROM federated.homes h WHERE h.restored);
-END
-$$;
-COMMENT ON FUNCTION federated.cluster_identity() IS
-	'Cluster, database and timeline that this is. Restores that were noticed count like timelines of their own';
-
 CREATE OR REPLACE FUNCTION federated.identity_for(session_id uuid, OUT system_identifier bigint, OUT database_oid oid, OUT timeline integer)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

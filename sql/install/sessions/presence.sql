@@ -219,3 +219,27 @@ CREATE OR REPLACE FUNCTION federated.ids_except(ids bigint[], others bigint[]) R
 LANGUAGE c IMMUTABLE STRICT AS 'MODULE_PATHNAME', 'federated_ids_except';
 COMMENT ON FUNCTION federated.ids_except(bigint[], bigint[]) IS
 	'Return the ids that are not among the others, sorted and without repeats';
+
+CREATE OR REPLACE FUNCTION federated.is_alive(session federated.sessions, island_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.last_sign(session, island_id) >= statement_timestamp() - federated.heartbeat_timeout(session)
+	   AND federated.why_out(session.workload_id, island_id) IS NULL;
+END
+$$;
+COMMENT ON FUNCTION federated.is_alive(federated.sessions, bigint) IS
+	'Whether an Island was heard from within the session''s heartbeat_timeout, has not stopped and is not suspended';
+
+CREATE OR REPLACE FUNCTION federated.drawing_window(session federated.sessions) RETURNS interval
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN CASE WHEN session.status = 'training' AND federated.is_intermittent(session.config)
+				THEN least(interval '20 seconds', federated.round_timeout(session) / 2) END;
+END
+$$;
+COMMENT ON FUNCTION federated.drawing_window(federated.sessions) IS
+	'Return how soon a paced device must be due to be drawn, or NULL if the session waits for any';

@@ -1,40 +1,4 @@
--- Reasons and notices. Programs read a message's code and subjects, and people read its text.
---
--- The brief text omits metric values and the causes of drop-outs, so Islands may read it. A hint is advice for
--- users of SQL, which other clients may replace with their own. A fed_hint gives the same advice as a command.
-
-CREATE OR REPLACE FUNCTION federated.message(code text, full_text text, subjects text[] DEFAULT '{}',
-											 brief text DEFAULT NULL) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN CASE WHEN full_text IS NOT NULL THEN jsonb_strip_nulls(jsonb_build_object(
-		'code', code, 'text', full_text, 'subjects', coalesce(subjects, '{}'), 'brief', nullif(brief, full_text))) END;
-END
-$$;
-COMMENT ON FUNCTION federated.message(text, text, text[], text) IS 'Build a reason or a notice; NULL if it has no text';
-
-CREATE OR REPLACE FUNCTION federated.brief_text(message jsonb) RETURNS text
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN coalesce(message ->> 'brief', message ->> 'text');
-END
-$$;
-COMMENT ON FUNCTION federated.brief_text(jsonb) IS 'Return the text of a reason that Islands may read';
-
-CREATE OR REPLACE FUNCTION federated.with_prefix(prefix text, message jsonb) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN message || jsonb_strip_nulls(jsonb_build_object(
-		'text', prefix || (message ->> 'text'), 'brief', prefix || (message ->> 'brief')));
-END
-$$;
-COMMENT ON FUNCTION federated.with_prefix(text, jsonb) IS 'Put words in front of both texts of a reason';
+-- The reasons for which a session stops, stored as messages (base/messages.sql).
 
 CREATE OR REPLACE FUNCTION federated.dropout_reason(dropped bigint, participants bigint, causes jsonb,
 													most integer DEFAULT NULL) RETURNS jsonb
@@ -74,20 +38,6 @@ END
 $$;
 COMMENT ON FUNCTION federated.set_stop_reason(uuid, jsonb) IS
 	'Store why a session trains no further, unless it has such a reason already, and return the session';
-
-CREATE OR REPLACE FUNCTION federated.stop_message(session_id uuid) RETURNS jsonb
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN (SELECT federated.message(s.stop_code, (federated.full_session(s)).stop_reason, CASE s.stop_code
-				WHEN 'target_reached' THEN ARRAY[s.config #>> '{target,metric}']
-				WHEN 'patience' THEN ARRAY[(federated.watched_metric(s, federated.final_evaluation(s))).metric] END,
-				s.stop_reason)
-			FROM federated.sessions s WHERE s.id = session_id);
-END
-$$;
-COMMENT ON FUNCTION federated.stop_message(uuid) IS 'Return the reason that set_stop_reason() has stored, or NULL';
 
 CREATE OR REPLACE FUNCTION federated.store_reasons(session_id uuid, reasons jsonb[], decision jsonb) RETURNS text
 LANGUAGE plpgsql VOLATILE
@@ -144,3 +94,18 @@ END
 $$;
 COMMENT ON FUNCTION federated.shown_reasons(federated.sessions) IS
 	'List the parts of a session''s reason with their codes and subjects';
+
+-- A site must decline the evaluation if it has not trained. That reason would hide the one that people need to know.
+CREATE OR REPLACE FUNCTION federated.why_untrained(round federated.rounds, island_id bigint) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT t.reason
+	FROM federated.rounds r JOIN federated.tasks t ON t.round_id = r.id
+	JOIN federated.participants p ON p.session_id = r.session_id AND p.island_id = t.island_id
+	WHERE round.kind = 'evaluate' AND federated.withholds_samples(round) AND r.session_id = round.session_id AND r.kind = 'train'
+	  AND t.island_id = why_untrained.island_id AND t.state = 'declined' AND p.rounds_completed = 0
+	ORDER BY r.id DESC LIMIT 1
+$$;
+COMMENT ON FUNCTION federated.why_untrained(federated.rounds, bigint) IS
+	'In an evaluation under record-level privacy, return why an Island without any update last declined to train; otherwise NULL';

@@ -1,4 +1,4 @@
--- Rounds: drop-outs and the end of a session.
+-- Rounds: their locks and tasks, drop-outs, and the end of a session.
 
 CREATE OR REPLACE FUNCTION federated.announce_task(session_id uuid) RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -211,7 +211,7 @@ $$;
 COMMENT ON FUNCTION federated.gone_islands(federated.sessions, federated.rounds) IS
 	'List the participants that have left, are out of touch, or have declined a round and cannot be asked again now';
 
--- Intermittent Islands have their own rules in intermittent.sql.
+-- Intermittent Islands have their own rules in engine/intermittent.sql.
 CREATE OR REPLACE FUNCTION federated.too_few_left(session_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -394,3 +394,157 @@ END
 $$;
 COMMENT ON FUNCTION federated.fail_session(federated.sessions, jsonb) IS
 	'Fail a session, or complete it if only its last evaluation has failed. Returns the name of that step';
+
+CREATE OR REPLACE FUNCTION federated.masks_round(session federated.sessions, kind text) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.uses_secagg(session.config) AND (kind = 'train' OR session.config ->> 'secagg_metrics' = 'masked');
+END
+$$;
+COMMENT ON FUNCTION federated.masks_round(federated.sessions, text) IS
+	'Whether rounds of a kind go by secure aggregation: the evaluation after the last only for masked metrics';
+
+CREATE OR REPLACE FUNCTION federated.live_attempt(round_id bigint) RETURNS federated.secagg_attempts
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	newest federated.secagg_attempts;
+BEGIN
+	SELECT * INTO newest FROM federated.secagg_attempts a
+	WHERE a.round_id = live_attempt.round_id AND a.state IN ('advertise', 'share', 'mask', 'agree', 'reveal', 'sum');
+	RETURN newest;
+END
+$$;
+COMMENT ON FUNCTION federated.live_attempt(bigint) IS 'The attempt of a round that is under way; NULLs if there is none';
+
+CREATE OR REPLACE FUNCTION federated.after_drop(session federated.sessions, step text) RETURNS text
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	too_few jsonb := federated.too_few_left(session.id);
+BEGIN
+	-- Trained is trained: drop-outs while the last version is only evaluated cost nothing.
+	IF too_few IS NULL OR (SELECT r.kind = 'evaluate' FROM federated.open_round_of(session.id) r) THEN
+		RETURN step;
+	END IF;
+	PERFORM federated.finish_session(session.id, 'failed', ARRAY[too_few]);
+	RETURN 'session_failed';
+END
+$$;
+COMMENT ON FUNCTION federated.after_drop(federated.sessions, text) IS
+	'The more-than-half rule: fail the session, or go on with the step that was taken';
+
+CREATE OR REPLACE FUNCTION federated.pending_task(session_id uuid, island_id bigint) RETURNS federated.tasks
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT t FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id
+			WHERE t.island_id = pending_task.island_id AND t.state = 'assigned' AND r.session_id = pending_task.session_id LIMIT 1);
+END
+$$;
+COMMENT ON FUNCTION federated.pending_task(uuid, bigint) IS 'The unfinished task of an Island in a session; NULL if it has none';
+
+CREATE OR REPLACE FUNCTION federated.task_counts(session federated.sessions, round federated.rounds, OUT waiting bigint,
+												 OUT accepted bigint, OUT silent_at timestamptz)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	heard timestamptz;
+	gone boolean;
+BEGIN
+	SELECT count(*) FILTER (WHERE t.state = 'assigned'), count(*) FILTER (WHERE t.state = 'done'),
+		   min(greatest(h.last_seen, h.due_at, '-infinity')) FILTER (WHERE t.state = 'assigned'), bool_or(h.gone)
+	INTO waiting, accepted, heard, gone
+	FROM federated.tasks t LEFT JOIN LATERAL (
+		SELECT * FROM federated.heartbeats b WHERE b.island_id = t.island_id AND t.state = 'assigned' OFFSET 0) h ON true
+	WHERE t.round_id = round.id;
+	IF waiting = 0 THEN
+		RETURN;
+	END IF;
+	SELECT least(heard, min(p.last_seen)), gone OR bool_or(p.is_gone) INTO heard, gone
+	FROM (SELECT a.last_seen, a.gone AS is_gone FROM federated.tracked_processes(session.workload_id) a
+		  WHERE (SELECT t.state FROM federated.tasks t
+				 WHERE t.round_id = round.id AND t.island_id = a.island_id) = 'assigned') p;
+	IF (gone OR EXISTS (SELECT FROM federated.islands i WHERE i.suspended_at IS NOT NULL)) AND EXISTS (
+		SELECT FROM federated.tasks t
+		WHERE t.round_id = round.id AND t.state = 'assigned'
+		  AND federated.why_out(session.workload_id, t.island_id) IS NOT NULL) THEN
+		silent_at := statement_timestamp();
+		RETURN;
+	END IF;
+	silent_at := greatest(session.silence_from, heard) + federated.heartbeat_timeout(session);
+	IF silent_at <= statement_timestamp() THEN
+		SELECT min(federated.last_sign(session, t.island_id)) + federated.heartbeat_timeout(session) INTO silent_at
+		FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'assigned';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.task_counts(federated.sessions, federated.rounds) IS
+	'Islands that a round waits for, updates that it has, and when one of those Islands may count as silent (NULL: there is none)';
+
+CREATE OR REPLACE FUNCTION federated.awaits_half(session federated.sessions, workload federated.workloads)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN NOT (session.given || coalesce(workload.training -> 'config', '{}')) ? 'min_updates'
+		AND NOT session.config ?| '{grace,buffer_size,intermittent}';
+END
+$$;
+COMMENT ON FUNCTION federated.awaits_half(federated.sessions, federated.workloads) IS
+	'Return whether a new session waits for half of each round, because nobody has said how many updates are enough';
+
+CREATE OR REPLACE FUNCTION federated.assign_task(round federated.rounds, island_id bigint) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
+AS $$
+DECLARE
+	was text;
+BEGIN
+	INSERT INTO federated.tasks AS t (round_id, island_id) VALUES (round.id, island_id)
+	ON CONFLICT ON CONSTRAINT tasks_pkey DO UPDATE
+		SET state = 'assigned', reason = NULL, finished_at = NULL
+		WHERE t.state IN ('dropped', 'declined');
+	SELECT p.status INTO was FROM federated.participants p
+	WHERE p.session_id = round.session_id AND p.island_id = assign_task.island_id;
+	UPDATE federated.participants p
+	SET status = CASE WHEN was = 'invited' THEN 'invited' ELSE 'training' END, reason = NULL
+	WHERE p.session_id = round.session_id AND p.island_id = assign_task.island_id;
+	IF was = 'dropped' THEN
+		PERFORM federated.log_event(round.session_id, 'participant_returned',
+			jsonb_build_object('host_id', (SELECT i.host_id FROM federated.islands i WHERE i.id = island_id)));
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.assign_task(federated.rounds, bigint) IS
+	'Give a participant its task in a round; one that had dropped out is back with it';
+
+CREATE OR REPLACE FUNCTION federated.log_opened(session federated.sessions, round federated.rounds) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	chosen CONSTANT text[] := ARRAY(
+		SELECT (SELECT i.host_id COLLATE "C" FROM federated.islands i WHERE i.id = t.island_id)
+		FROM federated.tasks t WHERE t.round_id = round.id ORDER BY 1);
+	secret CONSTANT boolean := federated.draws_islands(session.config);
+BEGIN
+	PERFORM federated.log_event(session.id, 'round_opened',
+		jsonb_build_object('round', round.round_no, 'kind', round.kind, 'version_id', round.base_version_id,
+						   'islands', CASE WHEN NOT secret THEN chosen END, 'deadline', round.deadline));
+	IF secret THEN
+		PERFORM federated.log_event(session.id, 'islands_drawn', jsonb_build_object('round', round.round_no, 'islands', chosen));
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.log_opened(federated.sessions, federated.rounds) IS
+	'Log that a round was opened and with whom; who was drawn in secret stands in an event of its own';

@@ -49,37 +49,6 @@ END
 $$;
 COMMENT ON FUNCTION federated.stage_conflict(text, text) IS 'What goes instead of a rule and a step that do not go together; NULL: they do';
 
-CREATE OR REPLACE FUNCTION federated.check_stage_keys(config jsonb, chosen jsonb) RETURNS void
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	key text;
-BEGIN
-	FOR key IN SELECT k FROM jsonb_object_keys(config) k WHERE NOT federated.stage_settings(chosen) ? k ORDER BY k COLLATE "C"
-	LOOP
-		IF federated.readers_of(key) IS NOT NULL THEN
-			PERFORM federated.refuse_config(key, config -> key, format('only with %s', federated.readers_of(key)));
-		END IF;
-	END LOOP;
-	IF federated.stage_conflict(chosen ->> 'aggregation', chosen ->> 'server_optimizer') IS NOT NULL THEN
-		PERFORM federated.refuse_config('server_optimizer', chosen -> 'server_optimizer',
-			federated.stage_conflict(chosen ->> 'aggregation', chosen ->> 'server_optimizer'));
-	ELSIF chosen ->> 'aggregation' = 'fltrust'
-		AND NOT EXISTS (SELECT FROM federated.islands i WHERE i.host_id = config ->> 'trusted_island') THEN
-		PERFORM federated.refuse_config('trusted_island', coalesce(config -> 'trusted_island', 'null'),
-			'the host_id of a registered Island, which aggregation fltrust requires');
-	ELSIF EXISTS (SELECT FROM federated.islands i WHERE i.host_id = config ->> 'trusted_island' AND i.max_islands IS NOT NULL) THEN
-		PERFORM federated.refuse_config('trusted_island', config -> 'trusted_island', 'a single Island, because a group does not train');
-	ELSIF config ? 'trusted_island' AND NOT federated.is_wanted(config, config ->> 'trusted_island') THEN
-		PERFORM federated.refuse_config('islands', config -> 'islands',
-			format('a list that includes the trusted Island "%s"', config ->> 'trusted_island'));
-	END IF;
-END
-$$;
-COMMENT ON FUNCTION federated.check_stage_keys(jsonb, jsonb) IS
-	'Refuse (22023) a rule and a step that do not go together, keys that neither reads, and the lack of those that they need';
-
 -- With k hostile Islands among them a rule needs a certain number of updates to tell the others.
 CREATE OR REPLACE FUNCTION federated.least_updates(resolved jsonb) RETURNS integer
 LANGUAGE plpgsql IMMUTABLE
@@ -167,20 +136,3 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.check_compared(jsonb, jsonb) IS 'Refuse (22023) more participants than the rule can compare';
-
-CREATE OR REPLACE FUNCTION federated.resolve_stages(config jsonb, defaults jsonb, preset jsonb) RETURNS jsonb
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	chosen CONSTANT jsonb := preset || config;
-	settings CONSTANT jsonb := jsonb_strip_nulls(federated.stage_settings(chosen)) || chosen;
-BEGIN
-	PERFORM federated.check_stage_keys(config, chosen);
-	PERFORM federated.refuse_conflicts('stages', config, chosen);
-	RETURN federated.resolve_buffer(config, federated.require_updates(config, defaults || settings
-		|| CASE WHEN settings ? 'dyn_alpha' THEN jsonb_build_object('proximal_mu', settings -> 'dyn_alpha') ELSE '{}' END));
-END
-$$;
-COMMENT ON FUNCTION federated.resolve_stages(jsonb, jsonb, jsonb) IS
-	'A checked config with the defaults of its rule and step, and those of all other keys';

@@ -1,45 +1,6 @@
 -- A cross-validation is a run of ordinary sessions, its parts. They are created together, and each waits for the one
 -- before it. The run has no state of its own, so parts that a client starts one by one form a run too.
 
-CREATE OR REPLACE FUNCTION federated.validation_kind(part federated.sessions) RETURNS text
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN CASE part.kind WHEN 'fold' THEN 'folds' ELSE 'leave_one_site_out' END;
-END
-$$;
-COMMENT ON FUNCTION federated.validation_kind(federated.sessions) IS
-	'Return the kind of estimate that a part contributes to';
-
-CREATE OR REPLACE FUNCTION federated.validation_key(part federated.sessions) RETURNS text
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN encode(sha256(convert_to(part.workload_id || federated.validation_kind(part)
-		|| ((part.config -> 'validation') - '{fold,left_out}'::text[])::text, 'UTF8')), 'hex');
-END
-$$;
-COMMENT ON FUNCTION federated.validation_key(federated.sessions) IS
-	'Return a key that all parts of one run share; NULL for any other session';
-
-CREATE OR REPLACE FUNCTION federated.validation_runs(workload_id bigint, only_visible boolean DEFAULT true)
-RETURNS TABLE (key text, version integer, parts federated.sessions[])
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT federated.validation_key(s), (s.config #> '{validation,version}')::integer,
-		   array_agg(s ORDER BY s.created_at, s.config #> '{validation,fold}',
-								s.config #>> '{validation,left_out}' COLLATE "C", s.kind = 'evaluation')
-	FROM federated.sessions s
-	WHERE s.workload_id = validation_runs.workload_id AND s.config ? 'validation'
-	  AND (NOT only_visible OR federated.sees_session(s.id))
-	GROUP BY 1, 2 ORDER BY max(s.created_at) DESC
-$$;
-COMMENT ON FUNCTION federated.validation_runs(bigint, boolean) IS
-	'List a workload''s runs, the newest first, each with its parts in order';
-
 CREATE OR REPLACE FUNCTION federated.is_operational(key text) RETURNS boolean
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -175,25 +136,6 @@ AS $$
 	FROM unnest(parts) p, federated.is_whole_part(p) whole
 $$;
 COMMENT ON FUNCTION federated.run_document(federated.sessions[]) IS 'Describe a run with its status and its sessions';
-
-CREATE OR REPLACE FUNCTION @extschema@.federated_validations(workload_id bigint) RETURNS jsonb
-LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	PERFORM federated.get_workload(workload_id);
-	RETURN to_jsonb(ARRAY(
-		SELECT run || jsonb_build_object('judgement', CASE WHEN run ->> 'status' = 'completed' THEN (
-			SELECT federated.read_judgement(v.id) FROM federated.model_versions v
-			WHERE v.workload_id = federated_validations.workload_id AND v.version = r.version) END)
-		FROM federated.validation_runs(workload_id) r, federated.run_document(r.parts) run
-		WHERE federated.caller_island() IS NULL));
-END
-$$;
-COMMENT ON FUNCTION @extschema@.federated_validations(bigint) IS
-	'List a workload''s cross-validations, the newest first, with their status and sessions. Empty for an Island';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_validations(bigint)
-	TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor;
 
 CREATE OR REPLACE FUNCTION federated.dequeue_part(part federated.sessions) RETURNS text
 LANGUAGE plpgsql VOLATILE

@@ -1,26 +1,5 @@
 -- Sessions that validate: those of zero rounds, and those with the config key "validation". None changes the current version.
 
--- A site states its terms in its data summary, and enforces them itself. The coordinator only avoids asking in vain.
-CREATE OR REPLACE FUNCTION federated.site_terms(workload_id bigint, island_id bigint) RETURNS jsonb
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN coalesce((SELECT site.capabilities #> ARRAY['data', w.name, 'terms']
-					 FROM federated.workloads w, federated.islands i JOIN federated.islands site ON site.host_id = coalesce(i.group_name, i.host_id)
-					 WHERE w.id = site_terms.workload_id AND i.id = site_terms.island_id), '{}');
-END
-$$;
-COMMENT ON FUNCTION federated.site_terms(bigint, bigint) IS
-	'Return the terms that an Island or its group has stated for a workload: share, sum_slots, pairs, validate_only,'
-	' evaluations_left, epsilon_left and conversations';
-
-CREATE OR REPLACE FUNCTION federated.validates(session federated.sessions) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN session.kind IN ('evaluation', 'fold'); END $$;
-COMMENT ON FUNCTION federated.validates(federated.sessions) IS 'Return whether a session evaluates without training, or on a fold';
-
 CREATE OR REPLACE FUNCTION federated.missing_consent(session federated.sessions, island_id bigint) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

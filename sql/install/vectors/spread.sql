@@ -323,3 +323,21 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.compare_slices(bigint, integer, integer) IS 'See measure_slices, wherever the pages are';
+
+CREATE OR REPLACE FUNCTION federated.aggregate_slices(round_id bigint, first_slice integer, slice_count integer,
+													  OUT slice_no integer, OUT sha256 bytea,
+													  OUT compute_seconds float8, OUT write_seconds float8,
+													  OUT products float8[])
+RETURNS SETOF record
+LANGUAGE c VOLATILE STRICT
+AS 'MODULE_PATHNAME', 'federated_aggregate_slices';
+COMMENT ON FUNCTION federated.aggregate_slices(bigint, integer, integer) IS
+	'Compute slices of a round''s result from its frozen set of updates, write their pages, and return their SHA-256 and, if the session''s config asks for it, the products of the updates with what they make together';
+
+CREATE OR REPLACE FUNCTION federated.measure_slices(round_id bigint, first_slice integer, slice_count integer,
+													OUT slice_no integer, OUT sums float8[])
+RETURNS SETOF record
+LANGUAGE c VOLATILE STRICT
+AS 'MODULE_PATHNAME', 'federated_measure_slices';
+COMMENT ON FUNCTION federated.measure_slices(bigint, integer, integer) IS
+	'Distances or products of each two updates of a frozen round, over some of its slices';
