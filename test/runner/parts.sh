@@ -25,7 +25,7 @@ parts_table() {
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
 		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with another trainer
 		phones     | ci    | installed http browser | test/browser/phones/*.spec.ts | the package federated-island and its example, in Node and in Chromium
-		layers     | ci    |                        |                              | which file includes what (scripts/check-layers)
+		layers     | ci    |                        |                              | which file includes what, and which SQL folder calls which (scripts/check-layers)
 		lint       | ci    |                        |                              | shellcheck, ruff, mypy, actionlint, cppcheck, perlcritic, banned phrases, and that CI tests every guarantee
 		docs       | ci    | installed http browser |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
 		chaos      | ci    | installed http         |                              | 3 runs of sessions while processes die, disks fill and the network fails
