@@ -25,11 +25,15 @@ SQL_ACCESS = $(call sql_of,access.sql) $(sort $(wildcard sql/install/http/endpoi
              sql/install/last/view-columns.sql sql/install/last/references.sql
 SQL_CODE   = $(filter-out $(SQL_TABLES) $(SQL_ACCESS),$(call sql_of,*.sql))
 
-# Each released version has a file of what changed in tables after it, and is updated by one script: those changes, its
-# own and later ones, and then the same functions, views, triggers and policies as in a new installation.
+# An update takes two scripts. A small one for each release leads to the version STAGE, with the changes of tables since
+# that release. The one large script then writes the same functions, views, triggers and policies as an installation.
+# A chain through all releases would not do: PostgreSQL takes the shortest path, which could lead through a script that
+# an earlier "make install" has left behind.
+STAGE      = $(EXTVERSION)-tables
 RELEASES   = $(patsubst sql/upgrade/%.sql,%,$(wildcard sql/upgrade/*.sql))
-UPDATES    = $(patsubst %,federated--%--$(EXTVERSION).sql,$(RELEASES))
-DATA_built = federated--$(EXTVERSION).sql $(UPDATES)
+TABLE_UPDATES = $(patsubst %,federated--%--$(STAGE).sql,$(RELEASES))
+CODE_UPDATE = federated--$(STAGE)--$(EXTVERSION).sql
+DATA_built = federated--$(EXTVERSION).sql $(TABLE_UPDATES) $(CODE_UPDATE)
 EXTRA_CLEAN = federated--*.sql $(MAIN_LIB) $(HTTP_LIB) $(HTTP_OBJS) scripts/check-jansson scripts/check-jansson.tmp
 
 # What sends webhooks: a library of its own, so that nothing else of the server has libcurl.
@@ -72,16 +76,24 @@ src/core/kernels/%.o src/core/encoding/%.o src/core/optim/%.o src/core/robust/%.
 
 federated--$(EXTVERSION).sql: sql/install/first/header.sql sql/install/first/library.sql sql/install/first/roles.sql \
 		$(SQL_TABLES) $(SQL_CODE) $(SQL_ACCESS) sql/install/last/finish.sql
-	cat $^ > $@
+	cat $(filter %.sql,$^) > $@
 
-# The changes of tables, then all comments on them as they are now, then the code. CREATE POLICY has no OR REPLACE.
-UPDATE_FIRST = $(addprefix sql/install/first/,update.sql library.sql locks.sql)
-UPDATE_CODE  = sql/install/first/roles.sql $(SQL_CODE) $(SQL_ACCESS) sql/install/last/finish.sql sql/install/last/initial-privileges.sql
-$(UPDATES): federated--%--$(EXTVERSION).sql: $(UPDATE_FIRST) $(wildcard sql/upgrade/*.sql) $(SQL_TABLES) $(UPDATE_CODE)
-	migrations=$$(ls sql/upgrade | sort -V | sed -n '/^$*\.sql$$/,$$s|^|sql/upgrade/|p') && \
-	{ cat $(UPDATE_FIRST) $$migrations && \
+# The file of the release itself, and those of all later ones.
+TABLES_FIRST = $(addprefix sql/install/first/,update.sql library.sql locks.sql unfinished.sql)
+$(TABLE_UPDATES): federated--%--$(STAGE).sql: $(TABLES_FIRST) $(wildcard sql/upgrade/*.sql)
+	cat $(TABLES_FIRST) $$(ls sql/upgrade | sort -V | sed -n '/^$*\.sql$$/,$$s|^|sql/upgrade/|p') > $@
+
+# All comments on tables as they are now, then the code. CREATE POLICY has no OR REPLACE.
+CODE_FIRST   = $(addprefix sql/install/first/,update.sql resume.sql)
+UPDATE_CODE  = sql/install/first/roles.sql $(SQL_CODE) $(SQL_ACCESS) \
+               sql/install/last/finish.sql sql/install/last/initial-privileges.sql
+$(CODE_UPDATE): $(CODE_FIRST) $(SQL_TABLES) $(UPDATE_CODE)
+	{ cat $(CODE_FIRST) && \
 		awk '/^COMMENT ON/ { on = 1 } on { print } /;$$/ { on = 0 }' $(SQL_TABLES) && cat $(UPDATE_CODE); } | \
 	sed -E 's/^CREATE POLICY ([a-z_]+) ON ([a-z_.]+)/DROP POLICY IF EXISTS \1 ON \2;\n&/' > $@
+
+# Another order of the layers changes none of the files above.
+federated--$(EXTVERSION).sql $(CODE_UPDATE): sql/install/layers.txt
 
 # Some builds of jansson would crash the server. A cross build cannot run the check: make JANSSON_CHECK=
 JANSSON_CHECK = scripts/check-jansson

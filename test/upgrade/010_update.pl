@@ -53,7 +53,7 @@ sub hand_in
 sub update_too_early
 {
 	my $path = $fed->sql("SELECT target FROM pg_extension_update_paths('federated')
-		WHERE source = '$from' AND path IS NOT NULL ORDER BY string_to_array(target, '.')::integer[] DESC LIMIT 1");
+		WHERE source = '$from' AND path LIKE '%-tables--%'");
 	my $hasty = FederatedTest::Connection->new($fed->node);
 	$hasty->query("$update TO '$path'");
 	like($hasty->error, qr/HINT:  Restart the server/, "$from: an update before the restart is refused");
@@ -74,6 +74,23 @@ sub run_old_extension
 	hand_in(1, 'before the update');
 	is_deeply([ changes() ], [], "$from: nothing of the extension has changed");
 	return $new;
+}
+
+# An update passes through a version that has the new tables, but still the old functions.
+sub stop_halfway
+{
+	my ($new) = @_;
+	for my $setting ('RESET ALL', 'SET session_replication_role = replica')
+	{
+		my $halfway = FederatedTest::Connection->new($fed->node);
+		$halfway->sql($setting);
+		$halfway->query("$update TO '$new-tables'");
+		like($halfway->error, qr/HINT:  Run $update without a version/, "$from: an update cannot stop halfway");
+		is_deeply([ version(), changes() ], [$from], "$from: and the attempt changes nothing");
+	}
+	ok(defined $fed->{admin}->query("BEGIN; SET CONSTRAINTS ALL IMMEDIATE; $update; ROLLBACK"),
+		"$from: immediate constraints do not stop a whole update");
+	return;
 }
 
 # At the middle command and at the very last one.
@@ -240,6 +257,7 @@ for my $release (@releases)
 	my $new = run_old_extension();
 	# The oldest release's script has the commands of all later ones.
 	fail_update() if $release eq $releases[0];
+	stop_halfway($new) if $is_live{$from};
 	update($new);
 	compare_catalogues();
 	update_other_schema() if $is_live{$from};

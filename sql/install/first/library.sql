@@ -2,7 +2,7 @@
 -- A server that was not restarted after an installation still runs the old library, where new functions are missing.
 DO $$
 DECLARE
-	wanted CONSTANT text := (SELECT extversion FROM pg_extension WHERE extname = 'federated');
+	wanted CONSTANT text := (SELECT replace(extversion, '-tables', '') FROM pg_extension WHERE extname = 'federated');
 	loaded text;
 BEGIN
 	BEGIN
