@@ -1,4 +1,4 @@
--- What each role sees and may do. docs/reference/access.md is made of the two tables at the end. test/t/067_access.pl asks
+-- What each role sees and may do. docs/reference/security.md is made of the two tables at the end. test/t/067_access.pl asks
 -- the same over HTTP.
 --
 -- Two creators have the same: a workload, sessions of each kind, and Islands, of which a and d take part with one of them

@@ -1,4 +1,4 @@
--- The rules of auto_settings, on both sides of each limit. The values follow from docs/reference/auto-settings.md.
+-- The rules of auto_settings, on both sides of each limit. The values follow from docs/dev/round.md.
 SET application_name = 'regress fed/0.11.0'; -- a recipe admits only Islands that state their version
 \pset format unaligned
 \pset tuples_only on

@@ -1,6 +1,6 @@
 -- The significance tests behind a judgement, on both sides of each limit.
 --
--- The p-values in the comments come from SciPy, with the formulas of docs/reference/decision.md.
+-- The p-values in the comments come from SciPy, with the formulas of docs/dev/statistics.md.
 \pset format unaligned
 \pset tuples_only on
 SET federated.island_timeout = '1h';

@@ -1,7 +1,7 @@
 -- The config key auto_settings, which chooses the training settings that nobody has given. It is on by default.
 --
 -- The choice is made once, when a session is created, and resolves to ordinary config keys. Every Island reads those,
--- so they depend only on rounded row counts and times. docs/reference/auto-settings.md states the rules.
+-- so they depend only on rounded row counts and times. docs/dev/round.md states the rules.
 
 -- Adam moves every weight by about the learning rate, so a wider layer or a higher rank changes its output more.
 CREATE OR REPLACE FUNCTION federated.adapter_rates(workload_id bigint, OUT fast numeric, OUT cautious numeric)
