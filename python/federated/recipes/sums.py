@@ -1,6 +1,6 @@
 """Reduces a model's predictions to sums, from which the coordinator derives pooled metrics and their intervals.
 
-docs/dev/statistics.md specifies the slots, and sql/install/validation/ reads them.
+docs/dev/statistics.md specifies the slots, and sql/install/evaluation/ reads them.
 """
 
 from __future__ import annotations

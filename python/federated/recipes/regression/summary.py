@@ -1,4 +1,4 @@
-"""Presents a fit. sql/install/regression/ gives the dashboard and the report the same figures and words."""
+"""Presents a fit. sql/install/reports/regression*.sql give dashboard and report the same figures and words."""
 
 from __future__ import annotations
 
