@@ -516,7 +516,7 @@ def test_the_manual(
     """Run the manual's exports as they are printed, with the programs that are here."""
     server.publish("support", build(family, tokenizer, tmp_path / "base", is_silent=True))
     docs = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
-    guide, reference = (docs / "use.md").read_text(), (docs / "reference/exports.md").read_text()
+    guide, reference = (docs / "use.md").read_text(), (docs / "reference/predictions.md").read_text()
     pages = guide.replace("bookings", "support") + reference
     shell = re.findall(r"test_forms.py -->\n```sh\n(.*?)^```", pages, re.MULTILINE | re.DOTALL)
     scripts = re.findall(r"^```python\n(.*?)^```", reference, re.MULTILINE | re.DOTALL)

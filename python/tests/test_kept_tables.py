@@ -112,6 +112,10 @@ def test_a_date_may_have_a_weekday_or_an_ordinal(text):
     assert reading(text, "day") == reading(text, "month") == date(2025, 3, 3)
 
 
+def test_a_date_may_have_the_time_of_a_sas_timestamp():
+    assert reading("03MAR2025:08:30:00", "month") == date(2025, 3, 3)
+
+
 def test_a_parquet_folder_is_read_whole_or_refused():
     ROWS.to_parquet("parts", partition_cols=["ill"])
     Path("parts/_SUCCESS").touch()

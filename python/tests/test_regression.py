@@ -201,6 +201,12 @@ def test_a_ridge_penalty_is_per_standard_deviation_and_gives_no_p_values(fit):
     assert {row["p_value"] for row in summary["coefficients"]} == {None}
 
 
+def test_an_aliased_term_is_named_although_a_ridge_penalty_gives_it_an_estimate(fit):
+    rows = patients().assign(months=lambda rows: 12 * rows.age)
+    summary = fit(rows, options_of("logistic", {"months": {"range": [0, 1500]}}, ridge=5))
+    assert notes(summary) == {"months": "aliased, penalized"}
+
+
 def test_a_step_that_overflows_or_raises_the_loss_is_halved(fit, monkeypatch):
     monkeypatch.setattr(Newton, "damped_step", lambda self: self.step * (64 if self.is_first else 1))
     assert_pooled(fit(patients(), options_of("poisson"), rounds=14), pooled("poisson", patients()))

@@ -205,7 +205,7 @@ def test_the_file_can_have_any_unicode_encoding(tmp_path, encoding):
 
 
 def test_the_example_of_the_manual():
-    code = (TREE / "docs/reference/schema.md").read_text().partition("```python\n")[2].partition("```")[0]
+    code = (TREE / "docs/reference/tasks.md").read_text().partition("```python\n")[2].partition("```")[0]
     exec(code, names := {"__name__": "example"})
     assert schema_summary(stored_text(names["schema"])).count("copied from the input") == 2
 
