@@ -35,7 +35,7 @@ from federated._bases import files
 from federated._bases.contents import weights_of
 from federated._client.base_transfer.download import check_manifest, download_base
 from federated._client.base_transfer.upload import Upload
-from federated._client.server import exported_version
+from federated._client.creation import exported_version
 from federated._local.fed_serve import tokens
 from federated._site import enrollment
 from federated._site.consent.screen import base_line
@@ -341,7 +341,7 @@ def test_an_export_is_the_base_of_the_next_workload(creator, trial, tmp_path, mo
 def test_only_a_model_version_is_the_origin_of_a_base(version, digest, tmp_path, monkeypatch):
     (tmp_path / "model.safetensors").touch()
     origin = {"workload": "first", "version": version, "digest": digest}
-    monkeypatch.setattr("federated._client.server.origin_of", lambda _: origin)
+    monkeypatch.setattr("federated._client.creation.origin_of", lambda _: origin)
     assert exported_version(str(tmp_path)) is None
 
 

@@ -22,7 +22,8 @@ from federated._read import read
 from federated._site.data import evaluation_of
 from federated._util.tables import Table
 from federated._workload.training import TrainingSpec
-from federated.recipes import Examples, add_evaluation, recipe_of
+from federated.recipes import Examples, recipe_of
+from federated.recipes.creation import session_defaults
 
 MODES: dict[str, dict[str, Any]] = {
     "plain": {},
@@ -75,12 +76,11 @@ def test_a_recipe_of_ones_own_reports_loss_and_count() -> None:
         def evaluate(self, net: Any, task: Any) -> dict[str, float]:
             return {"score": 2}
 
-    recipe = Scored()
+    recipe = Scored({"recipe": "ward:Scored"})
     task: Any = SimpleNamespace(data=Examples([], POINTS[:1], {}))
     assert recipe.session_metrics(recipe.build(), task) == {"loss": 1, "num_examples": 1, "score": 2}
-    training = {"recipe": "ward:Scored", "config": {}}
-    add_evaluation(training, recipe)
-    assert training == {"recipe": "ward:Scored", "config": {"best_metric": "loss"}, "metric_bounds": {"score": 5}}
+    defaults = session_defaults(recipe, {})
+    assert defaults == {"config": {**recipe.config, "best_metric": "loss"}, "metric_bounds": {"score": 5}}
 
 
 @pytest.mark.parametrize("name", ["table", "ward:Line"])

@@ -13,7 +13,7 @@ from tickets import exchange
 
 from federated import recipes
 from federated._bases.loss_mask import Encoder
-from federated._client.server import checked
+from federated._util.values import checked_config
 from federated.errors import FederatedError
 from federated.recipes.chat.draft import draft
 
@@ -119,4 +119,4 @@ def test_a_config_that_contains_itself_is_refused():
     config = {}
     config["islands"] = config
     with pytest.raises(FederatedError, match="the limit is 64"):
-        checked(config)
+        checked_config(config)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
-import json
 import re
 import tempfile
 import unicodedata
@@ -15,32 +13,25 @@ from typing import Any, SupportsIndex
 
 from safetensors import safe_open
 
-from .._bases.contents import weights_of
-from .._bases.memory import free_memory
-from .._bases.vocabulary import require_tokenizer
 from .._island.models import Model, adapt
 from .._use.origins import origin_of
 from .._util.tables import Table
-from .._util.text import say, shell_words
-from .._util.values import plain, whole
-from .._workload.training import TrainingSpec, descriptor_named
+from .._util.text import say
+from .._util.values import checked_config, plain, whole
 from ..errors import FederatedError
-from .base_transfer.selection import for_creation
 from .base_transfer.upload import NO_BASE, Upload, upload_by_default
 from .connections.coordinator import Coordinator, Database, check_tls
 from .connections.web import Web, token_of
+from .creation import WorkloadDraft, define_workload, draft_workload, publish_workload, untrained_workload
 from .display import Judgement
-from .drafting import drafted_workload
 from .invitations import create_invitation, invitation_notice
 from .judge import Judge
-from .option_change import CHANGEABLE_OPTIONS, OptionChange, why_fixed
+from .option_change import OptionChange
 from .run import Run
 from .versions import Version, find_version
 
 # Linux allows 128 KiB for an argument.
 LONGEST = 120_000
-# The limit of federated.check_workload_name().
-MAX_NAME_LENGTH = 200
 
 
 def connect(
@@ -82,13 +73,6 @@ class Server:
     Attributes:
         dsn: The PostgreSQL connection string. Empty over HTTPS.
     """
-
-    # fed workload create prints these before it loads the base, which can take long or exhaust the memory.
-    _on_creation_notes: Callable[..., None] | None = None
-    # The commands read public examples through this function, which can ask the user.
-    _review_public: Callable[[Any], Any] | None = None
-    # The kind of answer that a command has drafted from a sample, for the workload that it creates.
-    _drafted_answer: Mapping[str, Any] | None = None
 
     def __init__(
         self, dsn: str = "", *, env: Mapping[str, object] | None = None, way: Coordinator | None = None
@@ -228,118 +212,26 @@ class Server:
                 declare the task, and `schema` takes the JSON Schema of its answers, as a dict. With `like`, `target`
                 names the column to predict.
         """
-        from ..recipes import add_evaluation, describe, new_training, public, recipe_class, recipe_of, with_privacy
-        from ..recipes.creation import (
-            add_adapter,
-            add_schema_kind,
-            add_system_message,
-            add_weight_size,
-            check_same_revision,
-            creation_notes,
-            given_defaults,
-            keep_required_version,
-            tried_model,
-        )
-        from ..recipes.drafts import with_plain_group
-        from ..recipes.privacy_option import check_privacy_option
+        from ..recipes import public, recipe_class
 
-        check_workload_name(workload)
-        existing = self._untrained_workload(workload)
+        # Refuse the name before the sample is read.
+        untrained_workload(self._way, workload)
+        files: dict[str, Any] = {"like": like, "ignore": ignore, "public_examples": public_examples, "answers": answers}
         # A custom recipe can have options with the names of these arguments.
-        own_options = {} if recipe is None else recipe_class(recipe).options
-        shared = {"like": like, "ignore": ignore, "public_examples": public_examples, "answers": answers}
-        options |= {name: value for name, value in shared.items() if name in own_options and value is not None}
-        like = None if "like" in own_options else like
-        public_examples = None if "public_examples" in own_options else public_examples
-        if like is None and ignore is not None and "ignore" not in own_options:
-            raise FederatedError('"ignore" applies only to a sample; pass like= too')
-        if like is None and public_examples is None and answers is not None and "answers" not in own_options:
-            raise FederatedError('"answers" applies only to a file; pass like= or public_examples= too')
-        options, answer = with_plain_group(options), self._drafted_answer
-        if recipe is None or like is not None:
-            has_epsilon = epsilon is not None
-            recipe, drafted = drafted_workload(recipe, like, ignore, answers, base, revision, has_epsilon, options)
-            options, answer = drafted.options, drafted.answer
-        base = descriptor_named(recipe).default_base if base is None else base
-        if upload_base and base is None:
+        for name in files.keys() & (recipe_class(recipe).options if recipe else ()):
+            if (value := files.pop(name)) is not None:
+                options[name] = value
+        request = WorkloadDraft(recipe or "", plain(options), base, revision, config or {}, epsilon, privacy)
+        draft = draft_workload(request, **files)
+        if upload_base and draft.base is None:
             raise FederatedError(NO_BASE)
-        if public_examples is not None:
-            public.check_request(recipe, Path(public_examples))
-        check_privacy_option(recipe, plain(privacy or {}), public_examples is not None)
-        public.check_unchanged(existing, public_examples is not None)
-        training = new_training(recipe, **plain(options))
-        check_same_revision(training, existing)
-        if base is not None:
-            training["base"] = for_creation(describe(base, revision), base, existing)
-            require_tokenizer(training)
-            if origin := exported_version(base):
-                training["base"]["origin"] = origin
-        add_adapter(training)
-        add_system_message(training)
-        spec = TrainingSpec.parse(training)
-        if spec.descriptor.is_exact:
-            training["adjusted"] = True
-        if spec.declaration and answer:
-            training["answer"] = answer
-        start = None
-        if public_examples is not None:
-            review = self._review_public or partial(public.read_unattended, answers=answers or {})
-            requested = {**training, "privacy": privacy}
-            start = review(partial(public.PublicExamples, requested, Path(public_examples)))
-            training["public_examples"] = start.description
-            training |= {"answer": start.recipe._spec.answer} if start.recipe._spec.answer else {}
-        if epsilon is not None or privacy is not None:
-            training = with_privacy(training, plain(epsilon), plain(privacy or {}))
-        add_schema_kind(training)
-        ready = recipe_of(training)
-        if task := ready._spec.declaration:
-            training["options"]["inputs"] = list(task.inputs)
-        training["options"].update(ready.resolved_options())
-        training["config"] = checked({**({} if ready.privacy else ready.config), **(config or {})})
-        if given := given_defaults(ready, config or {}):
-            training["given_keys"] = given
-        if not ready.privacy:
-            add_evaluation(training, ready)
-        # The server looks at the values, once there is a workload.
-        allowed = sorted(row["key"] for row in self._way.rows("config_keys"))
-        if unknown := sorted(training["config"].keys() - set(allowed)):
-            hint = "".join(f'. Did you mean "{key}"?' for key in difflib.get_close_matches(unknown[0], allowed, 1))
-            if unknown[0] in CHANGEABLE_OPTIONS and not why_fixed(ready._spec, unknown[0]):
-                raise FederatedError(
-                    f'unknown config key "{unknown[0]}"; it is an option of the recipe. Give it as --option'
-                    f" {unknown[0]}=VALUE, here or later with fed workload set"
-                )
-            raise FederatedError(f'unknown config key "{unknown[0]}"; valid keys: {", ".join(allowed)}{hint}')
-        if ready.privacy and "local_steps" in training["config"]:
-            raise FederatedError("local_steps cannot be used with epsilon, whose accounting fixes the steps of a round")
-        if self._on_creation_notes:
-            self._on_creation_notes(*creation_notes(ready))
-        net = tried_model(ready)
-        add_weight_size(training, net)
-        if start:
-            start.train(net)
-        version = self.publish(workload, net)
-        if base is not None:
-            # An upload of the base may follow.
-            del net
-            free_memory()
-        if start:
-            training["public_examples"] |= {"version": version.number, "answers": start.public_answers}
-        keep_required_version(training, existing)
-        self._way.call("set_training", workload_id=self._workload(workload), training=training)
+        new = define_workload(self._way, workload, draft, partial(public.read_unattended, answers=answers or {}))
+        version = publish_workload(self._way, new, self.publish)
         if upload_base:
             self.upload_base(workload)
-        elif upload_base is None and base is not None:
+        elif upload_base is None and draft.base is not None:
             upload_by_default(self._way, self._workload(workload))
         return version
-
-    def _untrained_workload(self, name: str) -> dict[str, Any]:
-        """Return the workload that `create()` would redefine, or an empty dict. Refuse one that is trained."""
-        known = self._way.rows("workloads", name=name)
-        if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
-            # An untrained version would take the place of the current one.
-            raise trained_workload_error(known[0])
-        return known[0] if known else {}
 
     def set_options(self, workload: str, **options: Any) -> list[str]:
         """Change options of a workload that has no active session, and return the sites that must consent again.
@@ -526,7 +418,7 @@ class Server:
             name=name or workload,
             base_workload_id=self._workload(workload),
             total_rounds=rounds,
-            config=checked(config),
+            config=checked_config(config),
         )
         return Run(self, str(session), judge)
 
@@ -592,35 +484,6 @@ class Server:
         return Table([rows[number] for number in sorted(rows)])
 
 
-def check_workload_name(name: str) -> None:
-    """Refuse a name at once. The coordinator sees it only after the draft, and after the base has been loaded."""
-    if not 1 <= len(name) <= MAX_NAME_LENGTH:
-        raise FederatedError(
-            f"a workload's name must have between 1 and {MAX_NAME_LENGTH} characters, but has {len(name):,}"
-        )
-
-
-def trained_workload_error(workload: Mapping[str, Any]) -> FederatedError:
-    """Refuse to create a trained workload again, and name the options that can be changed instead."""
-    spec = TrainingSpec.parse(workload.get("training"))
-    message = f'workload "{workload["name"]}" already has a trained model; choose another name'
-    if names := [name for name in ("max_length", "system") if not why_fixed(spec, name)]:
-        command = f"fed workload set {shell_words(workload['name'])} --option KEY=VALUE"
-        message += f", or change its option {' or '.join(names)} with {command}"
-    return FederatedError(message)
-
-
-def exported_version(base: str) -> dict[str, Any] | None:
-    """Return the model version of which a base is the export, for the lineage."""
-    origin = origin_of(weights[0]) if (weights := weights_of(Path(base))) else {}
-    # A site's tuned model is no version, and has no digest.
-    if not origin.get("workload") or not re.fullmatch("[0-9a-f]{64}", origin["digest"]):
-        return None
-    if not re.fullmatch("[1-9][0-9]*", origin["version"]):
-        return None
-    return {**origin, "version": int(origin["version"])}
-
-
 def expression(trained: list[str], path: Path) -> str:
     """Matches these tensors of a file and no others. Names of thousands are too long for a command line."""
     exact = f"^({'|'.join(map(re.escape, trained))})$"
@@ -635,17 +498,3 @@ def expression(trained: list[str], path: Path) -> str:
 def form(name: str) -> str:
     """Of all layers and experts that differ in their numbers alone."""
     return re.sub(r"\d+", "[0-9]+", re.escape(name))
-
-
-def checked(config: Mapping[str, Any]) -> dict[str, Any]:
-    """A session's config as JSON has it; the server knows what belongs there."""
-    found = {}
-    for name, value in config.items():
-        found[name] = plain(value)
-        try:
-            json.dumps(found[name], allow_nan=False)
-        except (TypeError, ValueError):
-            raise FederatedError(
-                f'config key "{name}" may contain only finite numbers, strings, lists and dicts, but got {value!r:.80}'
-            ) from None
-    return found

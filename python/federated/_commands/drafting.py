@@ -217,8 +217,8 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
     return completed if is_confirmed(args) else None
 
 
-def drafted_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any]:
-    """Draft and print the task, and return a chat workload's options with it."""
+def drafted_task(args: argparse.Namespace, options: Mapping[str, Any]) -> Drafted:
+    """Draft and print the task. The result has the notes on its costs, so that they are not printed again."""
     draft = with_drafter(args, lambda drafter: drafter.task(options))
     say(f"Task, drafted from {args.like}:", *(f"  {note}" for note in [*draft.notes, *draft.costs]))
     say("The model will see:", *(f"    {line}" for line in draft.example.split("\n")))
@@ -230,12 +230,11 @@ def drafted_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[s
     else:
         say(f"Invited sites will see the column names, the system message, max_length and {stored}, but no value.")
     say(*privacy_advice(args, draft.answer["kind"]))
-    args.shown_notes, args.drafted_answer = draft.costs, draft.answer
-    return draft.options
+    return Drafted(draft.options, draft.costs, draft.answer)
 
 
-def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return a chat workload's options with the drafted task, or None if the user declines."""
+def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> Drafted | None:
+    """Return the drafted task of a chat workload, or None if the user declines."""
     # A schema that nobody has read could publish values, or reject a site's rows.
     is_offered = sys.stdin.isatty() and not args.yes and "schema" not in options
     if is_offered and (offer := with_drafter(args, lambda drafter: drafter.schema(options, [JSON]))):
@@ -244,9 +243,7 @@ def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str,
     return completed if is_confirmed(args) else None
 
 
-def with_reviewed_schema(
-    args: argparse.Namespace, options: Mapping[str, Any], offer: SchemaOffer
-) -> dict[str, Any] | None:
+def with_reviewed_schema(args: argparse.Namespace, options: Mapping[str, Any], offer: SchemaOffer) -> Drafted | None:
     """Let the user accept, edit or drop the drafted schema. "Yes" takes it only if it fits its sample."""
     text = compact_schema(offer.schema)
     completed = drafted_task(args, {**options, "schema": offer.schema} if offer.fits_sample else options)
@@ -256,7 +253,7 @@ def with_reviewed_schema(
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "schema.json")
         path.write_text(text, "utf-8")
-        while (answer := ask_about_schema("schema" in completed)) not in ("y", "n"):
+        while (answer := ask_about_schema("schema" in completed.options)) not in ("y", "n"):
             try:
                 if answer == "e":
                     edit(path)
@@ -293,12 +290,13 @@ def compact_schema(schema: Mapping[str, Any]) -> str:
     return "{\n" + ",\n".join(lines) + "\n}\n"
 
 
-def with_draft(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return the recipe's options with the draft that the user has accepted, or None."""
+def with_draft(args: argparse.Namespace, options: Mapping[str, Any]) -> Drafted | None:
+    """Return the draft that the user has accepted, or None."""
     recipe = descriptor_named(args.recipe)
     if recipe.generates_text:
         return with_task(args, options)
-    return with_labels(args, options) if recipe.is_classifier else with_columns(args, options)
+    accepted = with_labels(args, options) if recipe.is_classifier else with_columns(args, options)
+    return None if accepted is None else Drafted(accepted, [])
 
 
 def unreviewed(args: argparse.Namespace, options: Mapping[str, Any]) -> Drafted:

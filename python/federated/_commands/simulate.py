@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 from .._bases.loading import DEVICES, choose_device, device
 from .._bases.memory import free_memory
 from .._bases.shared import sharing_bases
+from .._client.creation import define_workload, publish_workload
 from .._client.run import Run
 from .._client.versions import Version
 from .._local.fed_simulate import checks, identifiers, notation, partition, reading
@@ -41,6 +42,7 @@ from .._workload.training import Input, descriptor_named
 from ..errors import FederatedError
 from ..recipes import recipe_class, recipe_in
 from ..recipes.context import SiteContext
+from ..recipes.drafts import Drafted
 from . import ask, drafting, join, public_examples, run, workload
 from .config import add_config, read_config
 from .connection import settle
@@ -52,7 +54,6 @@ if TYPE_CHECKING:
     from .._local.fed_simulate.language import LanguageStudy
     from .._local.fed_simulate.result import StudyResult
     from .._local.fed_simulate.study import Study
-    from ..recipes.public import PublicExamples, Reader
 
 DRAFT = "columns.json"
 # A regression stops by itself when it has converged.
@@ -355,24 +356,21 @@ def draft_schema(args: argparse.Namespace, sites: partition.Sites, folder: Path)
 
 def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium: Consortium) -> Version:
     """Draft from --like, or else from the rows that the sites train on."""
-    options = args.options
+    drafted = Drafted(args.options, [])
     if args.drafts:
-        drafted = drafting.unreviewed(with_sample(args, sites, consortium.folder), options)
-        options, notes, args.drafted_answer = drafted.options, drafted.notes, drafted.answer
+        drafted = drafting.unreviewed(with_sample(args, sites, consortium.folder), args.options)
+        notes, args.drafted_answer = drafted.notes, drafted.answer
         args.notes.say(notes if args.like else partition.with_source_lines(notes, partition.pooled([*sites.values()])))
         if not args.like:
             # The draft has seen all sites, so it lacks only keys that are rare among them.
             args.notes.ignored.add(NoteCode.UNKNOWN_KEYS)
         if notes and args.descriptor.is_tabular:
             say(f"To change the draft, edit {DRAFT} in the result's folder, and run again with --option columns=@FILE.")
-
-    def review(read: Reader) -> PublicExamples:
-        # Nothing leaves this machine, so there is nothing to confirm.
-        args.public = public = public_examples.described(args, read)
-        return public
-
-    consortium.server._review_public = review
-    return workload.create_version(consortium.server, args, options, {})
+    server, draft = consortium.server, workload.draft_of(args, drafted, {})
+    # Nothing leaves this machine, so the public examples need no confirmation.
+    new = define_workload(server._way, args.name, draft, partial(public_examples.described, args))
+    args.public = new.public_examples
+    return publish_workload(server._way, new, server.publish)
 
 
 def redacts(args: argparse.Namespace, config: dict[str, Any]) -> bool:

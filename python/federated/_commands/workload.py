@@ -11,12 +11,19 @@ from typing import Any
 
 from .._bases.loading import DEVICES, choose_device
 from .._client.base_transfer.upload import upload_by_default
-from .._client.server import Server, check_workload_name
-from .._client.versions import Version
+from .._client.creation import (
+    NewWorkload,
+    WorkloadDraft,
+    check_workload_name,
+    define_workload,
+    publish_workload,
+    untrained_workload,
+)
+from .._client.server import Server
 from .._util.text import print_wrapped, say, shell_words
 from .._workload.training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
-from ..recipes.drafts import with_plain_group
+from ..recipes.drafts import Drafted, with_plain_group
 from ..recipes.privacy_option import check_privacy_option
 from . import drafting, public_examples
 from .config import add_config, pairs, read_config
@@ -38,7 +45,6 @@ def parser() -> Parser:
     add("--draft", type=Path, metavar="FILE", help="write the columns or the schema to a file, and create no workload")
     add("--yes", action="store_true", help="accept the draft or the public examples without being asked")
     add_server(cli)
-    cli.set_defaults(shown_notes=(), drafted_answer=None)
     return cli
 
 
@@ -153,22 +159,12 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     config = read_config(args.config)
     # Connect first, so that a connection error does not discard the user's edits to a draft.
     server = server_of(args)
-    if args.like:
-        # Refuse a trained workload before the user has reviewed a draft for it.
-        server._untrained_workload(args.name)
-        if (accepted := drafting.with_draft(args, recipe_args)) is None:
-            print_wrapped("No workload was created.")
-            return None
-        recipe_args = accepted
-    server._on_creation_notes = lambda *notes: say(*(note for note in notes if note not in args.shown_notes))
-    server._review_public = partial(public_examples.confirmed, args)
-    try:
-        version = create_version(server, args, recipe_args, config)
-    except public_examples.NotConfirmed:
+    if (accepted := accepted_workload(server, args, recipe_args, config)) is None:
         print_wrapped("No workload was created.")
         return None
+    version = publish_workload(server._way, accepted, server.publish)
     number = server._workload(args.name)
-    if args.epsilon and not recipe_args.get("group"):
+    if args.epsilon and not accepted.recipe.training["options"].get("group"):
         print_wrapped(
             "Epsilon protects each example separately. If a person can have several, use a workload with --group."
         )
@@ -185,20 +181,35 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     return {"workload_id": number, "workload": args.name, "version": version.number}
 
 
-def create_version(
-    server: Server, args: argparse.Namespace, recipe_args: dict[str, Any], config: dict[str, Any]
-) -> Version:
-    if args.public_examples:
-        recipe_args = {**recipe_args, "public_examples": args.public_examples}
-    server._drafted_answer = args.drafted_answer
-    return server.create(
-        args.name,
-        args.recipe,
+def accepted_workload(
+    server: Server, args: argparse.Namespace, options: dict[str, Any], config: dict[str, Any]
+) -> NewWorkload | None:
+    """Let the user review the draft and the public examples, and return None if either is declined."""
+    from ..recipes.creation import creation_notes
+
+    # Refuse a trained workload before the user has reviewed a draft for it.
+    untrained_workload(server._way, args.name)
+    if (drafted := drafting.with_draft(args, options) if args.like else Drafted(options, [])) is None:
+        return None
+    draft, review = draft_of(args, drafted, config), partial(public_examples.confirmed, args)
+    try:
+        workload = define_workload(server._way, args.name, draft, review)
+    except public_examples.NotConfirmed:
+        return None
+    # The notes come before the base is loaded, which can take long or exhaust the memory.
+    say(*(note for note in creation_notes(workload.recipe) if note not in drafted.notes))
+    return workload
+
+
+def draft_of(args: argparse.Namespace, drafted: Drafted, config: dict[str, Any]) -> WorkloadDraft:
+    return WorkloadDraft(
+        recipe=args.recipe,
+        options=drafted.options,
         base=args.base,
         revision=args.revision,
         config=config,
         epsilon=args.epsilon,
         privacy=args.privacy,
-        upload_base=False,
-        **recipe_args,
+        public_examples=args.public_examples,
+        answer=drafted.answer,
     )

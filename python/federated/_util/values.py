@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import json
 import os
 from collections.abc import Iterable, Mapping, Sized
 from numbers import Real
@@ -100,4 +101,18 @@ def count(data: Any, name: str = "samples") -> int:
         ) from None
     if found == 0:
         raise FederatedError(f"{name} is empty")
+    return found
+
+
+def checked_config(config: Mapping[str, Any]) -> dict[str, Any]:
+    """A session's config as JSON has it; the server knows what belongs there."""
+    found = {}
+    for name, value in config.items():
+        found[name] = plain(value)
+        try:
+            json.dumps(found[name], allow_nan=False)
+        except (TypeError, ValueError):
+            raise FederatedError(
+                f'config key "{name}" may contain only finite numbers, strings, lists and dicts, but got {value!r:.80}'
+            ) from None
     return found

@@ -122,15 +122,6 @@ def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     return training
 
 
-def add_evaluation(training: dict[str, Any], recipe: Recipe) -> None:
-    """Adds what the coordinator cannot know of a recipe's metrics to the `training` of a new workload."""
-    if bounds := recipe.metric_bounds():
-        training["metric_bounds"] = bounds
-    is_chosen = training["config"].keys() & {"best_metric", "best_goal", "target"}
-    if training["recipe"] not in RECIPES and recipe.has_example_losses and not is_chosen:
-        training["config"]["best_metric"] = "loss"
-
-
 def with_privacy(training: Mapping[str, Any], epsilon: Any, privacy: Mapping[str, Any]) -> dict[str, Any]:
     """The `training` of a new workload with record-level differential privacy."""
     from .privacy import new_terms

@@ -1,4 +1,4 @@
-"""Fits a new workload to its base model, and tries the base before any site has to."""
+"""Completes the `training` of a new workload, and tries the base before any site has to."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .._bases.memory import is_out_of_memory
 from .._bases.weight_size import weight_rms
 from .._util.progress import progress
 from .._util.text import one_line, warn
-from .._util.values import plain
+from .._util.values import checked_config, plain
 from .._workload.declaration import TEXT
 from .._workload.schema import parsed_schema
 from .._workload.training import TrainingSpec, descriptor_of
@@ -21,6 +21,7 @@ from ..errors import FederatedError
 from . import recipe_of
 from .lora import requested_targets
 from .memory import build
+from .public import PublicExamples
 from .recipe import Recipe
 
 # A change of these keys of `training` does not change what a site's fed must be able to do.
@@ -37,49 +38,85 @@ def check_same_revision(training: Mapping[str, Any], existing: Mapping[str, Any]
         )
 
 
-def keep_required_version(training: dict[str, Any], existing: Mapping[str, Any]) -> None:
+def with_required_version(training: Mapping[str, Any], existing: Mapping[str, Any]) -> dict[str, Any]:
     """Keep "requires_fed" if an `existing` workload is only created again, so that its sites stay eligible."""
     stored = existing.get("training") or {}
-    if all(stored.get(key) == plain(training.get(key)) for key in {*stored, *training} - {*ADVISORY_KEYS}):
-        del training["requires_fed"]
-        if "requires_fed" in stored:
-            training["requires_fed"] = stored["requires_fed"]
+    if any(stored.get(key) != plain(training.get(key)) for key in {*stored, *training} - {*ADVISORY_KEYS}):
+        return dict(training)
+    if "requires_fed" in stored:
+        return {**training, "requires_fed": stored["requires_fed"]}
+    return without(training, "requires_fed")
 
 
-def add_adapter(training: dict[str, Any]) -> None:
-    """Store the layers and the end token that suit the base, so that every site builds the same adapter."""
-    training.pop("adapter", None)
+def without(mapping: Mapping[str, Any], key: str) -> dict[str, Any]:
+    return {name: value for name, value in mapping.items() if name != key}
+
+
+def with_adapter(training: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the layers and the end token that suit the base, so that every site builds the same adapter."""
+    training = without(training, "adapter")
     recipe = recipe_of(training)
     if not recipe.is_built_in or "target_modules" not in recipe.options:
-        return
+        return training
     if requested_targets(recipe.given["target_modules"]) in ([], [ALL_LINEAR]):
         # The part "adapter" records this choice.
-        training["options"].pop("target_modules", None)
+        training = {**training, "options": without(training["options"], "target_modules")}
     elif not recipe.given["rank"]:
         raise FederatedError('the option "target_modules" needs an adapter; set the option "rank" to at least 1')
-    if adapter := recipe._resolved_adapter():
-        training["adapter"] = adapter
+    adapter = recipe._resolved_adapter()
+    return {**training, "adapter": adapter} if adapter else training
 
 
-def add_system_message(training: dict[str, Any]) -> None:
-    """Store the system message of a declared task, so that a later default cannot change a trained model's prompt."""
-    if TrainingSpec.parse(training).declaration:
-        from .chat.draft import default_system
+def with_task(training: Mapping[str, Any], answer: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Add a declared task's drafted answer, and its system message, which a later default must not change."""
+    if not TrainingSpec.parse(training).declaration:
+        return dict(training)
+    from .chat.draft import default_system
 
-        training["options"].update(default_system(recipe_of(training)))
+    training = {**training, "options": {**training["options"], **default_system(recipe_of(training))}}
+    return {**training, "answer": answer} if answer else training
 
 
-def add_weight_size(training: dict[str, Any], net: Any) -> None:
-    """Store the size of a chat base's weights, by which auto_settings chooses a rate. Sites ignore the key."""
+def with_public_examples(training: Mapping[str, Any], examples: PublicExamples) -> dict[str, Any]:
+    """Name the examples, which also show the kind of answer if no sample has."""
+    training = {**training, "public_examples": examples.description}
+    answer = examples.recipe._spec.answer
+    return {**training, "answer": answer} if answer else training
+
+
+def with_defaults(training: Mapping[str, Any], config: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the resolved options and the sessions' config. Both depend on all other parts, so this comes last."""
+    spec = TrainingSpec.parse(training)
+    if spec.descriptor.is_exact:
+        training = {**training, "adjusted": True}
+    if (task := spec.declaration) and task.schema and not task.kind:
+        # Neither a sample nor public examples have shown the kind of answer.
+        training = {**training, "answer": replace(task, kind=parsed_schema(task.schema).kind or TEXT).answer}
+    recipe = recipe_of(training)
+    inputs = {"inputs": list(task.inputs)} if task else {}
+    options = {**training["options"], **inputs, **recipe.resolved_options()}
+    return {**training, "options": options, **session_defaults(recipe, config)}
+
+
+def session_defaults(recipe: Recipe, config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the parts of `training` from which the coordinator plans a session."""
+    defaults = checked_config(config if recipe.privacy else {**recipe.config, **config})
+    is_chosen = defaults.keys() & {"best_metric", "best_goal", "target"}
+    if not recipe.privacy and recipe._spec.is_custom and recipe.has_example_losses and not is_chosen:
+        defaults["best_metric"] = "loss"
+    # auto_settings would replace a given setting that equals the recipe's default.
+    keys = [key for key in ("local_epochs", "learning_rate") if key in config]
+    given = [key for key in keys if config[key] == recipe.config.get(key)]
+    optional = {"given_keys": given, "metric_bounds": None if recipe.privacy else recipe.metric_bounds()}
+    return {"config": defaults, **{key: value for key, value in optional.items() if value}}
+
+
+def with_weight_size(training: Mapping[str, Any], net: Any) -> dict[str, Any]:
+    """Add the size of a chat base's weights, by which auto_settings chooses a rate. Sites ignore the key."""
     if descriptor_of(training).generates_text and (size := weight_rms(net)):
         # Further digits would depend on the device and its precision.
-        training["weight_rms"] = float(f"{size:.2g}")
-
-
-def add_schema_kind(training: dict[str, Any]) -> None:
-    """Take the kind of answer from the schema, if no sample has shown it."""
-    if (task := TrainingSpec.parse(training).declaration) and task.schema and not task.kind:
-        training["answer"] = replace(task, kind=parsed_schema(task.schema).kind or TEXT).answer
+        return {**training, "weight_rms": float(f"{size:.2g}")}
+    return dict(training)
 
 
 def creation_notes(recipe: Recipe) -> Iterator[str]:
@@ -141,8 +178,3 @@ def try_gradient(recipe: Recipe, net: Any) -> None:
         raise
     if not all(value.isfinite().all() for value in (loss, *gradients) if value is not None):
         raise ArithmeticError("its loss or gradient on a short example is not finite")
-
-
-def given_defaults(recipe: Recipe, config: Mapping[str, Any]) -> list[str]:
-    """List the given settings that equal the recipe's defaults, which auto_settings would otherwise replace."""
-    return [key for key in ("local_epochs", "learning_rate") if key in config and config[key] == recipe.config.get(key)]

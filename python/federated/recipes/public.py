@@ -148,5 +148,5 @@ def read_unattended(read: Reader, answers: Mapping[str, str]) -> PublicExamples:
         raise FederatedError(f"{question}, using answers=, or change the public file") from None
     public.sheet.refuse_unused_answers(answers)
     for problem in public.problems():
-        warnings.warn(problem, stacklevel=3)
+        warnings.warn(problem, stacklevel=4)
     return public

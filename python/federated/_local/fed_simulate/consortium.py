@@ -15,13 +15,14 @@ from pathlib import Path
 from typing import Any
 
 from ..._client.run import Run
-from ..._client.server import Server, checked
+from ..._client.server import Server
 from ..._site import keys, turns
 from ..._site.folder import Folder
 from ..._site.site import Site
 from ..._util.children import ends_with_this, start_kept
 from ..._util.progress import progress
 from ..._util.text import say
+from ..._util.values import checked_config
 from ...errors import FederatedError
 from ..cluster import end
 from ..fed_serve.network import free_port
@@ -125,7 +126,7 @@ class Consortium:
 
     def plan(self, rounds: int, config: Mapping[str, Any]) -> dict[str, Any]:
         """Return the settings and the duration that a session would have."""
-        request = {"total_rounds": rounds, "config": checked(self.session_config(config))}
+        request = {"total_rounds": rounds, "config": checked_config(self.session_config(config))}
         workload = self.server._workload(self.workload)
         return dict(self.server._way.call("plan_session", base_workload_id=workload, **request))
 

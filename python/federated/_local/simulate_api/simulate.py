@@ -11,10 +11,10 @@ from typing import Any, SupportsIndex
 
 from ..._client.connections.coordinator import OVER
 from ..._client.run import Run
-from ..._client.server import Server, checked
+from ..._client.server import Server
 from ..._island.models import Model, adapt
 from ..._island.worker import Evaluate, Train
-from ..._util.values import whole
+from ..._util.values import checked_config, whole
 from ...errors import FederatedError
 from .compare import check_sites, compare_sites
 from .datasets import Split, split
@@ -79,7 +79,7 @@ def simulate(
     run = None
     try:
         server = federation.creator(secure=bool(config.get("secure_aggregation")))
-        run = unfinished(server, workload, {"rounds": whole(rounds, "rounds"), **checked(config)}, workers)
+        run = unfinished(server, workload, {"rounds": whole(rounds, "rounds"), **checked_config(config)}, workers)
         if run is None:
             server.publish(workload, model)
         federation.start(workload, workers, apart=processes > 1)
