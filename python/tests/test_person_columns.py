@@ -8,6 +8,7 @@ from sites import settings_with
 from support.site import clinic  # noqa: F401 - a fixture
 from support.waiting import has_ended
 
+from federated._read.person_columns import names_persons
 from federated._read.sheet import GROUP
 from federated._site import dataset
 from federated._site.consent.gaps import person_doubt
@@ -15,7 +16,6 @@ from federated._site.folder import Folder
 from federated._site.model import splits
 from federated.recipes import new_training, recipe_of
 from federated.recipes.context import rebind
-from federated.recipes.person_columns import names_persons
 from federated.recipes.table.draft import Wishes, draft
 
 # ruff: noqa: F811

@@ -21,7 +21,7 @@ from .._bases.shared import sharing_bases
 from .._client.creation import define_workload, publish_workload
 from .._client.run import Run
 from .._client.versions import Version
-from .._local.fed_simulate import checks, identifiers, notation, partition, reading
+from .._local.fed_simulate import checks, notation, partition, reading
 from .._local.fed_simulate.consortium import Consortium, say_round
 from .._local.fed_simulate.forks import can_fork
 from .._local.fed_simulate.notes import Notes
@@ -296,13 +296,13 @@ def check_rows(args: argparse.Namespace, sheets: list[Sheet], files: list[Sheet]
     by, target = (whole.matches(str(name or "")) for name in (args.by, args.options["target"]))
     ignored = [column for name in args.ignore for column in whole.matches(name)]
     copies = checks.mark_copies(sheets, [name for name in whole.columns if name not in (*by, *ignored)], files)
-    person = None if "group" in args.options else identifiers.repeated_identifier(sheets, by, [*target, ""][0])
+    person = None if "group" in args.options else checks.repeated_identifier(sheets, by, [*target, ""][0])
     if person and person.is_certain:
-        use_as_group(args, person.column)
+        use_as_group(args, person.name)
     elif person:
-        problem = f'"{person.column}" repeats like an identifier, so the figures may be too good'
-        warning = f"{WARNING}{problem}. If it identifies people, add --group {shell_words(person.column)}"
-        args.notes.say([coded(NoteCode.SUGGESTED_GROUP, warning, person.column)])
+        problem = f'"{person.name}" repeats like an identifier, so the figures may be too good'
+        warning = f"{WARNING}{problem}. If it identifies people, add --group {shell_words(person.name)}"
+        args.notes.say([coded(NoteCode.SUGGESTED_GROUP, warning, person.name)])
     if copies:
         problem = f"{copies:,} of {len(whole.rows):,} rows are copies of others, which can distort the figures"
         is_together = args.compare != "no" and not args.descriptor.is_exact and not args.options.get("group")

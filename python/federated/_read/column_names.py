@@ -7,11 +7,12 @@ from collections.abc import Collection
 
 from .sheet import plain_name
 
+# These are the persons whom a row is about. Staff, such as a doctor or an agent, serve many of them.
+SUBJECT = "patient|customer|client|person|participant|member|employee|student|applicant|borrower|kunde|cliente"
 PERSON = (
-    "patient|pat|customer|cust|client|person|subject|participant|member|employee|user|student|applicant|borrower"
-    "|holder|cardholder|policyholder|insured|claimant|owner|payee|beneficiary|recipient|sender|contact|account|acct"
-    "|doctor|physician|surgeon|nurse|clinician|attending|agent|advisor|adviser|manager|officer|author|kunde|cliente"
-    "|arzt|\u00e4rztin|m\u00e9decin|m\u00e9dico|medico"
+    f"{SUBJECT}|pat|cust|subject|user|holder|cardholder|policyholder|insured|claimant|owner|payee|beneficiary"
+    "|recipient|sender|contact|account|acct|doctor|physician|surgeon|nurse|clinician|attending|agent|advisor|adviser"
+    "|manager|officer|author|arzt|\u00e4rztin|m\u00e9decin|m\u00e9dico|medico"
 )
 KEY = "id|name|number|num|no|nr|code|key"
 PATTERNS = {

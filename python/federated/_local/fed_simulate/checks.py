@@ -1,11 +1,11 @@
-"""Finds by its values what makes a table's figures meaningless: outcomes spelled differently, and copied rows."""
+"""Finds by its values what makes a table's figures meaningless: mixed spellings of outcomes, copies and persons."""
 
 from __future__ import annotations
 
 import math
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import combinations
 
 import numpy as np
@@ -13,9 +13,11 @@ import numpy as np
 from ..._read.parsing.classes import TRUTH, loose_name
 from ..._read.parsing.mapping import ValueMap
 from ..._read.parsing.numbers import is_missing, is_number, number
+from ..._read.person_columns import RepeatingColumn, column_by_traits
 from ..._read.sheet import WARNING, Sheet, text_of_cell
 from ..._util.statistics import Array
 from ..._util.text import shell_words, short_list
+from ...recipes.table.sample import is_date
 from .reading import IDENTITY
 
 # A numeric outcome with more values is a measurement.
@@ -110,6 +112,18 @@ def unit_warnings(outcomes: Outcomes, target: str) -> Iterator[str]:
 def codes_of(texts: Sequence[object]) -> Array:
     numbers: dict[object, int] = {}
     return np.array([numbers.setdefault(text, len(numbers)) for text in texts])
+
+
+def repeated_identifier(sheets: Sequence[Sheet], ignored: Collection[str], target: str) -> RepeatingColumn | None:
+    """Return the likeliest identifier of persons among the columns of all sites. Copies of a row count once."""
+    identities = [row.get(IDENTITY) or id(row) for sheet in sheets for _, row in sheet.rows]
+    rows = np.unique(codes_of(identities), return_index=True)[1].tolist()
+    sites = [site for site, sheet in enumerate(sheets) for _ in sheet.rows]
+    names = [name for name in sheets[0].columns if name not in ignored and all(one.matches(name) for one in sheets)]
+    texts = {name: [text for sheet in sheets for text in texts_of(sheet, name)] for name in names}
+    table = {name: [own[row] for row in rows] for name, own in texts.items()}
+    candidates = [name for name in names if name != target and not is_date(next(filter(None, table[name]), ""))]
+    return column_by_traits(table, [sites[row] for row in rows], candidates)
 
 
 def numbers_rows(files: Sequence[Sheet], column: str) -> bool:

@@ -12,6 +12,7 @@ from typing import Any
 from ..._read import text_files
 from ..._read.cache import Cache
 from ..._read.file_sheet import FileSheet
+from ..._read.person_columns import names_persons, repeating_columns
 from ..._read.reader import read
 from ..._read.sheet import GROUP, Doubt, Row, Sheet
 from ..._read.text_files import CONTENT
@@ -149,8 +150,6 @@ def group_column(sheet: Sheet, group: str | None) -> str | None:
 
 def repeated_persons(sheet: Sheet, used: Collection[str]) -> list[str]:
     """Return the unused columns whose names and repeated values say that they identify people."""
-    from ...recipes.person_columns import names_persons, repeating_columns
-
     names = [*filter(None, [sheet.found.get(GROUP)]), *filter(names_persons, sheet.columns)]
     taken = {column for name in used for column in sheet.matches(name)}
     return [name for name in names if name not in taken and repeating_columns(sheet, [name])]

@@ -1,108 +1,15 @@
-"""Judges by their values which unused columns could identify the ticket or the customer of a conversation."""
+"""Collects the columns and fields that could identify the ticket or the customer of a conversation."""
 
 from __future__ import annotations
 
-import re
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from functools import cached_property
-from itertools import islice, pairwise
 from typing import Any
 
 from ..example import Example
+from ..person_columns import EITHER_SIDE, IdColumn
 from ..sheet import FILTER, GROUP, MAP, Sheet
 from .formats import MESSAGE_FIELDS
-from .helpdesk import field_name, is_author_field
 from .messages import id_text
-from .order import is_timestamp
-from .origins import MIN_IDS
-from .thread_ids import IDENTIFIER, MAX_USUAL_LENGTH, MEASUREMENT, MIN_THREADS, is_thread_name
-
-CUSTOMER_NAME = re.compile(
-    r"(.* )?(customer|client|requester|reporter|contact|patient|person|user|member|visitor|caller|account)"
-    r" ?(id|number|no|nr|key|name|e ?mail)?"
-)
-# Unlike an assignee, the author of a ticket may be its customer.
-EITHER_SIDE = ("author", "sender", "speaker", "from")
-ADDRESS = re.compile(r".*\w@\w.*|\+?[\d ()/-]{7,}")
-FRACTION = re.compile(r"-?\d+[.,]\d{1,4}")
-# A category usually has at most this many values, with at least this many rows each.
-MAX_CATEGORIES, CATEGORY_ROWS = 200, 5
-SAMPLE_VALUES, MAX_ID_LENGTH = 100, 200
-NEARLY_ALL = 0.9
-
-
-@dataclass(frozen=True)
-class IdColumn:
-    """Holds a column's text for each conversation, by its first line. A missing value is empty."""
-
-    name: str
-    cells: Mapping[int, str]
-
-    @cached_property
-    def counts(self) -> Counter[str]:
-        return Counter(filter(None, self.cells.values()))
-
-    @cached_property
-    def sample(self) -> list[str]:
-        return [value[:MAX_ID_LENGTH] for value in islice(self.counts, SAMPLE_VALUES)]
-
-    def has_form(self, pattern: re.Pattern[str]) -> bool:
-        return sum(bool(pattern.fullmatch(value)) for value in self.sample) >= NEARLY_ALL * len(self.sample)
-
-    def has_groups_below(self, size: int) -> bool:
-        """Return whether a third of the rows lie in smaller groups. The rare values of a category have fewer."""
-        rows = sum(count for count in self.counts.values() if count < size)
-        return len(self.counts) >= MIN_IDS and 3 * rows >= self.counts.total()
-
-    @property
-    def repeats(self) -> bool:
-        return len(self.counts) < self.counts.total()
-
-    @property
-    def is_filled(self) -> bool:
-        return self.counts.total() >= NEARLY_ALL * len(self.cells)
-
-    @property
-    def may_identify(self) -> bool:
-        """Return False for constants, times, amounts and agents."""
-        is_agent = is_author_field(self.name, False) and not field_name(self.name).startswith(EITHER_SIDE)
-        has_amounts = 2 * sum(bool(FRACTION.fullmatch(value)) for value in self.sample) > len(self.sample)
-        return len(self.counts) > 1 and not (is_agent or has_amounts or all(map(is_timestamp, self.sample)))
-
-    @property
-    def names_tickets(self) -> bool:
-        """Return whether name and values agree. A column "issue" may have topics, and "parent" links single rows."""
-        name = field_name(self.name)
-        has_ids = self.has_form(IDENTIFIER) or name.endswith("id") or self.has_groups_below(CATEGORY_ROWS)
-        return is_thread_name(name) and "parent" not in name and has_ids and (name != "id" or self.repeats)
-
-    @property
-    def is_ticket_id(self) -> bool:
-        """Return whether the column identifies conversations beyond doubt."""
-        has_ids = self.has_form(IDENTIFIER) or field_name(self.name).endswith("id")
-        return self.names_tickets and has_ids and self.is_filled and self.has_groups_below(MAX_USUAL_LENGTH)
-
-    @property
-    def names_customers(self) -> bool:
-        return bool(CUSTOMER_NAME.fullmatch(field_name(self.name))) or all("@" in value for value in self.sample)
-
-    @property
-    def repeats_like_ids(self) -> bool:
-        has_codes = self.has_form(ADDRESS) or (self.has_form(IDENTIFIER) and not self.has_form(MEASUREMENT))
-        is_no_category = len(self.counts) > MAX_CATEGORIES or self.has_groups_below(CATEGORY_ROWS)
-        is_likely = has_codes or is_no_category or self.names_customers or self.names_tickets
-        return self.repeats and len(self.counts) >= MIN_THREADS and is_likely
-
-    @property
-    def may_join_rows(self) -> bool:
-        """Return whether the column could show that several rows belong to one conversation."""
-        if self.names_tickets:
-            return self.repeats or not self.is_filled
-        neighbours = sum(bool(one) and one == other for one, other in pairwise(self.cells.values()))
-        has_runs = 3 * neighbours > len(self.cells) and self.has_groups_below(MAX_USUAL_LENGTH)
-        return not self.names_customers and (self.repeats_like_ids or has_runs)
 
 
 def columns_of(sheet: Sheet, talks: Mapping[int, Example]) -> dict[str, IdColumn]:

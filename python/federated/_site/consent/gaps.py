@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from ..._read.conversations.units import PERSON, PERSON_SPLIT
+from ..._read.person_columns import may_name_persons, repeating_columns
 from ..._read.sheet import FILTER, GROUP, NO_GROUP, Doubt, Question, Sheet
 from ..._util.notes import NoteCode, coded
 from ..._util.text import shell_words
@@ -26,8 +27,6 @@ STRAY_SHARE = 0.01
 
 def person_doubt(recipe: Recipe, sheet: Sheet, examples: Examples, has_epsilon: bool) -> Doubt | None:
     """Return the open question about an unused column that may identify persons with several rows."""
-    from ...recipes.person_columns import repeating_columns
-
     if recipe.protects_persons:
         return None
     if has_epsilon:
@@ -62,8 +61,6 @@ def person_doubt(recipe: Recipe, sheet: Sheet, examples: Examples, has_epsilon: 
 
 def suspected_columns(sheet: Sheet, examples: Examples, has_epsilon: bool) -> list[str]:
     """Return the unused columns that may identify persons. One that only filters or counts rows is unused."""
-    from ...recipes.person_columns import may_name_persons
-
     sources = examples.sources
     used = {name for key, name in sheet.found.items() if not key.startswith(FILTER)} | {sources.conversation_key}
     unused = [name for name in sheet.columns if name not in used]
@@ -76,8 +73,6 @@ def suspected_columns(sheet: Sheet, examples: Examples, has_epsilon: bool) -> li
 
 def warn_of_unprotected_persons(sheet: Sheet, examples: Examples) -> None:
     """Warn that epsilon does not cover the persons that the site has named, or that only a field identifies."""
-    from ...recipes.person_columns import repeating_columns
-
     if group := sheet.found.get(GROUP):
         most_rows = {column.name: column.most_rows for column in repeating_columns(sheet, [group])}
     elif sheet.answers.get(GROUP) == NO_GROUP:

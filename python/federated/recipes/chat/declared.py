@@ -9,12 +9,13 @@ from typing import Any
 
 from ..._read import Question, Row, Sheet
 from ..._read.column_names import hints_of
-from ..._read.conversations.id_columns import IdColumn, candidates, columns_of
+from ..._read.conversations.id_columns import candidates, columns_of
 from ..._read.conversations.layout import NONE
 from ..._read.conversations.units import PERSON
 from ..._read.example import Example, Report
 from ..._read.formats.decoding import HALF_PAIR, has_half_pair
 from ..._read.parsing.lists import parsed
+from ..._read.person_columns import MANY_VALUES, IdColumn
 from ..._read.split import Examples, RowSources
 from ..._util.notes import WARNING, NoteCode, coded, has_code
 from ..._util.text import shell_words, warn
@@ -24,7 +25,6 @@ from ..._workload.declared import answer_key, columns_found, declared_cells, inp
 from ..._workload.schema import ignored_marks, parsed_schema
 from ..._workload.schema.rows import VIOLATION, doubtful_rows, violating_rows
 from ...errors import FederatedError
-from ..table.people import MANY_VALUES
 from .encoding import ChatEncoding, TooLong
 from .examples import ExampleMaker, Rows
 from .loops import loop_warning

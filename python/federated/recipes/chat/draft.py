@@ -16,6 +16,7 @@ from ..._read.column_names import hints_of
 from ..._read.conversations.helpdesk import field_name
 from ..._read.conversations.id_columns import fields_of
 from ..._read.example import Example
+from ..._read.person_columns import drafted_group_note, person_column
 from ..._read.sheet import WARNING
 from ..._read.summary import by_cause
 from ..._read.values import cell_text
@@ -27,7 +28,6 @@ from ..._workload.schema import schema_caveats, stored_text
 from ..._workload.schema.rows import VIOLATION
 from ...errors import FederatedError
 from .. import new_training, recipe_of
-from ..person_columns import drafted_group_note, person_column
 from ..table.people import identifier_kind
 from .declared import declared_examples, print_violations
 from .loops import drafted_loops

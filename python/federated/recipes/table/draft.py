@@ -16,15 +16,14 @@ from ..._read.formats.totals import reject_totals
 from ..._read.parsing.classes import loose_name
 from ..._read.parsing.dates import first_part
 from ..._read.parsing.numbers import decimal_sign, is_missing, is_number
+from ..._read.person_columns import MANY_VALUES, drafted_group_note, person_column
 from ..._read.sheet import NO_GROUP, text_of_cell
 from ..._read.summary import by_cause, lines_of
 from ..._util.notes import NoteCode, coded
 from ..._util.text import shell_words, short_list
 from ...errors import FederatedError
 from ..metrics import AFFIRMATIVE
-from ..person_columns import drafted_group_note, person_column
 from .leakage import gives_away
-from .people import MANY_VALUES
 from .sample import FEW_TARGET_VALUES, IDENTIFIER, About, Context, SampleColumn
 from .subsample import subsample
 

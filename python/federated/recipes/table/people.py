@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
+from ..._read.person_columns import MANY_VALUES
+
 IDENTIFIERS = {
     "e-mail addresses": re.compile(r"[^\s@]+@[^\s@]+\.[^\W\d]{2,}"),
     "IBANs": re.compile(r"\b[A-Z]{2}\d\d(?=(?: ?[A-Z]){0,6}(?: ?\d){6})(?: ?[A-Z\d]){11,30}\b", re.IGNORECASE),
@@ -28,8 +30,6 @@ FIRST_NAME = re.compile(
 )
 # A serial number with a prefix, such as C10234 or P-0042.
 PSEUDONYM = re.compile(r"[A-Za-z]{1,8}[-_ ]?\d{4,}")
-# With more values than this, a column may well list people rather than categories.
-MANY_VALUES = 10
 
 
 def identifier_kind(values: Collection[str], share: float = 0) -> str | None:

@@ -22,11 +22,12 @@ from ..._read.parsing.dates import EPOCHS, day_number, is_short_year, reading
 from ..._read.parsing.durations import are_durations, in_unit, unit_of
 from ..._read.parsing.mapping import ValueMap
 from ..._read.parsing.numbers import currency_of, is_missing, is_number, limit_of, number
+from ..._read.person_columns import MANY_VALUES
 from ..._read.sheet import text_of_cell
 from ..._util.notes import NoteCode, coded, has_code
 from ..._util.text import shell_words
 from .leakage import Value
-from .people import MANY_VALUES, are_people, identifier_kind
+from .people import are_people, identifier_kind
 from .ranges import (
     extreme_value,
     is_count,

@@ -13,6 +13,7 @@ from ..._read.file_sheet import FileSheet
 from ..._read.formats.decoding import SURROGATE
 from ..._read.parsing.classes import LABEL_COLUMNS, class_name
 from ..._read.parsing.numbers import is_missing
+from ..._read.person_columns import drafted_group_note, person_column
 from ..._read.sheet import text_of_cell
 from ..._read.summary import by_cause
 from ..._read.text_files import CONTENT, TEXT_COLUMNS, has_file_names, is_folder, read_texts, without_copies
@@ -21,7 +22,6 @@ from ...errors import FederatedError
 from ..classifier.base import BaseClassifier, Example
 from ..classifier.sample import LabelDraft, draft_labels
 from ..loop import batches
-from ..person_columns import drafted_group_note, person_column
 from ..recipe import Examples
 
 COLUMNS = (*TEXT_COLUMNS, *LABEL_COLUMNS)

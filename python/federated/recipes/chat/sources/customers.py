@@ -7,15 +7,15 @@ from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 
 from ...._read import Question, Sheet
-from ...._read.conversations.id_columns import CATEGORY_ROWS, IdColumn, answered_column, column_named
+from ...._read.conversations.id_columns import answered_column, column_named
 from ...._read.conversations.layout import NONE
 from ...._read.conversations.origins import MIN_IDS
 from ...._read.conversations.units import COUNTED, PERSON, PERSON_SPLIT, persons_in
 from ...._read.example import Example
+from ...._read.person_columns import CATEGORY_ROWS, IdColumn, names_persons
 from ...._read.sheet import FILTER, GROUP
 from ...._read.split import RowSources
 from ...._util.text import shell_words, short_list
-from ...person_columns import names_persons
 from ...persons import person_key
 from ...recipe import Recipe
 
