@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from .._read import Question
 from .._read.copies import restrict_copy
 from .._read.parsing.mapping import parse_maps
-from .._util.text import one_line, print_wrapped, prompt, say, shell_words
+from .._util.text import command_line, one_line, print_wrapped, prompt, say, shell_words
 from .._workload.declaration import JSON, LABEL
 from .._workload.schema import schema_summary
 from .._workload.schema.stored import indented, stored_text
@@ -340,9 +340,9 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
     words += [] if args.epsilon is None else ["--epsilon", f"{args.epsilon:g}"]
     words += ["--device", args.device] if args.device else []
     words += ["--option", f"privacy={json.dumps(args.privacy)}"] if args.privacy else []
-    command = shell_words("fed", "workload", "create", args.name, *words, *connection_options(args))
-    print_wrapped(f"Edit {args.draft}, then run:\n    {command}")
-    return {"draft": str(args.draft), "command": command}
+    command = ["fed", "workload", "create", args.name, *words, *connection_options(args)]
+    print_wrapped(f"Edit {args.draft}, then run:", command_line(*command, indent=4))
+    return {"draft": str(args.draft), "command": shell_words(*command)}
 
 
 def save_draft(args: argparse.Namespace, text: str) -> None:
