@@ -12,6 +12,7 @@ import numpy as np
 
 from .._read import Question
 from .._read.cells import Array
+from .._read.conversations.origins import raw_texts
 from .._read.example import Example
 from .._read.sheet import WARNING
 from .._read.summary import by_cause
@@ -74,11 +75,22 @@ def overlap(recipe: Recipe, test: Examples, own: Examples) -> Array:
 
 
 def traces_of(recipe: Recipe, examples: list[Any]) -> Iterator[list[str]]:
-    """Yield the texts by which each example is recognised: its content, and any person that the split ignores."""
+    """Yield the texts by which each example is recognised: its split key, its content and its person."""
     originals = [getattr(one, "original", one) for one in examples]
     for example, key in zip(originals, recipe.split_keys(originals), strict=True):
-        persons = [example.person] if isinstance(example, Example) and example.person else []
-        yield [json.dumps([key], default=str), *persons]
+        traces = [json.dumps([key], default=str)]
+        if isinstance(example, Example):
+            # A conversation's key can be an ID, which a copy of the row may lack.
+            traces += contents_of(example)
+            traces += [example.person] if example.person else []
+        yield traces
+
+
+def contents_of(example: Example) -> list[str]:
+    """Return an example's words after and before cleaning, which depends on the other rows of its file."""
+    forms = filter(None, map(raw_texts, (example.messages, example.raw)))
+    # A declared task's input counts with any answer, as it does in the split.
+    return [json.dumps([text.split() for text in (texts[:-1] if example.cells else texts)]) for texts in forms]
 
 
 def account(reading: Reading) -> Iterator[str]:
