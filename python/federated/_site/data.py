@@ -252,23 +252,24 @@ class SiteData:
         self.members = {member.host_id: MemberData(member, self.recipe, reading)}
         self.last_source = stamp, dict(answers)
 
-    def summary(self, seconds: float, test_seconds: float) -> dict[str, Any]:
+    def summary(self, seconds: float, seconds_a_test_row: float) -> dict[str, Any]:
         readings = [data.reading for data in self.members.values()]
-        summary = dataset.summary_of(readings, self.recipe, seconds)
-        if persons := self.test_persons:
-            summary |= {"test_persons": persons, "test_seconds": round(test_seconds)}
-        return summary
+        return dataset.summary_of(readings, self.recipe, seconds) | self.test_size(seconds_a_test_row)
 
     def task_test(self, data: MemberData) -> TaskTest:
         from .task_test import TaskTest
 
         return TaskTest(self.site.settings, data.recipe, data.reading.evaluated, data.member.folder.scores)
 
-    @property
-    def test_persons(self) -> int | None:
-        """The persons whose rows the site would answer at a session's end. Tenants have no common number."""
-        has_test = scored_task(self.site.settings) and not self.site.settings.tenants
-        return self.task_test(self.largest).persons if has_test else None
+    def test_size(self, seconds_a_row: float) -> dict[str, int]:
+        """Return how long the members answer at a session's end, one after another, and for how many persons."""
+        if not scored_task(self.site.settings):
+            return {}
+        tests = [self.task_test(data) for data in self.members.values()]
+        rows = sum(len(test.rows) for test in tests if test.persons >= MIN_PERSONS)
+        size = {"test_seconds": round(seconds_a_row * rows)}
+        # The coordinator would take the site's number of persons for that of each tenant.
+        return size if self.site.settings.tenants else {**size, "test_persons": tests[0].persons}
 
     def with_layout(self, settings: Settings) -> Settings:
         """Return the settings with the last reading's layout, which then holds for all later ones."""

@@ -200,8 +200,10 @@ class Gate:
             self.ask(message={"summary": figures}, journal=folder and str(folder.journal))["message"]["summary"]
         )
 
-    def summary(self, folder: Folder | None = None, evaluations_used: int | None = None) -> dict[str, Any]:
-        """Return what the coordinator is told of the site's data and terms."""
+    def summary(
+        self, folder: Folder | None = None, evaluations_used: int | None = None, **renewed: int
+    ) -> dict[str, Any]:
+        """Return what the coordinator is told of the site's data and terms. `renewed` replaces stored figures."""
         figures = {key: value for key, value in self.settings.summary.items() if key not in ("terms", "sum_slots")}
         if self.settings.startup_seconds:
             figures["startup_seconds"] = self.settings.startup_seconds
@@ -209,7 +211,7 @@ class Gate:
             # The coordinator scales the times by the samples that the site declares later.
             figures["samples"] = self.settings.timed_samples
         terms = self.terms(evaluations_used)
-        return self.release(figures, folder) | ({"terms": terms} if terms else {})
+        return self.release(figures | renewed, folder) | ({"terms": terms} if terms else {})
 
     def terms(self, evaluations_used: int | None) -> dict[str, Any]:
         """Return the conditions that the coordinator needs for planning. The consent screen names each key."""
@@ -232,8 +234,9 @@ class Gate:
             terms["split_changed_at"] = self.settings.split_changed_at
         return terms
 
-    def send_summary(self, coordinator: Coordinator, folder: Folder, evaluations_used: int) -> None:
-        replace_summary(coordinator, folder.host_id, self.settings.workload, self.summary(folder, evaluations_used))
+    def send_summary(self, coordinator: Coordinator, folder: Folder, evaluations_used: int, **renewed: int) -> None:
+        summary = self.summary(folder, evaluations_used, **renewed)
+        replace_summary(coordinator, folder.host_id, self.settings.workload, summary)
 
     def send_samples(self, coordinator: Coordinator, folder: Folder, workload: Mapping[str, Any], samples: int) -> None:
         if not self.release({"samples": samples}, folder):

@@ -206,7 +206,8 @@ class CheckedTasks(Conversation):
         self.checked_sessions: set[str] = set()
         self.budgeted_round: tuple[str, str] | None = None
         self.current_task: dict[str, str] | None = None
-        self.reported_evaluations: int | None = None
+        self.test_size = data.test_size(site.settings.seconds_a_test_row)
+        self.last_report: tuple[int, dict[str, int]] | None = None
         self.has_declared = False
         self.last_error: str | None = None
         self.device_turn = DeviceTurn()
@@ -340,14 +341,20 @@ class CheckedTasks(Conversation):
         return workload
 
     def report(self, coordinator: Coordinator) -> None:
-        """Send the site's summary at the start, and again when it has used more of its evaluations."""
+        """Send the site's summary at the start, and again when its used evaluations or its test have changed."""
         used = max((evaluations_this_year(one.member.folder) for one in self.data.members.values()), default=0)
-        if used != self.reported_evaluations:
+        if (used, self.test_size) != self.last_report:
             try:
-                self.data.gate.send_summary(coordinator, self.site.folder, used)
+                self.data.gate.send_summary(coordinator, self.site.folder, used, **self.test_size)
             except GateRefusal as refusal:
                 self.update_status(problem=f"the summary of the data is not sent: {refusal}")
-            self.reported_evaluations = used
+            self.last_report = used, self.test_size
+
+    def declare(self, coordinator: Coordinator, workload: dict[str, Any], hides_counts: bool = False) -> None:
+        """Tell the coordinator of the last reading. The size of the test follows with the next report."""
+        self.data.declare(coordinator, workload, hides_counts)
+        if not hides_counts:
+            self.test_size = self.data.test_size(self.site.settings.seconds_a_test_row)
 
     def poll(self) -> None:
         site, data = self.site, self.data
@@ -369,7 +376,7 @@ class CheckedTasks(Conversation):
             if is_due and self.read_data(in_session=in_session):
                 self.has_declared = False
             if not self.has_declared:
-                data.declare(coordinator, workload)
+                self.declare(coordinator, workload)
                 self.has_declared = True
             with site.members.acting(coordinator):
                 self.follower.follow(coordinator, workload)
@@ -382,7 +389,7 @@ class CheckedTasks(Conversation):
             with tolerating_outage():
                 coordinator = self.site.connection.open()
                 if workload := self.check_workload(coordinator):
-                    self.data.declare(coordinator, workload, hides_counts=is_private(task))
+                    self.declare(coordinator, workload, hides_counts=is_private(task))
                     self.checked_sessions.add(task["FED_SESSION"])
                     self.check_deadline(coordinator, task)
                     return True

@@ -110,6 +110,8 @@ class Settings(Baseline):
     # The extra time of a first round, and the number of training examples for which the site's times hold.
     startup_seconds: int = 0
     timed_samples: int = 0
+    # The time in which two versions answer one held-out row of a declared task.
+    seconds_a_test_row: float = 0.0
     policy: str | None = option("--policy")
     bounds: Bounds = Bounds()
     budget: Budget = Budget()

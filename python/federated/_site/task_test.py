@@ -136,7 +136,7 @@ class TaskTest:
         }
 
     def forecast(self, net: Any) -> float:
-        """Estimate the seconds in which two versions answer, if their answers are as long as the expected ones."""
+        """Estimate the seconds in which two versions answer all rows, with answers as long as the expected ones."""
         predictor = ChatPredictor(self.settings.training, net, self.recipe.tokenizer)
         answerer = predictor._answerer
         prompts = predictor._prompts(self.sheet(), self.options)[0].values()

@@ -23,7 +23,6 @@ from ...recipes.loop import micro_batches
 from ...recipes.memory import build, has_checkpointing, transformer_of
 from ...recipes.protocol import scaled_config
 from ..gate import Gate, scored_task
-from ..score_sums import MIN_PERSONS
 from ..settings import Settings
 from .forms import detail
 from .phases import memory_notes
@@ -75,8 +74,8 @@ class DryRun:
     notes: list[str] = field(default_factory=list)
     # The seconds of a session's round if it trains only a correction. The site's own training still takes `seconds`.
     correction_seconds: float | None = None
-    # The seconds in which two versions answer the held-out rows of a declared task.
-    test_seconds: float = 0.0
+    # The seconds in which two versions answer one held-out row of a declared task.
+    seconds_a_test_row: float = 0.0
 
     @property
     def size(self) -> int:
@@ -119,11 +118,12 @@ def dry_run(
     result = DryRun(seconds, memory, sent, sorted({*task.logged, *evaluated}), first_seconds, notes, correction_seconds)
     if settings and "base" in recipe.training:
         result.notes += memory_notes(recipe, settings, peaks, result.size, idle)
-    if settings and scored_task(settings) and not settings.tenants and not recipe.privacy:
+    if settings and scored_task(settings) and not recipe.privacy and len(data.held_out):
         from ..task_test import TaskTest
 
+        # Rows that are too few for a score are timed too, because the file may grow without a new consent.
         test = TaskTest(settings, recipe, data)
-        result.test_seconds = model.measure(test.forecast) if test.persons >= MIN_PERSONS else 0.0
+        result.seconds_a_test_row = model.measure(test.forecast) / len(test.rows)
     return result
 
 

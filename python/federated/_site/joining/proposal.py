@@ -69,7 +69,7 @@ class Proposal:
         metrics = metric_names(self.trial)
         if self.tenant:
             return Gate(self.terms, metrics=metrics)
-        settings = self.with_baseline(self.trial.seconds, self.trial.first_seconds, self.trial.test_seconds)
+        settings = self.with_baseline(self.trial.seconds, self.trial.first_seconds, self.trial.seconds_a_test_row)
         if self.has_new_split:
             settings = replace(settings, split_changed_at=time.time())
         return Gate(settings, is_proposal=True, metrics=metrics)
@@ -92,25 +92,25 @@ class Proposal:
         is_open = self.stored is None and self.request.options.get("--compare") is None
         return is_open and self.terms.spec.descriptor.generates_text and is_long_comparison(self.trial.seconds)
 
-    def with_baseline(self, round_time: float, startup_time: float, test_time: float) -> Settings:
+    def with_baseline(self, round_time: float, startup_time: float, test_row_time: float) -> Settings:
         """Return the terms with this reading as the one that later ones are compared with."""
         reading = self.data.largest.reading
         return replace(
             self.data.site.settings,
-            summary=self.data.summary(round_time, test_time),
+            summary=self.data.summary(round_time, test_row_time),
             columns=reading.columns,
             missing=reading.missing,
             connection=dataset.query_connection(reading.file),
             startup_seconds=dataset.startup_of(startup_time),
             timed_samples=self.data.samples,
+            seconds_a_test_row=test_row_time,
         )
 
     def with_scaled_baseline(self) -> Settings:
         """Take a new baseline without a trial, by scaling the stored times to the present number of examples."""
         assert self.stored is not None
-        growth, summary = self.data.growth, self.stored.summary
-        test_time = summary.get("test_seconds", 0) * (self.data.test_persons or 0) / summary.get("test_persons", 1)
-        return self.with_baseline(round_seconds(self.stored, growth), self.stored.startup_seconds * growth, test_time)
+        growth, old = self.data.growth, self.stored
+        return self.with_baseline(round_seconds(old, growth), old.startup_seconds * growth, old.seconds_a_test_row)
 
 
 def propose(site: Site, stored: Settings | None, request: Request) -> Proposal:

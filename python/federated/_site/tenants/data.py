@@ -191,9 +191,9 @@ class TenantData(SiteData):
                     " Create the workload from a sample without this column"
                 )
 
-    def summary(self, seconds: float, test_seconds: float) -> dict[str, Any]:
+    def summary(self, seconds: float, seconds_a_test_row: float) -> dict[str, Any]:
         """Return the counts of all tenants together."""
-        return {**super().summary(seconds, test_seconds), "tenants": len(self.members)}
+        return {**super().summary(seconds, seconds_a_test_row), "tenants": len(self.members)}
 
     def dry_run(self) -> DryRun:
         from ..consent.dry_run import dry_run
