@@ -24,7 +24,7 @@ MOMENT_SLOTS = {
     **{60: (0, 0, 1), 61: (1, 0, 1), 62: (0, 0, 2), 63: (0, 1, 1)},
 }
 WINS, LOSSES, SCORING_ISLANDS = 64, 65, 76
-# Each published path has a count for each outcome. One more set of counts is for all other paths together.
+# Each published path has a count for each outcome.
 OUTCOMES = ("right", "missing", "invented", "wrong", "not_in_input")
 FIRST_PATH_SLOT, MAX_PATHS, MAX_PATH_LENGTH = 105, 64, 200
 # A task with this many slots has room for scores.
@@ -62,9 +62,9 @@ def score_sums(result: RowScores, rival: RowScores, paths: Sequence[str]) -> dic
     sums = {slot: float(np.sum(rows**i * own_totals**j * other_totals**k)) for slot, (i, j, k) in MOMENT_SLOTS.items()}
     sums |= {WINS: int(np.sum(own > other)), LOSSES: int(np.sum(own < other)), SCORING_ISLANDS: 1}
     counts = Counter[int]()
-    for path, outcomes in result.paths.items():
-        first = FIRST_PATH_SLOT + len(OUTCOMES) * (paths.index(path) if path in paths else len(paths))
-        counts.update({first + place: outcomes[name] for place, name in enumerate(OUTCOMES)})
+    for path in result.paths.keys() & paths:
+        first = FIRST_PATH_SLOT + len(OUTCOMES) * paths.index(path)
+        counts.update({first + place: result.paths[path][name] for place, name in enumerate(OUTCOMES)})
     return {str(slot): total for slot, total in {**sums, **+counts}.items()}
 
 
@@ -73,5 +73,7 @@ def decoys() -> dict[str, float]:
 
     With zeros, the total could be that of a single other site. The coordinator ignores a partial total.
     """
-    slots = (*MOMENT_SLOTS, WINS, LOSSES, *range(FIRST_PATH_SLOT, SLOT_COUNT))
-    return {str(slot): SystemRandom().randrange(DECOY_RANGE) for slot in slots}
+    random, count_slots = SystemRandom(), (WINS, LOSSES, *range(FIRST_PATH_SLOT, SLOT_COUNT))
+    counts = {str(slot): random.randrange(DECOY_RANGE) for slot in count_slots}
+    # An integer would leave the fractional part of a sum of ROUGE-L visible.
+    return {**counts, **{str(slot): random.uniform(-DECOY_RANGE, DECOY_RANGE) for slot in MOMENT_SLOTS}}
