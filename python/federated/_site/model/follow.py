@@ -199,24 +199,37 @@ class Follower:
             site.update_status(install_problem=None, declined=None)
             self.background.resume(coordinator)
             return
-        number = version["version"]
-        if number == self.failed and time.monotonic() < self.retry_at:
-            return
+        if version["version"] != self.failed or time.monotonic() >= self.retry_at:
+            self.replace_model(coordinator, workload, version, model)
+
+    def replace_model(
+        self,
+        coordinator: Coordinator,
+        workload: Mapping[str, Any],
+        current: Mapping[str, Any],
+        model: Mapping[str, Any] | None,
+    ) -> None:
+        """Install the current version. A site that keeps its own may still have to return to that one's joint model."""
+        site, version = self.site, current
         try:
-            if model and self.keeps(coordinator, workload, version, model):
-                site.update_status(install_problem=None)
-                self.background.resume(coordinator)
-                return
+            if model and self.keeps(coordinator, workload, current, model):
+                if not self.has_unwanted_tuning(model):
+                    site.update_status(install_problem=None)
+                    self.background.resume(coordinator)
+                    return
+                version = own_version(coordinator, workload, model) or current
             self.background.stop()
             self.release_base()
-            use = self.install(coordinator, version, training_at(workload, number))
+            use = self.install(coordinator, version, training_at(workload, version["version"]))
         except (FederatedError, OSError) as error:
-            self.postpone(number, one_line(f"version {number} could not be installed: {error}"))
+            self.postpone(current["version"], one_line(f"version {version['version']} could not be installed: {error}"))
             return
-        self.failed = None
+        self.failed, number = None, version["version"]
         guarantees.keep(coordinator, site.folder, version)
         site.journal.record("installed", workload=workload["name"], version=number, digest=version["digest"])
-        site.update_status(outdated=None, install_problem=None, declined=None)
+        site.update_status(install_problem=None)
+        if version is current:
+            site.update_status(outdated=None, declined=None)
         say(f"{site.name} uses version {number} now: {use}")
         self.background.retry_at = 0
         self.background.resume(coordinator)
@@ -256,7 +269,10 @@ class Follower:
         # A restored coordinator reuses numbers.
         if model["version"] != version["version"] or model.get("digest") not in (None, version["digest"]):
             return True
-        # The site has changed its choice or rejected a new tuning, and Ollama still has the tuned model.
+        return self.has_unwanted_tuning(model)
+
+    def has_unwanted_tuning(self, model: Mapping[str, Any]) -> bool:
+        """Return whether the tuned model is in use, although the site has changed its choice or rejected a tuning."""
         return "joint" in model and not wants_tuned_model(self.site, model)
 
     def is_trained(self, coordinator: Coordinator, version: Mapping[str, Any]) -> bool:
