@@ -63,8 +63,8 @@ _Static_assert(FED_SAFEGUARDS == 18, "CELLS needs one argument for each safeguar
 #define FOR_labels            CELLS(_, _, O, _, O, O, O, _, _, _, _, _, _, _, _, _, _, O)
 #define FOR_missing           CELLS(_, _, O, O, O, O, O, _, _, _, _, _, _, _, _, _, _, O)
 #define FOR_round_time        CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, _, _, O)
-#define FOR_test_size         CELLS(_, O, O, O, O, O, O, _, _, O, O, _, _, _, _, O, _, O)
 #define FOR_tenant_count      CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_test_size         CELLS(_, O, O, O, O, O, O, _, _, O, O, _, _, _, _, O, _, O)
 #define FOR_conditions        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, O)
 #define FOR_pseudonyms        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
 #define FOR_reason            CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _)
@@ -166,7 +166,7 @@ const FedDisclosure fed_disclosures[] = {
 		.note = "The result and the current version each answer up to 200 of your held-out and test rows, unredacted."
 		" You send only sums: of rows, of exact answers or ROUGE-L, of wins and losses between the two, of the errors"
 		" in each field of the schema, and of the squares by person that an interval needs. With fewer than ten"
-		" persons, you send none.",
+		" persons, you send none. Secure aggregation masks them, unless the session sets secagg_metrics to visible.",
 		.share = "counts",
 	},
 	{
@@ -227,14 +227,15 @@ const FedDisclosure fed_disclosures[] = {
 		.is_total = true,
 	},
 	{
-		CONTENT(test_size), FED_IN_THE_OPEN, {"summary.test_persons", "summary.test_seconds"},
-		AT_CONSENT, "the size and time of your test",
-		.share = "counts", .is_total = true,
-	},
-	{
 		CONTENT(tenant_count), FED_IN_THE_OPEN, {"summary.tenants"},
 		AT_CONSENT, "the number of tenants",
 		.is_total = true,
+	},
+	{
+		CONTENT(test_size), FED_IN_THE_OPEN, {"summary.test_persons", "summary.test_seconds"},
+		AS_NEEDED, "the size and time of your test",
+		.note = "The size and time of your test are sent again whenever your rows change them.",
+		.share = "counts", .is_total = true,
 	},
 	{
 		CONTENT(conditions), FED_IN_THE_OPEN, {"conditions"},

@@ -207,9 +207,10 @@ def round_cost(found: DryRun) -> str:
 
 
 def test_cost(settings: Settings, sent: Sent) -> Iterator[str]:
-    if not sent.has("task_scores") or not (persons := settings.summary.get("test_persons")):
+    if not sent.has("task_scores"):
         return
-    if persons < MIN_PERSONS:
+    # Tenants have no common number of persons.
+    if (persons := settings.summary.get("test_persons", MIN_PERSONS)) < MIN_PERSONS:
         yield (
             f"A score needs held-out rows of {MIN_PERSONS} persons, but you have {persons}."
             " Add labelled rows with --test FILE."
@@ -309,6 +310,8 @@ def guarantees(recipe: Recipe, sent: Sent) -> Iterator[str]:
         yield "Local epochs: no limit (--max-epochs sets one)."
     if "secure_aggregation" in rules.get("require", ()):
         yield summary("Secure aggregation: yes. It hides your update, but does not protect the model.")
+        if any(one.action == "allow" for one in sent.contents if one.name in ("metrics", "counts", "task_scores")):
+            yield "A session can ask for your metrics and sums unmasked, unless --policy sets secagg_metrics to masked."
     else:
         yield detail(
             "Secure aggregation: not guaranteed; each session decides (--require secure-aggregation enforces it)."

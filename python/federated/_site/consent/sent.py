@@ -20,14 +20,12 @@ if TYPE_CHECKING:
     from .dry_run import DryRun
 
 ANSWER_SCORES = ("token_accuracy", "exact_match")
-LOSS_SUMS = (
-    "The sums add up your held-out examples' losses, relative lengths, and changes in loss since the session began."
-)
+LOSS_SUMS = "The sums add up held-out losses, relative lengths and changes in loss."
 LOSS_SUMS_NOTE = (
     "Each evaluation sends sums of your held-out examples' losses and relative lengths, and paired sums of the changes"
     " in loss since the session began. With few examples they can reveal a single one's loss, but no text."
 )
-SCORE_SUMS = "sums of right answers, wins, losses and errors by field, with their squares by person"
+SCORE_SUMS = "sums of right answers, their squares, wins, losses and errors by field"
 PAIRS_NOTE = (
     "It also sends paired sums of the changes in loss since the session began. With few held-out rows or persons, they"
     " can reveal each one's change."
@@ -35,10 +33,10 @@ PAIRS_NOTE = (
 # The words for each key of the terms that a site sends with its summary. An unknown key fails the screen.
 TERMS = {
     **dict.fromkeys(("share", "sum_slots", "validate_only", "pairs", "scores"), "your terms (such as --share)"),
-    "evaluations_left": "how many evaluations are left",
+    "evaluations_left": "the evaluations left",
     "epsilon_left": "your limit on epsilon, as the most that is left",
     "split_changed_at": "when your split changed",
-    "conversations": "whether epsilon protects your conversations or only rows",
+    "conversations": "whether epsilon protects your conversations",
 }
 
 
@@ -83,7 +81,7 @@ def details(data: SiteData, found: DryRun, gate: Gate) -> dict[str, str | bool]:
         "evaluated": "num_examples" in found.metrics and evaluated,
         "counts": recipe._has_sums or has_only_loss_sums(settings),
         "task_scores": scored_task(settings) is not None and SCORE_SUMS,
-        "test_size": "test_persons" in summary,
+        "test_size": "test_seconds" in summary,
         "calibration": calibration_cells(found) > 0,
         "row_counts": "and the number of training examples of each" if settings.tenants else True,
         "labels": "labels" in summary,
