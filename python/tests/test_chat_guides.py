@@ -166,7 +166,10 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
 
 
 def train_and_test(consortium, test, start, ask_and_export, predict):
-    assert "exact match" in bash(watched(start))
+    # Without a terminal, a session's ending goes to standard error.
+    ending = bash(f"{watched(start).strip()} 2>&1")
+    assert re.search(r"Scores on \d+ test rows.* at 2 sites", ending) and "version 11 minus 1" in ending, ending
+    assert "exact match" in ending
     consortium.assert_trained()
     assert consortium.current_version() == 11
     scores = bash(f"{test.strip()} --compare --record")

@@ -15,15 +15,18 @@ from test_declared_values import base  # noqa: F401 - a fixture
 from test_recipe_algorithms import COLUMNS, INPUTS
 
 from federated import FederatedError
+from federated._client.invitations import create_invitation
 from federated._site import dataset, score_sums, testset
 from federated._site.data import SiteData
 from federated._site.folder import Folder
 from federated._site.gate import Gate
 from federated._site.model.follow import fetch_version
+from federated._site.model.install import ModelFile, install, installed
 from federated._site.model.keeping import VersionTrial
 from federated._site.settings import SHARES
 from federated._site.site import open_site
 from federated._site.task_test import rows_of
+from federated._site.tenants.data import TenantData
 from federated._site.validation import Turn
 from federated.recipes import recipe_of
 
@@ -122,6 +125,42 @@ def test_a_joined_site_sends_scores_only_after_it_has_agreed(idle, base, tmp_pat
     assert "does not send" not in idle.fed("status")
 
 
+def test_the_size_of_the_test_follows_the_file(sites, base, tmp_path):
+    clinic, name = sites.owner, "growing"
+    sites.workload, clinic.file = "grows", write(tmp_path / "rows.jsonl", requests(0, 40))
+    clinic.creator.create(sites.workload, "chat", base=str(base), **TASK)
+    sites.join(name)
+    sites.until(lambda: sites.summary(name)["test_persons"] < score_sums.MIN_PERSONS)
+    assert open_site(name).settings.seconds_a_test_row > 0
+    write(clinic.file, requests(0, 600))
+    sites.train(1, auto_settings=False, local_steps=1)
+    sites.until(lambda: sites.summary(name)["test_persons"] == data_of(name).test_size(0)["test_persons"] >= 10)
+
+
+def test_the_forecast_adds_up_the_tenants_that_score(idle, base, tmp_path):
+    sizes = {"a": 600, "b": 600, "c": 40}
+    rows = [row | {"shop": shop} for shop, size in sizes.items() for row in requests(0, size)]
+    idle.name, idle.file = "scoring-tenants", write(tmp_path / "rows.jsonl", rows)
+    idle.creator.create(idle.name, "chat", base=str(base), **TASK)
+    code = create_invitation(idle.admin._way, idle.admin._workload(idle.name), idle.name, None, 3)["code"]
+    (code_file := tmp_path / "code").write_text(code)
+    screen = idle.fed("join", idle.api.url, idle.file, "--code-file", code_file, "--by=shop", "--yes", "--redact=no")
+    (data := TenantData(open_site(idle.name))).read()
+    small, *large = sorted(len(rows_of(one.reading.evaluated)) for one in data.members.values())
+    assert small > 0 and data.test_size(1) == {"test_seconds": sum(large)}
+    assert data.site.settings.seconds_a_test_row > 0 and "test_seconds" in Gate(data.site.settings).summary()
+    assert "for all tenants together: the size and time of your test" in screen
+
+
+def test_a_site_learns_that_secure_aggregation_need_not_mask_its_scores(idle, base, tmp_path):
+    idle.name, idle.file = "visible-scores", write(tmp_path / "rows.jsonl", requests(0, 20))
+    idle.creator.create(idle.name, "chat", base=str(base), **TASK)
+    join = ("join", *idle.invitation(), "--redact=no", "--require=secure-aggregation")
+    assert "ask for your metrics and sums unmasked" in idle.fed(*join, status=1)
+    (policy := tmp_path / "policy.json").write_text('{"secagg_metrics": "masked"}')
+    assert "unmasked" not in idle.fed(*join, "--policy", policy, status=1)
+
+
 def turn_for(folder, settings, reading, recipe=None, **document):
     (file := folder / "task").write_text(json.dumps({"kind": "evaluate", "config": {}, **document}))
     return Turn(settings, Folder(folder), recipe, reading, {"FED_MODEL": "", "FED_TASK": str(file)})
@@ -133,13 +172,15 @@ def test_a_masked_island_without_scores_hides_those_of_the_others(tmp_path):
     turn.add_scores(task := SimpleNamespace(_sums={"100": 1}, _scores=None), score=None)
     hidden = {*score_sums.MOMENT_SLOTS, score_sums.WINS, score_sums.LOSSES, *range(105, score_sums.SLOT_COUNT)}
     assert task._sums.keys() == {"100", *map(str, hidden)} and len(set(task._sums.values())) > 300
+    # Sums of ROUGE-L have fractional parts.
+    assert sum(task._sums[str(slot)] % 1 > 0 for slot in score_sums.MOMENT_SLOTS) > 8
 
 
 def test_sums_name_only_published_paths():
     counts = dict.fromkeys(score_sums.OUTCOMES, 0) | {"invented": 2}
     scores = score_sums.RowScores([1.0], [0], {"b": counts, "Okafor": counts, "Plumtide": counts})
     sums = score_sums.score_sums(scores, scores, ["a", "b"])
-    assert {slot: count for slot, count in sums.items() if int(slot) > 100} == {"112": 2, "117": 4}
+    assert {slot: count for slot, count in sums.items() if int(slot) > 100} == {"112": 2}
 
 
 def test_at_most_200_rows_are_answered_and_every_person_gets_a_turn():
@@ -162,6 +203,16 @@ def test_every_recipe_leaves_out_test_rows_that_the_site_has(server, tmp_path, m
     reading = reading_with(server.create(f"tested-{name}", name, **options).training, file, file)
     assert len(reading.evaluated.held_out) == len(reading.examples.held_out)
     assert f"same row or person: {reading.counts['examples']}." in list(testset.account(reading))[-1]
+
+
+@pytest.mark.parametrize("has_ids", [False, True])
+def test_a_copy_of_a_row_is_left_out_whatever_its_id(server, base, tmp_path, has_ids):
+    rows = [{"question": f"Where is {n}?", "answer": f"In {n}"} for n in range(50)]
+    file = write(tmp_path / "rows.csv", [{"ticket_id": n // 2, **row} for n, row in enumerate(rows[:40])])
+    copies = [{"ticket_id": 100 + n // 2, **row} if has_ids else row for n, row in enumerate(rows[20:])]
+    training = server.create(f"copied-rows-{has_ids}", "chat", base=str(base)).training
+    reading = reading_with(training, file, write(tmp_path / "test.csv", copies))
+    assert len(reading.evaluated.held_out) == len(reading.examples.held_out) + 10
 
 
 @pytest.mark.parametrize("name", ["table", "regression"])
@@ -221,3 +272,26 @@ def test_a_site_keeps_its_model_unless_it_is_overruled(clinic):
     last = train_and_decline()
     clinic.sql("SELECT federated_delete_version(%s, %s)", clinic.creator._workload(clinic.name), good)
     wait_for(last)
+
+
+def test_a_site_that_keeps_its_version_can_return_to_the_joint_model(clinic):
+    (policy := clinic.folder / "policy.json").write_text('{"secagg_metrics": "none"}')
+    test = patients(clinic.folder / "test.csv", 150, seed=2)
+    clinic.start(*clinic.invitation(), "--yes", "--policy", str(policy), "--test", str(test))
+    good = clinic.train(learning_rate=0.05)
+    clinic.until(lambda: clinic.events("installed"))
+    patients(clinic.file, 200, wrong=range(200))
+    bad = clinic.train(learning_rate=0.05)
+    clinic.until(lambda: clinic.site.status.declined)
+
+    clinic.stop()
+    # A real tuning can be rejected by chance, so the joint weights stand in for tuned ones.
+    site, weights = clinic.site, clinic.folder / "tuned.safetensors"
+    version = fetch_version(coordinator := site.connection.open(), site.fetch_workload(coordinator), good)
+    site.connection.download(coordinator, version, weights)
+    tuned = ModelFile(weights, clinic.name, good, version["digest"], is_tuned=True)
+    assert "joint" in install(site.folder.models, tuned, None, site.settings.training, site.settings)
+    clinic.start("--resume", clinic.name, "--use=joint")
+    clinic.until(lambda: len(clinic.events("installed")) == 2)
+    model = installed(clinic.home.models)
+    assert "joint" not in model and model["version"] == good and clinic.site.status.declined.version == bad
