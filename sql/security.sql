@@ -166,7 +166,8 @@ SELECT function, test.allowed('regress_admin', query) AS admin, test.allowed('re
 FROM test.calls ORDER BY function COLLATE "C";
 SELECT p.proname AS not_in_the_matrix FROM pg_proc p JOIN pg_depend d ON d.objid = p.oid AND d.deptype = 'e' AND d.classid = 'pg_proc'::regclass
 JOIN pg_extension e ON e.oid = d.refobjid AND e.extname = 'federated'
-WHERE p.pronamespace = e.extnamespace AND p.proname NOT IN (SELECT function FROM test.calls);
+WHERE p.pronamespace = e.extnamespace AND p.proname NOT IN (SELECT function FROM test.calls)
+ORDER BY p.proname;
 
 -- In the schema "federated", roles may execute these and no other
 SELECT p.proname AS function, string_agg(replace(a.grantee::regrole::text, 'federated_', ''), ', ' ORDER BY a.grantee::regrole::text COLLATE "C") AS roles
@@ -190,7 +191,8 @@ SELECT oid::regprocedure AS c_function_that_is_security_definer FROM test.functi
 WHERE prolang = (SELECT oid FROM pg_language WHERE lanname = 'c') AND prosecdef;
 SELECT oid::regprocedure AS function_without_comment FROM test.functions p WHERE coalesce(obj_description(p.oid, 'pg_proc'), '') = '';
 SELECT oid::regclass AS relation_without_comment FROM test.relations WHERE relkind IN ('r', 'v') AND coalesce(obj_description(oid, 'pg_class'), '') = '';
-SELECT oid::regclass AS without_row_security FROM test.relations WHERE relkind = 'r' AND NOT relrowsecurity ORDER BY 1;
+SELECT oid::regclass AS without_row_security FROM test.relations WHERE relkind = 'r' AND NOT relrowsecurity
+ORDER BY relname;
 SELECT oid::regclass AS view_of_its_owner, coalesce(relacl, acldefault('r', relowner)) = acldefault('r', relowner) AS nobody_may_read_it
 FROM test.relations WHERE relkind = 'v' AND NOT coalesce('security_invoker=true' = ANY (reloptions), false) ORDER BY relname;
 SELECT c.oid::regclass AS writable, a.privilege_type, a.grantee::regrole FROM pg_class c, aclexplode(c.relacl) a
