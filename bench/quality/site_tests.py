@@ -114,10 +114,7 @@ def differences(score: dict[str, Any], asked: dict[str, Any]) -> list[str]:
         if any(abs(score[name][part] - value) > 0.001 for part, value in pooled["exact_match"].items())
     ]
     summed = {path["path"]: counts_of(path) for path in score["paths"]}
-    # The sites add up all keys that the schema lacks.
-    others = [counts_of(counts) for path, counts in own["paths"].items() if path not in summed]
     pooled_paths = {path: counts_of(counts) for path, counts in own["paths"].items() if path in summed}
-    pooled_paths |= {"(other fields)": tuple(map(sum, zip(*others, strict=True)))} if others else {}
     return found + (["rows"] if score["rows"] != own["examples"] else []) + (["paths"] if summed != pooled_paths else [])
 
 

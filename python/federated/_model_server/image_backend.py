@@ -17,7 +17,7 @@ from .queries import MAX_IMAGE_BODY_BYTES, Query, Slot
 UNREADABLE = "the row must be the content of an image file in Base64, or a data: URL with it"
 
 
-class Upload(NamedTuple):
+class UploadedImage(NamedTuple):
     # A warning names the image by its row in the request.
     name: str
     content: bytes
@@ -29,8 +29,9 @@ class ImageBackend(TextBackend):
     max_rows = 8
 
     def read(self, rows: list[Any], query: Query) -> list[Slot]:
+        unreadable = refused(UNREADABLE)
         return [
-            Slot(query, Upload(f"row {number}", content)) if content else Slot(query, prediction=refused(UNREADABLE))
+            Slot(query, UploadedImage(f"row {number}", content)) if content else Slot(query, prediction=unreadable)
             for number, content in enumerate(map(image_content, rows), 1)
         ]
 

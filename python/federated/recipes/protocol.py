@@ -70,7 +70,7 @@ class RecipeProtocol(ABC):
         return ()
 
     def metric_bounds(self) -> dict[str, float]:
-        """For secure aggregation: the maximum absolute value of each metric. The coordinator has the standard ones."""
+        """Return each metric's largest absolute value, for secure aggregation. The coordinator has standard ones."""
         return {}
 
     # Reading a site's rows
@@ -179,7 +179,7 @@ class RecipeProtocol(ABC):
 
     @property
     def is_rowwise(self) -> bool:
-        """Whether only linear layers are trained, with one row for each example. This speeds up DP-SGD."""
+        """Return whether only linear layers are trained, with one row for each example. This speeds up DP-SGD."""
         return False
 
     def private_statistic(self, net: Any, task: Task) -> Statistic | None:
@@ -211,7 +211,7 @@ class RecipeProtocol(ABC):
     @property
     @abstractmethod
     def _has_sums(self) -> bool:
-        """Whether the site sends sums of the predictions, from which the coordinator derives pooled metrics."""
+        """Return whether the site sends sums of the predictions, from which the coordinator derives pooled metrics."""
 
 
 class ExactFit(ABC):

@@ -35,7 +35,7 @@ def folded_characters(text: str) -> str:
 
 
 def folded(text: str) -> str:
-    """Also turn a dash between digits into a hyphen. A Japanese keyboard writes a modifier letter there."""
+    """Fold each character, and make a hyphen of a dash between digits, which in Japanese can be a modifier letter."""
 
     def as_hyphen(match: re.Match[str]) -> str:
         return "-" if unicodedata.category(match[0]) in ("Pd", "Lm") else match[0]
