@@ -101,7 +101,7 @@ def test_a_program_can_name_the_encoding_of_its_examples(server):
 def test_unfit_requests_create_nothing(server, llama, monkeypatch):
     def refused(message, file, recipe="chat", **options):
         with pytest.raises(FederatedError, match=message):
-            server.create("unfit", recipe, base=llama, public_examples=file, **options)
+            server.create("unmade", recipe, base=llama, public_examples=file, **options)
 
     file = write("faq.jsonl", FAQ)
     refused('only with the recipes "chat" and "text"', file, "image")
@@ -115,7 +115,7 @@ def test_unfit_requests_create_nothing(server, llama, monkeypatch):
     ):
         monkeypatch.setattr(public, f"MAX_{limit}", 1)
         refused(message, file)
-    assert not server._way.rows("workloads", name="unfit")
+    assert not server._way.rows("workloads", name="unmade")
 
 
 def test_public_answers_never_change(server, cluster):
