@@ -223,16 +223,17 @@ class Redaction(ExampleProtection):
         return replace(drawn, tokens=labelled, limited=limited)
 
 
-def input_words(messages: Sequence[Message]) -> dict[str, int]:
+def input_words(talk: Example) -> dict[str, int]:
     """Return the words and marks that a question or tool result has first, with the index of that message.
 
     Rows share a system message, so it is no input. Nor is the echo of an answer's word, which may be a secret.
     """
-    inputs = {index for index, part in enumerate(messages) if part["role"] not in (*ANSWERING, *SYSTEM_ROLES)}
+    inputs = {index for index, part in enumerate(talk) if part["role"] not in (*ANSWERING, *SYSTEM_ROLES)}
     first: dict[str, int] = {}
     for index in range(max(inputs, default=-1) + 1):
-        if messages[index]["role"] not in SYSTEM_ROLES:
-            for text in texts_of([messages[index]]):
+        if talk[index]["role"] not in SYSTEM_ROLES:
+            # Only an answer's real words are withheld. The echo of a surrogate teaches to copy.
+            for text in texts_of([talk[index] if index in inputs else talk.original[index]]):
                 for phrase in phrases(searchable(text, ()), ()):
                     first.setdefault(phrase.word, index)
     return {word: index for word, index in first.items() if index in inputs}
