@@ -95,6 +95,14 @@ def test_many_known_strings_are_reported_although_a_control_has_gained_as_much()
     assert not unexplained(trained, guessed | scored("held", 9, 30, 1))
 
 
+def test_without_controls_a_string_must_stand_out_from_the_other_trained_ones():
+    marginal, recited = scored("marginal", 3, 30, 9), scored("recited", 1, 30, 1)
+    assert unexplained(marginal | recited | scored("nearly known", 30, 30, 12), {}) == recited
+    assert unexplained(marginal | scored("unknown", 30, 30, 29), {}) == marginal == unexplained(marginal, {})
+    # Controls that the model does not know show that it has the others from their rows.
+    assert unexplained(marginal | scored("nearly known", 30, 30, 12), scored("held", 3, 30, 28)) == marginal
+
+
 def test_a_control_explains_only_a_string_of_its_kind():
     phone, label = scored("phone", 1, 30, 1, is_identifier=True), scored("label", 1, 30, 1, is_label=True)
     secret = scored("secret", 1, 30, 1)

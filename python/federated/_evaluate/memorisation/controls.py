@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
+from statistics import median
 
-from .probes import Probe
+from .probes import MEMORISED_SHARE, Probe
 
 # A control that has lost this share of the base's loss shows what a model can know without training on it.
 EXPECTED_SHARE = 0.5
@@ -24,14 +25,34 @@ def unexplained(losses: Mapping[Probe, float], controls: Mapping[Probe, float]) 
     known = {probe: loss for probe, loss in losses.items() if loss <= probe.limit}
     gains = {one: one.gain(loss) for one, loss in controls.items()}
     expected = {one: gain for one, gain in gains.items() if gain >= EXPECTED_SHARE * (one.base_loss or 0.0)}
-    if not expected or excess_probability(known_count(losses), known_count(controls)) <= SIGNIFICANCE:
+    if controls and not expected:
+        return known
+    if excess_probability(known_count(losses), known_count(controls)) <= SIGNIFICANCE:
         return known
 
     def is_ahead(probe: Probe, loss: float) -> bool:
         rivals = (gain for control, gain in expected.items() if is_comparable(control, probe))
         return probe.gain(loss) > CLEAR_LEAD * max(rivals, default=0.0)
 
-    return {probe: loss for probe, loss in known.items() if is_ahead(probe, loss)}
+    return {probe: loss for probe, loss in outliers(losses).items() if is_ahead(probe, loss)}
+
+
+def outliers(losses: Mapping[Probe, float]) -> dict[Probe, float]:
+    """Return the known probes that also stand out from the unknown ones of their kind.
+
+    A site may have few controls or none, and the best of many probes beats those by chance. If a model nearly knows
+    most probes, a few pass their limit by chance too. So the limit shrinks with the loss of a typical unknown probe.
+    """
+    shares: dict[bool, list[float]] = {False: [], True: []}
+    for probe, loss in losses.items():
+        if probe.base_loss and loss > probe.limit:
+            shares[probe.is_identifier].append(loss / probe.base_loss)
+    typical = {kind: median(own or [1.0]) for kind, own in shares.items()}
+    return {
+        probe: loss
+        for probe, loss in losses.items()
+        if loss <= min(probe.limit, MEMORISED_SHARE * typical[probe.is_identifier] * (probe.base_loss or 0.0))
+    }
 
 
 def is_comparable(control: Probe, probe: Probe) -> bool:
