@@ -14,6 +14,7 @@ from test_site_migration import CHAT
 from test_tenants import own_home  # noqa: F401 - a fixture
 from tickets import exchange, said, site_recipe
 
+from federated._evaluate.scores import recipe_scores
 from federated._protect.free_text import limit
 from federated._site.consent.changes import sharing_changes
 from federated._site.consent.offers import open_terms
@@ -128,6 +129,8 @@ def test_words_that_are_never_taught_do_not_dominate_the_held_out_loss(chat, has
     with torch.no_grad():
         first, *rare, end = torch.nn.functional.cross_entropy(*chat.logits_and_labels(net, [talk]), reduction="none")
         metrics = chat.session_metrics(net, SimpleNamespace(data=replace(data, held_out=[talk])))
+        # Tuning and the comparison with training alone decide by these scores.
+        assert recipe_scores(chat, net, [talk]).mean_losses[0] == pytest.approx(metrics["loss"], rel=1e-5)
     assert sum(rare) > 2 * limit.MAX_NATS
     assert metrics["loss"] == pytest.approx(float(first + limit.MAX_NATS + end) / (len(rare) + 2))
 

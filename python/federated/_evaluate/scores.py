@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -37,14 +37,26 @@ class Scores:
         return cls(column, *(np.full(len(column), part, float) for part in (weights, correct, np.nan)))
 
     @classmethod
-    def of_logits(cls, logits: Any, labels: Any, *, weights: Sequence[float] | None = None) -> Scores:
-        """From tensors of PyTorch. With `weights`, an example has that many rows, such as the tokens of an answer."""
+    def of_logits(
+        cls,
+        logits: Any,
+        labels: Any,
+        *,
+        weights: Sequence[float] | None = None,
+        cap: Callable[[Any], Any] | None = None,
+    ) -> Scores:
+        """Score tensors of PyTorch. With `weights`, an example has that many rows, such as the tokens of an answer.
+
+        `cap` is applied to the losses of all rows at each temperature.
+        """
         import torch
 
         from ..recipes.targets import correct_shares, label_losses
 
         logits = logits.float()
         columns = [label_losses(logits / one, labels) for one in TEMPERATURES]
+        if cap:
+            columns = [cap(column.cpu()) for column in columns]
         losses = torch.stack(columns, 1).cpu().double().numpy()
         if weights is None:
             correct = correct_shares(logits, labels).cpu().double().numpy()
@@ -82,5 +94,18 @@ def score_micro_batches(recipe: Any, net: Any, examples: Sequence[Any]) -> Score
         if (found := recipe.logits_and_labels(net, part)) is None:
             parts.append(Scores.of_losses(recipe.example_losses(net, part).cpu().double().numpy(), weights))
         else:
-            parts.append(Scores.of_logits(*found, weights=None if is_classifier else weights))
+            parts.append(
+                Scores.of_logits(*found, weights=None if is_classifier else weights, cap=loss_cap(recipe, part))
+            )
     return Scores.joined(parts).take(np.argsort(order))
+
+
+def loss_cap(recipe: Any, examples: Sequence[Any]) -> Callable[[Any], Any] | None:
+    """Return the function that caps the losses of the words which redaction may never teach, as a session does."""
+    import torch
+
+    redactor = getattr(recipe, "_redactor", None)
+    if not (redactor and redactor.drops_rare_phrases):
+        return None
+    views = [redactor.evaluated(recipe, one) for one in examples]
+    return lambda losses: torch.cat(list(recipe._limited_losses(losses, views)))
