@@ -53,6 +53,9 @@ FUNCTIONS = {
 }
 PARTS = re.compile("(?P<all>" + re.sub(r"\{(\w+)\}", r"(?P<\1>.+?)", FORM.replace("$", r"\$")) + ")")
 NUMBERS = {"type": "object", "properties": {key: {"type": "integer"} for key in ("income", "highest", "dose")}}
+OPTIONAL_GRANT = {
+    "properties": {"guest": {}, "income": {"type": "integer"}, "grant": {"default": None}, "ward": {"default": None}}
+}
 
 
 HIDDEN = object()
@@ -113,6 +116,62 @@ def test_a_value_with_a_loss_is_true_of_the_drawn_input(base, tmp_path, protecti
     assert "phone 100% (made up)" in site.note
     # A threshold on a quantity is taught, so hiding everything does not pass.
     assert all(taught[key] for key in ("grant", "start", "word")) if seed else not taught["grant"]
+
+
+@pytest.mark.parametrize("protection", PROTECTIONS)
+@pytest.mark.parametrize("last", [{}, {"ward": "east"}], ids=["at the end", "before another key"])
+def test_the_presence_of_a_key_is_true_of_the_drawn_input(base, tmp_path, protection, last):
+    def answer(guest, income):
+        # The reader drops a null field.
+        return {"guest": guest, "income": income, **({"grant": "due"} if income < 40000 else {}), **last}
+
+    random = Random(0)
+    pairs = [(name(random), random.randrange(12001, 69999)) for _ in range(30)]
+    rows = [{"note": "We met {}. Income {}.".format(*pair), "out": answer(*pair)} for pair in pairs]
+    taught = Counter()
+    for talk, learned in Steps(base, tmp_path, rows, protection, json.dumps(OPTIONAL_GRANT)).draws(4):
+        written, income = talk[-1]["content"], int(re.search(r"Income (\d+)", talk[0]["content"])[1])
+        expected = json.dumps(answer(json.loads(written)["guest"], income))
+        fork = next((at for at, (own, true) in enumerate(zip(written, expected, strict=False)) if own != true), None)
+        assert fork is None or learned[fork] == GAP, (talk, learned)
+        taught.update([*re.findall(r'"(\w+)":', learned), learned[-1]])
+        taught["false"] += fork is not None
+        assert '"income":' in learned
+    assert all(taught[one] for one in ("guest", "income", "grant", "}", "false")), taught
+
+
+def test_an_optional_key_with_a_copied_value_is_taught_in_every_step(base, tmp_path):
+    random = Random(0)
+    outs = [{"guest": name(random)} | ({"host": name(random)} if n % 2 else {}) for n in range(20)]
+    rows = [{"note": f"We met {' and '.join(out.values())}.", "out": out} for out in outs]
+    assert all(GAP not in learned for _, learned in Steps(base, tmp_path, rows).draws(2))
+
+
+@pytest.mark.parametrize(
+    ("write", "copy", "read"),
+    [
+        (
+            lambda n: f"{5000 + 7 * n:,} EUR".replace(",", " "),
+            lambda n: 5000 + 7 * n,
+            lambda text: int(re.sub(r"\D", "", text)),
+        ),
+        (
+            lambda n: f"{date(2025, 1, 1) + timedelta(n):%m/%d/%Y}",
+            lambda n: f"{date(2025, 1, 1) + timedelta(n)}",
+            lambda text: datetime.strptime(text, "%m/%d/%Y"),
+        ),
+    ],
+    ids=["grouped by spaces", "month first"],
+)
+def test_the_largest_stays_the_largest_in_any_spelling(base, tmp_path, write, copy, read):
+    rows = [{"note": f"Had «{write(n - 15)}» and «{write(n)}».", "out": {"most": copy(n)}} for n in range(31, 280, 7)]
+    taught = 0
+    for talk, learned in Steps(base, tmp_path, rows).draws(2):
+        other, largest = re.findall("«(.*?)»", talk[0]["content"])
+        if GAP not in learned and "[" not in other:
+            assert read(other) < read(largest), talk
+            taught += 1
+    assert taught > len(rows)
 
 
 def test_that_one_person_has_a_value_gets_no_loss(base, tmp_path):
@@ -242,7 +301,7 @@ def real_losses(site, count):
 
 
 # Sites have agreed to what the rule learns. If it would learn any further value, they must agree again.
-REAL_LOSSES = {"redact": "9751d24c02f174f9", "epsilon": "9e3177ed2cb8e226"}
+REAL_LOSSES = {"redact": "9751d24c02f174f9", "epsilon": "193e951012ea0061"}
 
 
 @pytest.mark.parametrize("protection", REAL_LOSSES)

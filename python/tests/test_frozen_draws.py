@@ -113,7 +113,7 @@ VISIT = {
 }
 VISIT_DIGESTS = {
     "none": "92b6a7dacaffcdd0",
-    "redact": "a2f19ba600d83c78",
+    "redact": "1b67cd49d652e15f",
     "mask": "e5148e6994a779c9",
     "epsilon": "e5148e6994a779c9",
 }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from calendar import monthrange
 from collections import defaultdict
+from collections.abc import Collection
 from functools import cached_property
 from typing import NamedTuple
 
@@ -19,6 +20,7 @@ from .times import TIMESTAMP_SEPARATOR, WRITTEN_TIME, Time, duration_parts, time
 DATE_PART = re.compile(rf"(?i)\d+(?:st|nd|rd|th)?|{MONTH_NAME}")
 MAX_DATE_PART = 4
 DATE_ORDERS = ("ymd", "dmy", "mdy", "dm", "md")
+MONTH_FIRST = {"mdy", "md"}
 # A space may group the digits of one number, or separate two numbers. Parts of dates and times are no numbers.
 # The few letters that touch a number are its currency or its unit, and belong to its place.
 NUMERALS = [
@@ -150,16 +152,27 @@ class CopyFinder:
             patterns.append(re.compile(rf"{re.escape(parts['offset'][:3])}:?{parts['offset'][-2:]}(?!\d)"))
         return found + [[range(*one.span()) for one in pattern.finditer(self.text)] for pattern in patterns]
 
-    @cached_property
-    def magnitudes(self) -> dict[range, Magnitude]:
-        """The dates, then the times, and then the other numbers."""
+    def is_month_first(self, values: Collection[str]) -> bool:
+        """Return whether a date in digits begins with its month, as the date itself or a value that copies it shows."""
+        for date in (one for one in self.dates.values() if not any(map(str.isalpha, one))):
+            copies = ({order for _, order in matching_orders(value, date)} for value in values)
+            if any(orders and orders <= MONTH_FIRST for orders in (set(date_readings(date)), *copies)):
+                return True
+        return False
+
+    def magnitudes(self, is_month_first: bool) -> dict[range, Magnitude]:
+        """Return the dates, then the times, and then the other numbers. 1 663 counts as two numbers and as one."""
         found = {}
         for place, date in self.dates.items():
-            if parts := dict(next(iter(date_readings(date).values()), ())):
+            if readings := date_readings(date):
+                preferred = (order for order in readings if (order in MONTH_FIRST) == is_month_first)
+                parts = dict(readings[next(preferred, next(iter(readings)))])
                 year = year_of(date) if "y" in parts else 0
                 found[place] = Magnitude("DATE", (year, parts["m"] or 0, parts["d"] or 0))
         found |= {at: Magnitude("TIME", (one.hour, one.minute, one.second)) for at, one in self.times.items()}
         rest = blanked(self.text, ((place.start, place.stop) for place in (*self.dates, *self.times)))
-        for number in NUMERALS[0].finditer(rest):
-            found[range(*number.span("digits"))] = Magnitude("NUMBER", (max(amounts(number["digits"]), default=0),))
+        spaced = (one for one in NUMERALS[1].finditer(rest) if re.search(r"\s", one["digits"]))
+        for number in (*NUMERALS[0].finditer(rest), *spaced):
+            size = max(amounts(bare(number["digits"])), default=0)
+            found[range(*number.span("digits"))] = Magnitude("NUMBER", (size,))
         return found

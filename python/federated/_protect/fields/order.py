@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from .matching import CopyFinder, Magnitude
+from .row import FieldRow
 
 Edits = dict[range, str]
 
@@ -16,9 +17,12 @@ Edits = dict[range, str]
 class Order:
     """Knows the magnitudes of one input, and what the accepted edits have made of them."""
 
-    def __init__(self, finder: CopyFinder, copies: Collection[range], codes: Collection[range]) -> None:
+    def __init__(self, row: FieldRow, copies: Collection[range], codes: Collection[range]) -> None:
         """Never hide what the answer has in `copies`, and ignore the digits in `codes`, such as phone numbers."""
-        self.old = {at: one for at, one in finder.magnitudes.items() if not is_within(at, codes)}
+        self.is_month_first = row.finder.is_month_first({one.text for one in row.contained})
+        self.old = {
+            at: one for at, one in row.finder.magnitudes(self.is_month_first).items() if not is_within(at, codes)
+        }
         self.current, self.copies = dict(self.old), copies
 
     def depth(self, places: Collection[range]) -> int:
@@ -33,7 +37,7 @@ class Order:
         found: dict[range, Magnitude] = {}
         for place, text in edits.items():
             if old := [at for at in self.current if at.start in place]:
-                pairs = zip(old, CopyFinder(text).magnitudes.values(), strict=False)
+                pairs = zip(old, CopyFinder(text).magnitudes(self.is_month_first).values(), strict=False)
                 found |= {at: new for at, new in pairs if new.scale == self.old[at].scale}
         return found
 

@@ -23,6 +23,7 @@ from ..masking import identifiers
 from ..public import PublicAnswers
 from ..values import DIGIT
 from .copying import CopyingFields
+from .optional import OptionalKeys, objects_of
 from .row import FieldRow
 from .scalars import Scalar
 from .secrets import has_any
@@ -67,6 +68,7 @@ class RowRule:
         covered = Coverage(row, spans)
         real = {one for one in judged.allowed if not covered.touches(one.place)}
         replaced = self.with_kept_words(row, judged.copied - real, covered, Coverage(row, secret))
+        independent = self.independent(row, real & judged.copied, replaced, spans)
         # A quantity comes back into view only now, so that it has gained no loss.
         visible = [place for one in quantities for place in row.places(one)]
         return FieldExample(
@@ -76,7 +78,8 @@ class RowRule:
             spans=merged(span for span in spans if not any(span.start in at and span.end <= at.stop for at in visible)),
             real=real,
             replaced=replaced,
-            independent=self.independent(row, real & judged.copied, replaced, spans),
+            independent=independent,
+            open_objects=self.open_objects(row, replaced, real - independent),
             present={steps for steps, fact in type_facts(row).items() if self.may_teach(fact)},
             teaches_placeholders=self.teaches_placeholders,
         )
@@ -101,8 +104,7 @@ class RowRule:
         """Return those of the real, copied values that stay true when the replaced ones get surrogates."""
         changed = Coverage(row, [*spans, *(Span(at.start, at.stop, "") for one in replaced for at in row.copies[one])])
         unchanged = {one for one in copied if not all(map(changed.touches, row.copies[one]))}
-        changes_numbers = any(DIGIT.search(one.text) and row.kinds.get(one) not in CONTACT_KINDS for one in replaced)
-        return unchanged - self.choices(row, changes_numbers) if replaced and unchanged else unchanged
+        return unchanged - self.choices(row, changes_numbers(row, replaced)) if replaced and unchanged else unchanged
 
     def secret_spans(
         self, row: FieldRow, judged: RowJudgement, hidden: Collection[str], quantities: Collection[Scalar]
@@ -126,6 +128,11 @@ class RowRule:
     def choices(self, row: FieldRow, changes_numbers: bool) -> set[Scalar]:
         """Return the values that may be chosen for a changed number. One row cannot show that "high" is not."""
         return set(row.values) if changes_numbers else set()
+
+    def open_objects(self, row: FieldRow, replaced: Collection[Scalar], dependent: Collection[Scalar]) -> set[Steps]:
+        """Return the objects whose keys may depend on a replaced value. One row cannot show that no key is optional."""
+        has_judgement = any(not one.is_key for one in dependent)
+        return set(objects_of(row)) if has_judgement and changes_numbers(row, replaced) else set()
 
     def may_teach(self, fact: int) -> bool:
         return True
@@ -153,6 +160,7 @@ class FieldRule(RowRule):
         self.keep = set(map(plain, self.detector.keep))
         open_hashes, secret_hashes, texts = [], [], []
         spellings, listed, self.copying = dict[int, Scalar](), dict[int, Scalar](), CopyingFields()
+        optional = OptionalKeys()
         for row in map(self.row_of, talks):
             by_id = self.with_ids(row)
             secret = row.secret | by_id
@@ -163,6 +171,7 @@ class FieldRule(RowRule):
             secret_hashes.append(array("q", {*marked, *(hash(one.folded) for one in secret if one.is_distinct)}))
             texts.append((row.input, [one.text for one in others]))
             self.copying.count(row)
+            optional.count(row)
             listed |= {identity(one): one for one in row.listed - secret}
             for one in (one for one in others if not one.is_key and not one.is_literal):
                 spellings[hash(one.folded) if one in row.exact else identity(one)] = one
@@ -173,6 +182,7 @@ class FieldRule(RowRule):
         self.phrases = FrequentPhrases(set(substitution.frequent) - id_words, texts, sources)
         usual = [one for key, one in spellings.items() if key in self.frequent]
         self.copying.settle({one.folded for one in (*usual, *listed.values())}, (text for text, _ in texts))
+        self.open_paths = optional.open_paths(lambda key: identity(key) in self.frequent, self.copying.fields)
         # The screen lists the frequent values, and the keys and values that only the schema frees.
         self.real_values = {one.folded: one.text for one in usual if not self.is_shared_secret(one)}
         rare = (one for key, one in listed.items() if key not in self.frequent)
@@ -240,6 +250,9 @@ class FieldRule(RowRule):
     def choices(self, row: FieldRow, changes_numbers: bool) -> set[Scalar]:
         return self.copying.choices_in(row, changes_numbers)
 
+    def open_objects(self, row: FieldRow, replaced: Collection[Scalar], dependent: Collection[Scalar]) -> set[Steps]:
+        return {steps for steps in objects_of(row) if path_of(steps) in self.open_paths}
+
     def may_teach(self, fact: int) -> bool:
         return fact in self.frequent
 
@@ -247,6 +260,10 @@ class FieldRule(RowRule):
         """Return whether five persons have each value of a row at its path, and it is no secret."""
         secrets = self.judge(row := self.row_of(messages)).secrets
         return {one: path_identity(one) in self.frequent and one not in secrets for one in row.values}
+
+
+def changes_numbers(row: FieldRow, replaced: Collection[Scalar]) -> bool:
+    return any(DIGIT.search(one.text) and row.kinds.get(one) not in CONTACT_KINDS for one in replaced)
 
 
 def identity(scalar: Scalar) -> int:

@@ -77,13 +77,15 @@ class FieldExample:
     lexicon: Lexicon
     # No view shows the text in these spans.
     spans: list[Span]
-    # These get a loss as they are in the true view. Keys and the independent values do so in the copy view too.
+    # These get a loss as they are in the true view. Most keys and the independent values do so in the copy view too.
     real: set[Scalar]
     independent: set[Scalar]
     # These get a surrogate, which keeps the given words.
     replaced: dict[Scalar, set[str]]
     # The true view may teach that these values, lists and objects are present, and of which type they are.
     present: set[Steps]
+    # Which keys these objects have may depend on a replaced value.
+    open_objects: set[Steps]
     teaches_placeholders: bool
 
     @cached_property
@@ -137,7 +139,9 @@ class FieldExample:
 
     @property
     def needs_true_view(self) -> bool:
-        return not self.replaced or any(not one.is_key for one in (self.real - self.independent) | self.echoed)
+        if self.open_objects or not self.replaced:
+            return True
+        return any(not one.is_key for one in (self.real - self.independent) | self.echoed)
 
     def draw(self, random: Random) -> View:
         if self.needs_true_view and (not self.replaced or random.random() < 0.5):
@@ -152,9 +156,12 @@ class FieldExample:
         return self.view(self.placeholders, {}, self.real | self.echoed, self.present)
 
     def copy_view(self, random: Random) -> View:
-        keys = {one for one in self.real if one.is_key}
         edits, new, learned = self.surrogates(self.replaced, self.independent, random)
-        return self.view(edits, new, keys | self.independent | learned)
+        learned |= self.independent
+        taught = {steps for one in learned if not one.is_key for steps in one.lineage}
+        keys = (one for one in self.real if one.is_key)
+        learned |= {one for one in keys if one.steps in taught or one.steps[:-1] not in self.open_objects}
+        return self.view(edits, new, learned, open_objects=self.open_objects)
 
     def evaluated(self, random: Random) -> View:
         """Return the view in which most of a held-out row can be scored. A hidden number gets no surrogate."""
@@ -172,7 +179,7 @@ class FieldExample:
         row, surrogates = self.row, Surrogates(self.row, self.lexicon, random)
         codes = [place_of(span) for span in self.spans if span.kind in CONTACT_KINDS]
         codes += [place for one in row.marked & row.kinds.keys() for place in row.copies[one]]
-        order = Order(row.finder, [at for one in (*scalars, *unchanged) for at in row.copies[one]], codes)
+        order = Order(row, [at for one in (*scalars, *unchanged) for at in row.copies[one]], codes)
         drawn, edits = dict[str, Surrogate | None](), Edits()
         # The outer numbers move first, which makes room for those between them.
         for one in sorted(scalars, key=lambda one: (order.depth(row.copies[one]), one.place.start)):
@@ -194,7 +201,12 @@ class FieldExample:
         return surrogates.pieces(text, ()) if is_input and span.kind == "NAME" else f"[{span.kind}]"
 
     def view(
-        self, edits: Edits, new: Mapping[Scalar, str], learned: Collection[Scalar], present: Collection[Steps] = ()
+        self,
+        edits: Edits,
+        new: Mapping[Scalar, str],
+        learned: Collection[Scalar],
+        present: Collection[Steps] = (),
+        open_objects: Collection[Steps] = (),
     ) -> View:
         row, edits = self.row, without_overlaps(edits)
         answer, places, done = "", dict[Scalar, range](), row.answer.start
@@ -206,7 +218,7 @@ class FieldExample:
             places[one] = range(len(answer), len(answer) + len(text))
             answer, done = answer + text, one.place.stop
         answer += row.text[done:]
-        excluded = list(revealing_places(answer, places, learned, present))
+        excluded = list(revealing_places(answer, places, learned, present, open_objects))
         for one in (one for one in row.scalars if one not in learned):
             # Its quotes are all that an empty string has.
             margin = 0 if places[one] else len(one.quote)
