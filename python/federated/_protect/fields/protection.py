@@ -61,7 +61,7 @@ class FieldMasking(ExampleProtection):
 
 
 class FieldRedaction(FieldMasking):
-    """Also leaves out the keys and values that too few of the site's persons or rows have. `unit` says which."""
+    """Masks, and leaves out the keys and values that too few persons or rows have. `unit` says which."""
 
     field_rule: FieldRule
 
