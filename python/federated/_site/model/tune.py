@@ -27,6 +27,7 @@ from ..._evaluate.report import shortfall, verdict
 from ..._evaluate.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from ..._island.models.adapters import module_model
 from ..._island.models.model import Arrays
+from ..._protect.free_text.limit import MAX_NATS
 from ..._read.split import fold_of
 from ..._use.origins import write_origin
 from ..._util.collector import defer_full_collections
@@ -154,6 +155,9 @@ class MemberTraining:
         context = recipe._site_context
         if context.redacts or context.system:
             inputs += [context.redacts, context.redacts_tuning, context.keep, context.system]
+        if context.redacts:
+            # Stored losses are comparable only under the same cap.
+            inputs.append(MAX_NATS)
         if context.freed_fields:
             inputs.append(sorted(context.freed_fields))
         if self.trainer.schedule:
