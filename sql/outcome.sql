@@ -37,7 +37,7 @@ END
 $$;
 CREATE FUNCTION test.doc(session uuid, who text = 'creator') RETURNS jsonb LANGUAGE sql AS $$
 	SELECT regexp_replace(test.run_as('regress_' || who, format('SELECT federated_session(%L)', session)),
-						  'rollback[(][0-9]+', 'rollback(W', 'g')::jsonb
+						  '(rollback[( ])([0-9a-f-]{36}|[0-9]+)', '\1W', 'g')::jsonb
 $$;
 CREATE FUNCTION test.brief(session uuid) RETURNS text LANGUAGE sql AS $$
 	SELECT concat_ws(', ', o ->> 'verdict', o ->> 'headline', o ->> 'metric', 'median ' || (o ->> 'median_change'),

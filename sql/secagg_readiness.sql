@@ -38,6 +38,10 @@ SELECT federated_session(:'sid') -> 'notices';
 
 -- A session that fails for declined tasks gives their reasons to its creator. An Island reads only its own
 SELECT count(test.run_as('regress_' || x, format('SELECT federated_decline_task(%s, %L)', test.round(:'sid'), 'reason of ' || x))) FROM unnest('{b,c}'::text[]) x;
+SELECT test.trust('b', 'a'), test.trust('c', 'a');
+SELECT federated.stalled_notice(s) ->> 'text' AS unverified FROM federated.sessions s WHERE s.id = :'sid';
+SELECT test.trust('c', 'abd');
+SELECT federated.stalled_notice(s) ->> 'text' AS another_cause FROM federated.sessions s WHERE s.id = :'sid';
 SELECT federated.try_again(s, r, federated.live_attempt(r.id), 'too few shares') FROM federated.sessions s, federated.open_round_of(s.id) r WHERE s.id = :'sid';
 SELECT role, test.run_as(role, format('SELECT federated_session(%L) ->> ''reason''', :'sid')) FROM unnest('{regress_creator,regress_a,regress_b}'::name[]) role;
 

@@ -163,7 +163,9 @@ BEGIN
 	veto := CASE WHEN NOT (decision -> 'current')::boolean THEN decision - '{current,cause,caveat}'::text[] END;
 	IF session.kind = 'training' THEN
 		veto := veto || jsonb_build_object('hint', format('The current version stays;'
-			' federated_rollback(%s, %s) makes version %2$s current', result.workload_id, result.version));
+			' federated_rollback(%s, %s) makes version %2$s current', result.workload_id, result.version),
+			'fed_hint', format('The current version stays. To make version %2$s current: fed model rollback %1$s %2$s',
+							   federated.workload_argument(result.workload_id), result.version));
 	END IF;
 	reasons := ARRAY[decision -> 'caveat', veto];
 END

@@ -271,6 +271,9 @@ BEGIN
 		RETURN NULL;
 	ELSIF federated.is_mostly_nan(round) THEN
 		remedy := 'Cancel the session, and continue it with a lower learning_rate';
+	ELSIF ARRAY(SELECT i.host_id FROM federated.islands i WHERE i.id = ANY (missing))
+		<@ federated.unverified_islands(session) THEN
+		remedy := 'Run "fed keys ISLAND" at the missing Islands and then restart them, or cancel the session';
 	ELSIF NOT federated.masks_round(session, round.kind) THEN
 		remedy := format('%s and start one that needs fewer (min_updates is %s)', remedy,
 						 session.config -> 'min_updates');
