@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 
-SCORE_SLOTS = 430
+SCORE_SLOTS = 425
 TASK = {"options": {"inputs": ["text"], "target": "fields"}, "answer": {"kind": "json"}}
 
 

@@ -17,7 +17,7 @@ SITES = (21, 22, 23)
 CHAT = {"recipe": "chat", "recipe_revision": 2, "config": {"heartbeat_timeout": 86400}, **TASK}
 MASKED = {"secure_aggregation": True, "secagg_mode": "semi_honest", "secagg_sample_cap": 1000}
 PATHS = ["date", "guests[].name", "time"]
-FIELDS = [(20, 0, 1, 0, 0), (12, 3, 0, 2, 1), (9, 0, 0, 0, 0), (0, 0, 2, 0, 0)]
+FIELDS = [(20, 0, 1, 0, 0), (12, 3, 0, 2, 1), (9, 0, 0, 0, 0)]
 BETTER, WORSE, UNCLEAR = rows_of(10, 2, 12, rows_a_person=2), rows_of(2, 10, 12), rows_of(5, 4, 12)
 RISING, FALLING = [1.0, 1.1], [1.0, 0.9]
 
@@ -242,10 +242,9 @@ ENDING = """
 Scores on 72 test rows of 36 persons at 3 sites. A difference is clear if its 95% interval excludes 0:
                version 2               version 1  version 2 minus 1
   exact match  0.917 (0.782 to 0.971)  0.583      0.333 (0.112 to 0.536)
-The worst fields of version 2, 3 of 4:
-                  right     missing  invented  wrong  not in input
-  guests[].name   36 of 54  9        0         6      3
-  (other fields)  0 of 0    0        6         0      -
-  date            60 of 60  0        3         0      -
+The worst fields of version 2, 2 of 3:
+                 right     missing  invented  wrong  not in input
+  guests[].name  36 of 54  9        0         6      3
+  date           60 of 60  0        3         0      -
 Version 2 won 30 of the rows and lost 6.
 """

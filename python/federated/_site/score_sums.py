@@ -28,7 +28,7 @@ WINS, LOSSES, SCORING_ISLANDS = 64, 65, 76
 OUTCOMES = ("right", "missing", "invented", "wrong", "not_in_input")
 FIRST_PATH_SLOT, MAX_PATHS, MAX_PATH_LENGTH = 105, 64, 200
 # A task with this many slots has room for scores.
-SLOT_COUNT = FIRST_PATH_SLOT + len(OUTCOMES) * (MAX_PATHS + 1)
+SLOT_COUNT = FIRST_PATH_SLOT + len(OUTCOMES) * MAX_PATHS
 DECOY_RANGE = 10**9
 
 

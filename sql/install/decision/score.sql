@@ -87,12 +87,12 @@ AS $$
 			'path', p.path, 'expected', hits + errors - invented, 'given', hits + errors - missing, 'right', hits,
 			'missing', missing, 'invented', invented, 'wrong', wrong, 'not_in_input', not_in_input)
 		ORDER BY errors DESC, p.path COLLATE "C"), '[]')
-	FROM unnest(paths || '(other fields)'::text) WITH ORDINALITY p (path, place), int4(100 + 5 * p.place) first,
+	FROM unnest(paths) WITH ORDINALITY p (path, place), int4(100 + 5 * p.place) first,
 		 federated.slot(sums, first) hits, federated.slot(sums, first + 1) missing,
 		 federated.slot(sums, first + 2) invented, federated.slot(sums, first + 3) wrong,
 		 federated.slot(sums, first + 4) not_in_input,
 		 LATERAL (SELECT missing + invented + wrong + not_in_input) total (errors)
-	WHERE paths <> '{}' AND hits + errors > 0
+	WHERE hits + errors > 0
 $$;
 COMMENT ON FUNCTION federated.field_errors(jsonb, text[]) IS 'List the counts of each path, with the most errors first';
 

@@ -5,9 +5,9 @@
 
 CREATE OR REPLACE FUNCTION federated.score_slots() RETURNS integer
 LANGUAGE sql IMMUTABLE
-RETURN 105 + 5 * (64 + 1);
+RETURN 105 + 5 * 64;
 COMMENT ON FUNCTION federated.score_slots() IS
-	'Return the length of sums that have a score: five counts for each of up to 64 paths, and for all other paths';
+	'Return the length of sums that have a score: five counts for each of up to 64 paths';
 
 CREATE OR REPLACE FUNCTION federated.fewest_site_persons() RETURNS integer
 LANGUAGE sql IMMUTABLE
