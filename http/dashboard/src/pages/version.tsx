@@ -40,6 +40,8 @@ function Uses({ workload, version, recipe, who }: { workload: Workload; version:
   const prediction = version.current && workload.training && predictionWords(workload.training);
   const examples = workload.training?.public_examples;
   const mayBeCorrected = !!examples?.tokens && version.version !== examples.version;
+  // A regression has neither coefficients nor predictions before its first fit.
+  const usableAs = recipe === 'regression' && isUntrained(version, workload) ? null : recipe;
   return (
     <div class="uses">
       {prediction && <p>{prediction}</p>}
@@ -48,13 +50,18 @@ function Uses({ workload, version, recipe, who }: { workload: Workload; version:
         <span class="muted">The weights, as a safetensors file</span>
       </div>
       <FedSetup who={who} />
-      {url && usesOf(workload.name, recipe, version.version, url, mayBeCorrected).map(({ title, command }) => (
+      {url && usesOf(workload.name, usableAs, version.version, url, mayBeCorrected).map(({ title, command }) => (
         <div key={title}>
           <h3>{title}</h3>
           <Command label={title}>{command}</Command>
         </div>
       ))}
-      {recipe && version.current && <p class="note">The sites that trained it receive it automatically. There, “fed status” shows whether joining paid, and the model tuned for that site.</p>}
+      {recipe && version.current && !isUntrained(version, workload) && (
+        <p class="note">
+          The sites that trained it receive it automatically. There, “fed status” shows whether joining paid, and the
+          model tuned for that site.
+        </p>
+      )}
     </div>
   );
 }
