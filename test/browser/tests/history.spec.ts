@@ -41,7 +41,7 @@ test('an owner shares a workload, compares its versions and rolls one back', asy
 
   await test.step('each row has its rounds, participants, creator and buttons', async () => {
     await visitAs(page, env.tokens.creator, path);
-    await expect(versionRow(page, 4)).toContainText('by bob, 1 round with 2 Islands By Bob');
+    await expect(versionRow(page, 4)).toContainText('by bob, 1 round with 2 Islands in session By Bob');
     await expect(versionRow(page, 3)).toContainText('by demo_creator, 2 rounds with 3 Islands');
     const [text, buttons] = await versionRow(page, 3).locator('> *').evaluateAll((parts) =>
       parts.map((part) => part.getBoundingClientRect().toJSON() as DOMRect));

@@ -1,5 +1,6 @@
 // Which Islands could take part in a session of a workload, so that one does not
 // start a session that waits forever.
+import { useIsStale } from '../connection';
 import { readyCount } from '../counts';
 import { plural, someNames } from '../format';
 import { unverifiedWords } from '../secagg-words';
@@ -8,6 +9,7 @@ import { MissingIslands } from './missing-islands';
 import { Notice } from './notice';
 
 export function Eligible({ islands, plan }: { islands: EligibleIsland[]; plan: SessionPlan | undefined }) {
+  if (useIsStale()) return null;
   const ready = islands.filter((island) => island.eligible);
   const needed = Number(plan?.config.min_participants ?? 0);
   const others = islands.filter((island) => !island.eligible);

@@ -66,12 +66,13 @@ function Origin({ node, session, names }: RowProps) {
   const { version } = node;
   const base = version.provenance.base_version;
   const training = trainingWords(version);
+  const hasLink = version.session_id !== session?.id && (version.session_id ?? '') in names;
   return (
     <span class="muted lineage-origin">
       {!session && base != null ? `from version ${base}, ` : originOf(node)}
       <Time at={version.published_at ?? version.created_at} />
-      {!session && ` by ${version.owner}${training && `, ${training}`}`}{' '}
-      {version.session_id !== session?.id && <SessionLink id={version.session_id} names={names} />}
+      {!session && ` by ${version.owner}${training && `, ${training}`}`}
+      {hasLink && <> in session <SessionLink id={version.session_id} names={names} /></>}
     </span>
   );
 }
@@ -79,6 +80,7 @@ function Origin({ node, session, names }: RowProps) {
 function Row(props: RowProps) {
   const { node: { version }, workload, session, mayMove, mayFetch, head, ask, marked, toggle } = props;
   const number = version.version;
+  const hasResult = version.judgement != null || Object.keys(version.metrics).length > 0;
   const box = { 'aria-label': `Compare version ${number}`, checked: marked.includes(number) };
   return (
     <div class="lineage-row" id={rowId(number)} tabIndex={-1}>
@@ -93,7 +95,7 @@ function Row(props: RowProps) {
         <Origin {...props} />
         {!session && (
           <span class="lineage-result small-lines">
-            <VersionResult version={version} inHistory />
+            {hasResult && <VersionResult version={version} inHistory />}
           </span>
         )}
       </div>

@@ -1,5 +1,6 @@
 // The Islands of one workload. Its owner also sees what they report about their data, and invites sites.
 import { maySteer, type Account } from '../account';
+import { useIsStale } from '../connection';
 import { readyCount } from '../counts';
 import { plural } from '../format';
 import { OFTEN, usePoll } from '../poll';
@@ -14,9 +15,11 @@ export function WorkloadIslands({ workload, who }: { workload: Workload; who: Ac
   const isOwner = maySteer(who, workload);
   const load = (signal: AbortSignal) => loadSites(workload.id, isOwner, signal);
   const { data: sites, error } = usePoll(`islands of ${workload.id} ${isOwner}`, load, () => 5 * OFTEN);
+  const isStale = useIsStale();
   if (!isOwner && !error && !sites?.length) return null;
+  const note = sites && !isStale && `${plural(readyCount(sites), 'Island')} can take part now`;
   return (
-    <Panel id="islands" title="Islands" note={sites && `${plural(readyCount(sites), 'Island')} can take part now`}>
+    <Panel id="islands" title="Islands" note={note}>
       <Alert error={error} />
       {sites && <SiteTable workloadId={workload.id} sites={sites} />}
       {isOwner && (

@@ -69,7 +69,7 @@ const FACTS: [name: string, fact: Fact][] = [
 function Table({ versions }: { versions: Compared[] }) {
   return (
     <div class="scrolls" tabIndex={0} role="region" aria-label="Versions as a table">
-      <table class="list">
+      <table class="list compared-versions">
         <thead>
           <tr>
             <td />
@@ -97,7 +97,8 @@ function Table({ versions }: { versions: Compared[] }) {
 function Differences({ workload, versions }: { workload: string; versions: Compared[] }) {
   const sessions = [...new Set(versions.flatMap(({ facts }) => facts.training?.session?.id ?? []))];
   const evaluations = versions.flatMap(({ facts }) => facts.evaluations.filter(({ original }) => original));
-  const warning = sitesWarning(evaluations.map(({ islands }) => ({ workload, islands: islands ?? undefined })));
+  const evaluated = evaluations.map(({ islands }) => ({ workload, islands: islands ?? undefined }));
+  const warning = sitesWarning(evaluated, 'versions');
   return (
     <Panel id="differences" title="Differences" note="Each version was evaluated on the rows that the sites had then">
       <Table versions={versions} />
