@@ -12,6 +12,15 @@ const THRESHOLDS = {
   threshold_99_rows: 0,
 };
 const TESTED = "On the creator's test of 80 examples, exact match is 0.600 (95% CI 0.500 to 0.700).";
+const SCORE = {
+  metric: 'exact_match', version: 2, compared_version: 1, rows: 240, persons: 90, sites: 3, participants: 3,
+  figure: { value: 0.75, low: 0.69, high: 0.8 }, rival_figure: { value: 0.5 },
+  difference: { value: 0.25, low: 0.18, high: 0.32 }, wins: 70, losses: 10, decides: true,
+  paths: [
+    { path: 'order.items[].quantity', expected: 200, right: 160, missing: 25, invented: 3, wrong: 11, not_in_input: 4 },
+    { path: 'date', expected: 240, right: 231, missing: 2, invented: 0, wrong: 7, not_in_input: 0 },
+  ],
+};
 
 test('an ending says how good the model is, which version is in use, and what to run', async ({ page, request }) => {
   const config = { min_participants: 2, make_current: 'always', best_metric: 'loss' };
@@ -72,6 +81,27 @@ test('an ending says how good the model is, which version is in use, and what to
     await expect(ending).toContainText(`Version ${base_version} is in use.`);
     await expect(ending).toContainText(`--version ${version}`);
   });
+});
+
+test("a result shows the sites' score in the coordinator's words", async ({ page, finished: { id } }) => {
+  // These Islands generate no answers, so the test supplies the figures.
+  const worded = (name: string): unknown => JSON.parse(sql(`SELECT federated.${name}('${JSON.stringify(SCORE)}')`));
+  const scored = { score: worded('shown_score'), figure: worded('main_score'), interval: null };
+  await page.route('**/rpc/session_overview', async (route) => {
+    const json = (await (await route.fetch()).json()) as { session: { outcome: { judgement: object } } };
+    Object.assign(json.session.outcome.judgement, scored);
+    await route.fulfill({ json });
+  });
+  await openAs(page, 'creator', sessionPath(id));
+  const cells = (table: string, row: string) =>
+    result(page).getByRole('group', { name: table }).getByRole('row', { name: row }).getByRole('cell');
+  await expect(cells('Scores on 240 test rows of 90 persons at 3 sites', 'exact match'))
+    .toHaveText(['0.750 (0.690 to 0.800)', '0.500', '0.250 (0.180 to 0.320)']);
+  await expect(cells('The worst fields', 'quantity')).toHaveText(['160 of 200', '25', '3', '11', '4']);
+  await expect(page.getByTestId('score')).toContainText('Version 2 won 70 of the rows and lost 10.');
+  await expect(charts(page)).toHaveAccessibleName(/^Chart of loss/);
+  await expectGoodLooks(page, 'score');
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
 });
 
 test("a workload's page shows its task, and the sites that must consent again", async ({ page }) => {

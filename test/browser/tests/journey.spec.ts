@@ -6,7 +6,7 @@ import { env, sql } from '../support/env';
 import { expect, openAs, test as base } from '../support/fixtures';
 import { expectGoodLooks, PHONE } from '../support/looks';
 import { Machine } from '../support/machine';
-import { cards, charts, downloaded, result } from '../support/page';
+import { cards, charts, downloaded, result, sessionPath } from '../support/page';
 
 const SITES = ['north', 'south'];
 
@@ -128,6 +128,16 @@ async function expectFourCardsToFit(page: Page): Promise<void> {
 const patients = (oldest: number): string =>
   ['age,pulse,returned', ...Array.from({ length: 200 }, (_, n) => oldest - ((n * 7) % 50)).map((age, n) => `${age},${60 + ((n * 13) % 40)},${age > 55 ? 'yes' : 'no'}`), ''].join('\n');
 
+// The ending asks for a test first, and then offers the export.
+async function followEnding(page: Page, lead: Machine): Promise<void> {
+  await page.goto(sessionPath(sql("SELECT id FROM federated.sessions WHERE kind = 'training'")));
+  lead.write('test.csv', patients(85));
+  await lead.run(await copy(page, 'To test version 3 on a file with the expected answers'));
+  await page.reload();
+  await expect(page.getByTestId('creator-test')).toContainText("On the creator's test");
+  await lead.run(await copy(page, 'To export version 3'));
+}
+
 test('on a desktop, a creator trains on the tables of two sites', async ({ page, machine }) => {
   sql('ALTER SYSTEM SET federated.owner_invites = on'); // as federated-setup does
   sql('SELECT pg_reload_conf()');
@@ -170,6 +180,7 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
     await lead.run(await copy(page, 'Export an SQL function that predicts in PostgreSQL'));
     expect(readFileSync(path.join(lead.home, 'returns-3.sql'), 'utf8')).toContain('FUNCTION');
     await validate(page);
+    await followEnding(page, lead);
   } finally {
     sql('ALTER SYSTEM RESET federated.owner_invites');
     sql('SELECT pg_reload_conf()');
@@ -207,6 +218,13 @@ test('a regression leads with the odds ratios that are adjusted for site', async
   await expectGoodLooks(page, 'regression');
   const file = await downloaded(page, panel.getByRole('button', { name: 'Save the coefficients as CSV' }));
   expect(file.bytes.toString()).toMatch(/,adjusted_ratio,.*,4\.515/s);
+  await lead.run(await copy(page, 'To see the coefficients of version \\d+'));
+  expect(lead.output).toMatch(/dose.*4\.5/);
+
+  lead.write('new.csv', 'dose\n1\n');
+  await result(page).getByRole('link', { name: /Use this model|Model card/ }).click();
+  await expect(page.getByRole('heading', { name: 'Print the coefficients' })).toBeVisible();
+  for (const command of await page.locator('.uses > div > .command pre').allTextContents()) await lead.run(command);
 });
 
 test('a creator protects each patient', async ({ page, machine }) => {

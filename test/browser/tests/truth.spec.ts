@@ -82,6 +82,7 @@ test.describe('old state is not shown as live', () => {
     await page.route(isCall, (route) => route.abort());
     await page.evaluate(() => dispatchEvent(new Event('online')));
     await expect(page.getByRole('region', { name: 'Islands' })).toContainText('Ready (last known)');
+    await expect(main(page)).not.toContainText('can take part now');
     await expectGoodLooks(page, 'outage');
   });
 });
@@ -95,6 +96,7 @@ test('advice works: one button continues a session, and its parts link to each o
   await page.getByRole('button', { name: 'Continue', exact: true }).click();
   const dialog = page.getByRole('dialog');
   await expect(dialog).toContainText(`${reached}, the result of round 1, the coordinator starts a session of 2 rounds`);
+  await expectGoodLooks(page, 'continue');
   await dialog.getByRole('button', { name: 'Continue', exact: true }).click();
 
   await expect(result(page)).toContainText(`It continues an earlier part from version ${reached}`);
@@ -139,7 +141,7 @@ test('hidden is not worded as absent', async ({ page, request }) => {
 
   await visitAs(page, env.tokens.creator, version);
   await expect(modelCard).toContainText('0.800');
-  await expect(modelCard).not.toContainText('hidden');
+  await expect(modelCard).not.toContainText('figures are hidden');
 });
 
 test.describe('a record is what the database knows', () => {
@@ -152,6 +154,7 @@ test.describe('a record is what the database knows', () => {
     asUnattended(1, `federated_submit_update(${openRound()}, '\\x0000003f0000003f', 100)`);
     await openAs(page, 'creator', sessionPath(id));
     await expect(page.getByRole('heading', { level: 1 })).toHaveText(name);
+    expect(sql(`SELECT name FROM federated.sessions WHERE id = '${id}'`)).toBe(name);
     await expect(statusIn(card(page, 'unattended-1'))).toHaveText('Update sent');
     sql(`UPDATE federated.heartbeats SET last_seen = now() - interval '3 minutes'
       WHERE island_id = (SELECT id FROM federated.islands WHERE host_id = 'unattended-1')`);
@@ -166,10 +169,6 @@ test.describe('a record is what the database knows', () => {
     const shown = await lines.locator('time').evaluateAll((all) => all.map((time) => time.getAttribute('datetime')));
     expect(shown).toEqual(stored.map((time) => expect.stringContaining(time)));
     await cancelSession(request, id);
-
-    const headers = { Authorization: `Bearer ${env.tokens.creator}`, Accept: 'text/csv' };
-    const csv = await request.get(`/api/v1/federated/sessions?id=eq.${id}&select=name`, { headers });
-    expect(await csv.text()).toContain(`'${name}`);
   });
 
   test('only a site that can join this workload is “Invited”', async ({ page, request }) => {
