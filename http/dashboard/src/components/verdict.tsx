@@ -9,7 +9,7 @@ import { MetricWords } from './metric-words';
 
 function ScoreTables({ score }: { score: Score }) {
   return (
-    <div data-testid="score">
+    <div class="score" data-testid="score">
       {score.tables.map(({ title, header, rows }) => (
         <div key={title}>
           <p class="muted">{title}</p>
