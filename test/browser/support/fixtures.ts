@@ -26,8 +26,12 @@ async function watch(page: Page): Promise<string[]> {
   return problems;
 }
 
-// The config of the completed session that tests share. They must not change that session.
-export const SHARED = { base_version: '1', min_participants: 3, max_participants: 3, learning_rate: 0.125, price: { per_round: 2 }, hyperparameters: { seconds: 0 } };
+// The config of the completed session that tests share. They must not change that session. Its result always becomes
+// current, or its page would depend on how good the models of earlier tests are.
+export const SHARED = {
+  base_version: '1', min_participants: 3, max_participants: 3, learning_rate: 0.125, make_current: 'always',
+  price: { per_round: 2 }, hyperparameters: { seconds: 0 },
+};
 
 export const test = base.extend<{ watched: void }, { finished: SessionDocument }>({
   finished: [
