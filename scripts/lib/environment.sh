@@ -3,6 +3,22 @@
 
 environments=${XDG_CACHE_HOME:-$HOME/.cache}/federated/python
 
+# find_python: prints the interpreter for the virtual environments: the version in .python-version, or else a newer one.
+# Debian's is too old for the package.
+find_python() {
+	local version candidate
+	version=$(<"$top/.python-version")
+	while read -r candidate; do
+		# A shim of pyenv chooses its version by the directory, and the servers' user cannot follow a link into a home.
+		env -C "$top" "$candidate" -c '
+import os, sys
+sys.exit(sys.version_info < tuple(map(int, sys.argv[1].split("."))) or print(os.path.realpath(sys.executable)))
+' "$version" 2>/dev/null && return
+	done < <(type -ap "python$version" python3)
+	find_program "python=$version" python3 | grep . ||
+		die "found no Python $version or later. Put one on the PATH, or install micromamba"
+}
+
 # package_requirements: what the package in python/ and its tests need.
 package_requirements() {
 	/usr/bin/python3 -c '
@@ -32,12 +48,13 @@ add_test_hooks() {
 	PTH
 }
 
-# newest_pip ARGUMENT...: runs this month's pip, which needs half the CPU time of Debian 12's.
+# newest_pip ARGUMENT...: runs this month's pip, so that an environment needs none of its own at first.
 newest_pip() {
-	local dir
-	dir=$environments/pip-$(/usr/bin/python3 --version | tr -dc 0-9.)-$(date +%Y-%m)
+	local dir python
+	python=$(find_python) || return
+	dir=$environments/pip-$("$python" --version | tr -dc 0-9.)-$(date +%Y-%m)
 	if [ ! -e "$dir/complete" ]; then
-		/usr/bin/python3 -m venv --clear "$dir" && "$dir/bin/pip" install --quiet --upgrade pip || return
+		"$python" -m venv --clear "$dir" && "$dir/bin/pip" install --quiet --upgrade pip || return
 		touch "$dir/complete"
 	fi
 	"$dir/bin/pip" "$@"
@@ -59,8 +76,9 @@ install_cpu_torch() {
 
 # make_torch_venv DIR: makes a virtual environment with PyTorch.
 make_torch_venv() {
-	local requirements=$top/examples/digits/requirements-torch.txt
-	/usr/bin/python3 -m venv "$1"
+	local requirements=$top/examples/digits/requirements-torch.txt python
+	python=$(find_python) || exit
+	"$python" -m venv "$1"
 	install_cpu_torch "$requirements" "$1/bin/pip"
 	"$1/bin/pip" install --quiet --requirement "$requirements" 2>"$1/pip.log" || {
 		tail -n 20 "$1/pip.log" >&2
@@ -68,10 +86,10 @@ make_torch_venv() {
 	}
 }
 
-# make_environment DIR < REQUIREMENTS
+# make_environment DIR PYTHON < REQUIREMENTS
 make_environment() {
 	rm -rf "$1"
-	/usr/bin/python3 -m venv --without-pip "$1"
+	"$2" -m venv --without-pip "$1"
 	{ cat && echo pip; } >"$1/requirements.txt"
 	PIP_COMPILE=no install_cpu_torch "$1/requirements.txt" newest_pip --python "$1/bin/python"
 	newest_pip --python "$1/bin/python" install --quiet --no-compile -r "$1/requirements.txt" 2>"$1/pip.log" || {
@@ -84,13 +102,14 @@ make_environment() {
 # find_environment < REQUIREMENTS: prints the folder of an environment that has them. Other requirements make another one,
 # and so does another month, as most of them name no version. Those that no run has used for a month go.
 find_environment() {
-	local requirements dir
+	local requirements dir python
 	requirements=$(cat)
-	dir=$environments/$(printf '%s\n' "$requirements" "$(/usr/bin/python3 --version)" "$(date +%Y-%m)" | sha256sum | cut -c 1-16)
+	python=$(find_python) || return
+	dir=$environments/$(printf '%s\n' "$requirements" "$("$python" --version)" "$(date +%Y-%m)" | sha256sum | cut -c 1-16)
 	mkdir -p "$environments"
 	(
 		flock 9
-		[ -e "$dir/complete" ] || make_environment "$dir" <<<"$requirements"
+		[ -e "$dir/complete" ] || make_environment "$dir" "$python" <<<"$requirements"
 		add_test_hooks "$dir"
 		touch "$dir"
 		find "$environments" -mindepth 1 -maxdepth 1 -mtime +30 -exec rm -rf {} +
@@ -106,7 +125,7 @@ find_package_environment() {
 # find_program PACKAGE [NAME]: prints a program of conda-forge, in an environment of its own that later runs use again.
 # Nothing without micromamba.
 find_program() {
-	local dir=${environments%/*}/programs/$1 name=${2:-$1}
+	local dir=${environments%/*}/programs/${1/=/-} name=${2:-$1}
 	command -v micromamba >/dev/null || return 0
 	mkdir -p "${dir%/*}"
 	(

@@ -19,7 +19,7 @@ keep_environment() {
 
 # install_package DIR: an environment with the package as people install it, from a source distribution, and what is kept.
 install_package() {
-	/usr/bin/python3 -m venv --without-pip "$1"
+	"$kept/bin/python" -m venv --without-pip "$1"
 	add_test_hooks "$1"
 	"$kept/bin/python" -c 'import site; print(site.getsitepackages()[0])' >"$(echo "$1"/lib/python*/site-packages)/kept.pth"
 	(cd "$top/python" && "$kept/bin/python" -m hatchling build -t sdist -d "$1/dist")
