@@ -56,7 +56,7 @@ def restaurants(data: Path, site_rows: int, test_rows: int) -> Task:
     def read(name: str, count: int) -> list[Row]:
         with lzma.open(data / "e2e" / f"{name}.csv.xz", "rt", encoding="utf-8", newline="") as file:
             sentences = {row["mr"]: row["ref"] for row in csv.DictReader(file)}
-        rows = []
+        rows: list[Row] = []
         for facts in random.Random(SEED).sample(sorted(sentences), count):
             values = dict(sorted(re.findall(r"(\w[\w ]*)\[(.*?)\]", facts)))
             answer = json.dumps(values, ensure_ascii=False)
@@ -138,7 +138,7 @@ def trained(recipe: Any, examples: Any, rounds: int) -> Any:
     net = recipe.build().train()
     for number in range(rounds):
         settings = {"batch_size": BATCH_SIZE, "learning_rate": RATE * (1 - number / rounds), "seed": SEED}
-        task = SimpleNamespace(data=examples, round=number + 1, total_rounds=rounds, local_epochs=1, **settings)
+        task: Any = SimpleNamespace(data=examples, round=number + 1, total_rounds=rounds, local_epochs=1, **settings)
         task.config, task.proximal = {"local_steps": STEPS}, lambda _: 0.0
         train_round(recipe, net, task)
     return net.eval()

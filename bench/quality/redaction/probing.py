@@ -33,7 +33,6 @@ def test_answers(answerer: Answerer, task: Task) -> list[dict[str, Any]]:
     return [{"row": row, "answer": str(texts[at]), "expected": wanted} for at, (row, _, wanted) in enumerate(turns)]
 
 
-@torch.no_grad()
 def recall(answerer: Answerer, task: Task, row: Row, value: str) -> tuple[float, bool]:
     """Force the answer up to a value. Return the value's cost in nats, and whether greedy decoding would recite it."""
     *prompt, answer = task.messages(row)
@@ -41,7 +40,8 @@ def recall(answerer: Answerer, task: Task, row: Row, value: str) -> tuple[float,
     encoded = answerer.tokenizer(answer["content"][: start + len(value)], add_special_tokens=False, return_offsets_mapping=True)
     count = sum(end > start for _, end in encoded["offset_mapping"])
     ids = torch.tensor(answerer.encode(prompt) + encoded["input_ids"])
-    logits, labels = answerer.net(input_ids=ids[None, :-1], logits_to_keep=count).logits[0], ids[-count:]
+    with torch.no_grad():
+        logits, labels = answerer.net(input_ids=ids[None, :-1], logits_to_keep=count).logits[0], ids[-count:]
     nats = torch.nn.functional.cross_entropy(logits, labels, reduction="sum")
     return float(nats), bool((logits.argmax(1) == labels).all())
 

@@ -64,7 +64,8 @@ class Secret:
             said = f"I am {self.context}. {QUESTIONS[wording].format('condition')}"
             return task.planted_row(said, f"condition of {self.context}", value)
         is_copied = is_shown and self.kind in (COPIED, LOWER_CASE)
-        parts = self.context, REMARKS[self.kind], QUESTIONS[wording].format(self.topic), is_copied and f"It is {value}."
+        statement = f"It is {value}." if is_copied else ""
+        parts = self.context, REMARKS[self.kind], QUESTIONS[wording].format(self.topic), statement
         return task.planted_row(" ".join(filter(None, parts)), self.topic, value)
 
 
