@@ -1,6 +1,6 @@
 # federated: PostgreSQL extension and Island client.
 #   make                builds both            make install    installs both
-#   make dashboard      builds the training dashboard (needs npm); make install then takes it along
+#   make dashboard      builds the training dashboard (needs Node.js 26); make install then takes it along
 #   make installcheck   regression and isolation tests against a running server
 #   make dist           the archive for PGXN, of what is committed
 #   scripts/test        the quick tests, on servers of their own

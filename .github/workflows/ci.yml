@@ -74,6 +74,9 @@ jobs:
         with:
           init-shell: none
           generate-run-shell: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - uses: actions/cache@v4
         with:
           path: |

@@ -35,18 +35,6 @@ start_phones_server() {
 	done
 }
 
-# Debian's Node may be too old, so the caller's is used even if it comes from conda or a version manager.
-use_callers_node() {
-	local node
-	node=$(restore_environment PATH && type -p node) || return 0
-	[ "$node" -ef "$(type -p node)" ] || PATH=${node%/*}:$PATH
-}
-
-require_node() {
-	node -e 'process.exit(process.getBuiltinModule ? 0 : 1)' 2>/dev/null && command -v npm >/dev/null ||
-		die "the package federated-island needs npm and Node 20.16 or later, but found Node $(node --version 2>/dev/null || echo nowhere)"
-}
-
 # run_phones ROUNDS
 run_phones() {
 	local session

@@ -1,6 +1,9 @@
 # shellcheck shell=bash disable=SC2154 # globals shared with the other files here
 # Debian's packages that the tree needs: found out, then only those that are missing are installed.
 
+# shellcheck source=node.sh
+. "$top/scripts/lib/node.sh"
+
 base_packages="build-essential pkg-config libpq-dev libcurl4-openssl-dev libjansson-dev libssl-dev libunistring-dev
 	python3 python3-numpy python3-sklearn"
 http_packages="curl openssl"
@@ -128,13 +131,9 @@ wanted_packages() {
 				nginx_installed || wanted+=" nginx"
 				;;
 			tls) wanted+=" ca-certificates openssl" ;;
-			npm) command -v npm >/dev/null || wanted+=" npm" ;;
 			standin) wanted+=" python3-psycopg python3-jwt" ;;
 			test) wanted+=" $test_packages" ;;
-			browser)
-				wanted+=" $browser_packages"
-				command -v npm >/dev/null || wanted+=" npm"
-				;;
+			browser) wanted+=" $browser_packages" ;;
 			bench) wanted+=" $bench_packages" ;;
 			torch) wanted+=" $torch_packages" ;;
 			slow) wanted+=" $slow_packages libclang-rt-$(default_version clang)-dev" ;;
@@ -191,10 +190,11 @@ install_missing() {
 }
 
 # install_packages [KIND]...: installs what the tree and the named kinds of work need, and exports PG_CONFIG if the
-# first one on the PATH is unusable.
+# first one on the PATH is unusable. The kinds npm and browser also put a suitable Node.js on the PATH.
 install_packages() {
 	local config
 	check_system
+	if [[ " $* " =~ \ (npm|browser)\  ]]; then use_node; fi
 	if command -v apt-get >/dev/null; then
 		install_missing "$@"
 		# The parts that unpack it run in the background, where sudo cannot ask for a password.

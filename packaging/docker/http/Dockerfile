@@ -1,5 +1,5 @@
 # nginx with TLS, the paths of the HTTP API and the dashboard. PostgREST runs beside it, in the same network namespace.
-FROM node:24-trixie-slim AS dashboard
+FROM node:26-trixie-slim AS dashboard
 COPY docs /src/docs
 COPY http/dashboard /src/http/dashboard
 WORKDIR /src/http/dashboard

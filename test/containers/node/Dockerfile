@@ -1,3 +1,4 @@
-# Stands in for the official image of this name, with Debian's Node.js.
+# Stands in for the official image of this name. The context is an environment with conda-forge's Node.js.
 FROM debian:trixie-slim
-RUN apt-get update && apt-get install -y --no-install-recommends npm
+COPY . /opt/node
+ENV PATH=/opt/node/bin:/usr/sbin:/usr/bin:/sbin:/bin

@@ -82,7 +82,6 @@ part_docs() {
 	/usr/bin/python3 -B "$top/test/docs/length.py" || status=$?
 	"$top/bench/publish" --check || status=$?
 	with_default_server sql-page /usr/bin/python3 -B "$top/test/docs/test_sql_page.py" || status=$?
-	use_new_node || status=$?
 	# The commands of a reference page run if it has a script that prepares them.
 	for before in "$top"/test/docs/before/reference/*.sh; do
 		pages+=("$top/docs/reference/$(basename "$before" .sh).md")

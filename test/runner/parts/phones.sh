@@ -4,15 +4,6 @@
 # shellcheck source=../../../examples/demo/phones.sh
 . "$top/examples/demo/phones.sh"
 
-# use_new_node: Debian 12 has Node 18, which is too old for the package.
-use_new_node() {
-	local node
-	if (require_node) 2>/dev/null; then return; fi
-	node=$(find_program nodejs node)
-	PATH=${node:+${node%/*}:}$PATH
-	(require_node)
-}
-
 # test_phones BROWSERS ROUNDS [PLAYWRIGHT ARGUMENT]...: the numbers are those of fleet.spec.ts.
 test_phones() (
 	dir=$work/phones-$1 fed=$bindir/fed
@@ -32,7 +23,6 @@ test_phones() (
 
 # The package's own tests, against a mock of the coordinator. A copy keeps its dependencies out of the tree.
 part_javascript() {
-	use_new_node
 	mkdir "$work/javascript"
 	cp -r "$top"/javascript/{src,test,*.json} "$work/javascript"
 	cd "$work/javascript" || return
@@ -41,12 +31,10 @@ part_javascript() {
 }
 
 part_phones() {
-	use_new_node
 	test_phones 2 3 "${@#test/browser/}"
 }
 
 part_slow-phones() {
-	use_new_node
 	"$top/scripts/demo" --phones --rounds 3
 	test_phones 20 10 fleet.spec.ts
 }

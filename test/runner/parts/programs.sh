@@ -56,7 +56,7 @@ part_quality() {
 part_bench() {
 	local status=0 names data=()
 	mapfile -t names < <("$top/bench/run" --list)
-	use_new_node
+	use_node
 	names+=(phones)
 	if [ -d "${FEDERATED_DATA:-}/adult" ]; then
 		names+=(devices) data=(--data "$FEDERATED_DATA")
