@@ -43,7 +43,7 @@ export class Island {
     if (!(this.pollSeconds > 0 && this.pollSeconds <= 86400)) {
       throw new UsageError(`option "pollSeconds" must be above 0 and at most 86400, but is ${this.pollSeconds}`);
     }
-    if (!globalThis.crypto?.subtle) throw new UsageError('Web Crypto is missing. Serve the page over HTTPS, or use Node 20.16 or later');
+    if (!globalThis.crypto?.subtle) throw new UsageError('Web Crypto is missing. Serve the page over HTTPS');
     this.url = rpcUrl(options.url);
     this.credentials = new Credentials(options.token, options.workload);
     this.store = options.store ?? defaultStore();

@@ -23,7 +23,8 @@ export function readRequest(text: string): SessionRequest {
   try {
     value = parseJson(text);
   } catch (error) {
-    throw new Error(`This file is not valid JSON: ${error instanceof Error ? error.message : String(error)}`);
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new Error(`This file is not valid JSON: ${reason}`, { cause: error });
   }
   if (!isObject(value)) throw new Error('The settings file must contain a JSON object.');
   return isObject(value.config) ? (value as unknown as SessionRequest) : { config: value };

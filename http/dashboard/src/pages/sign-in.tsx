@@ -14,7 +14,7 @@ async function check(text: string): Promise<void> {
     await tryToken(who.token);
   } catch (error) {
     if (error instanceof ApiError && error.status === 403) {
-      throw new Error(`The token is valid, but its role "${who.role}" cannot use the dashboard.`);
+      throw new Error(`The token is valid, but its role "${who.role}" cannot use the dashboard.`, { cause: error });
     }
     throw error;
   }
