@@ -103,6 +103,17 @@ def test_a_base_without_safetensors_gets_advice(base):
         bases.describe(str(base))
 
 
+def test_a_huge_timeout_of_the_hub_is_capped(base, monkeypatch):
+    def download(*_, **__):
+        # The timer counts milliseconds in 32 bits.
+        assert 1000 * huggingface_hub.constants.HF_HUB_ETAG_TIMEOUT < 2**31
+        return base
+
+    monkeypatch.setattr(huggingface_hub.constants, "HF_HUB_ETAG_TIMEOUT", 1_500_000_000)
+    monkeypatch.setattr(huggingface_hub, "snapshot_download", download)
+    assert bases.describe("maker/model")["files"]
+
+
 def test_a_gated_base_says_how_to_get_access(monkeypatch):
     def refuse(*_, **__):
         raise GatedRepoError.__new__(GatedRepoError)

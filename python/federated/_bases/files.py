@@ -26,6 +26,7 @@ FILES: dict[str, Any] = {
     "ignore_patterns": ["[!1]*/*"],
 }
 
+MAX_HUB_TIMEOUT = 24 * 3600
 COMMIT = re.compile(r"[0-9a-f]{40}")
 # The YAML front matter of a model card.
 HEADER = re.compile(r"\s*---\n(.*?)\n---(\n|$)", re.DOTALL)
@@ -82,9 +83,11 @@ def place(name: str, revision: str | None) -> Path:
 
 
 def download(name: str, revision: str | None) -> Path:
-    from huggingface_hub import snapshot_download
+    from huggingface_hub import constants, snapshot_download
     from huggingface_hub.errors import GatedRepoError, HfHubHTTPError, HFValidationError, LocalEntryNotFoundError
 
+    # Behind a mirror this variable can be set to decades, which overflows the timer of the Hub's HTTP client.
+    constants.HF_HUB_ETAG_TIMEOUT = min(constants.HF_HUB_ETAG_TIMEOUT, MAX_HUB_TIMEOUT)
     try:
         return Path(snapshot_download(name, revision=revision, **FILES))
     except (HfHubHTTPError, HFValidationError, LocalEntryNotFoundError, OSError) as error:
