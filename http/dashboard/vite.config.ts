@@ -1,5 +1,5 @@
 import { defineConfig } from 'vite';
-import { manual } from './manual';
+import { manual } from './manual.ts';
 
 export default defineConfig({
   base: './', // another web server may have put it below a path of its own
