@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Compare algorithms on ten Islands with non-IID digits, and Byzantine-robust aggregation under attack.
 
 `compare.py drift` trains with each algorithm and prints the accuracy on held-out images round by

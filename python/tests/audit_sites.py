@@ -66,7 +66,7 @@ class Session:
     reason: str | None
     first_step: dict | None
     version: int | None
-    parent: "Session | None"
+    parent: Session | None
     card: str | None = None
     guarantee: dict | None = None
     # The coordinator's ledger of participant-level and local noise.

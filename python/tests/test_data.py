@@ -181,7 +181,7 @@ def test_what_is_no_data(tmp_path: Path) -> None:
     for text, message in (
         ("", "has no data"),
         ('{"a": 1}\n{"a"', "line 2: Expecting ':' delimiter: column 5$"),
-        ('[\n{"a": 1},\n]', "line 3 column 1|line 2 column 9"),  # Python 3.13 points at the comma.
+        ('[\n{"a": 1},\n]', "line 2 column 9"),
         ("// exported\n{}", "is not valid JSON"),
         ("[1]", "must be an object"),
         ("1", "must be an object"),

@@ -74,9 +74,7 @@ def assert_trains_as(expected, recipe, net, talks, tolerance=1e-4):
 
 
 def enable_checkpointing(net):
-    base = transformer_of(net)
-    enable = getattr(base, "activation_checkpointing_enable", None) or base.gradient_checkpointing_enable
-    enable({"use_reentrant": False})
+    transformer_of(net).activation_checkpointing_enable({"use_reentrant": False})
 
 
 def input_shapes(net):

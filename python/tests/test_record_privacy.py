@@ -121,9 +121,7 @@ def test_chat_gradients_are_exact_under_checkpointing(tmp_path):
     expected = sum(1e-3 * gradient / gradient.norm() for gradient in gradients)
     recipe.prepare(net, talks)
     base = transformer_of(net)
-    (getattr(base, "activation_checkpointing_enable", None) or base.gradient_checkpointing_enable)(
-        {"use_reentrant": False}
-    )
+    base.activation_checkpointing_enable({"use_reentrant": False})
     assert torch.allclose(flat(clipped_sum(recipe, net, units, 1e-3, recipe.is_rowwise)), expected, atol=1e-7)
 
 

@@ -3,7 +3,7 @@
 import json
 import random
 from datetime import date
-from enum import Enum
+from enum import StrEnum
 from typing import Annotated, Literal
 
 import jsonschema
@@ -27,7 +27,7 @@ from federated.errors import FederatedError
 Verbatim = Annotated[str, Field(json_schema_extra={"format": "verbatim"})]
 
 
-class Room(str, Enum):
+class Room(StrEnum):
     single = "single"
     double = "double"
 
@@ -54,7 +54,7 @@ class Booking(BaseModel):
     day: date | None
     items: list[Item]
     payment: Annotated[Card | Cash, Field(discriminator="kind")] | None = None
-    parts: list["Booking"] = []
+    parts: list[Booking] = []
 
 
 # What zod-to-json-schema writes for an object with a tuple, a reused type, a union of literals and a record.
@@ -354,7 +354,7 @@ class Report(BaseModel):
     planned: Dose
     own: Annotated[Dose, PERSONAL]
     stock: Annotated[dict[str, str], NOT_PERSONAL]
-    earlier: list["Report"]
+    earlier: list[Report]
 
 
 def with_field(field, **definitions):

@@ -53,7 +53,7 @@ parts_table() {
 		slow-tap   | slow  | installed http         |                              | the long forms of the TAP tests
 		slow-phones | slow | installed http browser |                              | scripts/demo --phones, and a session of twenty browsers and two fed Islands
 		slow-chaos | slow  | installed http         |                              | a soak test with new random faults
-		examples   | slow  | installed torch        |                              | the Python package's examples, models from the Hub, servers for users who are not root, the oldest supported Flower
+		examples   | slow  | installed torch        |                              | the Python package's examples, models from the Hub, servers for users who are not root
 		families   | slow  | installed torch        |                              | every supported language model
 		studies    | slow  | installed torch        |                              | all other slow tests of the Python package: null simulations, worked examples
 		oldest     | slow  | installed torch        |                              | the recipes with each library at the lower bound that the Python package declares

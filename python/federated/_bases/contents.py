@@ -39,7 +39,7 @@ def json_object(path: Path) -> dict[str, Any]:
     """Return a file's JSON object, or an empty one. Loading the model reports a damaged file."""
     try:
         return dict(json.loads(path.read_bytes()))
-    except (OSError, TypeError, ValueError):
+    except OSError, TypeError, ValueError:
         return {}
 
 

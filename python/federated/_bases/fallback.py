@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from .loading import device, leave_gpu, may_leave_gpu
 from .memory import free_memory, is_out_of_memory
 
-T = TypeVar("T")
 
-
-def with_cpu_fallback(kind: str, compute: Callable[[], T], move: Callable[[], object] = lambda: None) -> T:
+def with_cpu_fallback[T](kind: str, compute: Callable[[], T], move: Callable[[], object] = lambda: None) -> T:
     """Return `compute()`. If the device of this kind is too small, call `move()` and repeat it on the CPU."""
     try:
         return compute()

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from contextlib import nullcontext, suppress
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, SupportsIndex, TypeVar
+from typing import Any, SupportsIndex
 
 from .._bases import Base, base_of, load_tokenizer, terms
 from .._bases.files import with_other_files
@@ -28,8 +28,6 @@ from .._workload.training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 from .base_transfer.download import download_base, is_missing
 from .connections.coordinator import Coordinator
-
-M = TypeVar("M")
 
 # This key marks held-out metrics as the scores of a test file, which nothing replaces unasked.
 TEST_ROWS = "creator_test_rows"
@@ -84,7 +82,7 @@ class Version:
             )
         self._way.fed("model", "export", self.workload, str(path), "--version", str(self.number))
 
-    def load(self, model: M) -> M:
+    def load[M](self, model: M) -> M:
         """Load the weights into a model in place, and return the model.
 
         Args:

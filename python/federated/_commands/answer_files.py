@@ -103,7 +103,7 @@ def refuse_other_format(out: Path, form: str | None) -> None:
     """Refuse a name that promises a format that is not written. With a format, the user has chosen the content."""
     suffix = out.suffix.lower()
     # A new table has only Python's own types, so the result is the same on all machines.
-    kind, compression = mimetypes.MimeTypes().guess_type(f"answers{suffix}")
+    kind, compression = mimetypes.MimeTypes().guess_file_type(f"answers{suffix}")
     is_other = compression or suffix in OTHER_TABLES or (kind is not None and kind not in TEXT_TYPES)
     if suffix not in TYPED_LIBRARIES and (suffix in WORKBOOKS or (is_other and not form)):
         raise FederatedError(f'"{out}" cannot be written in that format; use .xlsx, .parquet, .jsonl or .csv')

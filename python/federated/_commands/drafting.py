@@ -13,7 +13,7 @@ import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from .._read import Question
 from .._read.copies import restrict_copy
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from ..recipes.chat.schema_draft import SchemaOffer
     from ..recipes.table.draft import Draft
 
-T = TypeVar("T")
 VISIBLE = (
     "Invited sites will see this description, including its ranges, means and class names, but not the sample file."
 )
@@ -121,7 +120,7 @@ def file_answers(args: argparse.Namespace, path: Path) -> dict[str, str]:
     return {**dict(answer.partition("=")[::2] for answer in args.answer), **args.asked.get(path, {})}
 
 
-def on_sample(args: argparse.Namespace, read: Callable[[DraftSample], T]) -> T:
+def on_sample[T](args: argparse.Namespace, read: Callable[[DraftSample], T]) -> T:
     """Read the sample, and ask about each ambiguity. `args.asked` keeps the answers, so that none is asked twice."""
     while True:
         try:
@@ -130,7 +129,7 @@ def on_sample(args: argparse.Namespace, read: Callable[[DraftSample], T]) -> T:
             settle(question, args.asked.setdefault(args.like, {}))
 
 
-def with_drafter(args: argparse.Namespace, step: Callable[[Drafter], T]) -> T:
+def with_drafter[T](args: argparse.Namespace, step: Callable[[Drafter], T]) -> T:
     has_epsilon = args.epsilon is not None
     return on_sample(args, lambda sample: step(Drafter(args.recipe, sample, args.base, args.revision, has_epsilon)))
 
@@ -313,7 +312,7 @@ def is_confirmed(args: argparse.Namespace) -> bool:
     return not sys.stdin.isatty() or args.yes or prompt("Create the workload? [y/N] ").strip().lower()[:1] == "y"
 
 
-def answering(answers: Mapping[str, str], read_sample: Callable[[dict[str, str]], T]) -> T:
+def answering[T](answers: Mapping[str, str], read_sample: Callable[[dict[str, str]], T]) -> T:
     """Read a file, asking the user about each ambiguity until it can be read."""
     answers = dict(answers)
     while True:

@@ -6,7 +6,7 @@ import argparse
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -181,7 +181,7 @@ def command(arguments: list[str]) -> int:
     message = f"{name} was exported to {args.folder}"
     if args.json:
         # The same keys as without --as.
-        now = datetime.now(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         print_json(time=now, level="info", event="exported", message=message)
     else:
         print_wrapped(message, advice)

@@ -146,7 +146,7 @@ def is_elsewhere(file: Path, trial: TrialCoordinator) -> bool:
         other = conninfo_to_dict(json.loads(file.read_text())["dsn"])
     except FileNotFoundError:
         return False
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return True
     return other["host"] != str(trial.socket) and Path(str(other["host"]), f".s.PGSQL.{other['port']}").exists()
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol, Self
 
 import numpy as np
 
@@ -19,20 +19,18 @@ from .verdict import ALONE, FEDERATED, ROLES, TUNED, Gain, Gains, headline, over
 
 BASE, POOLED = "base model", "all data pooled"
 ALL_SITES = "all sites"
-Rows = TypeVar("Rows", bound="RowResults")
-Scored = TypeVar("Scored", contravariant=True)
 
 
 class RowResults(Protocol):
     """Holds one model's result for each row, such as its losses or its answers."""
 
-    def take(self: Rows, rows: Array) -> Rows: ...
+    def take(self, rows: Array) -> Self: ...
 
     @classmethod
-    def joined(cls: type[Rows], parts: Sequence[Rows]) -> Rows: ...
+    def joined(cls, parts: Sequence[Self]) -> Self: ...
 
 
-class Scorer(Protocol[Scored]):
+class Scorer[Scored](Protocol):
     """Turns results into figures and tests. `groups` numbers each row's person, who counts as one observation."""
 
     def figures(self, model: Scored, groups: Array) -> Figures:
@@ -42,7 +40,7 @@ class Scorer(Protocol[Scored]):
         """Test one of the models against training alone."""
 
 
-class RankingScorer(Scorer[Scored], Protocol[Scored]):
+class RankingScorer[Scored](Scorer[Scored], Protocol):
     def lead(self, model: Scored, rival: Scored, groups: Array) -> Figures:
         """Return by how much a model is better than any rival, in each metric."""
 
@@ -65,7 +63,7 @@ class ComparisonResult:
 UNTESTED = ComparisonResult(0, 0, {}, {})
 
 
-def compare(scorer: Scorer[Rows], models: Mapping[str, Rows], groups: Array) -> ComparisonResult:
+def compare[Rows: RowResults](scorer: Scorer[Rows], models: Mapping[str, Rows], groups: Array) -> ComparisonResult:
     return ComparisonResult(
         rows=len(groups),
         groups=effective_groups(groups, np.ones(len(groups))),
@@ -113,7 +111,7 @@ class Evaluation:
         return headline(self.whole.gains, self.site_gains, evidence)
 
 
-class Scoreboard(Generic[Rows]):
+class Scoreboard[Rows: RowResults]:
     """Collects the models' results on the test rows of all sites, which follow each other in the order of `persons`."""
 
     def __init__(

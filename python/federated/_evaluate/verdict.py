@@ -38,7 +38,7 @@ class Gain:
 
 
 # The gain of the federated model, and that of the tuned one if there is one.
-Gains = Mapping[str, Gain]
+type Gains = Mapping[str, Gain]
 
 
 def direction(gain: Figure, scale: float = 0) -> int:

@@ -14,13 +14,12 @@ import threading
 import time
 import warnings
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from .._util import program
 from .._util.children import ends_with_this
 from ..errors import FederatedError
 
-T = TypeVar("T")
 # What a task has in addition once nobody wants it any more.
 TAKEN_BACK = "taken back"
 # It is ignored by default, so it does no harm if it arrives late.
@@ -73,7 +72,7 @@ class Interruptible:
         self.thread: int | None = None
         self.cancelled = self.can_wake = False
 
-    def run(self, function: Callable[[], T]) -> T:
+    def run[T](self, function: Callable[[], T]) -> T:
         handled = sys.exc_info()[1]
         try:
             with waking_on_signal() as self.can_wake:
@@ -84,7 +83,7 @@ class Interruptible:
                 raise stop from None
             raise
 
-    def run_cancellable(self, function: Callable[[], T]) -> T:
+    def run_cancellable[T](self, function: Callable[[], T]) -> T:
         with self.lock:
             self.thread, self.cancelled = threading.get_ident(), False
         try:

@@ -15,7 +15,7 @@ import tempfile
 from collections.abc import Callable, Mapping
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 import torch.distributed
@@ -26,8 +26,6 @@ from ..errors import ModelError
 from .conversation import TAKEN_BACK, Cancelled, Conversation
 from .models.model import Arrays
 from .worker import Worker, say
-
-T = TypeVar("T")
 
 INPUTS = ("FED_MODEL", "FED_TASK", "FED_CORRECTION")
 OUTPUTS = ("FED_UPDATE", "FED_RESULT")
@@ -48,14 +46,14 @@ class Ranks:
         self.group = torch.distributed.new_group(backend="gloo", timeout=IDLE_TIMEOUT)
         self.is_main = torch.distributed.get_rank() == 0
 
-    def broadcast(self, produce: Callable[[], T]) -> T:
+    def broadcast[T](self, produce: Callable[[], T]) -> T:
         """Call `produce` on rank 0, and return its result on every rank."""
         values: list[Any] = [produce() if self.is_main else None]
         torch.distributed.broadcast_object_list(values, src=0, group=self.group)
         value: T = values[0]
         return value
 
-    def gather(self, value: T) -> list[T]:
+    def gather[T](self, value: T) -> list[T]:
         """Return the values of all ranks, on every rank."""
         values = [value] * torch.distributed.get_world_size()
         torch.distributed.all_gather_object(values, value, group=self.group)

@@ -27,7 +27,7 @@ class Config(dict[str, Any]):
         return super().__getitem__(key)
 
     def get(self, key: str, default: Any = None) -> Any:
-        return self[key] if key in self else default  # noqa: SIM401 - this is get()
+        return self[key] if key in self else default
 
 
 class Task:
@@ -170,7 +170,7 @@ def number_of(name: object, value: Any, where: str) -> float:
     """Convert a metric to a float, or raise an error that names the metric and the function that returned it."""
     try:
         return number(value)
-    except (TypeError, ValueError, RuntimeError):
+    except TypeError, ValueError, RuntimeError:
         raise FederatedError(
             f'the metric "{name}" from {where}() must be a number, but got {value!r:.80}.'
             " Return only metrics, and train the model in place"

@@ -29,8 +29,8 @@ from .conversation import TAKEN_BACK, Cancelled, Conversation
 from .models.model import Arrays, Model, is_a, some
 from .task import Task, numbers
 
-Train = Callable[[Any, Task], Any]
-Evaluate = Callable[..., Any]
+type Train = Callable[[Any, Task], Any]
+type Evaluate = Callable[..., Any]
 
 
 def say(text: str) -> None:
@@ -43,7 +43,7 @@ def takes_task(function: Callable[..., Any]) -> bool:
     """Whether a function wants the task beside the model."""
     try:
         inspect.signature(function).bind(None, None)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
     return True
 

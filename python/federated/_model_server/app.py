@@ -47,7 +47,7 @@ async def read_object(request: Request, limit: int) -> dict[str, Any]:
     try:
         # A stalled client would otherwise keep its place among the requests, and delay a shutdown.
         body = await asyncio.wait_for(read_body(request, limit), BODY_SECONDS)
-    except asyncio.TimeoutError:
+    except TimeoutError:
         raise HttpError(408, f"the body has not arrived within {BODY_SECONDS} seconds") from None
     except ClientDisconnect:
         raise HttpError(*GONE) from None

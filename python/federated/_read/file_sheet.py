@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from pathlib import Path
-from typing import TypeVar
+from typing import Self
 
 from ..errors import FederatedError
 from .folders import as_on_disk, files_in
@@ -16,7 +16,6 @@ from .sheet import FileLine, Row, Sheet, text_of_cell
 
 FILE_COLUMNS = ("path", "file", "filename", "file name", "filepath", "file path")
 DRIVE = re.compile(r"[A-Za-z]:[\\/]")
-Self = TypeVar("Self", bound="FileSheet")
 
 
 @dataclass
@@ -36,7 +35,7 @@ class FileSheet(Sheet):
             self.paths[line] = path
 
     @classmethod
-    def of_folder(cls: type[Self], folder: Path, answers: Mapping[str, str], what: str) -> Self:
+    def of_folder(cls, folder: Path, answers: Mapping[str, str], what: str) -> Self:
         """List a folder's files. The outermost subfolder is the label, and the next one may identify a group."""
         sheet = cls(["path"], [], answers, found={"path": "path"}, is_folder=True)
         for number, path in enumerate(files_in(folder), 1):
@@ -54,7 +53,7 @@ class FileSheet(Sheet):
         return sheet
 
     @classmethod
-    def of_table(cls: type[Self], table: Sheet, column: str, folder: Path) -> Self:
+    def of_table(cls, table: Sheet, column: str, folder: Path) -> Self:
         """List the files that a column names, resolving relative paths against `folder`."""
         sheet = cls(**{**{one.name: getattr(table, one.name) for one in fields(Sheet)}, "rows": []})
         listings: dict[Path, dict[str, str]] = {}

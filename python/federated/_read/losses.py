@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from enum import Enum
+from enum import StrEnum
 
 from .cells import Array
 
 
-class Kind(str, Enum):
+class Kind(StrEnum):
     LEFT_OUT = "left out"
     UNKNOWN = "treated as missing"
     OUTSIDE = "clamped or out of range"

@@ -52,7 +52,7 @@ def available_memory() -> float:
         system, process = numbers_in(PROC / "meminfo"), numbers_in(PROC / "self/status")
         swap = 1024 * system["SwapFree"]
         bounds = [1024 * system["MemAvailable"] + swap, *(limit.free + swap for limit in memory_limits())]
-    except (OSError, KeyError):
+    except OSError, KeyError:
         return math.inf
     for kind, used in ((resource.RLIMIT_AS, "VmSize"), (resource.RLIMIT_DATA, "VmData")):
         if (limit := resource.getrlimit(kind)[0]) != resource.RLIM_INFINITY:

@@ -34,6 +34,6 @@ def load(file: Path, persons: int) -> Array | None:
     """Return the stored losses, or None if they are missing or damaged."""
     try:
         losses = np.array(json.loads(file.read_text()), float)
-    except (OSError, TypeError, ValueError):
+    except OSError, TypeError, ValueError:
         return None
     return losses if losses.shape == (persons,) else None

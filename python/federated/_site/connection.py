@@ -157,7 +157,7 @@ def verify_issuer(url: str, token: str) -> str | None:
         if error.exit_code == NO_CONNECTION:
             raise
         raise FederatedError(f"{url} {NOT_THE_SAME} ({error})") from None
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         raise FederatedError("this Island's token is damaged; ask for a new invitation") from None
     own_url, ca, mac = (str(proof.get(key) or "") if isinstance(proof, dict) else "" for key in ("url", "ca", "mac"))
     message = f"coordinator\n{nonce}\n{own_url}\n{ca}".encode(errors="replace")

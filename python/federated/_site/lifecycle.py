@@ -41,7 +41,7 @@ def join(url: str, code: str, request: Request) -> None:
     check_invited(site, stored, request)
     try:
         review = negotiate(site, stored, invitation, request)
-    except (KeyboardInterrupt, EOFError):
+    except KeyboardInterrupt, EOFError:
         print_wrapped(f"\n{NOT_JOINED}")
         raise
     if review is None:

@@ -244,7 +244,7 @@ class SiteReport:
             is_expected = Gate(site.settings).expects_secure_aggregation
             enrolled, own = set(keys.enrolled_keys(site, coordinator, workload)), site.members.public_keys()
             missing = len(keys.unverified(site, enrolled))
-        except (FederatedError, OSError, ValueError):
+        except FederatedError, OSError, ValueError:
             # The Island has not accepted the workload yet. Other lines report other causes.
             return
         declines = "It declines sessions with secure aggregation, because"

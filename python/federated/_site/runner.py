@@ -166,9 +166,9 @@ def tolerating_outage() -> Iterator[None]:
     try:
         yield
     # To fed, a refused password looks like any other failure to connect.
-    except (NeedsConsent, LoginRefused):
+    except NeedsConsent, LoginRefused:
         raise
-    except (FederatedError, OSError):
+    except FederatedError, OSError:
         pass
 
 

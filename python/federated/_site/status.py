@@ -5,14 +5,14 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
-from enum import Enum
+from enum import StrEnum
 from typing import Any
 
 from .folder import Folder, write_json
 from .settings import parse
 
 
-class State(str, Enum):
+class State(StrEnum):
     """An Island trains only from JOINED. Only its owner takes it out of LEFT."""
 
     JOINED = "joined"
@@ -94,7 +94,7 @@ class Status:
 def read_status(folder: Folder) -> Status:
     try:
         values = json.loads(folder.status.read_text())
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         values = {}
     status: Status = parse(Status, {**values, "state": State(values.get("state", "joined"))})
     return status

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 YEAR_SECONDS = 365 * 86400
 MAX_FOLDS = 20
 # Returns the sums that compare the task's model with the version of this number, if there are any.
-Score = Callable[[int], dict[str, float] | None]
+type Score = Callable[[int], dict[str, float] | None]
 
 
 def evaluations_this_year(folder: Folder) -> int:

@@ -32,7 +32,7 @@ def unmerged_recipe(folder: Path) -> Any:
 
     try:
         training = dict(json.loads((folder / UNMERGED).read_text()))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         training = {}
     # A folder must not make this process import a custom recipe.
     if not can_stay_unmerged(training):

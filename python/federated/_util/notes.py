@@ -53,6 +53,5 @@ def with_text(note: str, text: str) -> str:
 def aligned_rows(rows: Sequence[Sequence[str]], indent: str = "") -> list[str]:
     """Return a line for each row of cells, marked so that a narrow terminal divides the table between columns."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return [
-        coded(NoteCode.TABLE_ROW, indent + "  ".join(map(str.ljust, row, widths)).rstrip(), cells=row) for row in rows
-    ]
+    lines = (indent + "  ".join(map(str.ljust, row, widths, strict=True)).rstrip() for row in rows)
+    return [coded(NoteCode.TABLE_ROW, line, cells=row) for line, row in zip(lines, rows, strict=True)]

@@ -8,9 +8,7 @@ import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import TypeVar
 
-T = TypeVar("T")
 # A log gets its first line after this many seconds. The intervals then double, up to the maximum.
 LOG_SECONDS, MAX_LOG_SECONDS = 10.0, 300.0
 TERMINAL_SECONDS = 0.25
@@ -92,7 +90,7 @@ def repeating(show: Callable[[], None], is_log: bool) -> Iterator[None]:
         thread.join()
 
 
-def tracked(items: Collection[T], label: str, delay: float = 2) -> Iterator[T]:
+def tracked[T](items: Collection[T], label: str, delay: float = 2) -> Iterator[T]:
     """Yield the items, and show the share of them that is done."""
     with progress(label, len(items), delay=delay) as advance:
         for item in items:

@@ -33,7 +33,7 @@ def terminal_size(stream: TextIO) -> os.terminal_size | None:
         return None
     try:
         size = os.get_terminal_size(stream.fileno())
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         # The console of an IDE has no file descriptor.
         return DEFAULT_SIZE
     return size if size.columns >= MIN_WIDTH else DEFAULT_SIZE

@@ -49,7 +49,7 @@ def need_function(function: Any, name: str, *given: tuple[str, ...]) -> None:
         raise FederatedError(f"{name} must be a function with the signature {calls}, but got {function!r:.80}")
     try:
         signature = inspect.signature(function)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         # Some of those written in C do not say.
         return
     if not any(fits(signature, arguments) for arguments in given):
@@ -111,7 +111,7 @@ def checked_config(config: Mapping[str, Any]) -> dict[str, Any]:
         found[name] = plain(value)
         try:
             json.dumps(found[name], allow_nan=False)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise FederatedError(
                 f'config key "{name}" may contain only finite numbers, strings, lists and dicts, but got {value!r:.80}'
             ) from None

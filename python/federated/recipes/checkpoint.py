@@ -105,7 +105,7 @@ class Checkpoint:
             return
         try:
             position, values, optimizer_state = torch.load(file, map_location="cpu", weights_only=True)
-        except (OSError, RuntimeError, EOFError, ValueError, UnpicklingError):
+        except OSError, RuntimeError, EOFError, ValueError, UnpicklingError:
             return warn("the checkpoint cannot be read, so the round starts again")
         with torch.no_grad():
             for tensor, value in zip(self.tensors, values, strict=True):

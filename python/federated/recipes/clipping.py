@@ -11,7 +11,7 @@ from torch import Tensor, nn
 
 from .loop import Objective, backward
 
-Unit = Sequence[Any]
+type Unit = Sequence[Any]
 # The rows whose gradients are found in one pass. The norms take time that grows with the square of this.
 ROWS_AT_ONCE = 256
 WITHOUT_FLOAT64 = ("mps",)

@@ -70,7 +70,7 @@ def is_language_model(base: str, revision: str | None) -> bool:
     try:
         classes = json.loads((place(base, revision) / "config.json").read_text("utf-8"))["architectures"]
         return any(name.endswith(GENERATIVE_CLASSES) for name in classes)
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return True
 
 

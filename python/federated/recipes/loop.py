@@ -6,7 +6,7 @@ import math
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import accumulate, islice, takewhile
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 import numpy as np
 import torch
@@ -20,7 +20,6 @@ from .._util.progress import progress
 from .._util.text import say, warn
 from .checkpoint import Checkpoint
 
-T = TypeVar("T")
 # The share of a round's steps in which the learning rate rises. The optimizer starts anew in each round, and its first
 # steps are erratic.
 WARM_UP = 0.1
@@ -175,7 +174,7 @@ def token_costs(recipe: Objective, part: Sequence[Any]) -> Array:
     return np.asarray(computed_lengths(recipe, part) + recipe._memory_budget.answer_cost * weights_of(recipe, part))
 
 
-def within_memory(recipe: Objective, net: Any, examples: Any, compute: Callable[[], T]) -> T:
+def within_memory[T](recipe: Objective, net: Any, examples: Any, compute: Callable[[], T]) -> T:
     """Return `compute()`, repeating it with smaller micro-batches of these examples while it runs out of memory."""
     recipe._try_packing(net)
     while True:

@@ -159,14 +159,11 @@ def transformer_of(net: Any) -> Any:
 
 
 def set_checkpointing(base: Any, is_on: bool) -> None:
-    # The names changed within transformers 5.
     if is_on and not has_checkpointing(base):
-        enable = getattr(base, "activation_checkpointing_enable", None) or base.gradient_checkpointing_enable
-        enable({"use_reentrant": False})
+        base.activation_checkpointing_enable({"use_reentrant": False})
     elif not is_on and has_checkpointing(base):
-        (getattr(base, "activation_checkpointing_disable", None) or base.gradient_checkpointing_disable)()
+        base.activation_checkpointing_disable()
 
 
 def has_checkpointing(base: Any) -> bool:
-    name = "is_activation_checkpointing"
-    return bool(getattr(base, name if hasattr(base, name) else "is_gradient_checkpointing"))
+    return bool(base.is_activation_checkpointing)

@@ -96,7 +96,7 @@ def label_metrics(probabilities: Array, marks: Array) -> dict[str, float]:
 
 def multi_label_report(loss: float, probabilities: Array, labels: Array, names: list[str]) -> dict[str, Any]:
     """Return the metrics of each label, and their means over the labels that occur."""
-    by_label = list(map(label_metrics, probabilities.T, labels.T))
+    by_label = list(map(label_metrics, probabilities.T, labels.T, strict=True))
     majority = np.array([one["yes"] > one["no"] for one in by_label])
     metrics = {
         "loss": loss,

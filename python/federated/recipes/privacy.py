@@ -120,7 +120,7 @@ def frozen(parameters: Iterable[Tensor]) -> Iterator[None]:
 
 
 # For each session and split of the data: the sum of (sampling rate / noise multiplier)² over its steps.
-Paid = dict[tuple[str, int], float]
+type Paid = dict[tuple[str, int], float]
 
 
 def split_of(task: Task) -> tuple[str, int]:

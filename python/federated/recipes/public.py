@@ -137,7 +137,7 @@ class PublicExamples:
 
 
 # Reads the file, given the answers to questions about it.
-Reader = Callable[[dict[str, str]], PublicExamples]
+type Reader = Callable[[dict[str, str]], PublicExamples]
 
 
 def read_unattended(read: Reader, answers: Mapping[str, str]) -> PublicExamples:

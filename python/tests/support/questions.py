@@ -43,7 +43,7 @@ class GuideReader(ExitStack):
         self.answers = shown_answers(page)
         self.asked: set[str] = set()
 
-    def start(self, command: str, folder: str = ".", code: str = "") -> "GuideTerminal":
+    def start(self, command: str, folder: str = ".", code: str = "") -> GuideTerminal:
         terminal = GuideTerminal(command, folder, {**self.answers, CODE_PROMPT: code}, self.asked)
         self.callback(terminal.stop)
         return terminal

@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from forked import Forked
 
     from federated import Run
 
-T = TypeVar("T")
 # Seconds after which a test gives up. A test that passes never waits that long.
 PATIENCE = 600
 
 
-def until(
+def until[T](
     condition: Callable[[], T], is_alive: Callable[[], bool] = lambda: True, log: Callable[[], object] = str
 ) -> T:
     """Returns the first true value of `condition`. Fails with `log` once `is_alive` says that none can come."""

@@ -57,7 +57,8 @@ part_lint() {
 	mapfile -t python < <(scripts_of python3)
 	cd "$top" || return
 	scripts/check-versions || status=$?
-	scripts/check-wording || status=$?
+	# It parses the package, which Debian's Python cannot.
+	"$kept/bin/python" scripts/check-wording || status=$?
 	scripts/check-ci-coverage || status=$?
 	lint_workflows || status=$?
 	lint_new_files || status=$?

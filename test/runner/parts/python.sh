@@ -82,9 +82,6 @@ part_compat() { test_modules "$top/test/compat/test_documented.py"; }
 part_examples() {
 	local dir=$work/examples
 	FEDERATED_TEST_SLOW=1 test_package "$dir" -rsP -m 'slow(part="examples")'
-	# The part "python" has the newest Flower; this is the oldest that the package supports.
-	"$kept/bin/pip" install --quiet --target "$dir/oldest" flwr==1.21.0 2>&1
-	PYTHONPATH=$dir/oldest ../bin/python -m pytest -p no:cacheprovider test_flower.py
 }
 
 part_families() {

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 PAUSE_SECONDS = 0.3
 
@@ -19,7 +16,7 @@ class TransientError(Exception):
         self.error = error
 
 
-def with_retries(attempt: Callable[[], T], seconds: float) -> T:
+def with_retries[T](attempt: Callable[[], T], seconds: float) -> T:
     """Return the result of `attempt`. Repeat it for up to `seconds` after its first TransientError."""
     deadline = None
     while True:

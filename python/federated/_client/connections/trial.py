@@ -68,7 +68,7 @@ def speaks_postgres(host: str, port: int) -> bool:
         with socket.create_connection((host, port), timeout=5) as probe:
             probe.sendall(SSL_REQUEST)
             return probe.recv(1) in (b"S", b"N")
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False
 
 

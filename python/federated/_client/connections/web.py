@@ -224,7 +224,7 @@ def read_error(error: urllib.error.HTTPError) -> tuple[str | None, str]:
                 " administrator for a new token or, for a site, a new invitation to use with fed join."
             )
         return code, sentences(message, body.get("details"), hint)
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         place = error.headers.get("Location")
         return None, f"{error.url} returned HTTP status {error.code}" + (f", a redirect to {place}" if place else "")
 

@@ -44,7 +44,7 @@ def describe_machine() -> Machine:
     return Machine(
         system=f"{system}, {platform.machine()}",
         processor=model[1] if model else platform.machine(),
-        cores=len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1,
+        cores=os.process_cpu_count() or 1,
         instruction_sets=[name for name in INSTRUCTION_SETS if re.search(rf"\b{name}\b", cpu_info)],
         memory=total_memory(),
         gpus=nvidia_cards(),

@@ -23,7 +23,7 @@ from .measures import Measure, defined, mean_score, share
 from .texts import chrf, composed, f1, is_same_text, rouge_l, word_f1
 
 # An answer or None, and all references for its input. A row that cannot be read has neither.
-Case = tuple[str | None, Sequence[str]]
+type Case = tuple[str | None, Sequence[str]]
 
 
 def expected_value(text: str, kind: str | None, schema: str = "") -> Any:

@@ -27,7 +27,7 @@ MAX_PATH_LENGTH, MAX_VALUE_LENGTH = 26, 24
 MAX_SHOWN_CONFUSIONS, MAX_CONFUSION_LINES = 5, 2
 
 # The counts of each path, as --json has them.
-PathCounts = Mapping[str, Mapping[str, Any]]
+type PathCounts = Mapping[str, Mapping[str, Any]]
 # A path, and the expected and the given label as JSON.
 Confusion = tuple[str, str, str]
 

@@ -25,7 +25,7 @@ NOT_JSON = (ValueError, ArithmeticError, RecursionError)
 _PARSER = ContextVar[Callable[[str, str], Any]]("parser")
 
 # A field's value, with its type.
-Typed = tuple[type, Any]
+type Typed = tuple[type, Any]
 
 
 class Embedded(dict[str, Any]):

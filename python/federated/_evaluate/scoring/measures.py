@@ -16,7 +16,7 @@ from ..._util.statistics.intervals import MIN_AUC_CASES, auc_figure, figure, mea
 from ..._util.statistics.means import effective_groups, paired
 from ..._util.statistics.ranks import auc_influence
 
-Figure = dict[str, Any]
+type Figure = dict[str, Any]
 # Fewer groups cannot show how far their items are independent.
 MIN_GROUPS = 20
 # Sums of squares cannot overflow below this size.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import inspect
 import time
 import zlib
 from collections.abc import Collection, Iterable, Mapping
@@ -235,17 +234,16 @@ def number(text: str) -> int:
 
 
 def message(kind: str, content: Any, task: Task | None = None) -> Any:
-    """Build a message as a Flower server would send it. The metadata fields differ between Flower versions."""
-    fields = {
-        "run_id": number(task.session) if task else 0,
-        "message_id": "1",
-        "src_node_id": 1,
-        "dst_node_id": number(task.host_id) if task else 0,
-        "reply_to_message_id": "",
-        "group_id": str(task.round) if task else "",
-        "created_at": time.time(),
-        "ttl": 7 * 86400.0,
-        "message_type": kind,
-    }
-    keys = inspect.signature(Metadata).parameters
-    return Message(content=content, metadata=Metadata(**{key: value for key, value in fields.items() if key in keys}))
+    """Build a message as a Flower server would send it."""
+    metadata = Metadata(
+        run_id=number(task.session) if task else 0,
+        message_id="1",
+        src_node_id=1,
+        dst_node_id=number(task.host_id) if task else 0,
+        reply_to_message_id="",
+        group_id=str(task.round) if task else "",
+        created_at=time.time(),
+        ttl=7 * 86400.0,
+        message_type=kind,
+    )
+    return Message(content=content, metadata=metadata)

@@ -15,7 +15,7 @@ from numpy.typing import NDArray
 from ..._util.text import short_list
 from ...errors import ModelError
 
-Arrays = dict[str, NDArray[Any]]
+type Arrays = dict[str, NDArray[Any]]
 
 
 class Model(ABC):

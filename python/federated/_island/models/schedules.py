@@ -88,7 +88,7 @@ def planned_rates(trainer: Any, create: Callable[..., Any], length: int, steps: 
             for _ in range(steps):
                 rates.append(max(float(group["lr"]) for group in optimizer.param_groups))
                 trainer.lr_scheduler.step()
-        except (ArithmeticError, LookupError, TypeError, ValueError):
+        except ArithmeticError, LookupError, TypeError, ValueError:
             # OneCycleLR refuses to step beyond its end, and ReduceLROnPlateau needs a metric.
             return []
     return rates

@@ -31,7 +31,7 @@ COMMON_ROW = 0.1
 FRACTION = re.compile(r"[+-]?\d*[.,]\d*[1-9]\d*")
 
 # The rows of each outcome, by site.
-Outcomes = Mapping[str, Counter[str]]
+type Outcomes = Mapping[str, Counter[str]]
 
 
 def texts_of(sheet: Sheet, column: str) -> list[str]:

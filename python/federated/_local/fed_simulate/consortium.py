@@ -79,7 +79,7 @@ class Consortium:
 
         `fed` runs a command in this interpreter. With it, the sites are forks of this process where that is possible.
         """
-        threads = str(max(1, len(os.sched_getaffinity(0)) // (1 if self.takes_turns else len(arguments))))
+        threads = str(max(1, (os.process_cpu_count() or 1) // (1 if self.takes_turns else len(arguments))))
         env = {name: value for name, value in os.environ.items() if not name.startswith(("PG", "FED_"))}
         if self.takes_turns:
             env[turns.VARIABLE] = str(self.folder / "turn")

@@ -33,7 +33,7 @@ MIN_SITE_ROWS = 15
 # The readers' notes name lines in this form.
 LINES = re.compile(r"\bline \d+|\blines \d+(?:, \d+)*")
 
-Sites = dict[str, Sheet]
+type Sites = dict[str, Sheet]
 
 
 def island_names(names: Iterable[str]) -> list[str]:

@@ -52,7 +52,7 @@ class ResultFolder:
         try:
             self.refuse_used()
             self.kept = version.save(self.path / WEIGHTS)
-        except (FederatedError, OSError):
+        except FederatedError, OSError:
             with suppress(FederatedError, OSError):
                 self.kept = version.save(Path(tempfile.mkdtemp(prefix="federated-result-"), WEIGHTS))
             raise
@@ -62,7 +62,7 @@ class ResultFolder:
         """Tell the user what an interrupted or failed run has kept."""
         try:
             yield
-        except (KeyboardInterrupt, Exception):
+        except KeyboardInterrupt, Exception:
             if self.kept == self.path and (self.path / "comparison.json").exists():
                 say(f"The model and the finished results are kept in {self.path}: see report.html.")
             elif self.kept:

@@ -28,7 +28,7 @@ from ...errors import FederatedError
 from .datasets import Split, has_columns, take
 from .sites import SimulatedSite
 
-ExampleScorer = Callable[[Any, Any], Scores]
+type ExampleScorer = Callable[[Any, Any], Scores]
 NO_LOSS = (
     'compare=True needs the loss of each example: let evaluate(net, task) return the mean "loss" on task.data,'
     " or pass a PyTorch module and examples of the form (x, y)"

@@ -30,8 +30,7 @@ class SimulatedSite(Worker):
         self.has_sent = False
 
     def last_words(self, error: Exception) -> None:
-        if sys.version_info >= (3, 11):
-            error.add_note(f"at site {self.host_id!r}")
+        error.add_note(f"at site {self.host_id!r}")
         self.tell(error)
 
     def hear(self, event: dict[str, Any]) -> None:

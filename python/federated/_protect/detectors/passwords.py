@@ -11,7 +11,7 @@ from itertools import islice, takewhile
 
 from .ordinary import ORDINARY
 
-Place = tuple[int, int]
+type Place = tuple[int, int]
 NAME = re.compile(
     r"(?i)(?:pass(?:word|phrase|code|wd|wort)|kennwort|wachtwoord|lösenord(?:et)?|mot de passe|contraseña"
     r"|(?<![a-z])(?:pwd|senha|hasło)|пароль|密码|密碼|パスワード|비밀번호"

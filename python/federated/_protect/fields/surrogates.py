@@ -59,7 +59,7 @@ MAX_TRIES = 30
 SMALL_NUMBER = re.compile(r"\D*\d\d?\D*")
 YEAR = re.compile(r"1[89]\d\d|20[0-2]\d|203[0-4]")
 OFFSET = re.compile(r"[-+]\d\d:?\d\d")
-Respell = Callable[[str], str]
+type Respell = Callable[[str], str]
 
 
 class FrequentPhrases:

@@ -17,7 +17,7 @@ from ..._bases.loss_mask import IGNORED, Tokens
 # The model must give a limited word a probability of at least 0.7%.
 MAX_NATS = 5.0
 # For each sequence of an example, this has the token positions of each limited word.
-LimitedWords = Sequence[Sequence[range]]
+type LimitedWords = Sequence[Sequence[range]]
 
 
 def within_limit(losses: Tensor, sequences: Sequence[Tokens], limited: LimitedWords) -> Tensor:

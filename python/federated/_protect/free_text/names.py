@@ -22,7 +22,7 @@ NAME_GAP = re.compile(rf"-|,?[ \t\u00a0]{{1,2}}(?:[A-Z](?:\. ?| |['\u2019])|{PAR
 # A word is common if a site uses it more than this many times as often as a word than as a name.
 COMMON_RATIO = 3
 SCRIPT_NAMES = {"CJK": "Chinese characters", "HIRAGANA": "Japanese kana", "KATAKANA": "Japanese kana"}
-Run = list[re.Match[str]]
+type Run = list[re.Match[str]]
 
 
 def preceding(word: re.Match[str]) -> str:

@@ -31,7 +31,7 @@ UNIT = re.compile(rf"\s*(?:(?P<replaced>\0+)|(?P<word>{WORD})|\S)")
 # Bounds the search for the end of a character that is split over several tokens.
 MAX_SPLIT_TOKENS = 12
 # For each kind of origin, such as the person, this has the origin of every conversation.
-Sources = Sequence[Sequence[Hashable]]
+type Sources = Sequence[Sequence[Hashable]]
 
 
 class Phrase(NamedTuple):

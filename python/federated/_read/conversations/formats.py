@@ -40,7 +40,7 @@ from .origins import origin_of
 from .speakers import ask_about_customers, speaker_columns
 
 # From a row's cells to its messages.
-Reader = Callable[[dict[str, Any]], list[Any]]
+type Reader = Callable[[dict[str, Any]], list[Any]]
 
 # Names of columns, the most likely first.
 CONVERSATIONS = ("messages", "conversations", "conversation", "dialogue", "dialog", "chat", "turns", "contents")

@@ -18,9 +18,9 @@ from .sides import EMPTY, Sides, Thread, public_values, value_of
 SUSPECTED = "suspected:"
 
 # The values that mark a note, by column.
-Marks = dict[str, set[str]]
+type Marks = dict[str, set[str]]
 # The columns that mark each message of a conversation as a note.
-Markers = Sequence[Sequence[str]]
+type Markers = Sequence[Sequence[str]]
 
 
 def values_in(answer: str, present: Collection[str] = ()) -> set[str]:

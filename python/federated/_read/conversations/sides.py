@@ -14,7 +14,7 @@ from .layout import NONE
 from .messages import is_empty, text_of
 
 # The messages of a conversation, each with its "role", its "content" and the other cells of its row.
-Thread = Sequence[Mapping[str, Any]]
+type Thread = Sequence[Mapping[str, Any]]
 
 EMPTY = "empty"
 # These words only decide whether a column is used at once, asked about, or passed over.

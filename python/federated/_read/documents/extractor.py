@@ -16,7 +16,7 @@ from contextlib import suppress
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 from ..._util.text import pip_command
 from ...errors import FederatedError
@@ -47,7 +47,7 @@ class Extractor:
         self.omitted: Counter[str] = Counter()
         self.child: tuple[subprocess.Popen[bytes], Connection] | None = None
 
-    def __enter__(self) -> Extractor:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, failure: object, *_: object) -> None:
@@ -78,7 +78,7 @@ class Extractor:
         try:
             connection.send((kind, content, encoding, MAX_CPU_SECONDS))
             return connection.recv_bytes().decode()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             status = process.wait()
             self.stop()
         if -status not in (signal.SIGPROF, signal.SIGSEGV, signal.SIGABRT, signal.SIGTRAP, signal.SIGILL):
@@ -129,7 +129,7 @@ def extracted(kind: str, content: bytes, encoding: str | None) -> dict[str, Any]
         return {"undecodable": str(error)}
     except FederatedError as error:
         return {"error": str(error)}
-    except (MemoryError, RecursionError):
+    except MemoryError, RecursionError:
         return {"error": TOO_COMPLEX}
     except Exception:
         # The libraries raise all kinds of exceptions for a malformed file.

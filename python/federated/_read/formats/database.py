@@ -17,8 +17,8 @@ from ...errors import FederatedError
 from ..sheet import Row, Sheet
 from .header import add_columns, drop_equal_twins
 
-Connection = psycopg.Connection[dict[str, Any]]
-Cursor = psycopg.Cursor[dict[str, Any]]
+type Connection = psycopg.Connection[dict[str, Any]]
+type Cursor = psycopg.Cursor[dict[str, Any]]
 
 BATCH_ROWS = 20_000
 COMMENT = r"--[^\n]*|/\*(?:/\*.*?\*/|.)*?\*/"

@@ -57,7 +57,7 @@ def answered_encoding(answers: Mapping[str, str]) -> str | None:
         return None
     try:
         b"\xff".decode(name, "federated.mark")
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise FederatedError(f'the encoding must be a name such as utf-8 or cp1252, but got "{name}"') from None
     return name
 

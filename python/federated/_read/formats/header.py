@@ -14,7 +14,7 @@ from ..sheet import FILE_ANSWERS, PREFIXES, Row, Sheet, plain_name, text_of_cell
 from ..summary import lines_of
 
 # The line number and the cells of each row.
-Grid = list[tuple[int, list[Any]]]
+type Grid = list[tuple[int, list[Any]]]
 
 # The number of rows that are searched for the header and compared with it.
 FIRST_ROWS = 50

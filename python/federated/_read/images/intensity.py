@@ -14,7 +14,7 @@ from ...errors import FederatedError
 from ..cells import Array
 
 # The values that become black and white.
-Range = tuple[float, float]
+type Range = tuple[float, float]
 RANGE_OPTIONS = ("pixel_range", "dicom_range")
 # The share of pixels at each end that does not count towards an image's range, such as hot pixels.
 OUTLIERS = 0.001
@@ -48,7 +48,7 @@ def parse_range(option: str, given: Any) -> Range | None:
         return None
     try:
         low, high = map(float, given if isinstance(given, (list, tuple)) else ())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         low = high = 0
     if not -math.inf < low < high < math.inf:
         raise FederatedError(f'option "{option}" is {given!r:.80}, but must be two increasing numbers, such as 0,4095')

@@ -70,8 +70,7 @@ def format_of(path: Path, scale: Scale | None) -> str:
 
 
 def is_named_image(path: Path) -> bool:
-    # mimetypes recognizes WebP only from Python 3.13.
-    return path.suffix.lower() == ".webp" or (mimetypes.guess_type(path)[0] or "").startswith("image/")
+    return (mimetypes.guess_file_type(path)[0] or "").startswith("image/")
 
 
 def decode(path: Path, scale: Scale | None = None) -> Decoded:

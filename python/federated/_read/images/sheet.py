@@ -146,8 +146,5 @@ def pixel_digest(image: Image.Image) -> str:
 def file_digest(path: Path, scale: Scale | None) -> str:
     """Return the file's SHA-256. Raise Unusable for an unsupported or oversized file without reading all of it."""
     format_of(path, scale)
-    hasher = hashlib.sha256()
     with path.open("rb") as file:
-        while chunk := file.read(1 << 20):
-            hasher.update(chunk)
-    return hasher.hexdigest()
+        return hashlib.file_digest(file, "sha256").hexdigest()

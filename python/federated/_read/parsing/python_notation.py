@@ -7,7 +7,7 @@ import math
 import re
 import warnings
 from collections.abc import Callable
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -19,7 +19,7 @@ TOKEN = re.compile(
 )
 CONSTANTS: dict[str, Any] = {
     **dict.fromkeys(["nan", "NaT", "NA"]),
-    **dict.fromkeys(["utc", "UTC"], timezone.utc),
+    **dict.fromkeys(["utc", "UTC"], UTC),
     "inf": math.inf,
     "True_": True,
     "False_": False,
@@ -32,8 +32,7 @@ def array(items: Any, dtype: Any = None, shape: Any = None) -> Any:
 
 
 def timestamp(text: str, tz: Any = None) -> datetime:
-    # Python 3.10 needs a colon in the offset, and no version has nanoseconds.
-    return datetime.fromisoformat(re.sub(r"([-+]\d\d)(\d\d)$", r"\1:\2", re.sub(r"(\.\d{6})\d+", r"\1", text)))
+    return datetime.fromisoformat(text)
 
 
 # A cell is never evaluated. Only these functions are called, and only with parsed values.

@@ -163,7 +163,7 @@ def reservations(ledger: Path) -> list[dict[str, Any]]:
     try:
         plans = json.loads(Path(f"{ledger}.reserved").read_bytes())
         return [plan for plan in plans if plan.keys() >= {"workload", "host_id"}]
-    except (FileNotFoundError, AttributeError, TypeError, ValueError):
+    except FileNotFoundError, AttributeError, TypeError, ValueError:
         # fed ignores a damaged file too, because the limits do not depend on it.
         return []
 

@@ -27,7 +27,7 @@ from .forms import detail
 PREFIX = "personal:"
 MAX_EXAMPLES, MAX_LENGTH, MAX_LISTED = 10, 60, 10
 
-Settle = Callable[[Question, dict[str, str]], None]
+type Settle = Callable[[Question, dict[str, str]], None]
 
 
 def is_about_field(key: str, task: Declaration | None) -> bool:

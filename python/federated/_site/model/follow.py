@@ -96,7 +96,7 @@ def data_size(file: str) -> float:
         return math.inf
     try:
         return sum(one.stat().st_size for one in (files_in(path) if path.is_dir() else [path]))
-    except (FederatedError, OSError):
+    except FederatedError, OSError:
         return math.inf
 
 
@@ -134,7 +134,7 @@ def install_here(folder: Path, file: ModelFile, settings: Settings) -> str:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
             return str(install(folder, file, None, settings.training, settings)["use"])
-    except (FederatedError, OSError):
+    except FederatedError, OSError:
         raise
     except Exception as error:
         # The libraries fail on a damaged model with any exception, which must not stop the training.

@@ -77,7 +77,7 @@ class VersionTrial:
                 for version, file in zip((current, own), files, strict=True):
                     self.site.connection.download(self.coordinator, version, file)
                 reason = self.by_answers(*files) if scored_task(self.site.settings) else self.by_predictions(*files)
-        except (FederatedError, OSError):
+        except FederatedError, OSError:
             raise
         except Exception as error:
             # The libraries fail on a damaged model with any exception, which must not stop the training.

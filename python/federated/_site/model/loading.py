@@ -94,7 +94,7 @@ def is_weights_file(path: Path) -> bool:
     try:
         with safe_open(path, "np"):
             return True
-    except (OSError, SafetensorError):
+    except OSError, SafetensorError:
         return False
 
 

@@ -174,7 +174,7 @@ def open_base_of(folder: Path) -> tuple[Any, Any]:
 
     try:
         base = fetch(json.loads((folder / BASE_FILE).read_text()))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise FederatedError(f'"{folder / BASE_FILE}" does not describe a base model; copy the folder again') from None
     return load(language_model_class(base), base, dtype="auto"), load_tokenizer(folder)
 

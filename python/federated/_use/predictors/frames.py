@@ -10,7 +10,7 @@ import numpy as np
 from ..._read.values import Pairs, UuidBytes
 
 # The keys that lead to a value within a cell. None stands for any item of a list or a map.
-Place = tuple[Any, ...]
+type Place = tuple[Any, ...]
 
 
 def with_short_floats(frame: Any) -> Any:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 MAX_NOTED = 5
 # The texts from which each line's answer can copy, by the name of their input.
-Inputs = Mapping[int, Mapping[str, str]]
+type Inputs = Mapping[int, Mapping[str, str]]
 
 
 def require_positions(task: Declaration | None, option: str) -> None:

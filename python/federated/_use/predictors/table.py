@@ -155,7 +155,8 @@ class Predictor(BasePredictor):
             else:
                 result[line] = self._decide(output, threshold, cells.decimal)
                 caveats = [text for text, column, value in formula.caveats if value in (None, inputs[column].number)]
-                result[line].note = "; ".join([*filter(None, map(remark_on, inputs, columns, ranges)), *caveats])
+                remarks = filter(None, map(remark_on, inputs, columns, ranges, strict=True))
+                result[line].note = "; ".join([*remarks, *caveats])
         return dict(sorted(result.items()))
 
     def _decide(self, output: Any, threshold: float | None, decimal: str) -> Prediction:

@@ -23,9 +23,9 @@ COUNTED = "They count as wrong."
 # A compared version may have no prompt for a line.
 MISSING = Prediction(None, "")
 # Each model's predictions by line.
-ByModel = Mapping[str, Mapping[int, Prediction]]
+type ByModel = Mapping[str, Mapping[int, Prediction]]
 # Each model's metrics by name.
-Measures = Mapping[str, Mapping[str, Measure]]
+type Measures = Mapping[str, Mapping[str, Measure]]
 
 
 @dataclass

@@ -25,7 +25,7 @@ from ..predictors.base import BasePredictor, Prediction
 from ..predictors.table import Predictor
 
 # The targets by line, and the reason for each line without one.
-Targets = tuple[Mapping[int, Any], Mapping[int, str]]
+type Targets = tuple[Mapping[int, Any], Mapping[int, str]]
 
 
 def has_values(sheet: Sheet, column: str | None) -> bool:

@@ -14,8 +14,8 @@ from .means import paired
 from .ranks import midranks
 
 # A figure has the keys "value", "low" and "high". A part that is not finite is None.
-Figure = dict[str, Any]
-Figures = Mapping[str, Figure]
+type Figure = dict[str, Any]
+type Figures = Mapping[str, Figure]
 # With fewer persons in the rarer class, DeLong's interval is too narrow: with 5, its coverage is about 85%.
 MIN_AUC_CASES = 20
 

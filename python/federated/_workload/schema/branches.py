@@ -28,7 +28,7 @@ BOUNDS = (
 NO_DEFAULT = object()
 
 Step = str | int
-Nodes = tuple[Node, ...]
+type Nodes = tuple[Node, ...]
 
 
 def type_of(value: Any) -> str:

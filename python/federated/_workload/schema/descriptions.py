@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from .branches import Branch
 
 # Each value inside an answer, with the steps that lead there and all branches that accept it.
-Description = list[tuple[Steps, Any, list["Branch"]]]
+type Description = list[tuple[Steps, Any, list["Branch"]]]
 
 
 def copied_values(description: Description) -> Iterator[tuple[Steps, str]]:

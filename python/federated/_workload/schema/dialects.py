@@ -50,7 +50,7 @@ KEYWORDS = (
 TYPES = "object, array, string, integer, number, boolean and null"
 METASCHEMA = Draft7Validator(Draft7Validator.META_SCHEMA)
 
-Node = dict[str, Any]
+type Node = dict[str, Any]
 
 
 class Mark(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from ipaddress import IPv4Address, IPv6Address
 from typing import Any, NamedTuple
@@ -40,7 +40,7 @@ def parse_date(text: str) -> date:
 
 def parse_time(text: str) -> time:
     hour, minute, second, fraction, utc, zone_hours, zone_minutes = groups_of(TIME, text)
-    zone = timezone.utc if utc else None
+    zone = UTC if utc else None
     if zone_hours:
         zone = timezone(timedelta(hours=int(zone_hours), minutes=int(zone_hours[0] + zone_minutes)))
     return time(int(hour), int(minute), int(second or 0), int(fraction[:6].ljust(6, "0")), zone)
@@ -51,7 +51,7 @@ def parse_timestamp(text: str) -> datetime:
         raise ValueError("the text has no time")
     moment = datetime.combine(parse_date(text[:10]), parse_time(text[11:]))
     # The first and the last year have moments that UTC cannot represent.
-    return moment.astimezone(timezone.utc) if moment.tzinfo and date.min.year < moment.year < date.max.year else moment
+    return moment.astimezone(UTC) if moment.tzinfo and date.min.year < moment.year < date.max.year else moment
 
 
 def parse_duration(text: str) -> timedelta | str:
@@ -91,5 +91,5 @@ def formatted_value(text: str, name: str) -> Any:
     """Return the value that a text has in the named format, or None if it has none."""
     try:
         return FORMATS[name].parse(text)
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         return None

@@ -151,7 +151,7 @@ def strict_json(text: str) -> Any:
         value = json.loads(text)
         # Python also reads NaN, and takes 1e999 for infinity.
         json.dumps(value, allow_nan=False)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise ValueError("is not valid JSON") from None
     if depth_of(value) > MAX_ANSWER_DEPTH:
         raise ValueError(f"has more than {MAX_ANSWER_DEPTH} levels")

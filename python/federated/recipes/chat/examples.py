@@ -32,7 +32,7 @@ from .sources.conversations import ConversationFinder
 from .sources.customers import with_customers, with_persons
 
 # The examples of a file before the split, by their lines.
-Rows = Mapping[int, Example]
+type Rows = Mapping[int, Example]
 
 GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
 CUT = "Conversations that are too long, and keep only the answers that fit"

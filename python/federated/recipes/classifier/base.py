@@ -23,7 +23,7 @@ from .label_sets import annotation_notes, label_sets
 from .labels import LabelSchema, row_labels
 
 # The second item is the index of the label, or a LabelSet.
-Example = tuple[Any, Any]
+type Example = tuple[Any, Any]
 
 
 class BaseClassifier(Recipe):

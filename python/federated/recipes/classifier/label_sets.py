@@ -19,9 +19,9 @@ from ...errors import FederatedError
 from ..metrics import NO, UNKNOWN, YES
 
 # YES, NO or UNKNOWN for each label of the workload.
-LabelSet = tuple[int, ...]
+type LabelSet = tuple[int, ...]
 # The labels by line, and the reason for each other line.
-Found = tuple[dict[int, LabelSet], dict[int, str]]
+type Found = tuple[dict[int, LabelSet], dict[int, str]]
 
 LIST_COLUMNS = (*LABEL_COLUMNS, "labels", "tags")
 # The answer that names the labels that a site has looked for.

@@ -23,7 +23,7 @@ FLAGS = {
     Flag.BETWEEN_SITES: ("constant within sites", "the term's effect cannot be told from that of the site"),
 }
 MIN_GROUPS, Z_95 = 30, 1.959964
-Summary = dict[str, Any]
+type Summary = dict[str, Any]
 
 
 def summary_of(design: Design, tensors: Mapping[str, Array], has_lost_sites: bool = False) -> Summary:

@@ -138,7 +138,7 @@ def span(column: str, given: Any) -> tuple[float, float]:
         if isinstance(low, str):
             low, high = (date.fromisoformat(day).toordinal() for day in (low, high))
         low, high = float(low), float(high)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         low = high = 0.0
     if not -math.inf < low < high < math.inf:
         raise FederatedError(

@@ -13,7 +13,7 @@ import numpy as np
 from ..._util.statistics.ranks import midranks
 
 # A class is a string, a number or date is a float, and a missing cell is None.
-Value = str | float | None
+type Value = str | float | None
 # A column leaks if it leaves at most this share of the errors of always predicting the most common class.
 ERROR_SHARE = 0.05
 CORRELATION = 0.98

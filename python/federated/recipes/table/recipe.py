@@ -37,7 +37,7 @@ SMALL_NETWORK = 200_000
 MIN_CALIBRATED_ROUNDS = 3
 
 # The encoded inputs of a row, and its encoded target.
-Example = tuple[list[float], list[float]]
+type Example = tuple[list[float], list[float]]
 
 
 class Tabular(TableSchema, Recipe, TableRecipe):

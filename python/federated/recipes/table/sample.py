@@ -50,7 +50,7 @@ NOT_MEASURED = re.compile(r"unknown|unk|missing|refused|n\.?d\.?|not (known|meas
 EXCEL_DAYS = re.compile(r"([34]\d|5[0-4])\d{3}([.,]\d+)?")
 IDENTIFIER, PEOPLE = "identifier", "may identify people"
 
-About = dict[str, Any]
+type About = dict[str, Any]
 
 
 @dataclass

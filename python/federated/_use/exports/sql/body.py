@@ -7,6 +7,7 @@ parsed once for a connection and not once for a query.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import batched
 from typing import NamedTuple
 
 import numpy as np
@@ -123,7 +124,7 @@ class Body:
     def class_results(self) -> list[Variable]:
         classes = list(zip(["0", *self.scores], map(literal, self.schema.class_names), strict=True))
         pairs = [f"{name}, {exp(f'{score} - top')} / total" for score, name in classes]
-        calls = (", ".join(pairs[start : start + PAIRS_PER_CALL]) for start in range(0, len(pairs), PAIRS_PER_CALL))
+        calls = map(", ".join, batched(pairs, PAIRS_PER_CALL, strict=False))
         return [
             Variable("prediction", "text", case(classes, subject="top")),
             Variable("probability", "float8", "1 / total"),

@@ -44,7 +44,7 @@ MISSING, UNKNOWN = 0, -1
 UNREADABLE = -math.inf
 
 # A condition and the message for it.
-Remark = tuple[str, str]
+type Remark = tuple[str, str]
 
 
 def normalized(text: str) -> str:

@@ -29,7 +29,7 @@ from ...._util.notes import NoteCode, coded
 from ...._util.text import shell_words
 from ...context import SiteContext
 
-Keys = Mapping[int, Hashable]
+type Keys = Mapping[int, Hashable]
 # If IDs or the user tell the conversations apart, this share of the rows may overlap by chance.
 CHANCE_SHARE = 0.1
 
