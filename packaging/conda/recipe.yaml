@@ -29,22 +29,23 @@ requirements:
     - libunistring
     - openssl
     - zlib
-    - python=3.12
+    # conda-forge has no builds of numpy and psutil for 3.15, and its releases are behind those on PyPI.
+    - python=3.14
     - pip
     - hatchling
     # fed manpage runs the Python commands, which need these.
-    - numpy
-    - psycopg >=3.1
-    - psutil >=5.9
-    - rich >=13.3
-    - safetensors >=0.4
+    - numpy >=2.5
+    - psycopg >=3.3
+    - psutil >=7.2.2
+    - rich >=14.3.4
+    - safetensors >=0.7
   run: # of Python's packages those that python/pyproject.toml needs
     - ${{ pin_compatible("postgresql") }}
-    - numpy
-    - psycopg >=3.1
-    - psutil >=5.9
-    - rich >=13.3
-    - safetensors >=0.4
+    - numpy >=2.5
+    - psycopg >=3.3
+    - psutil >=7.2.2
+    - rich >=14.3.4
+    - safetensors >=0.7
 
 about:
   summary: Federated fine-tuning on a PostgreSQL coordinator

@@ -2,18 +2,18 @@
 # The libraries that the wheel needs, as their publishers' own wheels, for sites that reach only their coordinator.
 #
 # DIR/libraries has the wheels, and a list KIND-ABI.txt of their checksums for each Python. KIND is core for the package
-# alone, or cpu or gpu with the recipes. ABI is Python's SOABI, such as cpython-312-x86_64-linux-gnu.
+# alone, or cpu or gpu with the recipes. ABI is Python's SOABI, such as cpython-315-x86_64-linux-gnu.
 
 # PyTorch needs glibc 2.28, so no library may need a newer one. packaging/get/install checks the same version.
 libraries_glibc_minor=28
 
-# choose_pythons: sets pythons to the versions in FEDERATED_PYTHONS, or else to that of python3.
+# choose_pythons: sets pythons to the versions in FEDERATED_PYTHONS, or else to the one that the installer prefers.
 choose_pythons() {
 	local version
-	pythons=${FEDERATED_PYTHONS:-$(python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null || true)}
-	for version in ${pythons:-none}; do
-		[[ $version == 3.[1-9][0-9] ]] ||
-			die "cannot add libraries for Python $version: set FEDERATED_PYTHONS to versions from 3.10 on, such as '3.11 3.12'"
+	pythons=${FEDERATED_PYTHONS:-3.15}
+	for version in $pythons; do
+		[[ $version == 3.1[4-9] || $version == 3.[2-9][0-9] ]] ||
+			die "cannot add libraries for Python $version: set FEDERATED_PYTHONS to 3.14 or later, such as '3.14 3.15'"
 	done
 }
 

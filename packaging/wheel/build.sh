@@ -69,9 +69,9 @@ build_wheel() {
 	local work=$2 tools=$2/tools tree=$2/tree
 	say "fetching PostgreSQL and a compiler from conda-forge"
 	install_tools "$tools" postgresql=18 c-compiler "sysroot_linux-${HOSTTYPE/x86_64/64}=$glibc" \
-		make pkg-config jansson libcurl libunistring zlib python=3.12 pip hatchling auditwheel patchelf wheel
+		make pkg-config jansson libcurl libunistring zlib python=3.15 pip hatchling auditwheel patchelf wheel
 	# Node has an environment of its own, so that it does not decide the versions of the libraries in the wheel.
-	install_tools "$work/node" nodejs make
+	install_tools "$work/node" nodejs=26 make
 	say "building the wheel"
 	copy_tree "$tree"
 	quietly micromamba run -p "$work/node" make -C "$tree" dashboard

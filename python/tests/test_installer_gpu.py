@@ -15,12 +15,12 @@ INSTALLER = TREE / "packaging/get/install"
 INDEX = "--index-url https://download.pytorch.org/whl"
 # As pip does, it keeps an installed PyTorch unless it is forced or given a file. The file "blocked" has failing words.
 PYTHON = """#!/bin/sh
-version=${0%/bin/*}/lib/python3.12/site-packages/torch/version.py
+version=${0%/bin/*}/lib/python3.15/site-packages/torch/version.py
 case $* in *SOABI*) echo abi; exit ;; *torch | *torch-*) shift 5 ;; *) exit ;; esac
 case $* in *.whl) echo coordinator ;; *) echo "$*" ;; esac >>"$HOME/pip"
 if echo "$*" | grep -qsf "$HOME/blocked"; then exit 1; fi
 case $* in *force* | *.whl) ;; *) [ ! -e "$version" ] || exit 0 ;; esac
-case $* in *cpu*) cuda=None ;; *cu126* | *cu12-*) cuda="'12.6'" ;; *cu128*) cuda="'12.8'" ;; *) cuda="'13.0'" ;; esac
+case $* in *cpu*) cuda=None ;; *cu126* | *cu12-*) cuda="'12.6'" ;; *) cuda="'13.2'" ;; esac
 mkdir -p "${version%/*}"
 echo "cuda: Optional[str] = $cuda" >"$version"
 """
@@ -80,7 +80,7 @@ def site(tmp_path):
         ("580.65.06", ["7.0"], "cu126"),
         ("550.163.01", ["9.0"], "cu126"),
         ("525.60.13", ["5.0"], "cu126"),
-        ("575.57", ["10.0"], "cu128"),
+        ("575.57", ["10.0"], "cpu"),
         ("535.261.03", ["3.7"], "cpu"),
         ("520.61", ["8.6"], "cpu"),
         ("470.256.02", ["8.6"], "cpu"),
@@ -108,9 +108,9 @@ def test_on_arm_an_older_card_has_no_build(site, monkeypatch):
 
 
 def test_a_build_that_has_dropped_the_card_is_replaced(site):
-    site.add_gpu("575.57", "10.0")
+    site.add_gpu("580.1", "10.0")
     site.install()
-    site.add_gpu("575.57", "7.0")
+    site.add_gpu("580.1", "7.0")
     assert site.install() == [f"--force-reinstall {INDEX}/cu126 torch"]
 
 

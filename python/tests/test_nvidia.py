@@ -16,7 +16,7 @@ MISMATCH = (
     ("setup", "reason", "remedy"),
     [
         (("550.163.01", "8.6", "13.0"), "needs driver 580 or newer, but this one is 550.163.01", "/whl/cu126"),
-        (("570.86", "12.0", "13.0"), "needs driver 580", "/whl/cu128"),
+        (("570.86", "12.0", "13.0"), "needs driver 580", "driver 580 or newer, and then run: fed doctor"),
         (("580.82", "7.0", "13.0"), "does not support the Card 7.0, of compute capability 7.0", "/whl/cu126"),
         (("580.82", "12.0", "12.6"), "compute capability 12.0", "--force-reinstall torch"),
         (("580.82", "8.9", None), "built without CUDA, so it cannot use the Card 8.9", "--force-reinstall torch"),

@@ -206,7 +206,7 @@ def test_the_advice_names_all_that_the_option_needs(serve, mirror, capsys, monke
         patch.setattr(os, "geteuid", lambda: 1000)
         advice = http.dashboard_advice(Path())
     assert "sudo apt-get install nginx" in advice
-    assert advice.endswith("sudo apt-get install npm && make dashboard && sudo make install")
+    assert advice.endswith("Node.js 26 or later:\n  make dashboard && sudo make install")
     shutil.rmtree("trial")
     assert "lacks the dashboard. Build the dashboard in a checkout" in refusal(capsys)
     # PostgREST has now been downloaded. If the API is still not served, the option cannot help.

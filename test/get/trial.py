@@ -41,11 +41,15 @@ def prepare(wheel: Path, data: Path) -> None:
     sh("ip link add switch type bridge; ip link set switch up")
     if Path("/usr/lib/postgresql").exists():
         sh("mount -t tmpfs none /usr/lib/postgresql")
-    # The libraries keep their path, under which their bytecode is cached, but its parents must be open.
-    venv = Path(sys.prefix).resolve()
-    if closed := [parent for parent in venv.parents if not parent.stat().st_mode & 0o001]:
-        sh(f"mkdir /run/venv; mount --bind -o ro {venv} /run/venv; mount -t tmpfs none {closed[-1]}")
-        sh(f"mkdir -p {venv}; mount --bind /run/venv {venv}")
+    # Python and the libraries keep their paths, under which their bytecode is cached, but the parents must be open.
+    folders = {"/run/python": Path(sys.base_prefix).resolve(), "/run/venv": Path(sys.prefix).resolve()}
+    for spare, folder in folders.items():
+        sh(f"mkdir {spare}; mount --bind -o ro {folder} {spare}")
+    for spare, folder in folders.items():
+        if closed := [parent for parent in folder.parents if parent.exists() and not parent.stat().st_mode & 0o001]:
+            sh(f"mount -t tmpfs none {closed[-1]}")
+        if not folder.exists():
+            sh(f"mkdir -p {folder}; mount --bind {spare} {folder}")
     for number, (name, uid) in enumerate(USERS.items(), 1):
         home = Path("/run/home", name)
         home.mkdir(parents=True)
@@ -108,7 +112,8 @@ def main() -> None:
     prepare(Path(sys.argv[1]), Path(sys.argv[2]))
     for name in USERS:
         install = f"""
-            python3 -m venv --without-pip fed; echo {LIBRARIES} >"$(echo fed/lib/python*/site-packages)/borrowed.pth"
+            {sys.executable} -m venv --without-pip fed
+            echo {LIBRARIES} >"$(echo fed/lib/python*/site-packages)/borrowed.pth"
             fed/bin/python -m pip install --quiet --no-deps --no-index --no-compile --ignore-installed federated-*.whl"""
         Terminal(name, install).wait()
 

@@ -5,10 +5,11 @@ RUN apt-get update && apt-get install -y --no-install-recommends build-essential
 COPY . /src
 RUN make -C /src/client install BINDIR=/install
 
-FROM debian:trixie-slim
+FROM python:3.15-slim-trixie
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates \
-    libpq5 libcurl4 libjansson4 '^libunistring[0-9]$' python3-numpy \
+    libpq5 libcurl4 libjansson4 '^libunistring[0-9]$' \
     && rm -rf /var/lib/apt/lists/* \
+    && python3 -m pip install --no-cache-dir --root-user-action=ignore numpy \
     && useradd --create-home --home-dir /var/lib/federated-island federated-island
 COPY --from=build /install/fed /usr/local/bin/fed
 USER federated-island

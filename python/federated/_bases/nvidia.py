@@ -21,7 +21,6 @@ MIN_DRIVERS = {11: 450, 12: 525, 13: 580}
 BUILDS = (
     (13, range(75, 1000), "torch"),
     (12, range(50, 100), "torch --index-url https://download.pytorch.org/whl/cu126"),
-    (12, range(100, 1000), "torch --index-url https://download.pytorch.org/whl/cu128"),
 )
 DRIVER_REMEDY = "Check that nvidia-smi works, and restart the machine if the NVIDIA driver was updated."
 NVIDIA_SMI_SECONDS = 20
@@ -91,7 +90,8 @@ def remedy_for(card: Card) -> str:
         return f"In the Python environment of fed, run: pip install --force-reinstall {arguments}"
     if is_too_old(card):
         return "No current build of PyTorch supports this card, so use a newer one."
-    return f"Install NVIDIA driver {MIN_DRIVERS[12]} or newer, and then run: fed doctor"
+    oldest_cuda = min(cuda for cuda, supported, _ in BUILDS if card.capability is None or card.capability in supported)
+    return f"Install NVIDIA driver {MIN_DRIVERS[oldest_cuda]} or newer, and then run: fed doctor"
 
 
 def has_kernels(architectures: Sequence[str], capability: int) -> bool:

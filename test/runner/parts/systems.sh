@@ -31,7 +31,7 @@ part_get() {
 	serve_get "$dir"
 	"$top/test/get/manual" "$url"
 	# Otherwise pip compiles every module of the libraries, of which few are imported.
-	PIP_COMPILE=no "$top/test/get/install" "$url"
+	PIP_COMPILE=no PATH=$kept/bin:$PATH "$top/test/get/install" "$url"
 	PIP_COMPILE=no PATH=$kept/bin:$PATH "$top/test/get/libraries" "$url" "$dir/get"
 }
 

@@ -23,7 +23,9 @@ GET_NGINX = (
     "Install nginx with {sudo}apt-get install nginx, or without root:\n"
     '  micromamba create -y -p ~/nginx -c conda-forge nginx && export PATH="$PATH:$HOME/nginx/bin"'
 )
-GET_DASHBOARD = "Build the dashboard in a checkout of federated:\n  {get_npm}make dashboard && {sudo}make install"
+GET_DASHBOARD = (
+    "Build the dashboard in a checkout of federated, with Node.js 26 or later:\n  make dashboard && {sudo}make install"
+)
 LONGEST_PAUSE = 60.0
 
 
@@ -56,8 +58,7 @@ def missing_parts(programs: Path) -> dict[str, str]:
     if not find("nginx"):
         remedies["nginx is not installed"] = GET_NGINX.format(sudo=sudo)
     if not (shared(programs) / "dashboard").is_dir():
-        get_npm = "" if find("npm") else f"{sudo}apt-get install npm && "
-        remedies["this installation lacks the dashboard"] = GET_DASHBOARD.format(sudo=sudo, get_npm=get_npm)
+        remedies["this installation lacks the dashboard"] = GET_DASHBOARD.format(sudo=sudo)
     return remedies
 
 
