@@ -210,8 +210,9 @@ def recipe_trainer(
 
 def with_prior(losses: Array, examples: int) -> Array:
     """Add the temperatures' prior to the mean losses of so many examples."""
-    penalty: Array = (np.log(TEMPERATURES[: len(losses)]) / TEMPERATURE_PRIOR) ** 2 / 2
-    return losses + penalty / examples
+    penalty = (np.log(TEMPERATURES[: len(losses)]) / TEMPERATURE_PRIOR) ** 2 / 2
+    penalized: Array = losses + penalty / examples
+    return penalized
 
 
 def stopping_point(losses: Sequence[Array], groups: float) -> tuple[int, int]:

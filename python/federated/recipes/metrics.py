@@ -56,7 +56,7 @@ def classification_metrics(probabilities: Array, labels: Array, positive: int | 
     actual, predicted = matrix.sum(1), matrix.sum(0)
     chosen = np.flatnonzero(actual).tolist() if positive is None else [positive]
     return {
-        "accuracy": ratio(matrix.trace(), len(labels)),
+        "accuracy": ratio(int(matrix.trace()), len(labels)),
         "majority_accuracy": ratio(actual.max(), len(labels)),
         "auc": mean_of_defined(auc(probabilities[:, one], labels == one) for one in chosen),
         "recall": mean_of_defined(ratio(matrix[one, one], actual[one]) for one in chosen),
@@ -90,7 +90,8 @@ def label_metrics(probabilities: Array, marks: Array) -> dict[str, float]:
     metrics: dict[str, float] = {"yes": int(is_positive.sum()), "no": int((~is_positive).sum())}
     if metrics["yes"]:
         hits = is_positive[scores > 0.5]
-        metrics |= {"recall": ratio(hits.sum(), metrics["yes"]), "precision": ratio(hits.sum(), max(1, len(hits)))}
+        found = int(hits.sum())
+        metrics |= {"recall": ratio(found, metrics["yes"]), "precision": ratio(found, max(1, len(hits)))}
     return metrics | ({"auc": auc(scores, is_positive)} if metrics["yes"] and metrics["no"] else {})
 
 

@@ -100,7 +100,7 @@ def right_labels(predictor: BasePredictor, predictions: Sequence[Prediction], ta
     hits = ((chosen_labels(names, predictions) == targets) & is_answered[:, None]).sum(1)
     totals = (targets != UNKNOWN).sum(1)
     # An unreadable row is taken to have as many annotated labels as the others.
-    return hits, np.where(is_answered | (totals > 0), totals, totals.sum() / max(1, np.count_nonzero(totals)))
+    return hits, np.where(is_answered | (totals > 0), totals, totals.sum() / max(1, int(np.count_nonzero(totals))))
 
 
 def chosen_labels(names: Sequence[str], predictions: Sequence[Prediction]) -> Array:

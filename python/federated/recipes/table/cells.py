@@ -347,9 +347,10 @@ class ColumnReader:
         outside = np.flatnonzero(cells.where(lambda cell: cell.is_outside and not cell.is_limit))
         inside = cells.numbers()[cells.where(lambda cell: not cell.remark)]
         if len(outside) >= ENOUGH_VALUES and 4 * len(outside) > len(inside):
+            first = int(outside[0])
             problem = (
                 f"{len(outside):,} of {len(outside) + len(inside):,} values of {column.name} are out of range, for"
-                f" example in line {self.sheet.lines[outside[0]]}: {cells[outside[0]].remark}. Is the unit wrong?"
+                f" example in line {self.sheet.lines[first]}: {cells[first].remark}. Is the unit wrong?"
             )
             is_accepted = WRONG_UNITS in self.sheet.allowed or self.sheet.are_values_confirmed(column.name)
             if len(outside) > len(inside) and not is_accepted:
