@@ -5,6 +5,7 @@ Standard input is the listening socket. The server exits when the reader of its 
 """
 
 import atexit
+import ctypes
 import gc
 import importlib
 import marshal
@@ -143,7 +144,7 @@ class Server:
         if request and request["identity"] == self.identity and import_settings(request["env"]) == self.settings:
             preload()
             pid = os.fork() or run_in_fork(request, received)
-            pidfd = os.pidfd_open(pid)
+            pidfd = pidfd_open(pid)
             self.watch(client.fileno(), lambda: self.forward_signal(client, pid))
             self.watch(pidfd, lambda: self.report_exit(client, pid, pidfd))
         for descriptor in received:
@@ -167,6 +168,14 @@ class Server:
         self.forget(pidfd)
         client.close()
         os.close(pidfd)
+
+
+def pidfd_open(pid):
+    """Builds of Python for old C libraries lack os.pidfd_open(). Its number is the same on all architectures."""
+    sys_pidfd_open = 434
+    if (descriptor := ctypes.CDLL(None, use_errno=True).syscall(sys_pidfd_open, pid, 0)) < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
 
 
 def preload():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -30,10 +31,19 @@ def replacing(path: Path, mode: int = 0o666, is_durable: bool = False) -> Iterat
         sync(path.parent)
 
 
+def memfd_create(name: str) -> int:
+    """Create a file that exists only in memory. Builds of Python for old C libraries lack os.memfd_create()."""
+    mfd_cloexec = 1
+    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), mfd_cloexec)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
+
+
 @contextmanager
 def memory_file(parts: Iterable[bytes]) -> Iterator[Path]:
     """Provide data as a file that never reaches the disk, for readers that need a path."""
-    with open(os.memfd_create("input"), "wb") as file:
+    with open(memfd_create("input"), "wb") as file:
         file.writelines(parts)
         file.flush()
         yield Path(f"/proc/self/fd/{file.fileno()}")
