@@ -78,7 +78,7 @@ fed_print_invitation(FILE *out, const FedInvitation *invitation)
 		fprintf(out, "%d. If you do not have fed yet, ask me for its source code or its wheel;"
 				" \"federated\" on PyPI is another project. With the source code, follow its docs/install.md."
 				" With the wheel, run this in its folder:\n"
-				"python3 -m venv --upgrade-deps ~/fed && . ~/fed/bin/activate\n"
+				"python3.15 -m venv ~/fed && . ~/fed/bin/activate\n"
 				"%spip install torch --index-url https://download.pytorch.org/whl/cpu\npip install \"$(ls federated-*.whl)[%s]\"\n\n",
 				step++, is_table ? "" : UNLESS_GPU, is_table ? "table" : "recipes");
 

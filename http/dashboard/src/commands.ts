@@ -29,7 +29,7 @@ export function installCommand(reach: Reach): string {
 // For a coordinator that has no installer. PyPI's PyTorch brings 3 GB of CUDA libraries, which tables never need.
 export function installWheelCommand(isTable: boolean): string {
   return [
-    'python3 -m venv --upgrade-deps ~/fed && . ~/fed/bin/activate',
+    'python3.15 -m venv ~/fed && . ~/fed/bin/activate',
     `${isTable ? '' : 'test -e /dev/nvidiactl || '}pip install torch --index-url https://download.pytorch.org/whl/cpu`,
     `pip install "$(ls federated-*.whl)[${isTable ? 'table' : 'recipes'}]"`,
   ].join('\n');

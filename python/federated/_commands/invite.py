@@ -24,7 +24,7 @@ NO_ADDRESS = "The setting federated.public_url is empty. Replace ADDRESS with th
 INSTALL_WHEEL = """\
 If you do not have fed yet, ask me for its source code or its wheel; "federated" on PyPI is another project. \
 With the source code, follow its docs/install.md. With the wheel, run this in its folder:
-python3 -m venv --upgrade-deps ~/fed && . ~/fed/bin/activate
+python3.15 -m venv ~/fed && . ~/fed/bin/activate
 {condition}pip install torch --index-url https://download.pytorch.org/whl/cpu
 pip install "$(ls federated-*.whl)[{extra}]\""""
 # PyPI's PyTorch brings 3 GB of CUDA libraries, which only a GPU can use, and which tables never need.
