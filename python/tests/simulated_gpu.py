@@ -55,6 +55,9 @@ class SimulatedGpu(TorchFunctionMode):
         for name, result in CUDA_RESULTS.items():
             monkeypatch.setattr(torch.cuda, name, lambda *_, result=result, **__: result)
         monkeypatch.setattr(torch.cuda, "get_device_properties", lambda *_: SimpleNamespace(total_memory=self.memory))
+        # An optimizer asks the current stream before each step.
+        stream = SimpleNamespace(is_capturing=lambda: False)
+        monkeypatch.setattr(torch.accelerator, "current_stream", lambda *_: stream)
         # The CPU's autocast stands in for CUDA's, which would not act on these tensors.
         for name in ("is_autocast_enabled", "get_autocast_dtype"):
             own = getattr(torch, name)
