@@ -5,14 +5,13 @@ The commands that are written in C start through `fed()`, so the other functions
 
 from __future__ import annotations
 
-import gc
 import importlib
 import io
 import os
 import sys
 
 from .._util import program
-from .._util.collector import defer_full_collections
+from .._util.collector import defer_full_collections, prepare_exit
 from ..errors import NEEDED, FederatedError
 
 # Each command and its module. The table in client/fed/commands.c describes them for `fed --help`.
@@ -139,8 +138,7 @@ def main() -> None:
     limit_busy_waiting()
     defer_full_collections()
     status = run(sys.argv[1:])
-    # Otherwise the interpreter searches PyTorch's objects for garbage several times before it exits.
-    gc.freeze()
+    prepare_exit()
     sys.exit(status)
 
 
