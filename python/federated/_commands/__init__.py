@@ -137,9 +137,10 @@ def main() -> None:
     """Run the program `fed-python`, which the fed executable looks for."""
     limit_busy_waiting()
     defer_full_collections()
-    status = run(sys.argv[1:])
-    prepare_exit()
-    sys.exit(status)
+    try:
+        sys.exit(run(sys.argv[1:]))
+    finally:
+        prepare_exit()
 
 
 def fed() -> None:
