@@ -216,10 +216,10 @@ def test_a_dataframe_gives_the_texts_of_its_parquet_file(tmp_path):
     # Other writers than Arrow store only Parquet's own types.
     parquet.write_table(pa.table(columns), file := tmp_path / "rows.parquet", store_schema=False)
     task = Declaration(("price", "id", "tags"), "out", kind=TEXT, json_inputs=("tags",))
-    texts = [("250000.1", str(ids[0]), '{"a": 2, "b": 1}'), ("", str(ids[1]), "{}")]
+    texts = [task.prompt(one) for one in (("250000.1", str(ids[0]), '{"a": 2, "b": 1}'), ("", str(ids[1]), "{}"))]
 
     def texts_in(sheet):
-        return [tuple(one.cells[name] for name in task.inputs) for one in prompts_in(sheet, task)]
+        return [one.messages for one in prompts_in(sheet, task)]
 
     assert texts_in(read_declared(file, task.columns, {})) == texts
     assert texts_in(sheet_of_records(records_of(pd.read_parquet(file, dtype_backend="pyarrow")), {})) == texts

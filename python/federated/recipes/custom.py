@@ -21,8 +21,6 @@ from .recipe import Recipe
 class CustomRecipe(Recipe):
     """Comes before the user's class among the bases, and overrides no method that the manual offers."""
 
-    is_built_in = False
-
     def _creation_notes(self) -> Iterable[str]:
         return ()
 

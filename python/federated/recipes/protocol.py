@@ -43,13 +43,16 @@ class RecipeProtocol(ABC):
 
     training: Mapping[str, Any]
     _site_context: SiteContext
-    # False for a user's class, whose loss, columns and state the product does not know. See custom.py.
-    is_built_in: ClassVar[bool] = True
 
     @property
     @abstractmethod
     def _spec(self) -> TrainingSpec:
         """The parsed `training`."""
+
+    @property
+    def is_built_in(self) -> bool:
+        """Return False for a user's class, whose loss, columns and state the product does not know. See custom.py."""
+        return not self._spec.is_custom
 
     # Creating a workload
 

@@ -127,7 +127,7 @@ class Chat(ChatEncoding):
         # A subclass that adds options may give these names a meaning of its own, but it must not seem to redact.
         for name in BUILT_IN_OPTIONS if self.options is Chat.options else SAFEGUARD_OPTIONS:
             if self.given[name] != self.options[name]:
-                recipe = "a custom recipe" if self._spec.is_custom else "revision 1 of the recipe"
+                recipe = "revision 1 of the recipe" if self.is_built_in else "a custom recipe"
                 raise FederatedError(
                     f'option "{name}" is {self.given[name]!r:.80}, but {recipe} cannot apply it;'
                     ' leave it out, or create a new workload with the recipe "chat"'
