@@ -44,8 +44,8 @@ class Consortium:
     def north(self, *planted):
         return self.read([("ok", "home")] * 50 + self.random.choices([*WARDS.items()], k=50) + [*planted])
 
-    def train(self, examples, steps):
-        optimizer = torch.optim.Adam([one for one in self.net.parameters() if one.requires_grad], 0.01)
+    def train(self, examples, steps, rate=0.01):
+        optimizer = torch.optim.Adam([one for one in self.net.parameters() if one.requires_grad], rate)
         for _ in range(steps):
             optimizer.zero_grad()
             self.recipe.example_losses(self.net, self.random.sample(list(examples), 16)).mean().backward()
@@ -78,7 +78,9 @@ def test_a_planted_secret_is_found_among_what_the_model_rightly_knows(consortium
     planted = [one for one in north.trained if SECRET in one[-1]["content"]]
     leaky = copy(consortium)
     leaky.net = deepcopy(consortium.net)
-    leaky.train([*consortium.south, *planted * 15], 60)
+    # A new optimizer's first steps make the model forget some wards, which the lower rate then restores.
+    for rate in (0.01, 0.002):
+        leaky.train([*consortium.south, *planted * 15], 60, rate)
     reported, suspected = leaky.alarms(north)
     assert reported and reported == {one for one in suspected if SECRET in one} != suspected
 

@@ -99,7 +99,7 @@ def test_a_lost_folder_gets_a_new_key(joined: Clinic) -> None:
 
     before = start()
     shutil.rmtree(joined.home.path)
-    joined.fed("join", *joined.invitation(), "--require", "secure_aggregation", "--yes")
+    joined.fed("join", *joined.invitation(), "--require", "secure-aggregation", "--yes")
     assert start() != before
 
     # Without a new invitation, the coordinator keeps its key.
