@@ -89,10 +89,13 @@ class Private(Crashing):
 
 
 class Rounds(Private):
+    # The noise dwarfs the updates of a large model, so the coordinator would otherwise refuse to make it current.
+    LARGE = {"make_current": "always"}
+
     def test_fixed(self):
         for numbers, mode in ([1, 2, 3], "active"), ([1, 2, 3, 4, 5], "semi_honest"):
             with self.subTest(mode):
-                self.begin(numbers, 5000, rounds=2, mode=mode, dp_clip_norm=60)
+                self.begin(numbers, 5000, rounds=2, mode=mode, dp_clip_norm=60, **self.LARGE)
                 self.until("done")
                 self.check_rounds(numbers, 2)
                 self.assertEqual(self.rows("aux"), 0)
@@ -111,7 +114,7 @@ class Rounds(Private):
                 self.assertTrue(all(clip == r for clip, r in clips))
 
     def test_several_slices(self):
-        self.begin([1, 2, 3], 262080 + 17, dp_clip_norm=100)
+        self.begin([1, 2, 3], 262080 + 17, dp_clip_norm=100, **self.LARGE)
         self.until("done")
         self.check_rounds([1, 2, 3])
 
