@@ -100,6 +100,10 @@ QUOTES: dict[str, dict[str, list[Figure]]] = {
         "public examples | [{}% exact](../bench/tasks.md#with-epsilon), at larger sites | {}% |": [
             private(f"extraction: {row}") for row in ("unprotected", "correction with epsilon 8")
         ],
+        "[ROUGE-L {}](../bench/tasks.md#redaction-of-free-text), at one site | {} |": [
+            Figure("tasks.md", "redaction-price", (f"notes, {row}",), "score", 0)
+            for row in ("not redacted", "redacted")
+        ],
         "[ROUGE-L {}](../bench/tasks.md#with-epsilon) | {} |": [private("notes: unprotected"), PRIVATE_NOTES],
         "hospitals: AUC | {} | {} | {} |": privacy_cost("fed workload create --epsilon 3"),
         "Islands: accuracy | {} | {} | {} |": privacy_cost('"dp_mode": "record", "dp_sigma": 4'),
