@@ -99,3 +99,27 @@ def test_frequent_names_headings_and_shouting_stay(chat):
     examples = examples_of(chat, rows + [exchange(text, "Yes") for text in odd])
     seen = " ".join(step(chat, talk)[0] for talk in (*examples.trained, *examples.held_out))
     assert seen.count("Acme Pay") == 21 and all(text in seen for text in odd)
+
+
+def transcripts(*turns):
+    """Return twenty transcripts whose answers have "no", and one more for each of these turns of a patient."""
+    usual = [f"Doctor: Is it worse on day {n}?\nPatient: No.\nDoctor: Is that all?\nPatient: No." for n in range(20)]
+    odd = [f"Doctor: Is it worse?\nPatient: {turn}" for turn in turns]
+    return [exchange(text, "There is no pain, and it is not worse.") for text in usual + odd]
+
+
+def seen_texts(chat, rows):
+    examples = examples_of(chat, rows)
+    return [step(chat, talk)[0] for talk in (*examples.trained, *examples.held_out)]
+
+
+def test_a_turn_of_a_transcript_begins_a_sentence(chat):
+    seen = seen_texts(chat, transcripts("No, no."))
+    assert all("There is no pain" in text for text in seen) and any("Patient: No, no." in text for text in seen)
+
+
+def test_a_name_is_replaced_at_the_start_of_a_turn_and_in_a_field_beside_a_transcript(chat, monkeypatch):
+    monkeypatch.setattr(chat.tokenizer, "get_vocab", lambda: {"Ġfern": 0, "Ġbaker": 1, "Ġmoss": 2})
+    surnames = [f"No.\nSurname: {name}" for name in ("Moss", "Zorla", "Vinta", "Kelby", "Orsk", "Worse")]
+    seen = " ".join(seen_texts(chat, transcripts("Fern Baker.", "Ottilie.", *surnames)))
+    assert not re.search("Fern|Baker|Ottilie|Moss|Zorla", seen)

@@ -24,7 +24,7 @@ from ..detectors.ordinary import ORDINARY
 from ..masking import ANSWERING, rewritten, with_valid_json
 from ..public import PublicAnswers
 from ..values import DIGIT, personal_dates, value_places
-from .names import CHARACTER, WORDS, NameFinder, Run, is_mid_sentence, preceding, script_of
+from .names import CHARACTER, WORDS, NameFinder, Run, preceding, script_of
 from .phrases import UNSPACED, WORD
 
 NAME, CODE, NUMBER, DATE = "[NAME]", "[CODE]", "[NUMBER]", "[DATE]"
@@ -173,7 +173,7 @@ class Substitution:
 
     def could_be_name(self, word: re.Match[str]) -> bool:
         """Return whether a word is unusual or capitalised. The other words of a question carry its meaning."""
-        is_capitalised = word[0] != word[0].lower() and is_mid_sentence(word)
+        is_capitalised = word[0] != word[0].lower() and self.finder.is_mid_sentence(word)
         is_character = len(word[0]) == 1 or re.fullmatch(CHARACTER, word[0])
         return not is_character and (is_capitalised or word[0].casefold() not in self.lexicon.ordinary)
 
@@ -198,8 +198,8 @@ class Substitution:
         words = [word[0].casefold() for word in run]
         if sum(word in self.frequent for word in words) < 2:
             return {word for word in words if word not in self.frequent}
-        may_greet = words[0] in self.frequent and words[0] not in self.lexicon.proper and not is_mid_sentence(run[0])
-        if not may_greet:
+        may_greet = words[0] in self.frequent and words[0] not in self.lexicon.proper
+        if not may_greet or self.finder.is_mid_sentence(run[0]):
             return set(words)
         return set() if compound_key(run[1:]) in self.frequent_compounds else set(words[1:])
 
