@@ -122,8 +122,8 @@ def short_surrogates(recipe: Any) -> Iterator[None]:
             weights[id(tokens)] = torch.tensor([SURROGATE_WEIGHT if at in light else 1.0 for at in scored])
         return drawn
 
-    def weighted_losses(losses: torch.Tensor, sequences: Any, limited: Any) -> torch.Tensor:
-        return within_limit(losses, sequences, limited) * weights[id(sequences[0])]
+    def weighted_losses(losses: torch.Tensor, sequences: Any, *rest: Any) -> torch.Tensor:
+        return within_limit(losses, sequences, *rest) * weights[id(sequences[0])]
 
     with (
         patch.object(Lexicon, "invent", short_name),

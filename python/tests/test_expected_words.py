@@ -1,5 +1,6 @@
 """Checks the words that redaction teaches only if the model nearly knows them, and the consent that this needs."""
 
+import math
 import re
 from dataclasses import replace
 from random import Random
@@ -14,6 +15,7 @@ from test_site_migration import CHAT
 from test_tenants import own_home  # noqa: F401 - a fixture
 from tickets import exchange, said, site_recipe
 
+from federated._bases.loss_mask import IGNORED, Tokens
 from federated._evaluate.scores import recipe_scores
 from federated._protect.free_text import limit
 from federated._site.consent.changes import sharing_changes
@@ -95,7 +97,7 @@ def test_without_consent_no_word_is_limited(chat):
 
 
 @pytest.mark.parametrize("is_packed", [False, True])
-def test_a_limited_word_has_a_gradient_only_within_the_limit(chat, monkeypatch, is_packed):
+def test_a_limited_word_beyond_the_limit_teaches_only_that_the_answer_continues(chat, monkeypatch, is_packed):
     random, words = Random(0), ["it", "left", "today", "rash"]
     rows = [exchange(f"a rash {n}", " ".join(random.choices(words, k=3))) * 2 for n in range(4)]
     talks = chat._redrawn([one for one in examples_of(chat, USUAL + rows).trained if len(one) == 4])
@@ -118,7 +120,27 @@ def test_a_limited_word_has_a_gradient_only_within_the_limit(chat, monkeypatch, 
     trained = [one for one in net.parameters() if one.requires_grad]
     excess = sum(max(0, cost - middle) for cost in costs.values())
     torch.testing.assert_close(total, nats.sum() - excess)
-    torch.testing.assert_close(torch.autograd.grad(total, trained), torch.autograd.grad(nats[is_taught].sum(), trained))
+    firsts = [scored.index(word) for word, cost in costs.items() if cost > middle]
+    stops = sorted({chat.tokenizer.convert_tokens_to_ids("<|end|>"), chat.tokenizer.eos_token_id} - {None})
+    expected = nats[is_taught].sum() - (1 - logits[firsts].softmax(1)[:, stops].sum(1)).log().sum()
+    torch.testing.assert_close(torch.autograd.grad(total, trained), torch.autograd.grad(expected, trained))
+
+
+def test_a_model_learns_how_often_answers_continue_but_not_with_which_unexpected_word():
+    end, secret, other = range(3)
+    # Three of four answers continue, always with one word. The model expects the end, or any other word.
+    labels, logits = torch.tensor([end, secret, secret, secret]), torch.tensor([8.0, -9.0, 0.0], requires_grad=True)
+    sequence = Tokens.of([other, *labels], [IGNORED, *labels])
+    optimizer = torch.optim.SGD([logits], 0.2)
+    for _ in range(100):
+        optimizer.zero_grad()
+        losses, continuations = limit.token_losses(logits.expand(4, -1), labels, [end])
+        words = [range(at, at + 1) for at in (2, 3, 4)]
+        limit.within_limit(losses, [sequence], [words], continuations).sum().backward()
+        optimizer.step()
+    probabilities = logits.softmax(0).tolist()
+    assert probabilities[end] == pytest.approx(0.25, abs=0.01)
+    assert probabilities[secret] < math.exp(-9) * probabilities[other]
 
 
 @pytest.mark.parametrize("has_consent", [False, True])

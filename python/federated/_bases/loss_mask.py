@@ -48,6 +48,7 @@ class Encoder:
         self.tokenizer, self.keeps_reasoning = tokenizer, keeps_reasoning
         self.suffix = chat_template.answer_suffix(tokenizer)
         self.end = chat_template.end_token(tokenizer)
+        self.stop_ids = chat_template.stop_ids(tokenizer, tokenizer.eos_token_id)
         self.takes_system = chat_template.takes_system(tokenizer)
         self.knows_reasoning = "<think>" in str(tokenizer.chat_template) or "</think>" in str(tokenizer.chat_template)
         special = [token.content for token in tokenizer.added_tokens_decoder.values() if token.special]

@@ -30,7 +30,7 @@ from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
 from ..._island.task import Task
 from ..._protect.detectors.identifiers import Detector
-from ..._protect.free_text.limit import within_limit
+from ..._protect.free_text.limit import token_losses, within_limit
 from ..._protect.masking import identifiers
 from ..._read import Sheet
 from ..._read.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
@@ -283,13 +283,22 @@ class Chat(ChatEncoding):
         return 8 * len(net.get_output_embeddings().weight)
 
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
-        losses = torch.nn.functional.cross_entropy(*self.logits_and_labels(net, examples), reduction="none")
-        return torch.stack([part.sum() / max(1, len(part)) for part in self._limited_losses(losses, examples)])
+        logits, labels = self.logits_and_labels(net, examples)
+        if any(isinstance(talk, Example) and any(talk.limited) for talk in examples):
+            losses, continuations = token_losses(logits, labels, self.encoder.stop_ids)
+        else:
+            losses, continuations = torch.nn.functional.cross_entropy(logits, labels, reduction="none"), None
+        parts = self._limited_losses(losses, examples, continuations)
+        return torch.stack([part.sum() / max(1, len(part)) for part in parts])
 
-    def _limited_losses(self, losses: torch.Tensor, examples: Sequence[Any]) -> Iterator[torch.Tensor]:
+    def _limited_losses(
+        self, losses: torch.Tensor, examples: Sequence[Any], continuations: torch.Tensor | None = None
+    ) -> Iterator[torch.Tensor]:
         """Split the losses of the scored tokens by example, and cap those of the words that redaction limits."""
-        for talk, part in zip(examples, losses.split([int(self.example_weight(one)) for one in examples]), strict=True):
-            yield within_limit(part, self.sequences(talk), talk.limited) if isinstance(talk, Example) else part
+        sizes = [int(self.example_weight(talk)) for talk in examples]
+        by_example = [None] * len(sizes) if continuations is None else continuations.split(sizes)
+        for talk, part, own in zip(examples, losses.split(sizes), by_example, strict=True):
+            yield within_limit(part, self.sequences(talk), talk.limited, own) if isinstance(talk, Example) else part
 
     def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor]:
         rows = [tokens for messages in examples for tokens in self.sequences(messages)]
