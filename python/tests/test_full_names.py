@@ -101,25 +101,37 @@ def test_frequent_names_headings_and_shouting_stay(chat):
     assert seen.count("Acme Pay") == 21 and all(text in seen for text in odd)
 
 
-def transcripts(*turns):
-    """Return twenty transcripts whose answers have "no", and one more for each of these turns of a patient."""
-    usual = [f"Doctor: Is it worse on day {n}?\nPatient: No.\nDoctor: Is that all?\nPatient: No." for n in range(20)]
-    odd = [f"Doctor: Is it worse?\nPatient: {turn}" for turn in turns]
-    return [exchange(text, "There is no pain, and it is not worse.") for text in usual + odd]
+@pytest.fixture
+def seen_texts(chat, monkeypatch):
+    """Return a function that adds rows to twenty transcripts, and returns the texts that a model reads."""
+    vocabulary = {f"Ġ{word}": at for at, word in enumerate(["sadly", "fern", "mark", "brown"])}
+    monkeypatch.setattr(chat.tokenizer, "get_vocab", lambda: vocabulary)
+    turns = ["No.", "No.", "It is.", "There is.", "Not so.", "And how.", "Pain is."]
+    usual = [f"Day {n}\nSmoker: No\nContact: Not given" + "\nPatient: ".join(["", *turns]) for n in range(20)]
+
+    def read(*texts):
+        rows = [exchange(text, "No, there is no pain, and it is not a brown mark.") for text in (*usual, *texts)]
+        examples = examples_of(chat, rows)
+        return [step(chat, talk)[0] for talk in (*examples.trained, *examples.held_out)]
+
+    return read
 
 
-def seen_texts(chat, rows):
-    examples = examples_of(chat, rows)
-    return [step(chat, talk)[0] for talk in (*examples.trained, *examples.held_out)]
+@pytest.mark.parametrize("line", ["Patient: No, no.", "Patient: Sadly, it is.", "Smoker: No, Pain: No"])
+def test_a_capital_that_begins_a_sentence_after_a_label_marks_no_name(seen_texts, line):
+    seen = seen_texts(line)
+    assert all("there is no pain" in text for text in seen) and any(line in text for text in seen)
 
 
-def test_a_turn_of_a_transcript_begins_a_sentence(chat):
-    seen = seen_texts(chat, transcripts("No, no."))
-    assert all("There is no pain" in text for text in seen) and any("Patient: No, no." in text for text in seen)
-
-
-def test_a_name_is_replaced_at_the_start_of_a_turn_and_in_a_field_beside_a_transcript(chat, monkeypatch):
-    monkeypatch.setattr(chat.tokenizer, "get_vocab", lambda: {"Ġfern": 0, "Ġbaker": 1, "Ġmoss": 2})
-    surnames = [f"No.\nSurname: {name}" for name in ("Moss", "Zorla", "Vinta", "Kelby", "Orsk", "Worse")]
-    seen = " ".join(seen_texts(chat, transcripts("Fern Baker.", "Ottilie.", *surnames)))
-    assert not re.search("Fern|Baker|Ottilie|Moss|Zorla", seen)
+@pytest.mark.parametrize(
+    ("line", "name"),
+    [
+        ("Patient: Mark Brown.", "Mark Brown"),
+        ("Patient: Brown, Mark.", "Brown, Mark"),
+        ("Patient: Fern\nDay 1", "Fern"),
+        ("Name of patient: Fern.", "Fern"),
+        ("Contact: Fern.", "Fern"),
+    ],
+)
+def test_a_name_after_a_label_is_replaced_beside_transcripts(seen_texts, line, name):
+    assert name not in " ".join(seen_texts(line))

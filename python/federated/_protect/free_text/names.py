@@ -7,6 +7,7 @@ import unicodedata
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 
+from .labels import Labels, label_of, precedes_capital
 from .phrases import MIN_SOURCES, UNSPACED, WORD
 
 # Scripts without spaces have their vowel and tone marks in this range. A mark belongs to the letter before it.
@@ -15,9 +16,6 @@ CHARACTER = rf"(?=\w)[{UNSPACED}][{MARKS}]*"
 WORDS = re.compile(rf"{WORD}|{CHARACTER}")
 # A capital letter marks a name in the middle of a sentence, or after a colon, an initial or a title such as "Mr.".
 MID_SENTENCE = re.compile(r"(?:[\w,:\0]|\b[A-Z][a-z]{0,2}\.) $")
-LABEL = re.compile(r"(\w+): $")
-MAX_LABEL_LENGTH = 40
-NEXT_WORD = re.compile(r",? ([^\W\d][\w.])")
 PARTICLE = r"(?:v[ao]n|de[lnr]?|d[aiu]|dos|l[ae]|bin|ibn|[ae]l|te[nr])"
 # This joins the words of "Lee, Ann", "Ann B. O'Lee" and "Ann van der Lee".
 NAME_GAP = re.compile(rf"-|,?[ \t\u00a0]{{1,2}}(?:[A-Z](?:\. ?| |['\u2019])|{PARTICLE}[ -]){{0,3}}")
@@ -29,14 +27,6 @@ type Run = list[re.Match[str]]
 
 def preceding(word: re.Match[str]) -> str:
     return word.string[max(0, word.start() - 8) : word.start()]
-
-
-def label_of(word: re.Match[str]) -> str | None:
-    """Return the word that stands before this one with a colon, such as a speaker or a form's field, in lower case."""
-    if not word.string.endswith(": ", 0, word.start()):
-        return None
-    label = LABEL.search(word.string, max(0, word.start() - MAX_LABEL_LENGTH), word.start())
-    return label[1].casefold() if label else None
 
 
 def script_of(letter: str) -> str:
@@ -56,19 +46,6 @@ def caseless_scripts(words: Iterable[str]) -> set[str]:
     return {SCRIPT_NAMES.get(script, script.title()) for script in scripts}
 
 
-def sentence_labels(labelled: Iterable[re.Match[str]], usual: Collection[str]) -> set[str]:
-    """Return the labels, such as "Patient:" in a transcript, that are mostly followed by a capitalised usual word.
-
-    A capital there only begins a sentence. If it marked a name, a word such as "no" would get a surrogate.
-    """
-    uses, sentences = Counter[str | None](), Counter[str | None]()
-    for word in labelled:
-        uses[label := label_of(word)] += 1
-        if word[0][0].isupper() and word[0].casefold() in usual:
-            sentences[label] += 1
-    return {label for label, count in sentences.items() if label and count >= MIN_SOURCES and 2 * count > uses[label]}
-
-
 class NameFinder:
     """Learns from the capitals in a site's texts which of its words are names.
 
@@ -80,24 +57,23 @@ class NameFinder:
         self.as_word, self.as_name = Counter[str](), Counter[str]()
         # A word after a label is counted last, because the other words show whether a sentence begins there.
         labelled = []
-        self.sentence_labels: set[str] = set()
+        self.labels = Labels((), ())
         for word in (word for text in texts for word in WORDS.finditer(text) if not word[0].isupper()):
             if label_of(word):
                 labelled.append(word)
             else:
                 self.count(word)
-        usual = {key for key in self.common_words() if self.as_word[key] >= MIN_SOURCES}
-        self.sentence_labels = sentence_labels(labelled, usual)
+        self.labels = Labels(labelled, {key for key in self.common_words() if self.as_word[key] >= MIN_SOURCES})
         for word in labelled:
             self.count(word)
         self.proper = {key for key, count in self.as_name.items() if count > self.as_word[key]}
         self.common = self.common_words()
 
     def count(self, word: re.Match[str]) -> None:
-        key, after = word[0].casefold(), word.string[word.end() : word.end() + 4]
+        key = word[0].casefold()
         if not word[0][0].isupper():
             self.as_word[key] += 1
-        elif self.is_mid_sentence(word) or ((following := NEXT_WORD.match(after)) and following[1].istitle()):
+        elif self.is_mid_sentence(word) or precedes_capital(word):
             self.as_name[key] += 1
         elif key in self.ordinary:
             self.as_word[key] += 1
@@ -107,7 +83,7 @@ class NameFinder:
         return found.difference(self.known)
 
     def is_mid_sentence(self, word: re.Match[str]) -> bool:
-        return bool(MID_SENTENCE.search(preceding(word))) and label_of(word) not in self.sentence_labels
+        return bool(MID_SENTENCE.search(preceding(word))) and not self.labels.begins_sentence(word)
 
     def is_name_like(self, word: re.Match[str]) -> bool:
         text, key = word[0], word[0].casefold()
