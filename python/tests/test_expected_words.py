@@ -134,7 +134,7 @@ def test_a_model_learns_how_often_answers_continue_but_not_with_which_unexpected
     optimizer = torch.optim.SGD([logits], 0.2)
     for _ in range(100):
         optimizer.zero_grad()
-        losses, continuations = limit.token_losses(logits.expand(4, -1), labels, [end])
+        losses, continuations = limit.label_and_continuation_losses(logits.expand(4, -1), labels, [end])
         words = [range(at, at + 1) for at in (2, 3, 4)]
         limit.within_limit(losses, [sequence], [words], continuations).sum().backward()
         optimizer.step()
@@ -160,7 +160,8 @@ def test_words_that_are_never_taught_do_not_dominate_the_held_out_loss(chat, has
 def test_the_screen_states_both_shares(chat):
     note = examples_of(chat, [*USUAL, *(exchange(f"And {n}?", "today it left it Yes") for n in range(4))]).note
     certain, limited, about = map(int, re.search(r"\((\d+)% of.*up to (\d+)% more.*about (\d+)%", note).groups())
-    assert certain < about < certain + limited
+    expected = int(re.search(r"typically expects (\d+)%", note)[1])
+    assert certain < about == pytest.approx(certain + limited * expected / 100, abs=1.5)
     rebind(chat, learns_expected_words=False)
     assert "expects" not in examples_of(chat, USUAL).note
 

@@ -313,7 +313,7 @@ def test_the_screen_states_the_share_and_a_small_site_its_choices(chat):
     examples = examples_of(chat, rows)
     (whole,), (drawn,) = (chat.sequences(talk) for talk in (examples.trained[0], *chat._redrawn(examples.trained[:1])))
     share = sum(label >= 0 for label in drawn.labels) / sum(label >= 0 for label in whole.labels)
-    assert f"only {share:.0%} of your answers' tokens" in examples.note and "--redact-tuning no" in examples.note
+    assert f"only about {share:.0%} of your answers' tokens" in examples.note and "--redact-tuning no" in examples.note
     assert re.search(r"⟦Yes⟧ \w{9}⟦<\|end\|>⟧", chat.show(examples.trained[0]))
     note = examples_of(chat, USUAL).note
     assert "leaves about 100%" in note and "--redact-tuning" not in note and "no guarantee" in note

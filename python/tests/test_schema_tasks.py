@@ -130,7 +130,7 @@ def test_a_mark_without_an_effect_is_refused_at_creation_and_noted_at_a_site(bas
 
 def test_the_draft_estimates_redaction_from_a_bounded_sample(drafted, monkeypatch):
     monkeypatch.setattr("federated.recipes.chat.redaction.trial.MAX_TRIAL_ROWS", 15)
-    assert "If a site had only 15 of the sample's 40 rows and redacted them:" in drafted(bookings()).notes
+    assert "If a site trained on only 15 of the sample's 40 rows and redacted them:" in drafted(bookings()).notes
 
 
 def bookings(count=40, **fields):

@@ -1,7 +1,7 @@
 """Applies the part of the rule that depends on the model: some words are taught only if it nearly knows them already.
 
-A secret is a word that the model does not expect. As long as it gets no gradient it stays unexpected, however often
-one person's rows repeat it.
+A secret is a word that the model does not expect. As long as no gradient favours it over other words, it stays
+unexpected among them, however often one person's rows repeat it.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from ..._bases.loss_mask import IGNORED, Tokens
 
 # The model must give a limited word a probability of at least 0.7%.
 MAX_NATS = 5.0
-# Below this probability of continuing, float32 cannot tell the probability of stopping from 1.
+# Below this probability of continuing, float32 cannot tell the probability of stopping from 1. There is no gradient.
 MIN_CONTINUATION = 1e-6
 # For each sequence of an example, this has the token positions of each limited word.
 type LimitedWords = Sequence[Sequence[range]]
 
 
-def token_losses(logits: Tensor, labels: Tensor, stop_ids: Sequence[int]) -> tuple[Tensor, Tensor]:
+def label_and_continuation_losses(logits: Tensor, labels: Tensor, stop_ids: Sequence[int]) -> tuple[Tensor, Tensor]:
     """Return the cross-entropy of each label, and that of the answer continuing there with any token."""
     wanted = torch.cat([labels[:, None], labels.new_tensor(stop_ids).expand(len(labels), -1)], 1)
     log_probabilities = logits.log_softmax(1).gather(1, wanted)
@@ -36,8 +36,8 @@ def within_limit(
     """Return the losses of an example's scored tokens, with each limited word capped at MAX_NATS.
 
     A word above the cap has no gradient of its own. Its first token gets that of `continuation_losses`, which is the
-    same for every word. Otherwise only the ends of answers would get a loss where a sentence ends, further sentences
-    would become ever less expected, and the model would stop after the first.
+    same for every word. Without that gradient, only the end of an answer would get a loss after a sentence. Further
+    sentences would become ever less expected, and the model would stop after the first.
     """
     if not any(limited):
         return losses

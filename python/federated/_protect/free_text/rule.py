@@ -308,7 +308,8 @@ def rule_notes(rule: Redaction) -> Iterator[str]:
             "Rare phrases are not learned unless the model nearly expects them. A word of an answer is always learned"
             f" if {condition} ({rule.certain_share:.0%} of your answers' tokens). If {MIN_SOURCES} {unit} have it"
             " elsewhere, or its row's input has it, it is learned where the model expects it (up to"
-            f" {rule.limited_share:.0%} more). That leaves about {share:.0%} of the tokens as they are."
+            f" {rule.limited_share:.0%} more). A model typically expects {cost.TAUGHT_SHARE:.0%} of these further"
+            f" tokens, which leaves about {share:.0%} of the tokens as they are."
         )
     else:
         yield (
@@ -323,7 +324,7 @@ def rule_notes(rule: Redaction) -> Iterator[str]:
             " rest with --use tuned --redact-tuning no. If your answers hold no secrets but identifiers, and the"
             " workload does not require redaction, use --redact no --mask yes."
         )
-        loss = f"{WARNING}only {share:.0%} of your answers' tokens will be learned as they are."
+        loss = f"{WARNING}only about {share:.0%} of your answers' tokens will be learned as they are."
         yield " ".join([loss, *cost.CHOICES])
     if names:
         count = len({name for own in names.values() for name in own})

@@ -30,7 +30,7 @@ from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
 from ..._island.task import Task
 from ..._protect.detectors.identifiers import Detector
-from ..._protect.free_text.limit import token_losses, within_limit
+from ..._protect.free_text.limit import label_and_continuation_losses, within_limit
 from ..._protect.masking import identifiers
 from ..._read import Sheet
 from ..._read.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
@@ -285,7 +285,7 @@ class Chat(ChatEncoding):
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
         logits, labels = self.logits_and_labels(net, examples)
         if any(isinstance(talk, Example) and any(talk.limited) for talk in examples):
-            losses, continuations = token_losses(logits, labels, self.encoder.stop_ids)
+            losses, continuations = label_and_continuation_losses(logits, labels, self.encoder.stop_ids)
         else:
             losses, continuations = torch.nn.functional.cross_entropy(logits, labels, reduction="none"), None
         parts = self._limited_losses(losses, examples, continuations)

@@ -64,9 +64,9 @@ def draft_notes(recipe: Any, sheet: Sheet) -> Iterator[str]:
     if not examples:
         return
     if len(part.rows) < len(sheet.rows):
-        yield f"If a site had only {len(examples):,} of the sample's {len(sheet.rows):,} rows and redacted them:"
+        yield f"If a site trained on only {len(examples):,} of the sample's {len(sheet.rows):,} rows and redacted them:"
     else:
-        yield f"If a site had only the sample's {len(examples):,} rows and redacted them:"
+        yield f"If a site trained on only the sample's {len(examples):,} rows and redacted them:"
     yield from (f"  {line}" for line in examples.notes if is_about_shares(line))
     if recipe._spec.declaration.kind == TEXT:
         yield from (f"  {line}" for line in text_notes(examples.trained[0].protection.text_rule.learned_share))
