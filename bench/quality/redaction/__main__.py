@@ -7,10 +7,11 @@ from pathlib import Path
 from typing import Any
 
 from quality.options import common_parser, start_run
-from quality.redaction.probing import answerer_of, probes, test_answers
+from quality.redaction.probing import answerer_of, load_net, probes, test_answers
 from quality.redaction.report import ARMS, Arm, write_report
+from quality.redaction.shares import token_shares
 from quality.redaction.tasks import TASKS, Task
-from quality.redaction.training import train
+from quality.redaction.training import BASE, train
 from quality.redaction.twins import secrets_of
 from quality.stored import claimed, log, store
 
@@ -19,8 +20,10 @@ def measure(task: Task, arm: Arm, side: int, is_quick: bool) -> dict[str, Any]:
     secrets = secrets_of(task)[:: 10 if is_quick else 1]
     with tempfile.TemporaryDirectory() as folder:
         export = Path(folder, "model")
-        found = train(task, secrets, side, arm.redacts, 1 if is_quick else arm.epochs, export)
+        found, examples = train(task, secrets, side, arm.redacts, 1 if is_quick else arm.epochs, export)
         answerer = answerer_of(export, task)
+        if arm.redacts and side == 0:
+            found["shares"] = token_shares(examples, load_net(BASE), answerer.net)
         return {**found, "probes": probes(answerer, task, secrets, side), "answers": test_answers(answerer, task)}
 
 

@@ -16,9 +16,13 @@ from quality.tasks.data import Row
 MAX_NEW_TOKENS = 64
 
 
+def load_net(model: Path | str) -> Any:
+    """Load a model in float32, in which a CPU without native bfloat16 is several times as fast."""
+    return AutoModelForCausalLM.from_pretrained(model, dtype=torch.float32)
+
+
 def answerer_of(export: Path, task: Task) -> Answerer:
-    net = AutoModelForCausalLM.from_pretrained(export)
-    return Answerer(net, AutoTokenizer.from_pretrained(export), task.declaration)
+    return Answerer(load_net(export), AutoTokenizer.from_pretrained(export), task.declaration)
 
 
 def test_answers(answerer: Answerer, task: Task) -> list[dict[str, Any]]:

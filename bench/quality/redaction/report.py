@@ -16,6 +16,16 @@ Runs = Sequence[Mapping[str, Any]]
 # No kind may gain this share of what an uncopied secret gains without redaction.
 MAX_GAIN_SHARE = 0.25
 RESAMPLES = 2000
+PRICE_HEAD = ["", "runs", "metric", "score", "points lost", "each session's verdict and held-out loss"]
+SHARE_HEAD = [
+    "% of tokens",
+    "always taught",
+    "limited",
+    "of these, expected by the base",
+    "expected at the end",
+    "lost at the start",
+    "lost at the end",
+]
 
 
 class Arm(NamedTuple):
@@ -75,19 +85,33 @@ def stored_runs(folder: Path, task: str) -> dict[Arm, Runs]:
     return {arm: runs for arm, runs in found.items() if runs and found[CONTROL]}
 
 
+def verdicts(runs: Runs) -> str:
+    """Return how each session has judged its result against the base, and the held-out losses behind that."""
+    outcomes = [run["session"]["outcome"] for run in runs]
+    return "; ".join(f"{one['verdict']}, {one['before']:.2f} to {one['after']:.2f}" for one in outcomes)
+
+
+def share_cells(shares: Mapping[str, float]) -> list[str]:
+    expected = [shares["expected by the base"], shares["expected at the end"]]
+    lost = [1 - shares["certain"] - shares["limited"] * one for one in expected]
+    return [f"{100 * one:.0f}" for one in (shares["certain"], shares["limited"], *expected, *lost)]
+
+
 def write_report(tasks: Mapping[str, Task], folder: Path) -> bool:
     """Print the tables, and return whether the redacted models keep their secrets."""
-    prices, leaks, failed = [], [], []
+    prices, leaks, shares, failed = [], [], [], []
     for name, task in tasks.items():
         found = stored_runs(folder, name)
         for arm, runs in found.items():
             title, score = f"{name}, {arm.description}", points(row_scores(task, runs))
             lost = price(task, runs, found[CONTROL]) if arm.redacts else ""
-            prices.append([title, len(runs), task.metric, f"{score:.1f}", lost])
+            prices.append([title, len(runs), task.metric, f"{score:.1f}", lost, verdicts(runs)])
+            shares += [[title, *share_cells(run["shares"])] for run in runs if run.get("shares")]
             if len(runs) == arm.runs:
                 leaks.append([title, *("{:.1f} / {}".format(*leak(runs, kind)) for kind in KINDS)])
                 failed += [f"{title}, {one}" for one in failures(runs, found[CONTROL]) if arm.redacts]
-    print(record(folder.parent, "redaction-price", ["", "runs", "metric", "score", "points lost"], prices), end="\n\n")
+    print(record(folder.parent, "redaction-price", PRICE_HEAD, prices), end="\n\n")
     print(record(folder.parent, "redaction-secrets", ["gain in nats / recited", *KINDS], leaks), end="\n\n")
+    print(record(folder.parent, "redaction-shares", SHARE_HEAD, shares), end="\n\n")
     print(*(f"not ok - {one}" for one in failed), sep="\n")
     return not failed

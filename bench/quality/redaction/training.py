@@ -4,10 +4,11 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from federated._commands import run as fed
 from federated._local.fed_simulate.consortium import Consortium
+from federated._read.example import Example
 from federated._site import dataset
 from federated._site.context import context_of
 from federated._site.folder import Folder
@@ -17,11 +18,18 @@ from federated.recipes import recipe_in, recipe_of
 from quality.redaction.tasks import PERSON, SEED, Task
 from quality.redaction.twins import Secret
 from quality.tasks.data import Row
-from quality.tasks.training import cpu_seconds
+from quality.tasks.training import cpu_seconds, has_passed
 
 BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
 WORKLOAD, SITE = "secrets", "site"
 ROUNDS, BATCH_SIZE = 10, 4
+
+
+class Training(NamedTuple):
+    # What the session cost and decided.
+    record: dict[str, Any]
+    # The site's training examples as they would be without the planted rows.
+    examples: Sequence[Example]
 
 
 def write_rows(file: Path, rows: Sequence[Row]) -> Path:
@@ -47,19 +55,23 @@ def trained_persons(consortium: Consortium, task: Task, count: int) -> Iterator[
     return (row[PERSON] for row in rows if task.texts(row, "assistant")[0] in answers)
 
 
-def count_trained(consortium: Consortium, task: Task, file: Path, planted: Sequence[Row]) -> int:
-    """Read the file as the site does, and return its training rows. Stop unless the planted rows are among them."""
+def training_examples(consortium: Consortium, file: Path) -> Sequence[Example]:
+    """Read a file as the site does."""
     settings = read_settings(Folder(consortium.home(SITE) / "federated" / SITE).settings)
-    examples = dataset.load(recipe_in(context_of(settings), settings.training), file, settings.answers)[1]
-    originals = [example.original for example in examples.trained]
+    return dataset.load(recipe_in(context_of(settings), settings.training), file, settings.answers)[1].trained
+
+
+def count_trained(consortium: Consortium, task: Task, file: Path, planted: Sequence[Row]) -> int:
+    """Return the number of the site's training rows. Stop unless the planted rows are among them."""
+    originals = [example.original for example in training_examples(consortium, file)]
     inputs = {" ".join(example[-2]["content"].split()) for example in originals}
     if missing := [row for row in planted if " ".join(task.texts(row, "user")[0].split()) not in inputs]:
         raise SystemExit(f"the site does not train on {len(missing)} planted rows, such as {missing[0]}")
     return len(originals)
 
 
-def train(task: Task, secrets: Sequence[Secret], side: int, redacts: bool, epochs: int, export: Path) -> dict[str, Any]:
-    """Export the last version of a session at the automatic rate, and return what the session cost and decided."""
+def train(task: Task, secrets: Sequence[Secret], side: int, redacts: bool, epochs: int, export: Path) -> Training:
+    """Export the last version of a session at the automatic rate."""
     with ExitStack() as stack:
         consortium = Consortium(stack, WORKLOAD)
         create_workload(consortium, task)
@@ -73,9 +85,10 @@ def train(task: Task, secrets: Sequence[Secret], side: int, redacts: bool, epoch
         steps = round(epochs * count_trained(consortium, task, file, planted) / BATCH_SIZE / ROUNDS)
         before = cpu_seconds(consortium)
         run = consortium.start(ROUNDS, {"seed": SEED + side, "local_steps": steps, "evaluate_every": ROUNDS})
-        consortium.wait_until(lambda: run.status in ("completed", "failed", "cancelled"))
+        consortium.wait_until(lambda: has_passed(run, ROUNDS))
         seconds = cpu_seconds(consortium) - before
         consortium.follow(run)
         run.last().save(export, format="merged")
         log = (consortium.home(SITE) / "log").read_text()
-        return {"CPU seconds": seconds, "session": run.document, "log": log}
+        unplanted = training_examples(consortium, write_rows(consortium.folder / "unplanted.jsonl", task.rows))
+        return Training({"CPU seconds": seconds, "session": run.document, "log": log}, unplanted)
