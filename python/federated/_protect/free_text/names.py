@@ -7,8 +7,8 @@ import unicodedata
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 
-from .labels import Labels, label_of, precedes_capital
 from .phrases import MIN_SOURCES, UNSPACED, WORD
+from .sentence_starts import SentenceStarts, label_of, precedes_capital
 
 # Scripts without spaces have their vowel and tone marks in this range. A mark belongs to the letter before it.
 MARKS = "".join(one for one in map(chr, range(0xE00, 0x3100)) if unicodedata.category(one) in ("Mn", "Mc"))
@@ -57,13 +57,14 @@ class NameFinder:
         self.as_word, self.as_name = Counter[str](), Counter[str]()
         # A word after a label is counted last, because the other words show whether a sentence begins there.
         labelled = []
-        self.labels = Labels((), ())
+        self.starts = SentenceStarts((), ())
         for word in (word for text in texts for word in WORDS.finditer(text) if not word[0].isupper()):
             if label_of(word):
                 labelled.append(word)
             else:
                 self.count(word)
-        self.labels = Labels(labelled, {key for key in self.common_words() if self.as_word[key] >= MIN_SOURCES})
+        common = {key for key in self.common_words() if self.as_word[key] >= MIN_SOURCES}
+        self.starts = SentenceStarts(labelled, common)
         for word in labelled:
             self.count(word)
         self.proper = {key for key, count in self.as_name.items() if count > self.as_word[key]}
@@ -83,7 +84,7 @@ class NameFinder:
         return found.difference(self.known)
 
     def is_mid_sentence(self, word: re.Match[str]) -> bool:
-        return bool(MID_SENTENCE.search(preceding(word))) and not self.labels.begins_sentence(word)
+        return bool(MID_SENTENCE.search(preceding(word))) and not self.starts.begins_sentence(word)
 
     def is_name_like(self, word: re.Match[str]) -> bool:
         text, key = word[0], word[0].casefold()

@@ -31,7 +31,7 @@ def precedes_capital(word: re.Match[str]) -> bool:
     return bool(following and following[1].istitle())
 
 
-class Labels:
+class SentenceStarts:
     """Learns from the words that follow a site's labels. The site mostly writes those of `common` in lower case."""
 
     def __init__(self, labelled: Iterable[re.Match[str]], common: Collection[str]) -> None:
