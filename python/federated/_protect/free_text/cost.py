@@ -5,8 +5,8 @@ from __future__ import annotations
 # A model that had lost half of its answers' tokens was clearly damaged, so the warning begins before that. It does not
 # begin much earlier, because the share includes names and order numbers, which a model learns to copy all the same.
 MAX_LOST_SHARE = 1 / 3
-# No model has run when a site chooses, so the price assumes that this share of the limited tokens gets a loss. That is
-# the lower end of what `bench/run redaction` measures on clinical notes and on replies.
+# No model has run when a site chooses, so the price assumes that this share of the limited tokens gets a loss. It is
+# a little below what `bench/run redaction` measures on clinical notes and on replies.
 TAUGHT_SHARE = 0.7
 
 WITH_REDACTION = (
