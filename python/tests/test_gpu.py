@@ -188,6 +188,14 @@ def test_the_choice_of_the_device(workload, gpu, monkeypatch):
         workload("table")
 
 
+@pytest.mark.parametrize("gpu", ["cuda"], indirect=True)
+@pytest.mark.parametrize("name", ["chat", "text", "image"])
+def test_a_gpu_does_without_the_attention_of_cudnn(name, workload, gpu):
+    torch.backends.cuda.enable_cudnn_sdp(True)
+    workload(name)
+    assert not torch.backends.cuda.cudnn_sdp_enabled()
+
+
 def test_micro_batches_of_long_answers_keep_their_budget(workload, monkeypatch):
     def talk(question, answer):
         return [{"role": "user", "content": "q" * question}, {"role": "assistant", "content": "a" * answer}]

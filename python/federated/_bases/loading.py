@@ -65,7 +65,16 @@ def available_devices() -> list[str]:
 
 
 def device(prefers_cpu: bool = False) -> str:
-    """Return the device that the user has chosen, or else the fastest one."""
+    """Return the device that the user has chosen, or else the fastest one, and prepare PyTorch for it."""
+    if (kind := chosen_device(prefers_cpu)) == "cuda":
+        import torch
+
+        # cuDNN's attention makes a plan for each new shape, which takes longer than a step. Our shapes keep changing.
+        torch.backends.cuda.enable_cudnn_sdp(False)
+    return kind
+
+
+def chosen_device(prefers_cpu: bool) -> str:
     choice, prefers_cpu = device_choice(), prefers_cpu or _has_left_gpu
     if (choice == "cuda" or (choice == "auto" and not prefers_cpu)) and (problem := gpu_problem()):
         if choice == "cuda":
