@@ -22,8 +22,8 @@ from typing import Any
 
 import psutil
 from federated._bases import describe, fetch
+from federated._use.answerer import Answerer
 from federated._use.exports.ollama import write_modelfile
-from federated._use.generation.answers import Answerer
 
 from lib.published import record
 from quality.options import common_parser, start_run

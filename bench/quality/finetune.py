@@ -22,7 +22,7 @@ from federated._bases.shared import sharing_bases
 from federated._evaluate.memorisation.recital import token_losses
 from federated._evaluate.training import recipe_trainer, weights_of
 from federated._local.fed_simulate.consortium import Consortium
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 from federated._use.predictors.chat import answer_all
 from federated.recipes import Examples, describe, new_training
 from federated.recipes.loop import micro_batches

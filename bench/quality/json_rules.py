@@ -26,7 +26,7 @@ from federated._protect.detectors.identifiers import occurrences
 from federated._protect.free_text.limit import within_limit
 from federated._protect.free_text.rule import readers_of
 from federated._protect.free_text.surrogates import Lexicon
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 from federated._use.predictors.chat import answer_all
 from federated._util.statistics.means import numbered
 from federated._workload.declaration import JSON, TEXT, Declaration

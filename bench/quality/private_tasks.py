@@ -18,7 +18,7 @@ from federated._evaluate.scoring.measures import Measure, difference, figure_tex
 from federated._evaluate.training import recipe_trainer, weights_of
 from federated._island.models.adapters import module_model
 from federated._local.fed_simulate.consortium import Consortium
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 from federated._util.statistics.means import numbered
 from federated._workload.declaration import JSON, TEXT
 from federated.recipes import recipe_of

@@ -38,7 +38,7 @@ FED = [sys.executable, "-m", "federated.commands"]
 FED_WITH_ANSWERS = """
 import sys
 from federated._commands import run
-from federated._use.generation.answers import Answerer, Completion
+from federated._use.answerer import Answerer, Completion
 
 texts = open(sys.argv[1]).read().splitlines()
 Completion.probability = 0.9

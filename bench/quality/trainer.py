@@ -105,7 +105,7 @@ def peer_epoch(options: dict[str, Any], folder: str, conversations: list[Any]) -
 
 def multiplication_speeds() -> list[float]:
     """Return several measurements of the operations per CPU second in a product of large float32 matrices."""
-    from federated.recipes.chat.fused import linear
+    from federated._compute.fused import linear
 
     size, speeds = 1536, []
     # numpy would multiply a matrix by its own transpose in half the operations.
@@ -121,7 +121,7 @@ def measure(way: str, folder: str, conversations: list[Any]) -> dict[str, float]
     # Standard output is for the table.
     sys.stdout = sys.stderr
     if way == WITHOUT_OPENBLAS:
-        patch("federated.recipes.chat.fused.has_faster_openblas", lambda: False).start()
+        patch("federated._compute.fused.has_faster_openblas", lambda: False).start()
     epoch = peer_epoch(PEERS[way], folder, conversations) if way in PEERS else our_epoch(folder, conversations)
     speeds = multiplication_speeds()
     began = time.process_time()
@@ -174,8 +174,8 @@ def rows_of(name: str, tokens: int, runs: Runs) -> Iterator[list[object]]:
 
 def compare(given: argparse.Namespace, table: str, base: str, sizes: dict[str, int], repeats: dict[str, int]) -> None:
     """Train on the first rows of each data set in `sizes`, and record the table."""
+    from federated._compute.fused import has_faster_openblas
     from federated.recipes import describe, new_training, recipe_of
-    from federated.recipes.chat.fused import has_faster_openblas
 
     recipe: Any = recipe_of({**new_training("chat"), "base": describe(base)})
     context = multiprocessing.get_context("forkserver")

@@ -23,7 +23,7 @@ from federated._evaluate.scoring.answer_scores import answer_measures, is_exact
 from federated._read import read
 from federated._site import dataset
 from federated._site.model.answers import AnswerSample
-from federated._use.generation.answers import Answerer, Completion
+from federated._use.answerer import Answerer, Completion
 from federated._workload.declaration import JSON, LABEL, TEXT
 from federated.recipes import recipe_in
 from federated.recipes.context import SiteContext

@@ -14,7 +14,7 @@ from federated._commands import ask
 from federated._evaluate.scoring.answer_scores import answer_scores
 from federated._site.model import tune
 from federated._site.model.answers import AnswerSample
-from federated._use.generation.answers import Answerer, Completion
+from federated._use.answerer import Answerer, Completion
 from federated.recipes import Examples
 
 

@@ -17,12 +17,13 @@ from peft import LoraConfig, get_peft_model
 from federated import FederatedError
 from federated import _bases as bases
 from federated._bases import checksums, loading, widening
+from federated._compute.memory import has_checkpointing
 from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.consent.policy import refuse_forbidden
 from federated._site.model import follow
 from federated._use.exports.formats import merge
 from federated.recipes import Examples, Recipe
-from federated.recipes.memory import activation_bytes, has_checkpointing
+from federated.recipes.memory import activation_bytes
 
 CAUSAL = transformers.AutoModelForCausalLM
 

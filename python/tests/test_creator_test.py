@@ -16,7 +16,7 @@ from test_declared_models import declared
 from test_image import LABELS, write_base, write_images
 
 from federated._commands import run as fed
-from federated._use.generation.answers import Answerer, Completion
+from federated._use.answerer import Answerer, Completion
 from federated._use.predictors.base import Prediction
 from federated._use.predictors.table import Predictor
 from federated._workload.declaration import LABEL, Declaration

@@ -19,8 +19,8 @@ from federated._bases.loss_mask import stretches
 from federated._commands import run as fed
 from federated._site import dataset
 from federated._site.consent.dry_run import DryRunTask
+from federated._use.answerer import Answerer
 from federated._use.exports.system_message import write_system
-from federated._use.generation.answers import Answerer
 from federated.recipes import Examples, recipe_in, recipe_of
 from federated.recipes.context import SiteContext
 

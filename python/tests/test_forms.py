@@ -28,10 +28,10 @@ from federated._bases import Base, describe
 from federated._commands import run as fed
 from federated._island.models import adapt
 from federated._local.cluster import Cluster
+from federated._use.answerer import Answerer
 from federated._use.exports.formats import FORMS
 from federated._use.exports.layout import with_older_names
 from federated._use.exports.ollama import models
-from federated._use.generation.answers import Answerer
 from federated._use.origins import write_origin
 from federated._util import program
 

@@ -18,9 +18,9 @@ from families import MAMBA, TEXT
 from simulated_gpu import SimulatedGpu
 from test_recipes import described, hub  # noqa: F401 - a fixture
 
-from federated._use.generation import attention, continuous, padded, running
-from federated._use.generation.answers import Answerer
-from federated._use.generation.drafts import AnswerDraft, Ending
+from federated._compute.generation import attention, continuous, padded, running
+from federated._compute.generation.drafts import AnswerDraft, Ending
+from federated._use.answerer import Answerer
 from federated._workload.declaration import JSON, LABEL, Declaration
 
 TOKENIZER = tokenizer_with(None)
@@ -133,8 +133,8 @@ def test_an_adapter_is_applied(name):
 
 
 def test_emulated_16_bits_keep_their_batches(monkeypatch):
-    monkeypatch.setattr("federated._use.generation.answers.answers_in_float32", lambda _: False)
-    monkeypatch.setattr("federated._use.generation.running.has_native_bf16", lambda: False)
+    monkeypatch.setattr("federated._use.answerer.answers_in_float32", lambda _: False)
+    monkeypatch.setattr("federated._compute.generation.running.has_native_bf16", lambda: False)
     answerer = Answerer(model_of("Llama").bfloat16(), TOKENIZER)
     shapes = input_shapes(answerer)
     assert all(answer.probability for _, answer in answerer.answers(PROMPTS, 2040))

@@ -22,8 +22,8 @@ from federated._commands import run as fed
 from federated._island.island import show_event
 from federated._site.consent.dry_run import dry_run
 from federated._site.model.answers import AnswerSample
+from federated._use import answerer as answers
 from federated._use.exports import formats
-from federated._use.generation import answers
 from federated._util import progress
 from federated.recipes import Examples, memory, new_training, recipe_of
 from federated.recipes.clipping import trainable
@@ -141,7 +141,7 @@ def test_a_model_that_stays_in_16_bits_reads_its_prompts_in_float32(monkeypatch)
 
     monkeypatch.setattr(widening, "product", lambda rows, matrix: lengths.add(len(rows)) or product(rows, matrix))
     monkeypatch.setattr(answers, "answers_in_float32", lambda _: False)
-    monkeypatch.setattr("federated._use.generation.running.has_native_bf16", lambda: False)
+    monkeypatch.setattr("federated._compute.generation.running.has_native_bf16", lambda: False)
     dict(answers.Answerer(net, tokenizer_with(None)).answers(dict(enumerate(ids.tolist())), 3))
     assert lengths == {20} and net.dtype == torch.bfloat16
 

@@ -39,7 +39,7 @@ from federated._model_server import app, chat_backend, guard, models
 from federated._model_server.queries import MAX_BODY_BYTES, MAX_ROWS
 from federated._site.model.install import ModelFile, install, refresh
 from federated._site.model.loading import local_model
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 from federated._use.training_file import training_of, write_training
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

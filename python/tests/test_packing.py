@@ -10,13 +10,13 @@ from chat_bases import TEMPLATES, chat_on, write_base
 from families import FAMILIES, write_family
 
 from federated._bases.loss_mask import IGNORED, Tokens
+from federated._compute import fused
+from federated._compute.memory import transformer_of
+from federated._compute.packing import PackedSequence, ScoredRow, UnpackableError
 from federated._evaluate.memorisation.recital import token_losses
-from federated.recipes.chat import fused
 from federated.recipes.chat import recipe as chat
-from federated.recipes.chat.packing import PackedSequence, ScoredRow, UnpackableError
 from federated.recipes.clipping import clipped_sum, trainable
 from federated.recipes.loop import backward, mean_loss, micro_batches
-from federated.recipes.memory import transformer_of
 
 # These have recurrent or convolutional layers, or compute attention themselves.
 PADDED = {"Qwen 3.5", "Qwen 3.5 MoE", "LFM2", "Granite 4 hybrid", "Nemotron-H", "Falcon-H1", "Gemma 2", "gpt-oss"}
@@ -206,7 +206,7 @@ def test_a_micro_batch_that_cannot_be_packed_is_padded_within_the_budget(base, m
 def test_a_long_tree_is_padded_only_if_it_has_branches(tmp_path, monkeypatch):
     # This template trains each answer in a sequence of its own.
     recipe, net = built(write_base(tmp_path, TEMPLATES["rewrites"][0]))
-    monkeypatch.setattr("federated.recipes.chat.packing.MAX_BRANCHED_LENGTH", 2)
+    monkeypatch.setattr("federated._compute.packing.MAX_BRANCHED_LENGTH", 2)
     shapes = input_shapes(net)
     assert list(recipe._packed_lengths(TALKS[1:3])) and not list(recipe._packed_lengths(TALKS[3:4]))
     for talks in (TALKS[1:3], TALKS[3:4]):
@@ -259,7 +259,7 @@ def test_a_cpu_in_bfloat16_multiplies_few_different_shapes(base, monkeypatch):
 
 @pytest.mark.parametrize("talks", [TALKS, TALKS[:1], TALKS[1:2] * 30, [talk("j" * 300, "No")]])
 def test_filler_tokens_change_neither_loss_nor_gradient(talks, base, monkeypatch):
-    monkeypatch.setattr("federated.recipes.chat.packing.length_multiple", lambda *_: 16)
+    monkeypatch.setattr("federated._compute.packing.length_multiple", lambda *_: 16)
     recipe, net = built(base)
     assert_trains_as(separately(recipe, talks), recipe, net, talks)
     assert recipe._max_packed_length

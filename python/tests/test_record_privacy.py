@@ -24,6 +24,7 @@ from federated._util import program
 torch = pytest.importorskip("torch")
 
 from federated._client.connections.coordinator import Database  # noqa: E402
+from federated._compute.memory import transformer_of  # noqa: E402
 from federated._read import read  # noqa: E402
 from federated._site.budget import accounts, caps  # noqa: E402
 from federated._site.consent import policy  # noqa: E402
@@ -31,7 +32,6 @@ from federated._site.report import outlook  # noqa: E402
 from federated._site.settings import Bounds, Budget  # noqa: E402
 from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of, split, with_privacy  # noqa: E402
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
-from federated.recipes.memory import transformer_of  # noqa: E402
 from federated.recipes.privacy import PrivateTrainer, new_terms  # noqa: E402
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

@@ -19,7 +19,7 @@ from federated._site.budget import accounts
 from federated._site.consent.changes import differences
 from federated._site.context import context_of
 from federated._site.site import folder_of
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 from federated.recipes import recipe_in, recipe_of
 
 TASK = {"inputs": ["mail"], "target": "reply"}

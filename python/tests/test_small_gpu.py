@@ -9,7 +9,7 @@ from federated import FederatedError
 from federated._bases import loading
 from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.shared_model import SharedModel
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 from federated._use.predictors.loading import classifier_of
 from federated.recipes import Examples, clipping, memory
 from federated.recipes.creation import tried_model

@@ -30,6 +30,7 @@ LAYERS = (
     "_read",
     "_workload",
     "_bases",
+    "_compute",
     "_island _protect",
     "recipes",
     "_evaluate",

@@ -12,7 +12,7 @@ from federated._evaluate.scoring.texts import rouge_l
 from federated._evaluate.training import LocalTask, weights_of
 from federated._island.models.model import Arrays
 from federated._island.models.rates import scheduled_rate
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 from federated._use.predictors.chat import answer_all
 from federated.recipes import Examples, describe, new_training
 

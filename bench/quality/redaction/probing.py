@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import torch
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 from federated._use.predictors.chat import answer_all
 from transformers import AutoModelForCausalLM, AutoTokenizer
 

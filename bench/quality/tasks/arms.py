@@ -10,7 +10,7 @@ from typing import Any
 from unittest.mock import patch
 
 import federated
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 from federated._use.predictors import chat
 from federated._use.predictors.chat import answer_all
 from federated._use.predictors.schema_checks import checked

@@ -12,7 +12,7 @@ from typing import Any
 
 from federated._bases.loss_mask import IGNORED
 from federated._read.split import HELD_OUT
-from federated._use.generation.answers import Answerer
+from federated._use.answerer import Answerer
 
 from quality.planted import ASKING, Planter
 from quality.tasks.data import MAIN_SERVICES, SEED, Row, Task

@@ -23,10 +23,10 @@ from safetensors.numpy import load_file, save_file
 
 from .._util.progress import erase_bar
 from .._util.text import print_wrapped
-from .._util.values import count, is_number, need_function, whole
+from .._util.values import count, is_a, is_number, need_function, whole
 from ..errors import ModelError
 from .conversation import TAKEN_BACK, Cancelled, Conversation
-from .models.model import Arrays, Model, is_a, some
+from .models.model import Arrays, Model, some
 from .task import Task, numbers
 
 type Train = Callable[[Any, Task], Any]

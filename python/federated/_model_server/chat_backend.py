@@ -7,9 +7,9 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
+from .._compute.generation.continuous import ContinuousBatch, shared_prefix
+from .._compute.generation.drafts import AnswerDraft
 from .._read.formats.decoding import HALF_PAIR, has_half_pair
-from .._use.generation.continuous import ContinuousBatch, shared_prefix
-from .._use.generation.drafts import AnswerDraft
 from .._use.predictors.base import Prediction, refused, result_for
 from .._use.predictors.chat import KEYWORD, ChatPredictor, Questions
 from .._use.predictors.schema_checks import checked, require_positions

@@ -8,8 +8,9 @@ from typing import Any
 import numpy as np
 import torch
 
+from .._compute.memory import has_checkpointing, set_checkpointing, transformer_of
 from ..recipes import Recipe
-from ..recipes.memory import build, has_checkpointing, reset_budget, set_checkpointing, transformer_of
+from ..recipes.memory import build, reset_budget
 from ..recipes.recipe import copy_of
 
 

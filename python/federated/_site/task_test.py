@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from safetensors.numpy import load_file
 
+from .._compute.generation.running import batch_limits
 from .._evaluate.scoring.answer_scores import exact_matches
 from .._evaluate.scoring.texts import rouge_l
 from .._read import Row, Sheet
 from .._read.cells import Array
 from .._use.exports.adapter_files import is_trained_adapter
-from .._use.generation.running import batch_limits
 from .._use.predictors.chat import ChatPredictor
 from .._use.predictors.options import PredictOptions
 from .._use.predictors.prompts import with_system

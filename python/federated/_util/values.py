@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import json
 import os
+import sys
 from collections.abc import Iterable, Mapping, Sized
 from numbers import Real
 from typing import Any
@@ -116,3 +117,12 @@ def checked_config(config: Mapping[str, Any]) -> dict[str, Any]:
                 f'config key "{name}" may contain only finite numbers, strings, lists and dicts, but got {value!r:.80}'
             ) from None
     return found
+
+
+def is_a(value: object, module: str, name: str) -> bool:
+    """Call isinstance() for a class of a library that may not be installed."""
+    # Transformers imports a class on first access, which takes seconds for Trainer.
+    if all(base.__name__ != name for base in type(value).__mro__):
+        return False
+    cls = getattr(sys.modules.get(module), name, None)
+    return cls is not None and isinstance(value, cls)

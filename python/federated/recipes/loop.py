@@ -6,12 +6,13 @@ import math
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import accumulate, islice, takewhile
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Protocol
 
 import numpy as np
 import torch
 
 from .._bases.memory import free_memory, is_out_of_memory
+from .._compute.memory import MemoryBudget
 from .._island.models.modules import report_step
 from .._island.task import Task
 from .._read.cells import Array
@@ -32,19 +33,6 @@ EXACT_MEAN = {
     "dp_sigma": (),
     "buffer_size": (),
 }
-
-
-class MemoryBudget(NamedTuple):
-    """The memory that a micro-batch may take, in tokens."""
-
-    tokens: float = math.inf
-    # The logits of one token of an answer take as much memory as this many tokens.
-    answer_cost: float = 0
-    # The budget holds for examples up to this length, and up to these bytes of logits.
-    longest: int = 0
-    largest_logits: float = 0
-    # Whether it was measured with gradient checkpointing.
-    has_checkpointing: bool = False
 
 
 class Objective(Protocol):

@@ -6,24 +6,26 @@ from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
-import torch
 
 from .._bases.fallback import with_cpu_fallback
 from .._bases.loading import device_name, has_native_bf16, leave_gpu, may_leave_gpu
 from .._bases.memory import free_memory, is_out_of_memory
 from .._bases.widening import compute_in_float32
-from .._island.models.model import is_a
+from .._compute.memory import (
+    ExampleSizes,
+    ExampleTooLarge,
+    MemoryBudget,
+    has_checkpointing,
+    measure_budget,
+    saved_bytes,
+    set_checkpointing,
+    transformer_of,
+    weight_bytes,
+)
 from .._read.memory import available_memory
 from .._util.text import warn
 from ..errors import FederatedError
-from .loop import MemoryBudget, Objective, computed_lengths, lengths_of, weights_of
-
-# Of the memory that the weights leave. The rest is for the backward pass, the optimizer and other programs.
-ACTIVATION_SHARE = 0.5
-
-
-class ExampleTooLarge(FederatedError):
-    """Says that a single example needs more memory than the device has."""
+from .loop import Objective, computed_lengths, lengths_of, weights_of
 
 
 def reset_budget(recipe: Objective) -> None:
@@ -53,7 +55,7 @@ def fit(recipe: Any, net: Any, examples: Sequence[Any]) -> None:
     had_checkpointing = has_checkpointing(base)
     while True:
         try:
-            recipe._memory_budget = fitted_budget(recipe, net, examples, recipe.memory, recipe._logit_bytes(net))
+            recipe._memory_budget = fitted_budget(recipe, net, examples)
             return
         except (ExampleTooLarge, RuntimeError) as error:
             if not (isinstance(error, ExampleTooLarge) or is_out_of_memory(error)) or not can_move(recipe, net):
@@ -95,75 +97,19 @@ def move_to_cpu(recipe: Any, net: Any) -> None:
     free_memory()
 
 
-def weight_bytes(net: Any) -> int:
-    return sum(parameter.nbytes for parameter in net.parameters())
-
-
 def activation_bytes(recipe: Objective, net: Any, example: Any) -> int:
-    """What an example's forward pass saves for the backward pass. Nothing is kept, so any size can be measured."""
-    weights = {parameter.untyped_storage().data_ptr() for parameter in net.parameters()}
-    sizes = []
-
-    def count(tensor: torch.Tensor) -> None:
-        if tensor.untyped_storage().data_ptr() not in weights:
-            sizes.append(tensor.nbytes)
-
-    with torch.enable_grad(), torch.autograd.graph.saved_tensors_hooks(count, lambda _: None):
-        recipe.example_losses(net, [example])
-    return max(1, sum(sizes))
+    return saved_bytes(net, lambda: recipe.example_losses(net, [example]))
 
 
-def fitted_budget(recipe: Objective, net: Any, examples: Sequence[Any], memory: int, logit_bytes: int) -> MemoryBudget:
-    """Return the budget of a micro-batch, and turn checkpointing on if an example does not fit without it.
-
-    `logit_bytes` is the memory that each token of an answer takes in addition.
-    This goes by the device's total memory, not by what is free, so that a machine always computes the same update.
-    """
-    lengths, logits = lengths_of(recipe, examples), weights_of(recipe, examples) * logit_bytes
-    base, known = transformer_of(net), recipe._memory_budget
+def fitted_budget(recipe: Any, net: Any, examples: Sequence[Any]) -> MemoryBudget:
+    """Return the budget of a micro-batch of these examples. It is measured again only if they have grown."""
+    logit_bytes, known = recipe._logit_bytes(net), recipe._memory_budget
+    padded, logits = lengths_of(recipe, examples), weights_of(recipe, examples) * logit_bytes
     # A copy of a recipe may bring a budget that was measured on an earlier model.
-    is_valid = known.has_checkpointing == has_checkpointing(base)
-    if is_valid and lengths.max() <= known.longest and logits.max() <= known.largest_logits:
+    is_valid = known.has_checkpointing == has_checkpointing(transformer_of(net))
+    if is_valid and padded.max() <= known.longest and logits.max() <= known.largest_logits:
         return known
     # A packed example has fewer tokens than its padded rows, so each of them takes more of its memory.
-    padded_length, lengths = int(lengths.max()), np.concatenate([computed_lengths(recipe, [one]) for one in examples])
-    index = int(lengths.argmax())
-    longest, length = examples[index], int(lengths[index])
-
-    def token_bytes(needed: int) -> float:
-        return max(1, needed - float(logits[index])) / length
-
-    weights = weight_bytes(net)
-    available = (memory - weights) * ACTIVATION_SHARE
-    needed = activation_bytes(recipe, net, longest)
-    largest = (lengths * token_bytes(needed) + logits).max()
-    if largest > available and base.supports_gradient_checkpointing and not has_checkpointing(base):
-        set_checkpointing(base, True)
-        # The backward pass computes one layer's activations again.
-        needed = activation_bytes(recipe, net, longest) + needed // base.config.get_text_config().num_hidden_layers
-    if needed > available:
-        raise ExampleTooLarge(
-            f"training the base model on an example of {length:,} tokens needs about"
-            f" {(weights + needed / ACTIVATION_SHARE) / 1e9:.1f} GB, but the device has {memory / 1e9:.1f} GB."
-            " Ask the workload's owner to set load_in_4bit, lower max_length or use a smaller base model"
-        )
-    per_token = token_bytes(needed)
-    return MemoryBudget(
-        round(available / per_token), logit_bytes / per_token, padded_length, logits.max(), has_checkpointing(base)
-    )
-
-
-def transformer_of(net: Any) -> Any:
-    """The outermost model of transformers in a module; None if there is none."""
-    return next((part for part in net.modules() if is_a(part, "transformers", "PreTrainedModel")), None)
-
-
-def set_checkpointing(base: Any, is_on: bool) -> None:
-    if is_on and not has_checkpointing(base):
-        base.activation_checkpointing_enable({"use_reentrant": False})
-    elif not is_on and has_checkpointing(base):
-        base.activation_checkpointing_disable()
-
-
-def has_checkpointing(base: Any) -> bool:
-    return bool(base.is_activation_checkpointing)
+    computed = np.concatenate([computed_lengths(recipe, [one]) for one in examples])
+    sizes = ExampleSizes(computed, logits, int(padded.max()), logit_bytes)
+    return measure_budget(net, sizes, lambda index: activation_bytes(recipe, net, examples[index]), recipe.memory)

@@ -15,6 +15,7 @@ import torch
 from .._bases import device, fetch, precision
 from .._bases.loading import device_memory, has_native_bf16, load_for_training
 from .._bases.shared import shared
+from .._compute.memory import MemoryBudget, transformer_of
 from .._island.task import Task
 from .._read import Question, Sheet, read
 from .._read.parsing.numbers import is_missing
@@ -25,8 +26,8 @@ from .._workload.training import TrainingSpec
 from ..errors import FederatedError
 from .clipping import Descent, clipped_sum, trainable
 from .context import SiteContext
-from .loop import MemoryBudget, mean_loss, steps, train_round
-from .memory import fit, make_room, transformer_of
+from .loop import mean_loss, steps, train_round
+from .memory import fit, make_room
 from .persons import person_key
 from .protocol import RecipeProtocol, Statistic
 

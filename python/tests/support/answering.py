@@ -6,7 +6,7 @@ from pathlib import Path
 
 from chat_bases import TEMPLATES, chat_on, write_base
 
-from federated._use.generation.answers import Answerer, Completion
+from federated._use.answerer import Answerer, Completion
 
 
 def save_model(folder: Path, kind: str | None, target: str = "out", **recorded) -> Path:

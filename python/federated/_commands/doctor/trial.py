@@ -11,8 +11,8 @@ import torch
 from ..._bases import Base
 from ..._island.models import adapt
 from ..._site.consent.dry_run import DryRunTask
+from ..._use.answerer import Answerer
 from ..._use.exports.formats import open_model, unpack
-from ..._use.generation.answers import Answerer
 from ...recipes import Examples, Recipe, new_training, recipe_of
 from ...recipes.clipping import trainable
 from ...recipes.loop import backward, mean_loss

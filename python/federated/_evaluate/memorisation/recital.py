@@ -15,8 +15,8 @@ from typing import Any
 
 import torch
 
+from ..._compute.packing import ScoredRow, logits_at, packed_lengths
 from ..._util.progress import progress
-from ...recipes.chat.packing import ScoredRow, logits_at, packed_lengths
 from ...recipes.chat.recipe import Chat, padded
 from ...recipes.loop import batches, count_within
 from .controls import unexplained

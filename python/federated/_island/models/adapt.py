@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import MutableMapping
 
+from ..._util.values import is_a
 from ...errors import ModelError
 from .arrays import ArrayModel
-from .model import Model, is_a
+from .model import Model
 
 
 def adapt(net: object) -> Model:

@@ -16,9 +16,10 @@ from safetensors import safe_open
 
 from ..._bases.checksums import digest
 from ..._bases.contents import weights_of
+from ..._util.values import is_a
 from ..._workload.training import CORRECTION
 from ...errors import ModelError
-from .model import Arrays, Model, is_a, some
+from .model import Arrays, Model, some
 from .modules import ModuleModel, bare, is_statistic, plain_name
 
 # The prefix that PEFT's files add to the tensor names of the base model.

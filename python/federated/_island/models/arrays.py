@@ -13,9 +13,10 @@ import numpy as np
 from numpy.typing import NDArray
 from safetensors.numpy import save_file
 
+from ..._util.values import is_a
 from ...errors import ModelError
 from .files import load_arrays
-from .model import Arrays, Model, is_a, require
+from .model import Arrays, Model, require
 
 
 class ArrayModel(Model):

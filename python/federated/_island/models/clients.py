@@ -18,10 +18,11 @@ from flwr.proto.recorddict_pb2 import RecordDict as StoredRecords
 from numpy.typing import NDArray
 from safetensors.numpy import save_file
 
+from ..._util.values import is_a
 from ...errors import FederatedError, ModelError
 from ..task import Task
 from .arrays import ArrayModel
-from .model import Arrays, Model, is_a, require
+from .model import Arrays, Model, require
 
 if TYPE_CHECKING:
     from .modules import ModuleModel

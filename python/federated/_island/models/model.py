@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
@@ -118,15 +117,6 @@ def require(values: Mapping[str, Any], shapes: Mapping[str, tuple[int, ...]]) ->
 def some(names: list[str]) -> str:
     """Format the first few names for a message."""
     return short_list(names, limit=5)
-
-
-def is_a(value: object, module: str, name: str) -> bool:
-    """Call isinstance() for a class of a library that may not be installed."""
-    # Transformers imports a class on first access, which takes seconds for Trainer.
-    if all(base.__name__ != name for base in type(value).__mro__):
-        return False
-    cls = getattr(sys.modules.get(module), name, None)
-    return cls is not None and isinstance(value, cls)
 
 
 @contextmanager

@@ -17,9 +17,10 @@ from numpy.typing import NDArray
 from safetensors.torch import load_file, save_file
 from torch.optim.optimizer import register_optimizer_step_post_hook
 
+from ..._util.values import is_a
 from ..._workload.training import ADJUSTED_TENSOR
 from ...errors import ModelError
-from .model import Arrays, Model, is_a, require, some
+from .model import Arrays, Model, require, some
 
 step_counters: list[Callable[[list[torch.Tensor], torch.optim.Optimizer | None], None]] = []
 

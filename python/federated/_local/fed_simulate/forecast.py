@@ -10,6 +10,7 @@ from typing import Any
 
 from ..._bases.loading import device_memory, device_name
 from ..._bases.memory import recording_peak, resident_memory
+from ..._compute.generation.running import BATCH_ROWS, BATCH_TOKENS
 from ..._evaluate.baselines import Baselines, concatenated
 from ..._evaluate.comparison import POOLED, alone_name
 from ..._evaluate.memorisation import forgetting
@@ -17,8 +18,7 @@ from ..._evaluate.training import SAMPLE
 from ..._evaluate.verdict import FEDERATED
 from ..._site.consent.dry_run import DryRunTask
 from ..._site.consent.timing import timed, typical_batch
-from ..._use.generation.answers import Answerer
-from ..._use.generation.running import BATCH_ROWS, BATCH_TOKENS
+from ..._use.answerer import Answerer
 from ..._util.text import duration, size_text
 from ...recipes import Examples
 from .chat import MAX_NEW_TOKENS

@@ -19,11 +19,11 @@ from ..._evaluate.report import table, verdict
 from ..._evaluate.scores import Scores
 from ..._evaluate.training import DEFAULTS, Alone, LocalTask, LocalTrainer, recipe_trainer, weights_of
 from ..._island.models.files import load_arrays
-from ..._island.models.model import Arrays, is_a
+from ..._island.models.model import Arrays
 from ..._island.models.rates import DEFAULT_RATE, schedule_in
 from ..._island.task import numbers
 from ..._island.worker import takes_task
-from ..._util.values import count
+from ..._util.values import count, is_a
 from ...errors import FederatedError
 from .datasets import Split, has_columns, take
 from .sites import SimulatedSite

@@ -9,8 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from ..._island.models.model import is_a
-from ..._util.values import are_columns, count, is_data
+from ..._util.values import are_columns, count, is_a, is_data
 from ...errors import FederatedError
 
 HELD_OUT = 0.2

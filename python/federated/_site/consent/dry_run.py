@@ -13,6 +13,7 @@ from typing import Any, cast
 from ..._bases.loading import device_name
 from ..._bases.memory import recording_peak, resident_memory
 from ..._bases.widening import storage_type
+from ..._compute.memory import has_checkpointing, transformer_of
 from ..._island.models import Model
 from ..._island.models.adapters import module_model
 from ..._read.split import ExampleArray
@@ -20,7 +21,7 @@ from ..._util.progress import progress
 from ..._util.text import duration
 from ...recipes import Examples, Recipe
 from ...recipes.loop import micro_batches
-from ...recipes.memory import build, has_checkpointing, transformer_of
+from ...recipes.memory import build
 from ...recipes.protocol import scaled_config
 from ..gate import Gate, scored_task
 from ..settings import Settings

@@ -9,7 +9,7 @@ from ..._evaluate.scoring.answer_scores import answer_measures, majority, refere
 from ..._evaluate.scoring.measures import Figure, figures_of
 from ..._read.conversations.prompts import prompt_of
 from ..._read.split import Examples
-from ..._use.generation.answers import Answerer
+from ..._use.answerer import Answerer
 from ..._util.statistics.means import numbered
 from ..._workload.declaration import LABEL
 

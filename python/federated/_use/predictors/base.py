@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import Any
 
 from ..._bases.fallback import on_device, with_cpu_fallback
-from ..._island.models.model import is_a
 from ..._read import Row, Sheet, read
 from ..._read.parsing.lists import label_list
 from ..._read.questions import TITLES
 from ..._read.sheet import plain_name
 from ..._util.tables import Table
+from ..._util.values import is_a
 from ..._workload.training import TrainingSpec
 from ...errors import FederatedError
 from ...recipes import recipe_of

@@ -11,17 +11,17 @@ from typing import Any
 
 from ..._bases.contents import json_object
 from ..._evaluate.scoring.answer_scores import holds_structure
-from ..._island.models.model import is_a
 from ..._read.conversations.prompts import NO_QUESTION, Prompt
 from ..._read.file_sheet import FileSheet
 from ..._read.loops import has_loop
 from ..._read.sheet import WARNING, Question, Sheet, text_of_cell
 from ..._read.summary import by_cause
+from ..._util.values import is_a
 from ..._workload.declaration import JSON, LABEL, TEXT
 from ..._workload.schema import parsed_schema
 from ..._workload.training import TrainingSpec
 from ...errors import FederatedError
-from ..generation.answers import Answerer, Completion
+from ..answerer import Answerer, Completion
 from ..unmerged import UNMERGED
 from .base import Prediction, result_for, sheet_of_records
 from .frames import records_of
@@ -300,7 +300,7 @@ class ChatPredictor:
 
     def _freeze(self) -> None:
         """Speed up the model of a command. It does not follow later changes to `net`, which a program may make."""
-        from ..generation.prepacked import prepack
+        from ..._compute.generation.prepacked import prepack
 
         prepack(self.net)
 

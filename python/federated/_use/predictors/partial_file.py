@@ -17,7 +17,7 @@ from typing import BinaryIO
 from ..._util.progress import progress
 from ..._util.text import one_line, print_wrapped, warn
 from ..._version import VERSION
-from ..generation.answers import Answerer, Completion
+from ..answerer import Answerer, Completion
 
 
 class PartialFile:

@@ -28,6 +28,8 @@ from ..._bases.layers import (
 from ..._bases.loss_mask import IGNORED, Tokens, stretches
 from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
+from ..._compute.fused import fuse_layers
+from ..._compute.packing import ScoredRow, UnpackableError, logits_at, max_packed_length, packed_lengths, packed_logits
 from ..._island.task import Task
 from ..._protect.detectors.identifiers import Detector
 from ..._protect.free_text.limit import label_and_continuation_losses, within_limit
@@ -53,8 +55,6 @@ from ..recipe import Examples
 from .declared import DeclaredExampleMaker
 from .encoding import ChatEncoding
 from .examples import ExampleMaker
-from .fused import fuse_layers
-from .packing import ScoredRow, UnpackableError, logits_at, max_packed_length, packed_lengths, packed_logits
 from .redaction.redactor import Redactor
 
 # Only the built-in recipe applies these options, from revision 2 on.

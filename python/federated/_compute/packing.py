@@ -20,7 +20,7 @@ import torch
 from torch import Tensor
 from torch.nn.functional import scaled_dot_product_attention
 
-from ..memory import has_checkpointing, transformer_of
+from .memory import has_checkpointing, transformer_of
 
 # Beyond this, a model may use a token's index in place of its position, as Llama 4's attention temperature does. The
 # two differ in a tree with branches, and the trial is too short to show it.

@@ -7,17 +7,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
-from ..._bases.chat_template import ANSWER, EXCHANGE, render, stop_ids
-from ..._bases.fallback import on_device, with_cpu_fallback
-from ..._bases.loading import answers_in_float32
-from ..._util.progress import progress
-from ..._workload.declaration import Declaration, ignored_settings
-from ...errors import FederatedError
-from ..exports.ollama import stop_text
-from .drafts import AnswerDraft, Ending
+from .._bases.chat_template import ANSWER, EXCHANGE, render, stop_ids
+from .._bases.fallback import on_device, with_cpu_fallback
+from .._bases.loading import answers_in_float32
+from .._compute.generation.drafts import AnswerDraft, Ending
+from .._util.progress import progress
+from .._workload.declaration import Declaration, ignored_settings
+from ..errors import FederatedError
+from .exports.ollama import stop_text
 
 if TYPE_CHECKING:
-    from .padded import PaddedBatches
+    from .._compute.generation.padded import PaddedBatches
 
 # The text with which a model shows whether batching changes its logits.
 SAMPLE = "Is it here?"
@@ -113,12 +113,12 @@ class Answerer:
 
     @cached_property
     def encoder(self) -> Any:
-        from ..._bases.loss_mask import Encoder
+        from .._bases.loss_mask import Encoder
 
         return Encoder(self.tokenizer, keeps_reasoning=False)
 
     def generate(self, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
-        from .continuous import generate_continuously
+        from .._compute.generation.continuous import generate_continuously
 
         if len(drafts) > 1 and self.batches_continuously:
             return generate_continuously(self.net, drafts)
@@ -126,13 +126,13 @@ class Answerer:
 
     @cached_property
     def batches_continuously(self) -> bool:
-        from .continuous import allows_continuous_batching
+        from .._compute.generation.continuous import allows_continuous_batching
 
         return allows_continuous_batching(self.net, self.tokenizer(SAMPLE)["input_ids"])
 
     @cached_property
     def padded_batches(self) -> PaddedBatches:
-        from .padded import PaddedBatches
+        from .._compute.generation.padded import PaddedBatches
 
         return PaddedBatches(self.net, self.tokenizer(SAMPLE)["input_ids"], self.context_length)
 

@@ -1,0 +1,1 @@
+"""Generates tokens for many prompts at once, in continuous or padded batches."""

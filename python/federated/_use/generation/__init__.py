@@ -1,1 +1,0 @@
-"""Generates tokens greedily, and records how probable the model finds them."""
