@@ -4,8 +4,10 @@ from types import SimpleNamespace
 from weakref import WeakSet
 
 import torch
+from simulated_graphs import install_graphs
 from torch import Tensor
 from torch.overrides import TorchFunctionMode
+from torch.utils import checkpoint
 from torch.utils._pytree import tree_leaves
 
 from federated._bases import loading
@@ -52,9 +54,17 @@ class SimulatedGpu(TorchFunctionMode):
     def install_cuda(self, monkeypatch):
         # It would load its CUDA backend, which needs a CUDA build of PyTorch.
         import_bitsandbytes()
+        self.graphs = install_graphs(monkeypatch)
         for name, result in CUDA_RESULTS.items():
             monkeypatch.setattr(torch.cuda, name, lambda *_, result=result, **__: result)
-        monkeypatch.setattr(torch.cuda, "get_device_properties", lambda *_: SimpleNamespace(total_memory=self.memory))
+        card = {"memory_clock_rate": 10**7, "memory_bus_width": 384, "major": 8, "minor": 6}
+        monkeypatch.setattr(
+            torch.cuda, "get_device_properties", lambda *_: SimpleNamespace(total_memory=self.memory, **card)
+        )
+        # A backward pass runs outside the simulation, so checkpointing would find its tensors on another device.
+        monkeypatch.setitem(checkpoint._allowed_determinism_checks_to_fns, "default", lambda x: (x.shape, x.dtype))
+        # Only CUDA counts integers.
+        monkeypatch.setattr(torch, "histc", lambda x, *args, own=torch.histc, **kw: own(x.float(), *args, **kw).to(x))
         # An optimizer asks the current stream before each step.
         stream = SimpleNamespace(is_capturing=lambda: False)
         monkeypatch.setattr(torch.accelerator, "current_stream", lambda *_: stream)

@@ -12,6 +12,7 @@ import pytest
 import torch
 from nvidia_machine import nvidia_machine, write_nvidia_smi  # noqa: F401 - a fixture
 from simulated_gpu import SimulatedGpu
+from simulated_graphs import SimulatedGraph
 
 from federated import _commands as commands
 from federated._bases import loading
@@ -72,7 +73,21 @@ def test_a_right_gpu_passes_with_bfloat16(doctor, tmp_path, monkeypatch):
     for check in report["checks"][1:]:
         # The rounding is real, and far from the limit.
         assert 0.001 < check["gradient_error"] < checks.BFLOAT16.gradient / 2 and check["right_answers"] == 5
+        assert check["has_graphs"] and check["graph_failure"] is None and check["tokens_per_second"] > 0
     assert gpu.transfers and loading.device() == "cpu"
+
+
+def test_graphs_that_fail_are_reported_without_private_details(doctor, monkeypatch):
+    def fail(_):
+        raise RuntimeError("CUDA error in /home/alice/kernel.cu")
+
+    monkeypatch.setattr(SimulatedGraph, "replay", fail)
+    with SimulatedGpu("cuda") as gpu:
+        gpu.install(monkeypatch)
+        monkeypatch.setattr(torch.cuda, "is_bf16_supported", lambda **_: False)
+        code, out = doctor()
+    assert code == 1 and "in float32: passed" in out and "but slowly, because CUDA graphs fail" in out
+    assert "given up, because one failed with RuntimeError: CUDA error in [hidden]." in " ".join(out.split())
 
 
 @pytest.mark.parametrize(

@@ -16,6 +16,7 @@ from test_tenants import own_home  # noqa: F401 - a fixture
 from tickets import exchange, said, site_recipe
 
 from federated._bases.loss_mask import IGNORED, Tokens
+from federated._compute.losses import label_and_continuation_losses
 from federated._evaluate.scores import recipe_scores
 from federated._protect.free_text import limit
 from federated._site.consent.changes import sharing_changes
@@ -104,7 +105,7 @@ def test_a_limited_word_beyond_the_limit_teaches_only_that_the_answer_continues(
     net, scored = chat.build(), []
     if is_packed:
         chat._try_packing(net)
-    assert bool(chat._max_packed_length) == is_packed
+    assert bool(chat._runner.max_packed_length) == is_packed
     logits, labels = chat.logits_and_labels(net, talks)
     for number, talk in enumerate(talks):
         ((_, own),), (limited,) = chat.sequences(talk), talk.limited
@@ -134,7 +135,7 @@ def test_a_model_learns_how_often_answers_continue_but_not_with_which_unexpected
     optimizer = torch.optim.SGD([logits], 0.2)
     for _ in range(100):
         optimizer.zero_grad()
-        losses, continuations = limit.label_and_continuation_losses(logits.expand(4, -1), labels, [end])
+        losses, continuations = label_and_continuation_losses(logits.expand(4, -1), labels, [end])
         words = [range(at, at + 1) for at in (2, 3, 4)]
         limit.within_limit(losses, [sequence], [words], continuations).sum().backward()
         optimizer.step()

@@ -7,7 +7,6 @@ import math
 import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from types import SimpleNamespace
 
 import peft
 import pytest
@@ -15,10 +14,9 @@ import torch
 import transformers
 from chat_bases import tokenizer_with
 from families import MAMBA, TEXT
-from simulated_gpu import SimulatedGpu
 from test_recipes import described, hub  # noqa: F401 - a fixture
 
-from federated._compute.generation import attention, continuous, padded, running
+from federated._compute.generation import cpu_batch, padded, row_caches
 from federated._compute.generation.drafts import AnswerDraft, Ending
 from federated._use.answerer import Answerer
 from federated._workload.declaration import JSON, LABEL, Declaration
@@ -96,7 +94,7 @@ def test_batches_give_the_answers_and_probabilities_of_single_rows(name):
     answerer = Answerer(model_of(name), TOKENIZER)
     answers = assert_as_single_rows(answerer)
     assert len(set(answers)) > 1 and any(answer.probability for answer in answers)
-    assert answerer.batches_continuously == MODELS[name][3]
+    assert answerer.engine.is_continuous == MODELS[name][3]
 
 
 @pytest.mark.parametrize("kind", [JSON, LABEL, "text", None])
@@ -106,7 +104,7 @@ def test_json_and_labels_get_no_penalty(kind, penalty):
         (net := model_of("Llama", stops=[2])).generation_config.update(**settings)
         net.lm_head.bias = torch.nn.Parameter(12.0 * (torch.arange(len(TOKENIZER)) == TOKENIZER.vocab["S"]))
         answerer = Answerer(net, TOKENIZER, Declaration(("text",), "out", kind=kind))
-        return {draft.key: draft.tokens for draft in answerer.generate(drafts_of(prompts, 3))}
+        return {draft.key: draft.tokens for draft in answerer.engine.generate(drafts_of(prompts, 3))}
 
     for prompts in (PROMPTS, {0: PROMPTS[0]}):
         assert (answers(prompts, **penalty) == answers(prompts)) == (kind in (JSON, LABEL))
@@ -129,7 +127,7 @@ def test_an_adapter_is_applied(name):
     config = peft.LoraConfig(task_type="CAUSAL_LM", target_modules="all-linear", init_lora_weights=False)
     answerer = Answerer(peft.get_peft_model(model_of(name), config), TOKENIZER)
     assert_as_single_rows(answerer)
-    assert answerer.batches_continuously == MODELS[name][3]
+    assert answerer.engine.is_continuous == MODELS[name][3]
 
 
 def test_emulated_16_bits_keep_their_batches(monkeypatch):
@@ -138,13 +136,13 @@ def test_emulated_16_bits_keep_their_batches(monkeypatch):
     answerer = Answerer(model_of("Llama").bfloat16(), TOKENIZER)
     shapes = input_shapes(answerer)
     assert all(answer.probability for _, answer in answerer.answers(PROMPTS, 2040))
-    assert max(rows for rows, _ in shapes) == 2 and not answerer.batches_continuously
+    assert max(rows for rows, _ in shapes) == 2 and not answerer.engine.is_continuous
 
 
 def input_shapes(answerer):
     """Return a list that collects the shape of the model's input in each pass after the trials."""
     shapes = []
-    _ = answerer.batches_continuously, answerer.padded_batches.ignores_padding
+    _ = answerer.engine.is_continuous, answerer.engine.padded.ignores_padding
     answerer.net.get_input_embeddings().register_forward_pre_hook(lambda _, inputs: shapes.append(inputs[0].shape))
     return shapes
 
@@ -161,18 +159,18 @@ def test_each_token_is_read_once_and_a_finished_row_is_yielded_at_once():
 
 
 def test_caches_stay_within_the_limit_as_answers_grow(monkeypatch):
-    monkeypatch.setattr(continuous, "BATCH_TOKENS", 80)
-    for module in (attention, continuous):
+    monkeypatch.setattr(cpu_batch, "BATCH_TOKENS", 80)
+    for module in (row_caches, cpu_batch):
         monkeypatch.setattr(module, "CACHE_GROWTH", 2)
     answerer, sizes = Answerer(model_of("Llama", stops=[2]), TOKENIZER), []
-    assert answerer.batches_continuously
+    assert answerer.engine.is_continuous
 
     def measured(net, rows):
-        logits = attention.next_logits(net, rows)
+        logits = row_caches.next_logits(net, rows)
         sizes.append([next(iter(cache.layers.values()))[0].shape[2] for cache, _ in rows])
         return logits
 
-    monkeypatch.setattr(continuous, "next_logits", measured)
+    monkeypatch.setattr(cpu_batch, "next_logits", measured)
     answers = dict(answerer.answers(PROMPTS, 30))
     assert answers == {key: reference(answerer.net, ids, 30)[0] for key, ids in PROMPTS.items()}
     assert {(answer.cut_after, answer.probability) for answer in answers.values()} == {(30, 0)}
@@ -203,48 +201,6 @@ def test_a_batch_that_runs_out_of_memory_is_split(name):
     answerer.net.lm_head.register_forward_pre_hook(fail)
     assert_as_single_rows(answerer)
     assert failures
-
-
-@pytest.fixture
-def gpu(monkeypatch):
-    monkeypatch.setenv("FEDERATED_DEVICE", "auto")
-    with SimulatedGpu("cuda") as simulated:
-        simulated.install(monkeypatch)
-        yield simulated
-
-
-def texts_of(answerer, prompts=PROMPTS):
-    return {key: (one, pytest.approx(one.probability, rel=1e-3)) for key, one in answerer.answers(prompts, 4)}
-
-
-def test_a_gpu_takes_batched_steps_that_suit_its_memory(gpu, monkeypatch):
-    prompts, rows = {key: [1, 10 + key] + [9] * (key % 3) for key in range(40)}, []
-    with monkeypatch.context() as patch:
-        patch.setenv("FEDERATED_DEVICE", "cpu")
-        expected = texts_of(Answerer(model_of("repetition penalty"), TOKENIZER), prompts)
-    for gpu.memory in (10**9, 10**6):
-        shapes = input_shapes(answerer := Answerer(model_of("repetition penalty"), TOKENIZER))
-        assert {key: (one, one.probability) for key, one in answerer.answers(prompts, 4)} == expected
-        rows.append(shapes[0][0])
-    assert rows[0] == 40 and 1 < rows[1] < 40
-
-
-def test_the_batch_of_a_real_model_fits_in_the_gpu(gpu):
-    """Llama 3 8B has 16 GB of weights, and a cache of 128 KiB for each token."""
-    shape = {"hidden_size": 4096, "intermediate_size": 14336, "num_key_value_heads": 8, "vocab_size": 128_256}
-    with torch.device("meta"):
-        net = transformers.LlamaForCausalLM(config := transformers.LlamaConfig(**shape)).bfloat16()
-    parts = {name: getattr(net, name) for name in ("config", "dtype", "parameters", "get_input_embeddings")}
-    rows, tokens = running.batch_limits(SimpleNamespace(device=gpu.device, **parts))
-    assert 2 * running.cached_values(config, 4096) == 128 * 1024
-    assert rows == 128 and 1e9 < tokens * 128 * 1024 < 2e9
-
-
-def test_answers_continue_on_the_cpu_when_the_gpu_is_full(gpu, capsys):
-    answerer = Answerer(model_of("Llama"), TOKENIZER)
-    expected, gpu.is_full = texts_of(answerer), True
-    assert {key: (one, one.probability) for key, one in answerer.answers(PROMPTS, 4)} == expected
-    assert answerer.net.device.type == "cpu" and capsys.readouterr().err.count("using the CPU") == 1
 
 
 def test_threads_can_share_a_model():

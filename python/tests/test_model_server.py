@@ -35,6 +35,7 @@ from table_models import ROW, saved_model
 import federated
 from federated._bases.loading import has_native_bf16
 from federated._commands import model_serve, run
+from federated._compute.generation.engine import GenerationEngine
 from federated._model_server import app, chat_backend, guard, models
 from federated._model_server.queries import MAX_BODY_BYTES, MAX_ROWS
 from federated._site.model.install import ModelFile, install, refresh
@@ -332,7 +333,7 @@ def test_texts_and_objects_can_be_mixed(task_server):
 
 @pytest.mark.parametrize("is_continuous", [True, False])
 def test_requests_share_the_batch_of_a_language_model(task, serve, monkeypatch, is_continuous):
-    monkeypatch.setattr(Answerer, "batches_continuously", is_continuous)
+    monkeypatch.setattr(GenerationEngine, "is_continuous", is_continuous)
     bodies = [{"rows": [text], "max_new_tokens": 3 + 2 * at} for at, text in enumerate(reversed(TEXTS))]
     bodies.append({"rows": [{"text": "Yes"}, {"text": ""}, {"text": "x" * 700}, 5], "max_new_tokens": 2})
     replies, largest = ask_together(serve(task), bodies)

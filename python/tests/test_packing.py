@@ -91,7 +91,7 @@ def base(tmp_path_factory):
 @pytest.mark.parametrize("name", TRIED)
 def test_each_family_has_the_loss_and_gradient_of_separate_rows(name, tmp_path):
     recipe, net = built(write_family(name, tmp_path))
-    assert bool(recipe._max_packed_length) == (name not in PADDED)
+    assert bool(recipe._runner.max_packed_length) == (name not in PADDED)
     expected = separately(recipe, TALKS)
     assert_trains_as(expected, recipe, net, TALKS)
     with torch.no_grad():
@@ -100,7 +100,7 @@ def test_each_family_has_the_loss_and_gradient_of_separate_rows(name, tmp_path):
     if name not in PADDED:
         enable_checkpointing(net.train())
         assert_trains_as(expected, recipe, net, TALKS)
-        assert recipe._max_packed_length
+        assert recipe._runner.max_packed_length
 
 
 def test_each_shared_token_is_computed_once(tmp_path):
@@ -183,7 +183,7 @@ def test_a_model_that_changes_its_mask_only_for_long_rows_is_padded(base):
     recipe, net = built(base)
     transformer_of(net).get_decoder().layers[1].register_forward_pre_hook(copy_mask, with_kwargs=True)
     assert_trains_as(separately(recipe, TALKS), recipe, net, TALKS)
-    assert not recipe._max_packed_length
+    assert not recipe._runner.max_packed_length
 
 
 def test_a_micro_batch_that_cannot_be_packed_is_padded_within_the_budget(base, monkeypatch):
@@ -193,7 +193,7 @@ def test_a_micro_batch_that_cannot_be_packed_is_padded_within_the_budget(base, m
     recipe, net = built(base)
     talks = [talk(f"{n}?", "No" * (1 + n % 3), system="Be brief. " * 12) for n in range(12)]
     assert len(list(micro_batches(recipe, talks))) == 1
-    monkeypatch.setattr(chat, "packed_logits", refuse)
+    monkeypatch.setattr("federated._compute.runner.packed_logits", refuse)
     shapes = input_shapes(net)
     assert_trains_as(separately(recipe, talks), recipe, net, talks)
     # The backward pass computes each part again, so that only one part's activations exist at a time.
@@ -226,7 +226,7 @@ def test_the_trial_finds_what_packing_would_change(fault, base):
     else:
         decoder.layers[0].register_forward_hook(lambda _, given, out: out + torch.arange(out.shape[1])[:, None])
     recipe._try_packing(net)
-    assert not recipe._max_packed_length
+    assert not recipe._runner.max_packed_length
     assert not any(module.training for module in net.modules()) and torch.equal(state, torch.get_rng_state())
 
 
@@ -243,7 +243,7 @@ def test_a_base_of_lower_precision_is_packed(dtype, in_4bit, base, monkeypatch):
         pytest.importorskip("bitsandbytes")
     compute_in(dtype, monkeypatch)
     recipe, net = built(base, load_in_4bit=in_4bit)
-    assert recipe._max_packed_length
+    assert recipe._runner.max_packed_length
     assert_trains_as(separately(recipe, TALKS, load_in_4bit=in_4bit), recipe, net, TALKS, 1e-3 if in_4bit else 0.03)
 
 
@@ -262,7 +262,7 @@ def test_filler_tokens_change_neither_loss_nor_gradient(talks, base, monkeypatch
     monkeypatch.setattr("federated._compute.packing.length_multiple", lambda *_: 16)
     recipe, net = built(base)
     assert_trains_as(separately(recipe, talks), recipe, net, talks)
-    assert recipe._max_packed_length
+    assert recipe._runner.max_packed_length
 
 
 @pytest.mark.parametrize("talks", [TALKS, TALKS[:1]], ids=["tree", "one row"])

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 import torch
 from sites import proposal_of, saved_site
-from test_gpu import no_device_chosen, workload  # noqa: F401 - fixtures
+from test_gpu import gpu, no_device_chosen, workload  # noqa: F401 - fixtures
 
 from federated._site.consent import screen
 from federated._site.consent.dry_run import DryRun, DryRunTask, dry_run
@@ -36,6 +36,25 @@ def test_a_round_with_skewed_lengths_takes_the_stated_time(config, system, workl
         recipe.session_metrics(net, task := DryRunTask(data, config, 1, 10))
     recipe.train(net.train(), task)
     assert stated == pytest.approx(sum(ticks), rel=0.12)
+
+
+@pytest.mark.parametrize("gpu", ["cuda"], indirect=True)
+def test_the_time_of_a_gpu_counts_captures_once_and_checks_once_a_round(workload, gpu, monkeypatch):
+    recipe, random, passes = workload("chat")[0], Random(0), []
+    recipe.training["config"] = config = {**recipe.config, "seed": 0}
+    questions = ("".join(random.choices("abcdef", k=random.randint(5, 15))) for _ in range(130))
+    talks = [[{"role": "user", "content": text}, {"role": "assistant", "content": "ok"}] for text in questions]
+    data, net = Examples(talks[:120], talks[120:], {}), recipe.build()
+    # A pass through the model's Python code takes as long as ten replays.
+    net.get_input_embeddings().register_forward_pre_hook(lambda *_: passes.append(0.3))
+    monkeypatch.setattr(time, "monotonic", lambda: sum(passes) + 0.03 * sum(graph.replays for graph in gpu.graphs))
+    stated = dry_run(recipe, data, net)
+    for _ in range(2):
+        start = time.monotonic()
+        with torch.no_grad():
+            recipe.session_metrics(net, task := DryRunTask(data, config, 1, 10))
+        recipe.train(net.train(), task)
+    assert stated.seconds == pytest.approx(time.monotonic() - start, rel=0.15) and stated.first_seconds > 0.5
 
 
 @pytest.mark.parametrize(

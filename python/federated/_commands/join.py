@@ -66,7 +66,7 @@ def make_parser() -> Parser:
     add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
     add("--accept-version", metavar="N", type=version, help="install version N even if it is worse on your rows")
     add("--on-version", metavar="COMMAND", help="shell command to run after each installation and rollback")
-    add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps; GPUs are untested")
+    add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps; mps is untested")
     add("--share", metavar="LIST", type=shares, help=f"all (the default), none, or some of {','.join(SHARES)}")
     add("--validate-only", action="store_true", default=None, help="only evaluate finished models, and never train")
     add(

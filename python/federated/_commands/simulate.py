@@ -75,7 +75,7 @@ def parser() -> Parser:
     add("--out", metavar="DIR", type=Path, help="new folder for the model and the report (default: simulation)")
     add("--rounds", metavar="N", type=join.epochs, help=f"number of rounds (default: {ROUNDS})")
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="with no, train on all rows and compare nothing")
-    add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps; GPUs are untested")
+    add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps; mps is untested")
     add_config(cli, "session config")
     for name in CELL_BOUNDS:
         add(name, metavar="N", type=join.row_count, help="regression: the sites' bound, as for fed join (default: 3)")

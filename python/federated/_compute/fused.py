@@ -1,4 +1,4 @@
-"""Computes LoRA and RMSNorm in fewer operations, because on a CPU those between the large products add up.
+"""Computes LoRA and RMSNorm in fewer operations, because those between the large products add up.
 
 Products with a frozen weight use numpy's OpenBLAS where that is faster than PyTorch. On an AMD CPU with AVX2 alone,
 PyTorch's MKL has three quarters of OpenBLAS's speed. The two libraries have separate pools of threads, which would
@@ -7,6 +7,7 @@ compete for the cores, so OpenBLAS is only used in a process with one thread.
 
 from __future__ import annotations
 
+import copy
 import ctypes
 from contextlib import suppress
 from functools import cache
@@ -36,24 +37,38 @@ class LoraFunction(torch.autograd.Function):
         rows, a, b = x.flatten(0, -2), a.to(x.dtype), b.to(x.dtype)
         # BLAS is up to twice as fast with these thin matrices in this order and layout. bfloat16 does not use BLAS.
         low_rank, up = ((a @ rows.T).T, b.T.contiguous()) if x.dtype == torch.float32 else (rows @ a.T, b.T)
-        ctx.save_for_backward(rows, low_rank.mul_(scale), weight, a, b)
+        ctx.save_for_backward(rows, low_rank, weight, a, b)
         ctx.scale = scale
         output = linear(x, weight, bias)
-        output.view(-1, weight.shape[0]).addmm_(low_rank, up)
+        output.view(-1, weight.shape[0]).addmm_(low_rank, up, alpha=scale)
         return output
 
     @staticmethod
     def backward(ctx: Any, *gradients: Tensor) -> tuple[Tensor | None, ...]:
         rows, low_rank, weight, a, b = ctx.saved_tensors
         at_output = gradients[0].flatten(0, -2)
-        at_low_rank = (at_output @ b).mul_(ctx.scale)
+        at_low_rank = scaled_product(at_output, b, ctx.scale)
         at_input = None
         if ctx.needs_input_grad[0]:
             at_input = linear(at_output, weight.T).addmm_(at_low_rank, a).view(*gradients[0].shape[:-1], -1)
         at_a = at_low_rank.T @ rows if ctx.needs_input_grad[3] else None
-        # With AVX2, BLAS takes up to ten times as long for the same product as at_output.T @ low_rank.
-        at_b = (low_rank.T @ at_output).T if rows.dtype == torch.float32 else at_output.T @ low_rank
+        if rows.dtype == torch.float32:
+            # With AVX2, BLAS takes up to ten times as long for the same product in the other order.
+            at_b = scaled_product(low_rank.T, at_output, ctx.scale).T
+        else:
+            at_b = scaled_product(at_output.T, low_rank, ctx.scale)
         return at_input, None, None, at_a, at_b, None
+
+
+def scaled_product(left: Tensor, right: Tensor, scale: float) -> Tensor:
+    """Multiply and scale in one kernel."""
+    return left.new_empty(len(left), right.shape[1]).addmm_(left, right, beta=0, alpha=scale)
+
+
+def multiplied_type(x: Tensor) -> torch.dtype:
+    """Return the type in which PyTorch would multiply this tensor."""
+    device = x.device.type
+    return torch.get_autocast_dtype(device) if torch.is_autocast_enabled(device) else x.dtype
 
 
 class FusedLoraLinear(Linear):
@@ -62,7 +77,7 @@ class FusedLoraLinear(Linear):
     def forward(self, x: Tensor, *args: Any, **kwargs: Any) -> Tensor:
         base, names = self.base_layer, self.active_adapters
         is_plain = names == ["default"] and not (args or kwargs or self.disable_adapters or self.merged)
-        needs_no_cast = x.is_cpu and x.dtype == base.weight.dtype and not torch.is_autocast_enabled("cpu")
+        needs_no_cast = x.dtype == base.weight.dtype == multiplied_type(x)
         if not is_plain or not needs_no_cast or base.weight.requires_grad:
             return super().forward(x, *args, **kwargs)
         a, b, scale = self.lora_A["default"].weight, self.lora_B["default"].weight, self.scaling["default"]
@@ -115,10 +130,13 @@ class FusedRmsNorm(torch.nn.Module):
     def __init__(self, weight: Tensor, eps: float) -> None:
         super().__init__()
         self.weight, self.variance_epsilon = weight, eps
+        self.has_kernel = weight.is_cuda
 
     def forward(self, x: Tensor) -> Tensor:
-        if self.weight.requires_grad:
-            return torch.nn.functional.rms_norm(x, self.weight.shape, self.weight, self.variance_epsilon)
+        if self.weight.requires_grad or (self.has_kernel and x.dtype == self.weight.dtype):
+            # A GPU has one kernel for this, whose result autocast would widen to float32.
+            with torch.autocast(x.device.type, enabled=False):
+                return torch.nn.functional.rms_norm(x, self.weight.shape, self.weight, self.variance_epsilon)
         output: Tensor = RmsNormFunction.apply(x, self.weight, self.variance_epsilon)
         return output
 
@@ -133,12 +151,14 @@ def is_plain_rms_norm(layer: Any) -> bool:
         return False
     if list(layer.state_dict()) != ["weight"] or layer.weight.ndim != 1 or layer.weight.dtype not in DTYPES:
         return False
+    # A GPU's kernel rounds differently.
+    layer = copy.deepcopy(layer).cpu()
     x = (torch.tensor([[[1e-3], [1e3]]]) * torch.linspace(-1, 2, len(layer.weight))).to(layer.weight.dtype)
     return bool(torch.allclose(layer(x), FusedRmsNorm(layer.weight, layer.variance_epsilon)(x), atol=0))
 
 
 def fuse_layers(net: torch.nn.Module) -> None:
-    """Replace the layers of a model on the CPU that have a fused form. Its adapters must have no dropout."""
+    """Replace the layers of a model that have a fused form. Its adapters must have no dropout."""
     layer: Any
     for name, layer in list(net.named_modules()):
         if is_plain_lora(layer):

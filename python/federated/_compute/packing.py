@@ -21,6 +21,7 @@ from torch import Tensor
 from torch.nn.functional import scaled_dot_product_attention
 
 from .memory import has_checkpointing, transformer_of
+from .precision import autocast, compute_type, device_of
 
 # Beyond this, a model may use a token's index in place of its position, as Llama 4's attention temperature does. The
 # two differ in a tree with branches, and the trial is too short to show it.
@@ -30,7 +31,8 @@ SHORT_BLOCK = 256
 # In bfloat16, a CPU compiles kernels for each new number of tokens, and keeps about 13 MB of them. Rounding that number
 # up to a multiple of this leaves few to compile.
 LENGTH_MULTIPLE = 16
-
+# Small blocks of attention skip more masked tokens, but a GPU prefers few large operations.
+CPU_BLOCK, GPU_BLOCK = 64, 512
 
 # The trial packs two rows that share a prefix. It has few tokens, so it costs little more than reading the weights.
 PREFIX, BRANCH = 2, 4
@@ -163,36 +165,36 @@ class PackedSequence:
         return Block(end - start, torch.tensor(keys, device=device), mask)
 
 
-def packed_logits(net: Any, rows: Sequence[ScoredRow], block_size: int, device: str) -> Tensor:
-    """Return the logits at the positions of each row in turn."""
-    packed, multiple = PackedSequence(rows), length_multiple(net, device)
-    packed.fill(multiple)
+def packed_logits(net: Any, rows: Sequence[ScoredRow], block_size: int | None = None) -> Tensor:
+    """Return the logits at the positions of each row in turn, in float32."""
+    packed, device = PackedSequence(rows), device_of(net)
+    packed.fill(multiple := length_multiple(net, device))
     scored, read = (packed.with_spares(indexes, multiple) for indexes in (packed.needed, sorted(set(packed.needed))))
     ids, positions, at = (torch.tensor(values, device=device) for values in ([packed.ids], [packed.positions], scored))
-    mask = packed.mask(block_size, device)
-    with last_mlp_at(net, torch.tensor(read, device=device)):
-        logits = logits_at(net, (0, at), input_ids=ids, position_ids=positions, attention_mask=mask, use_cache=False)
+    mask = packed.mask(block_size or (CPU_BLOCK if device == "cpu" else GPU_BLOCK), device)
+    with last_mlp_at(net, torch.tensor(read, device=device)), autocast(device):
+        logits = logits_at(net, at, input_ids=ids, position_ids=positions, attention_mask=mask, use_cache=False)
     # The backward pass of a slice copies the logits.
-    return logits if scored == packed.needed else logits[: len(packed.needed)]
+    return (logits if scored == packed.needed else logits[: len(packed.needed)]).float()
 
 
 def length_multiple(net: Any, device: str) -> int:
     return LENGTH_MULTIPLE if device == "cpu" and net.get_input_embeddings().weight.dtype == torch.bfloat16 else 1
 
 
-def logits_at(net: Any, needed: Any, **inputs: Any) -> Tensor:
-    """Return the logits at this index of rows and positions. All logits would take a third of the time."""
+def logits_at(net: Any, needed: Tensor, **inputs: Any) -> Tensor:
+    """Return the logits of these tokens, which are counted through all rows. All would take a third of the time."""
     is_selected = False
 
     def select(module: Any, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
         nonlocal is_selected
         is_selected = True
-        return (arguments[0][needed].unsqueeze(0), *arguments[1:])
+        return (arguments[0].flatten(0, 1).index_select(0, needed).unsqueeze(0), *arguments[1:])
 
     with net.get_output_embeddings().register_forward_pre_hook(select):
         logits: Tensor = net(**inputs).logits
     # A few architectures use the weights of that layer without calling it.
-    return logits.squeeze(0) if is_selected else logits[needed]
+    return logits.squeeze(0) if is_selected else logits.flatten(0, 1).index_select(0, needed)
 
 
 @contextmanager
@@ -242,13 +244,13 @@ def packed_lengths(groups: Iterable[Sequence[ScoredRow]], max_length: float) -> 
         yield max(1, added, sum(len(row.positions) for row in rows))
 
 
-def max_packed_length(net: Any, device: str) -> float:
+def max_packed_length(net: Any) -> float:
     """Return the length up to which rows can be packed for this model, which is 0 if none can."""
     modes = [(module, module.training) for module in net.modules()]
     try:
         with torch.random.fork_rng([]):
             # Dropout then fails the trial, as it should: rows would share the random mask of their prefix.
-            passes = passes_trial(net.train(), device)
+            passes = passes_trial(net.train())
     except Exception:
         # A model that does not expect such a mask fails with any exception.
         passes = False
@@ -260,7 +262,7 @@ def max_packed_length(net: Any, device: str) -> float:
     return min(windows) if passes else 0
 
 
-def passes_trial(net: Any, device: str) -> bool:
+def passes_trial(net: Any) -> bool:
     """Return whether the second of two packed rows has its own logits, and does not depend on the first."""
     first = len(net.get_input_embeddings().weight) // 2
     ids = list(range(first, first + PREFIX + 2 * BRANCH))
@@ -273,13 +275,13 @@ def passes_trial(net: Any, device: str) -> bool:
         return embeddings[-1].clone()
 
     with torch.enable_grad(), net.get_input_embeddings().register_forward_hook(record):
-        logits = packed_logits(net, [ScoredRow.of(row, positions) for row in rows], 1, device)[BRANCH:].float()
+        logits = packed_logits(net, [ScoredRow.of(row, positions) for row in rows], 1)[BRANCH:]
         # Rounding could hide a small leak in the logits, but this gradient is exactly zero without one.
         (gradient,) = torch.autograd.grad(logits.square().sum(), embeddings[0])
     if gradient[0, PREFIX : PREFIX + BRANCH].any():
         return False
-    with torch.no_grad():
-        alone = torch.tensor(rows[1:], device=device)
-        expected = logits_at(net, (0, slice(PREFIX, None)), input_ids=alone, use_cache=False).float()
-    dtype = torch.get_autocast_dtype(device) if torch.is_autocast_enabled(device) else gradient.dtype
-    return bool((logits - expected).norm() <= max(TOLERANCE, EPSILONS * torch.finfo(dtype).eps) * expected.norm())
+    with torch.no_grad(), autocast(device := device_of(net)):
+        alone, at = torch.tensor(rows[1:], device=device), torch.tensor(positions, device=device)
+        expected = logits_at(net, at, input_ids=alone, use_cache=False).float()
+    tolerance = max(TOLERANCE, EPSILONS * torch.finfo(compute_type(net)).eps)
+    return bool((logits - expected).norm() <= tolerance * expected.norm())

@@ -7,7 +7,8 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from .._compute.generation.continuous import ContinuousBatch, shared_prefix
+from .._compute.generation.continuous import ContinuousBatch
+from .._compute.generation.cpu_batch import shared_prefix
 from .._compute.generation.drafts import AnswerDraft
 from .._read.formats.decoding import HALF_PAIR, has_half_pair
 from .._use.predictors.base import Prediction, refused, result_for
@@ -27,20 +28,21 @@ class ChatBackend(Backend):
         super().__init__(predictor)
         self.answerer, self.task = predictor._answerer, predictor._reader.task
         predictor._freeze()
+        self.engine = self.answerer.engine
         self.max_tokens = max(MAX_TOKENS, predictor._reader.max_new_tokens)
-        self.max_rows = self.answerer.padded_batches.max_rows
-        self.continuous = self.continuous_batch() if self.answerer.batches_continuously else None
+        self.max_rows = self.engine.padded.max_rows
+        self.continuous = self.continuous_batch() if self.engine.is_continuous else None
         # The remaining answers of a padded batch, which no row can join.
         self.padded: Iterator[AnswerDraft] | None = None
 
-    def continuous_batch(self) -> ContinuousBatch:
+    def continuous_batch(self) -> ContinuousBatch[Any]:
         """Read the template and the system message in advance. No token of a request is kept for another one."""
         probes = [self.task.prompt([text] * len(self.task.inputs)) if self.task else text for text in "a?"]
         try:
             prefix = shared_prefix([self.answerer.encode(probe) for probe in probes])
         except FederatedError:
             prefix = []
-        return ContinuousBatch(self.answerer.net, prefix)
+        return self.engine.continuous_batch(prefix)
 
     def check(self, options: Mapping[str, Any]) -> None:
         if options.get("positions"):
@@ -96,14 +98,21 @@ class ChatBackend(Backend):
         if self.continuous:
             self.continuous.waiting.append(slot.input[0])
 
+    def advance(self) -> list[AnswerDraft]:
+        """Work on the batch, and return the drafts that have finished."""
+        if self.continuous is None:
+            self.padded = self.padded or self.engine.padded.generate([slot.input[0] for slot in self.batch])
+            return list(islice(self.padded, 1))
+        self.continuous.remove_cancelled()
+        try:
+            return self.continuous.advance() if self.continuous.rows or self.continuous.waiting else []
+        except RuntimeError as error:
+            self.engine.give_up_continuous(error)
+            self.continuous = None
+            return []
+
     def step(self) -> None:
-        if self.continuous:
-            self.continuous.remove_cancelled()
-            finished = self.continuous.advance() if self.continuous.rows or self.continuous.waiting else []
-        else:
-            self.padded = self.padded or self.answerer.padded_batches.generate([slot.input[0] for slot in self.batch])
-            finished = list(islice(self.padded, 1))
-        drafts = {draft.key: draft for draft in finished}
+        drafts = {draft.key: draft for draft in self.advance()}
         for slot in self.batch:
             if draft := drafts.get(id(slot)):
                 slot.prediction, slot.answer_tokens = self.prediction(slot, draft), len(draft.tokens)
@@ -115,8 +124,7 @@ class ChatBackend(Backend):
         super().clear()
         self.padded = None
         if self.continuous:
-            self.continuous.rows.clear()
-            self.continuous.waiting.clear()
+            self.continuous.clear()
 
     def prediction(self, slot: Slot, draft: AnswerDraft) -> Prediction:
         answer = self.answerer.completion(draft)

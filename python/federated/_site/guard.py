@@ -20,7 +20,7 @@ from typing import Any
 import torch
 
 from .._evaluate.memorisation.probes import Probe
-from .._evaluate.memorisation.recital import RecitalTest, memorised
+from .._evaluate.memorisation.recital import RecitalTest, memorised, packed_tokens
 from .._evaluate.protection import Protection
 from .._island.task import Task
 from .._island.worker import Declined, Train
@@ -38,8 +38,8 @@ CLEARLY_LIKELIER = math.log(10)
 RECITABLE = math.log(20)
 # The sample has this share of the round's conversations, up to a maximum. So many are searched for it.
 SAMPLE_SHARE, MAX_SAMPLE, SEARCHED = 1 / 32, 8, 64
-# The dry run times so many conversations.
-TIMED = 4
+# The dry run times one conversation for so many tokens of a pass.
+TIMED_TOKENS = 128
 
 
 class RoundTest(RecitalTest):
@@ -155,8 +155,9 @@ def time_check(recipe: Chat, net: Any, examples: Sequence[Any], trained: float) 
         return 0.0, 0.0
     share = fmean(bool(test.learned(index)) for index in test.drawn(0))
     checked = len(sample) if recipe.privacy else share * trained + sample_size(trained)
-    scale, start = checked / len(sample[:TIMED]), time.monotonic()
-    watched = test.watched(net, chain(*sample[:TIMED]))
+    timed = sample[: packed_tokens(recipe) // TIMED_TOKENS]
+    scale, start = checked / len(timed), time.monotonic()
+    watched = test.watched(net, chain(*timed))
     middle = time.monotonic()
     test.losses(net, watched)
     return scale * (middle - start), scale * (time.monotonic() - middle)

@@ -149,9 +149,11 @@ class TaskTest:
             list(answerer.answers(sample, tokens))
             return time.monotonic() - start
 
-        # A model's first batch also tries whether it can be batched.
-        list(answerer.answers(dict(enumerate(encoded[:2])), 1))
+        # A model's first batch also tries whether it can be batched. A GPU then captures graphs, for each version anew.
+        if self.recipe.device == "cpu":
+            list(answerer.answers(dict(enumerate(encoded[:2])), 1))
+        warm_up = 0.0 if self.recipe.device == "cpu" else timed(1 + TIMED_TOKENS)
         reading = timed(1)
         step = max(0.0, timed(1 + TIMED_TOKENS) - reading) / TIMED_TOKENS
         steps = lengths.mean() * math.ceil(len(encoded) / batch_limits(net)[0])
-        return 2 * float(reading * sum(map(len, encoded)) / sum(map(len, sample.values())) + step * steps)
+        return 2 * float(warm_up + reading * sum(map(len, encoded)) / sum(map(len, sample.values())) + step * steps)

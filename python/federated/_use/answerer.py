@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
@@ -17,7 +17,7 @@ from ..errors import FederatedError
 from .exports.ollama import stop_text
 
 if TYPE_CHECKING:
-    from .._compute.generation.padded import PaddedBatches
+    from .._compute.generation.engine import GenerationEngine
 
 # The text with which a model shows whether batching changes its logits.
 SAMPLE = "Is it here?"
@@ -75,7 +75,7 @@ class Answerer:
                 yield key, Completion(with_cpu_fallback(self.net.device.type, partial(self.label, ids), self.net.cpu))
             return
         drafts = [self.draft(key, ids, max_new_tokens, stops_loops) for key, ids in prompts.items()]
-        for draft in self.generate(drafts):
+        for draft in self.engine.generate(drafts):
             yield draft.key, self.completion(draft)
 
     def draft(self, key: int, ids: list[int], max_new_tokens: int, stops_loops: bool) -> AnswerDraft:
@@ -117,24 +117,11 @@ class Answerer:
 
         return Encoder(self.tokenizer, keeps_reasoning=False)
 
-    def generate(self, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
-        from .._compute.generation.continuous import generate_continuously
-
-        if len(drafts) > 1 and self.batches_continuously:
-            return generate_continuously(self.net, drafts)
-        return self.padded_batches.generate(drafts)
-
     @cached_property
-    def batches_continuously(self) -> bool:
-        from .._compute.generation.continuous import allows_continuous_batching
+    def engine(self) -> GenerationEngine:
+        from .._compute.generation.engine import GenerationEngine
 
-        return allows_continuous_batching(self.net, self.tokenizer(SAMPLE)["input_ids"])
-
-    @cached_property
-    def padded_batches(self) -> PaddedBatches:
-        from .._compute.generation.padded import PaddedBatches
-
-        return PaddedBatches(self.net, self.tokenizer(SAMPLE)["input_ids"], self.context_length)
+        return GenerationEngine(self.net, self.tokenizer(SAMPLE)["input_ids"], self.context_length)
 
     @cached_property
     def ending(self) -> Ending:

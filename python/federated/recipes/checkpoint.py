@@ -24,7 +24,8 @@ class Position(NamedTuple):
     """Describes a round after a whole number of steps."""
 
     steps: int
-    loss_sum: float
+    # On a GPU it is a tensor, because reading it would make each step wait.
+    loss_sum: float | torch.Tensor
     weight_sum: float
     # The state of the CPU's generator, from which dropout draws.
     generator: torch.Tensor
@@ -64,7 +65,7 @@ class Checkpoint:
         if self.saved_steps:
             self.save()
 
-    def step(self, loss_sum: float, weight_sum: float) -> None:
+    def step(self, loss_sum: float | torch.Tensor, weight_sum: float) -> None:
         """Take the optimizer's step, after which the round has these sums. A signal to stop waits until it is done."""
         self.is_updating = True
         self.optimizer.step()
@@ -119,7 +120,8 @@ class Checkpoint:
         """Replace the file atomically. A full disk costs the checkpoint, but not the round."""
         if self.file is None or self.position.steps == self.saved_steps:
             return
-        state = (tuple(self.position), [one.detach() for one in self.tensors], self.optimizer.state_dict())
+        position = self.position._replace(loss_sum=float(self.position.loss_sum))
+        state = (tuple(position), [one.detach() for one in self.tensors], self.optimizer.state_dict())
         try:
             self.file.parent.mkdir(0o700, exist_ok=True)
             with replacing(self.file, 0o600) as new, new.open("wb") as stream:

@@ -12,6 +12,7 @@ import numpy as np
 import torch
 
 from .._bases.memory import free_memory, is_out_of_memory
+from .._compute.graphs import release_graphs
 from .._compute.memory import MemoryBudget
 from .._island.models.modules import report_step
 from .._island.task import Task
@@ -20,6 +21,7 @@ from .._read.split import ExampleArray, take
 from .._util.progress import progress
 from .._util.text import say, warn
 from .checkpoint import Checkpoint
+from .protocol import Replay
 
 # The share of a round's steps in which the learning rate rises. The optimizer starts anew in each round, and its first
 # steps are erratic.
@@ -47,6 +49,7 @@ class Objective(Protocol):
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor: ...
     def example_length(self, example: Any) -> int: ...
     def _try_packing(self, net: Any) -> None: ...
+    def _begin_replays(self, net: Any) -> Replay | None: ...
     def _make_room(self, net: Any) -> bool: ...
     def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]: ...
     def example_weight(self, example: Any) -> float: ...
@@ -162,6 +165,14 @@ def token_costs(recipe: Objective, part: Sequence[Any]) -> Array:
     return np.asarray(computed_lengths(recipe, part) + recipe._memory_budget.answer_cost * weights_of(recipe, part))
 
 
+def shrink_micro_batches(recipe: Objective, examples: Sequence[Any]) -> bool:
+    """Halve the budget of a micro-batch, unless each has only one of these examples."""
+    if costs := [token_costs(recipe, part).sum() for part in micro_batches(recipe, examples) if len(part) > 1]:
+        recipe._memory_budget = recipe._memory_budget._replace(tokens=max(costs) // 2)
+        warn("the device ran out of memory, so the step is repeated with smaller micro-batches")
+    return bool(costs)
+
+
 def within_memory[T](recipe: Objective, net: Any, examples: Any, compute: Callable[[], T]) -> T:
     """Return `compute()`, repeating it with smaller micro-batches of these examples while it runs out of memory."""
     recipe._try_packing(net)
@@ -171,17 +182,19 @@ def within_memory[T](recipe: Objective, net: Any, examples: Any, compute: Callab
         except RuntimeError as error:
             if not is_out_of_memory(error):
                 raise
-            if costs := [token_costs(recipe, part).sum() for part in micro_batches(recipe, examples) if len(part) > 1]:
-                recipe._memory_budget = recipe._memory_budget._replace(tokens=max(costs) // 2)
-                warn("the device ran out of memory, so the step is repeated with smaller micro-batches")
-            elif not recipe._make_room(net):
+            if not (release_graphs() or shrink_micro_batches(recipe, examples) or recipe._make_room(net)):
                 raise
         # Within the handler, the traceback would keep the failed attempt's tensors.
         free_memory()
 
 
 def backward(
-    recipe: Objective, net: Any, examples: Sequence[Any], divisor: float, zero_grad: Callable[[], None]
+    recipe: Objective,
+    net: Any,
+    examples: Sequence[Any],
+    divisor: float,
+    zero_grad: Callable[[], None],
+    replay: Replay | None = None,
 ) -> list[torch.Tensor]:
     """Compute the gradient of the weighted losses over `divisor`, and return the loss of each micro-batch."""
 
@@ -189,26 +202,27 @@ def backward(
         # This also discards the gradients of a failed attempt, and of a round that was interrupted.
         zero_grad()
         losses = []
-        for loss in weighted_losses(recipe, net, examples):
-            (loss / divisor).backward()
+        for part in micro_batches(recipe, examples):
+            if replay is None or (loss := replay(part, divisor)) is None:
+                loss = weighted_loss(recipe, net, part)
+                (loss / divisor).backward()
             losses.append(loss.detach())
         return losses
 
     return within_memory(recipe, net, examples, attempt)
 
 
-def weighted_losses(recipe: Objective, net: Any, examples: Sequence[Any]) -> Iterator[torch.Tensor]:
-    """The weighted sum of the losses of each micro-batch."""
-    for part in micro_batches(recipe, examples):
-        losses = recipe.example_losses(net, part)
-        if losses.shape != (len(part),):
-            raise ValueError(f"example_losses() must return one loss for each example, not shape {tuple(losses.shape)}")
-        yield losses @ losses.new_tensor(weights_of(recipe, part))
+def weighted_loss(recipe: Objective, net: Any, part: Sequence[Any]) -> torch.Tensor:
+    """Return the weighted sum of the losses of a micro-batch."""
+    losses = recipe.example_losses(net, part)
+    if losses.shape != (len(part),):
+        raise ValueError(f"example_losses() must return one loss for each example, not shape {tuple(losses.shape)}")
+    return losses @ losses.new_tensor(weights_of(recipe, part))
 
 
 def mean_loss(recipe: Objective, net: Any, examples: Sequence[Any]) -> float:
     def total() -> float:
-        return sum(loss.item() for loss in weighted_losses(recipe, net, examples))
+        return sum(weighted_loss(recipe, net, part).item() for part in micro_batches(recipe, examples))
 
     return float(within_memory(recipe, net, examples, total) / float(weights_of(recipe, examples).sum()))
 
@@ -246,14 +260,18 @@ def take_steps(recipe: Objective, net: Any, task: Task, checkpoint: Checkpoint, 
         task._heeds_term = True
     for _step in range(done):
         report_step(parameters)
+    replay = recipe._begin_replays(net)
+    # Nothing in a step reads from a GPU, so the next batch is drawn while the last one is still being computed.
     for step, batch in enumerate(steps(task, done), done):
         drawn = recipe._redrawn(batch)
         device = parameters[0].device
-        for loss in backward(recipe, net, drawn, divisor, optimizer.zero_grad):
-            loss_sum += loss.item()
+        losses = backward(recipe, net, drawn, divisor, optimizer.zero_grad, replay)
         if parameters[0].device != device:
             # The model has left a full GPU. Loading moves the optimizer's state to the parameters' device.
             optimizer.load_state_dict(optimizer.state_dict())
+            loss_sum = float(loss_sum)
+        for loss in losses:
+            loss_sum = loss_sum + (loss.double() if loss.is_cuda else loss.item())
         weight_sum += float(weights_of(recipe, drawn).sum()) if local_steps(task) or drawn is not batch else 0
         torch.nn.utils.clip_grad_norm_(parameters, recipe.max_grad_norm)
         # After clipping, which would weaken the term whenever the data's gradient is large.
@@ -265,4 +283,4 @@ def take_steps(recipe: Objective, net: Any, task: Task, checkpoint: Checkpoint, 
         # PyTorch's hook counts only the steps of its own optimizers.
         if not isinstance(optimizer, torch.optim.Optimizer):
             report_step(parameters)
-    return float(loss_sum / (weight_sum or weight * task.local_epochs))
+    return float(loss_sum) / (weight_sum or weight * task.local_epochs)

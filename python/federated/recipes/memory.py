@@ -11,6 +11,7 @@ from .._bases.fallback import with_cpu_fallback
 from .._bases.loading import device_name, has_native_bf16, leave_gpu, may_leave_gpu
 from .._bases.memory import free_memory, is_out_of_memory
 from .._bases.widening import compute_in_float32
+from .._compute.graphs import release_graphs
 from .._compute.memory import (
     ExampleSizes,
     ExampleTooLarge,
@@ -87,6 +88,7 @@ def can_move(recipe: Any, net: Any) -> bool:
 def move_to_cpu(recipe: Any, net: Any) -> None:
     """Move a model in place. Its trained parameters and buffers stay the same objects, because others refer to them."""
     leave_gpu(recipe.device)
+    release_graphs()
     for buffer in net.buffers():
         buffer.data = buffer.data.cpu()
     net.to("cpu")
@@ -103,7 +105,8 @@ def activation_bytes(recipe: Objective, net: Any, example: Any) -> int:
 
 def fitted_budget(recipe: Any, net: Any, examples: Sequence[Any]) -> MemoryBudget:
     """Return the budget of a micro-batch of these examples. It is measured again only if they have grown."""
-    logit_bytes, known = recipe._logit_bytes(net), recipe._memory_budget
+    known: MemoryBudget = recipe._memory_budget
+    logit_bytes = recipe._logit_bytes(net)
     padded, logits = lengths_of(recipe, examples), weights_of(recipe, examples) * logit_bytes
     # A copy of a recipe may bring a budget that was measured on an earlier model.
     is_valid = known.has_checkpointing == has_checkpointing(transformer_of(net))
@@ -112,4 +115,6 @@ def fitted_budget(recipe: Any, net: Any, examples: Sequence[Any]) -> MemoryBudge
     # A packed example has fewer tokens than its padded rows, so each of them takes more of its memory.
     computed = np.concatenate([computed_lengths(recipe, [one]) for one in examples])
     sizes = ExampleSizes(computed, logits, int(padded.max()), logit_bytes)
-    return measure_budget(net, sizes, lambda index: activation_bytes(recipe, net, examples[index]), recipe.memory)
+    budget = measure_budget(net, sizes, lambda index: activation_bytes(recipe, net, examples[index]), recipe.memory)
+    # The graphs keep their memory, also while an ordinary pass checks one of them.
+    return budget._replace(tokens=budget.tokens // 2) if recipe._has_graphs(net) else budget

@@ -26,6 +26,11 @@ if TYPE_CHECKING:
     from .sums import Predictions
 
 
+# It adds the gradient of a micro-batch's weighted losses over a divisor to the parameters, and returns their sum. It
+# returns None if the micro-batch needs an ordinary backward pass.
+type Replay = Callable[[Sequence[Any], float], torch.Tensor | None]
+
+
 class Statistic(NamedTuple):
     """A sum of vectors of `size` numbers, which a round releases with noise in place of training."""
 
@@ -165,6 +170,14 @@ class RecipeProtocol(ABC):
     def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]:
         """Yield the tokens that each example adds to one packed sequence. Stop at an example that must be padded."""
         return iter(())
+
+    def _has_graphs(self, net: Any) -> bool:
+        """Return whether the device replays this model's micro-batches as CUDA graphs."""
+        return False
+
+    def _begin_replays(self, net: Any) -> Replay | None:
+        """Return the function that replays the micro-batches of one round, if there are graphs."""
+        return None
 
     def _logit_bytes(self, net: Any) -> int:
         """Return the memory of the logits for each unit of `example_weight`."""

@@ -13,9 +13,10 @@ from typing import Any, ClassVar
 import torch
 
 from .._bases import device, fetch, precision
-from .._bases.loading import device_memory, has_native_bf16, load_for_training
+from .._bases.loading import device_memory, load_for_training
 from .._bases.shared import shared
 from .._compute.memory import MemoryBudget, transformer_of
+from .._compute.precision import autocast
 from .._island.task import Task
 from .._read import Question, Sheet, read
 from .._read.parsing.numbers import is_missing
@@ -274,7 +275,7 @@ class Recipe(RecipeProtocol):
 
     def autocast(self) -> torch.autocast:
         """bf16 where the machine is quick with it."""
-        return torch.autocast(self.device, torch.bfloat16, enabled=self.device == "cuda" and has_native_bf16())
+        return autocast(self.device)
 
 
 def copy_of(recipe: Recipe, privacy: Mapping[str, Any] | None = None) -> Recipe:

@@ -6,6 +6,7 @@ import os
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -13,7 +14,8 @@ import torch
 
 from ..._bases.loading import device_name, has_native_bf16
 from ..._bases.memory import is_out_of_memory
-from .anonymous import error_text
+from ..._compute.graphs import LOG
+from .anonymous import anonymous, error_text
 from .trial import Outcome, run_trial
 from .verdict import Check
 
@@ -48,9 +50,9 @@ def outcomes_on(device: str) -> Iterator[Outcome]:
     with using(device):
         stored_types = ["float32", "bfloat16"] if has_native_bf16() else ["float32"]
     for stored_type in stored_types:
-        with using(device), tempfile.TemporaryDirectory(prefix="fed-doctor-") as folder:
+        with using(device), tempfile.TemporaryDirectory(prefix="fed-doctor-") as folder, LOG.collecting() as failures:
             outcome = run_trial(Path(folder), stored_type)
-        yield outcome
+        yield replace(outcome, graph_failure=anonymous(failures[0])) if failures else outcome
 
 
 def run_checks(gpus: Sequence[str]) -> Iterator[Check]:
@@ -76,6 +78,8 @@ def run_checks(gpus: Sequence[str]) -> Iterator[Check]:
 def compare(device: str, name: str, outcome: Outcome, reference: Outcome | None) -> Check:
     check = Check(device, name, outcome.precision, outcome.first_loss, outcome.last_loss)
     check.answers, check.right_answers = len(outcome.answers), outcome.right_answers
+    check.tokens_per_second = round(outcome.tokens_per_second)
+    check.has_graphs, check.graph_failure = outcome.has_graphs, outcome.graph_failure
     # Each condition is false for NaN.
     passes = {}
     if reference:

@@ -20,7 +20,8 @@ def command(arguments: list[str]) -> int:
     parser = Parser(
         "doctor",
         "Trains and answers with a tiny model on the CPU and the GPU, and compares the results. It works offline, and"
-        " prints nothing private. It exits with 1 if a device fails, a GPU cannot be used or a library is missing.",
+        " prints nothing private. It exits with 1 if a device fails, a GPU or its CUDA graphs cannot be used, or a"
+        " library is missing.",
     )
     parser.add_argument("--json", action="store_true", help="print JSON")
     args = parser.parse_args(arguments)
@@ -70,6 +71,10 @@ def check_lines(check: Check) -> Iterator[str]:
                 f"  Difference from the CPU in float32: {check.loss_error:.3%} in the first loss, and up to"
                 f" {check.gradient_error:.3%} in the gradients."
             )
+        graphs = ", with CUDA graphs that passed their checks" if check.has_graphs and not check.graph_failure else ""
+        yield f"  The tiny model trains on {check.tokens_per_second:,} tokens a second{graphs}."
+        if check.graph_failure:
+            yield f"  CUDA graphs were given up, because {check.graph_failure}."
     yield ""
 
 

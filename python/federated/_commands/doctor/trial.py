@@ -11,6 +11,7 @@ import torch
 from ..._bases import Base
 from ..._island.models import adapt
 from ..._site.consent.dry_run import DryRunTask
+from ..._site.consent.timing import timed
 from ..._use.answerer import Answerer
 from ..._use.exports.formats import open_model, unpack
 from ...recipes import Examples, Recipe, new_training, recipe_of
@@ -40,6 +41,11 @@ class Outcome:
     last_loss: float
     # The answers in one batch, and then the first one alone, which takes another path.
     answers: list[str]
+    # The speed of a later round, and whether it replayed CUDA graphs.
+    tokens_per_second: float
+    has_graphs: bool
+    # Why graphs were given up, in training or in answering.
+    graph_failure: str | None = None
 
     @property
     def right_answers(self) -> int:
@@ -57,14 +63,25 @@ def run_trial(folder: Path, stored_type: str) -> Outcome:
     randomize_adapter(net)
     recipe.prepare(net, CONVERSATIONS)
     tokens = sum(map(recipe.example_weight, CONVERSATIONS))
-    first_loss = float(sum(backward(recipe, net, CONVERSATIONS, tokens, net.zero_grad))) / tokens
+    first_loss = (
+        float(sum(backward(recipe, net, CONVERSATIONS, tokens, net.zero_grad, recipe._begin_replays(net)))) / tokens
+    )
     gradients = [parameter.grad.to("cpu", torch.float32, copy=True) for parameter in trainable(net)]
-    task: Any = DryRunTask(Examples(CONVERSATIONS, [], {}), CONFIG)
-    task._progress_label = "training a tiny model"
-    recipe.train(net, task)
+    train(recipe, net, CONFIG)
+    # This round checks the graphs again, now that the weights have changed.
+    seconds = timed(train, recipe, net, {**CONFIG, "learning_rate": 0})
+    speed = CONFIG["local_epochs"] * sum(map(recipe.example_length, CONVERSATIONS)) / seconds
     with torch.no_grad():
         last_loss = mean_loss(recipe, net.eval(), CONVERSATIONS)
-    return Outcome(precision, first_loss, gradients, last_loss, answers_of(net, training, folder))
+    return Outcome(
+        precision, first_loss, gradients, last_loss, answers_of(net, training, folder), speed, recipe._has_graphs(net)
+    )
+
+
+def train(recipe: Recipe, net: Any, config: dict[str, Any]) -> None:
+    task: Any = DryRunTask(Examples(CONVERSATIONS, [], {}), config)
+    task._progress_label = "training a tiny model"
+    recipe.train(net, task)
 
 
 def precision_of(recipe: Recipe, net: Any) -> str:

@@ -32,6 +32,9 @@ class Check:
     gradient_error: float | None = None
     answers: int = 0
     right_answers: int = 0
+    tokens_per_second: int | None = None
+    has_graphs: bool = False
+    graph_failure: str | None = None
     # Any of loss, gradients, training and answers, or else error or out_of_memory.
     failures: list[str] = field(default_factory=list)
     error: str | None = None
@@ -68,6 +71,9 @@ def verdict_of(checks: Sequence[Check], problem: GpuProblem | None, has_hidden_g
     if problem:
         summary = f"The CPU works, but the GPU cannot be used, because {anonymous(problem.reason)}."
         return Verdict("gpu_unusable", summary, problem.remedy)
+    if slow := next((check for check in checks if check.graph_failure), None):
+        summary = f"Training and answering work on {slow.name}, but slowly, because CUDA graphs fail there."
+        return Verdict("graphs_unusable", summary, f"Update the driver and PyTorch. {REPORT}")
     if checks[-1].device != "cpu":
         return Verdict(OK, f"Training and answering work on {checks[-1].name}, and agree with the CPU.")
     absence = "CUDA_VISIBLE_DEVICES hides the GPU" if has_hidden_gpu else "No NVIDIA GPU was found"

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Iterator, Sequence
-from itertools import takewhile
 from typing import Any
 
-import torch
 from torch import Tensor
 from transformers import DynamicCache, DynamicLayer, RepetitionPenaltyLogitsProcessor
 
-from ..._bases.memory import is_out_of_memory
-from .attention import CACHE_GROWTH, RowCache, next_logits
 from .drafts import AnswerDraft
 from .padded import padded
-from .running import BATCH_ROWS, BATCH_TOKENS, is_rounding, log_probabilities, may_regroup, running
+from .running import is_rounding, log_probabilities, may_regroup, running
 
-# A step admits no further row once it has so many tokens to read.
-STEP_TOKENS = 512
 # These generation settings are applied here, or have no effect on greedy decoding. Any other one needs generate().
 KNOWN_SETTINGS = {
     "bos_token_id", "eos_token_id", "pad_token_id", "repetition_penalty", "max_length", "max_new_tokens",
@@ -39,66 +34,47 @@ def has_plain_decoding(net: Any) -> bool:
     )
 
 
-def allows_continuous_batching(net: Any, sample: list[int]) -> bool:
-    """Try whether a row gets the logits of generate() after a shared prefix and behind another row."""
-    # Attention takes its own operations for each row here, and on a GPU their number limits the speed.
-    if net.device.type != "cpu" or not may_regroup(net):
-        return False
-    options = {"max_new_tokens": 2, "min_new_tokens": 2, "output_logits": True, "return_dict_in_generate": True}
-    prefix, ids = RowCache(), sample * 2
-    try:
-        if not has_plain_decoding(net):
-            return False
-        next_logits(net, [(prefix, sample)])
-        with running(net):
-            expected = net.generate(**padded([ids], net.device), do_sample=False, **options)
-        cache = RowCache(prefix, len(sample))
-        for logits, row in zip(expected.logits, (ids, expected.sequences[0, :-1].tolist()), strict=True):
-            _, found = next_logits(net, [(RowCache(), sample[::-1]), (cache, row)])
-            if not is_rounding(logits[0], found, net.dtype):
-                return False
-    except Exception:
-        # A model that does not pass its arguments on to its attention layers fails in its own way.
-        return False
-    return bool(cache.layers)
+class ContinuousBatch[Cache](ABC):
+    """Holds the rows that are being answered, each with its cache. A draft can join `waiting` between any two steps."""
 
-
-def shared_prefix(rows: Sequence[list[int]]) -> list[int]:
-    return [column[0] for column in takewhile(lambda column: len(set(column)) == 1, zip(*rows, strict=False))]
-
-
-def generate_continuously(net: Any, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
-    batch = ContinuousBatch(net, shared_prefix([draft.prompt[:-1] for draft in drafts]))
-    # Long prompts tend to get long answers, which should not be left to run alone at the end.
-    batch.waiting += sorted(drafts, key=lambda draft: -len(draft.prompt))
-    while batch.rows or batch.waiting:
-        yield from batch.advance()
-
-
-class ContinuousBatch:
-    """Holds the rows that are being answered, within the limits on rows and on tokens in use.
-
-    A draft can join `waiting` between any two steps. The tokens of `prefix` are read once for all rows that have them.
-    """
-
-    def __init__(self, net: Any, prefix: list[int]) -> None:
-        self.net, self.max_rows = net, BATCH_ROWS
-        self.prefix, self.prefix_cache = prefix, RowCache()
+    def __init__(self, net: Any, max_rows: int) -> None:
+        self.net, self.max_rows = net, max_rows
         self.waiting = deque[AnswerDraft]()
-        self.rows: list[tuple[RowCache, AnswerDraft]] = []
-        if prefix:
-            next_logits(net, [(self.prefix_cache, prefix)])
+        self.rows: list[tuple[Cache, AnswerDraft]] = []
+
+    @abstractmethod
+    def begin(self, prefix: list[int]) -> None:
+        """Prepare for new drafts, which probably start with these tokens. The weights may have changed."""
+
+    @abstractmethod
+    def schedule(self) -> None:
+        """Send back the rows that have outgrown their room, and admit the waiting ones that fit."""
+
+    @abstractmethod
+    def step(self) -> None:
+        """Run the model once."""
+
+    @abstractmethod
+    def trial_logits(self, sample: list[int], ids: list[int]) -> Iterator[Tensor]:
+        """Yield the logits after `ids[:-1]` and then `ids`, beside another row. The ids begin with the sample."""
+
+    def passes_trial(self, sample: list[int]) -> bool:
+        """Try whether a row gets the logits of generate() when it is read in parts and behind another row."""
+        options = {"max_new_tokens": 2, "min_new_tokens": 2, "output_logits": True, "return_dict_in_generate": True}
+        try:
+            if not (may_regroup(self.net) and has_plain_decoding(self.net)):
+                return False
+            with running(self.net):
+                expected = self.net.generate(**padded([sample * 2], self.net.device), do_sample=False, **options)
+            pairs = zip(expected.logits, self.trial_logits(sample, expected.sequences[0, :-1].tolist()), strict=True)
+            return all(is_rounding(logits[0], found, self.net.dtype) for logits, found in pairs)
+        except Exception:
+            # A model that does not pass its arguments on to its attention layers fails in its own way.
+            return False
 
     def advance(self) -> list[AnswerDraft]:
         """Admit the waiting rows that fit, take one step, and return the rows that have finished."""
-        while len(self.rows) > self.max_rows or (len(self.rows) > 1 and self.tokens_in_use() > BATCH_TOKENS):
-            # The newest row gives up its cache. It keeps its tokens, and reads them again later.
-            self.waiting.appendleft(self.rows.pop()[1])
-        while self.waiting and self.has_room(self.waiting[0]):
-            draft = self.waiting.popleft()
-            # Each row must read at least its last token itself, to get logits.
-            known = len(shared_prefix([self.prefix, draft.prompt[:-1]]))
-            self.rows.append((RowCache(self.prefix_cache, known), draft))
+        self.schedule()
         self.step()
         finished = [draft for _, draft in self.rows if draft.is_finished]
         self.rows = [row for row in self.rows if not row[1].is_finished]
@@ -108,33 +84,16 @@ class ContinuousBatch:
         self.rows = [row for row in self.rows if not row[1].is_cancelled()]
         self.waiting = deque(draft for draft in self.waiting if not draft.is_cancelled())
 
-    def tokens_in_use(self) -> int:
-        return sum(len(draft.ids) for _, draft in self.rows)
+    def clear(self) -> None:
+        self.rows, self.waiting = [], deque()
 
-    def has_room(self, draft: AnswerDraft) -> bool:
-        """Tell whether another row fits, and leaves all rows room to grow for a while."""
-        if not self.rows:
-            return True
-        unread = self.tokens_in_use() - sum(cache.length for cache, _ in self.rows)
-        needed = self.tokens_in_use() + len(draft.ids) + CACHE_GROWTH * (len(self.rows) + 1)
-        return len(self.rows) < self.max_rows and unread < STEP_TOKENS and needed <= BATCH_TOKENS
-
-    def step(self) -> None:
-        """Add a token to each row, or halve the batch if it does not fit in the device's memory."""
-        drafts = [draft for _, draft in self.rows]
-        try:
-            logits = next_logits(self.net, [(cache, draft.ids) for cache, draft in self.rows])
-        except RuntimeError as error:
-            if len(drafts) == 1 or not is_out_of_memory(error):
-                raise
-            self.max_rows = len(drafts) // 2
-            return
-        tokens = [self.choose(draft, row) for draft, row in zip(drafts, logits, strict=True)]
-        for draft, token, score in zip(drafts, tokens, log_probabilities(logits, tokens), strict=True):
+    def extend(self, drafts: Sequence[AnswerDraft], logits: Tensor) -> None:
+        """Append the likeliest token to each draft."""
+        scores = logits
+        if (penalty := self.net.generation_config.repetition_penalty) and penalty != 1:
+            ids = padded([draft.ids for draft in drafts], logits.device)["input_ids"]
+            scores = RepetitionPenaltyLogitsProcessor(float(penalty))(ids, logits.clone())
+        tokens = scores.argmax(1)
+        chosen = log_probabilities(logits, tokens)
+        for draft, token, score in zip(drafts, tokens.tolist(), chosen, strict=True):
             draft.append(token, score)
-
-    def choose(self, draft: AnswerDraft, logits: Tensor) -> int:
-        if penalty := self.net.generation_config.repetition_penalty:
-            ids = torch.tensor([draft.ids], device=logits.device)
-            logits = RepetitionPenaltyLogitsProcessor(float(penalty))(ids, logits[None].clone())
-        return int(logits.argmax())

@@ -52,6 +52,10 @@ class AnswerDraft:
         return self.prompt + self.tokens
 
     @property
+    def length(self) -> int:
+        return len(self.prompt) + len(self.tokens)
+
+    @property
     def is_finished(self) -> bool:
         return self.has_ended or self.has_looped or len(self.tokens) >= self.max_new_tokens or self.is_cancelled()
 

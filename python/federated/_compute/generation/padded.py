@@ -45,8 +45,8 @@ class Recorder:
         self.logits = output.logits[:, -1].clone()
 
     def __call__(self, ids: Tensor, scores: Any, **_: Any) -> Tensor:
-        tokens = ids[:, -1].tolist()
-        for draft, token, score in zip(self.drafts, tokens, log_probabilities(self.logits, tokens), strict=True):
+        tokens, chosen = ids[:, -1].tolist(), log_probabilities(self.logits, ids[:, -1])
+        for draft, token, score in zip(self.drafts, tokens, chosen, strict=True):
             draft.append(token, score)
         return torch.tensor([draft.is_finished for draft in self.drafts], device=ids.device)
 
@@ -163,5 +163,6 @@ class PaddedBatches:
             else:
                 inputs = {"input_ids": draft.prompt + tokens[:-1]}
             output = self.net(**{name: torch.tensor([row], device=self.net.device) for name, row in inputs.items()})
-            for token, score in zip(tokens, log_probabilities(output.logits[0, -len(tokens) :], tokens), strict=True):
+            chosen = log_probabilities(output.logits[0, -len(tokens) :], torch.tensor(tokens, device=self.net.device))
+            for token, score in zip(tokens, chosen, strict=True):
                 draft.append(token, score)

@@ -1,4 +1,4 @@
-"""Holds the limits and the arithmetic that both kinds of batching share."""
+"""Holds the limits and the arithmetic that all kinds of batching share."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ..._bases.widening import HALF_TYPES, WideProducts
 
 # The limits of a batch on a CPU. A single row may have more tokens.
 BATCH_ROWS, BATCH_TOKENS = 16, 4096
-# A padded batch lasts until its last row ends, so even a large GPU gets no more rows.
+# Even a large GPU gets no more rows. A padded batch lasts until its last row ends, and the host has work for each.
 GPU_BATCH_ROWS = 128
 # A batch may take this share of the GPU's memory that the weights leave.
 GPU_SHARE = 0.5
@@ -74,8 +74,7 @@ def is_rounding(expected: Tensor, logits: Tensor, dtype: torch.dtype) -> bool:
     return bool((expected - logits).abs().max() <= ROUNDING.get(dtype.itemsize, 0) * expected.abs().max())
 
 
-def log_probabilities(logits: Tensor, tokens: list[int]) -> list[float]:
+def log_probabilities(logits: Tensor, tokens: Tensor) -> list[float]:
     """Return the log-probability of one token for each row of logits."""
-    rows = torch.arange(len(tokens), device=logits.device)
-    scores: list[float] = logits.float().log_softmax(-1)[rows, tokens].tolist()
+    scores: list[float] = logits.float().log_softmax(-1).gather(1, tokens[:, None])[:, 0].tolist()
     return scores

@@ -15,7 +15,7 @@ from typing import Any
 
 import torch
 
-from ..._compute.packing import ScoredRow, logits_at, packed_lengths
+from ..._compute.packing import ScoredRow, logits_at
 from ..._util.progress import progress
 from ...recipes.chat.recipe import Chat, padded
 from ...recipes.loop import batches, count_within
@@ -42,13 +42,18 @@ def evaluating(net: Any, as_base: bool = False) -> Iterator[None]:
             parameter.requires_grad_(flag)
 
 
+def packed_tokens(recipe: Chat) -> int:
+    """Return the tokens of a packed pass. A GPU takes hardly longer for a whole micro-batch."""
+    return max(BATCH_TOKENS, recipe.micro_batch_tokens)
+
+
 def scored_row(tokens: Sequence[int], places: Sequence[int]) -> ScoredRow:
     return ScoredRow.of(tokens, [place - 1 for place in places])
 
 
 def token_losses(recipe: Chat, net: Any, rows: Sequence[tuple[Sequence[int], Sequence[int]]]) -> list[float]:
     """Return the losses at the ascending places of each row, which is a pair of tokens and places."""
-    if (logits := recipe._packed_logits(net, [scored_row(*row) for row in rows])) is not None:
+    if (logits := recipe._runner.packed_logits(net, [scored_row(*row) for row in rows])) is not None:
         labels = torch.tensor([tokens[place] for tokens, places in rows for place in places], device=recipe.device)
         return list(torch.nn.functional.cross_entropy(logits, labels, reduction="none").tolist())
     # The rows may have been counted as a packed sequence.
@@ -59,7 +64,7 @@ def token_losses(recipe: Chat, net: Any, rows: Sequence[tuple[Sequence[int], Seq
     needed = torch.zeros_like(ids[:, 1:], dtype=torch.bool)
     for row, (_, places) in enumerate(rows):
         needed[row, [place - 1 for place in places]] = True
-    logits = logits_at(net, needed, input_ids=ids[:, :-1], use_cache=False).float()
+    logits = logits_at(net, needed.flatten().nonzero()[:, 0], input_ids=ids[:, :-1], use_cache=False).float()
     return list(torch.nn.functional.cross_entropy(logits, ids[:, 1:][needed], reduction="none").tolist())
 
 
@@ -111,7 +116,7 @@ class RecitalTest:
         with evaluating(net, as_base), self.recipe.autocast(), shown as advance:
             while waiting:
                 rows = ([scored_row(sequences[key], own)] for key, own in reversed(waiting))
-                size = count_within(packed_lengths(rows, self.recipe._max_packed_length), BATCH_TOKENS)
+                size = count_within(self.recipe._runner.packed_lengths(rows), packed_tokens(self.recipe))
                 size = size or max(1, BATCH_TOKENS // waiting[-1][1][-1])
                 batch, waiting[-size:] = waiting[-size:], []
                 losses = token_losses(self.recipe, net, [(sequences[key], own) for key, own in batch])

@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from statistics import fmean
 from typing import Any
 
 from ..._bases.loading import device_memory, device_name
 from ..._bases.memory import recording_peak, resident_memory
-from ..._compute.generation.running import BATCH_ROWS, BATCH_TOKENS
+from ..._compute.generation.running import batch_limits
 from ..._evaluate.baselines import Baselines, concatenated
 from ..._evaluate.comparison import POOLED, alone_name
 from ..._evaluate.memorisation import forgetting
 from ..._evaluate.training import SAMPLE
 from ..._evaluate.verdict import FEDERATED
 from ..._site.consent.dry_run import DryRunTask
-from ..._site.consent.timing import timed, typical_batch
+from ..._site.consent.timing import time_gpu_pass, timed, typical_batch
 from ..._use.answerer import Answerer
 from ..._util.text import duration, size_text
 from ...recipes import Examples
@@ -56,30 +57,37 @@ def measure_speed(
     recipe, net, data = baselines.recipe, baselines.model.target, concatenated(sites)
     config, weights, peaks = baselines.plan.config, sum(one.nbytes for one in net.parameters()), dict[str, int]()
 
+    def example_seconds(run: Callable[[Sequence[Any]], object], size: int, pass_size: int | None = None) -> float:
+        if recipe._has_graphs(net):
+            found = time_gpu_pass(recipe, run, data.trained, size)
+            return (len(sites) * found.fixed + found.epoch) / len(data)
+        batch, scale = typical_batch(recipe, data.trained, size, pass_size)
+        return scale * timed(run, batch) / len(data)
+
     def training_seconds(own: Mapping[str, Any]) -> float:
-        batch, scale = typical_batch(recipe, data.trained, own["batch_size"])
-        return scale * timed(take_step, baselines, batch) / len(data)
+        return example_seconds(partial(train_epoch, baselines, own["batch_size"]), own["batch_size"])
 
     with recording_peak(recipe.device, peaks, "idle"):
         baselines.model.load(baselines.initial)
     with recording_peak(recipe.device, peaks, "training"):
         # The longest examples need the most memory. The first step also loads what the later ones need.
-        take_step(baselines, sorted(data.trained, key=recipe.example_length)[-config["batch_size"] :])
+        size = config["batch_size"]
+        train_epoch(baselines, size, sorted(data.trained, key=recipe.example_length)[-size:])
     training = training_seconds(config)
     if not has_baselines:
         return Speed(training, training, training / 2, 0, 1, weights, peaks["training"] - peaks["idle"])
     pooled = training_seconds(pooled_config(config, map(len, sites)))
-    sample, scale = typical_batch(recipe, data.trained, TIMED_ROWS, pass_size=len(data))
-    evaluation = scale * timed(baselines.test, {}, sample) / len(data)
-    rows = max(1, min(BATCH_ROWS, int(BATCH_TOKENS / fmean(map(sum, lengths or [(BATCH_TOKENS, 0)])))))
+    evaluation = example_seconds(partial(baselines.test, {}), TIMED_ROWS, len(data))
+    max_rows, max_tokens = batch_limits(net)
+    rows = max(1, min(max_rows, int(max_tokens / fmean(map(sum, lengths or [(max_tokens, 0)])))))
     baselines.model.load(baselines.initial)
     decoding = decoding_seconds(recipe, net, rows)
     return Speed(training, pooled, evaluation, decoding, rows, weights, peaks["training"] - peaks["idle"])
 
 
-def take_step(baselines: Baselines, batch: Sequence[Any]) -> None:
-    config = {"batch_size": len(batch), "learning_rate": baselines.plan.config["learning_rate"], "local_epochs": 1}
-    task: Any = DryRunTask(Examples(batch, [], {}), config)
+def train_epoch(baselines: Baselines, batch_size: int, examples: Sequence[Any]) -> None:
+    config = {"batch_size": batch_size, "learning_rate": baselines.plan.config["learning_rate"], "local_epochs": 1}
+    task: Any = DryRunTask(Examples(examples, [], {}), config)
     baselines.model.begin_training()
     baselines.recipe.train(baselines.model.target, task)
 
@@ -88,8 +96,8 @@ def decoding_seconds(recipe: Any, net: Any, rows: int) -> float:
     """Time one step of generation. The prompts are short, because an evaluation has timed the reading."""
     answerer = Answerer(net, recipe.tokenizer, recipe._spec.declaration)
     prompts = {row: recipe.encoder.ids(f"{row + 1} and")[-2:] for row in range(rows)}
-    # The first call tries whether the model can be batched.
-    dict(answerer.answers(prompts, 1))
+    # The first call tries whether the model can be batched. A GPU also captures the graphs of both kinds of step.
+    dict(answerer.answers(prompts, 1 if recipe.device == "cpu" else 2))
     return timed(lambda: dict(answerer.answers(prompts, TIMED_TOKENS))) / TIMED_TOKENS
 
 

@@ -6,8 +6,9 @@ import math
 import resource
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, cast
 
 from ..._bases.loading import device_name
@@ -27,7 +28,7 @@ from ..gate import Gate, scored_task
 from ..settings import Settings
 from .forms import detail
 from .phases import memory_notes
-from .timing import timed, typical_batch
+from .timing import time_gpu_pass, timed, typical_batch
 
 # The coordinator's defaults, for keys that neither the recipe nor the workload sets.
 DEFAULTS: dict[str, Any] = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "round_timeout": 3600}
@@ -150,11 +151,18 @@ def time_round(
     sample, scale = typical_batch(recipe, data.trained, size)
     if recipe.privacy and not recipe.is_rowwise:
         one_epoch["batch_size"] = 1
-    task, examples = DryRunTask(Examples(sample, data.held_out[:2], {}), one_epoch), growth * len(data)
+    task.data, examples = Examples(sample, data.held_out[:2], {}), growth * len(data)
     first_seconds += growth * scale * timed(recipe.prepare, net, sample)
     # A head on frozen embeddings takes the same time for a text of any length.
     scale = examples / len(sample) if recipe.is_rowwise else growth * scale
-    seconds = scale * timed(recipe.train, net, task) * config["local_epochs"]
+    if recipe._has_graphs(net) and not recipe.privacy:
+        found = time_gpu_pass(recipe, partial(train_epoch, recipe, net, one_epoch), data.trained, size)
+        first_seconds, seconds = (
+            first_seconds + found.first,
+            found.fixed + growth * found.epoch * config["local_epochs"],
+        )
+    else:
+        seconds = scale * timed(recipe.train, net, task) * config["local_epochs"]
     if not recipe._site_context.masks:
         return task, first_seconds, seconds
     from ..guard import time_check
@@ -166,14 +174,25 @@ def time_round(
     return task, first_seconds + base, seconds + check
 
 
+def train_epoch(recipe: Recipe, net: Any, config: dict[str, Any], examples: Sequence[Any]) -> None:
+    task: Any = DryRunTask(Examples(examples, [], {}), config)
+    recipe.train(net, task)
+
+
 def time_evaluation(recipe: Recipe, model: Model, data: Examples, config: dict[str, Any]) -> tuple[float, float]:
     """Return the extra seconds of the first evaluation, and those of any. Rounds with record-level noise have none."""
     if recipe.privacy or not recipe.has_example_losses or not len(data.held_out):
         return 0.0, 0.0
+
+    def evaluate(examples: Sequence[Any]) -> None:
+        model.measure(recipe.session_metrics, DryRunTask(Examples(data.trained, examples, {}), config))
+
+    if recipe._has_graphs(model.target):
+        found = time_gpu_pass(recipe, evaluate, data.held_out, EVALUATED)
+        return found.first, found.fixed + found.epoch
     size = QUICKLY_EVALUATED if recipe.is_built_in and "base" not in recipe.training else EVALUATED
     sample, scale = typical_batch(recipe, data.held_out, size, pass_size=len(data.held_out))
-    task = DryRunTask(Examples(data.trained, sample, {}), config)
-    seconds = scale * timed(model.measure, recipe.session_metrics, task)
+    seconds = scale * timed(evaluate, sample)
     # A frozen encoder sees each example once, and its head takes almost no time.
     return (seconds, 0.0) if recipe.is_rowwise and "base" in recipe.training else (0.0, seconds)
 

@@ -303,6 +303,10 @@ class ChatPredictor:
         from ..._compute.generation.prepacked import prepack
 
         prepack(self.net)
+        if self.net.device.type == "cuda":
+            from ..._compute.fused import fuse_layers
+
+            fuse_layers(self.net)
 
     def _unload(self) -> None:
         """Free the model's memory. The predictor cannot answer afterwards."""

@@ -8,7 +8,6 @@ from functools import cached_property
 from pathlib import Path
 from random import Random, SystemRandom
 from typing import Any, cast
-from weakref import WeakKeyDictionary
 
 import torch
 from peft import LoraConfig, get_peft_model
@@ -29,10 +28,14 @@ from ..._bases.loss_mask import IGNORED, Tokens, stretches
 from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
 from ..._compute.fused import fuse_layers
-from ..._compute.packing import ScoredRow, UnpackableError, logits_at, max_packed_length, packed_lengths, packed_logits
+from ..._compute.layout import TokenBatch
+from ..._compute.losses import LossCap, label_and_continuation_losses, losses_and_hits
+from ..._compute.packing import ScoredRow, logits_at
+from ..._compute.runner import ModelRunner, runner_of
 from ..._island.task import Task
 from ..._protect.detectors.identifiers import Detector
-from ..._protect.free_text.limit import label_and_continuation_losses, within_limit
+from ..._protect.free_text import limit
+from ..._protect.free_text.limit import within_limit, word_starts
 from ..._protect.masking import identifiers
 from ..._read import Sheet
 from ..._read.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
@@ -50,6 +53,7 @@ from ...errors import FederatedError
 from ..context import SiteContext
 from ..loop import batches, micro_batches, within_memory
 from ..lora import resolve_targets
+from ..protocol import Replay
 from ..public import MAX_CORRECTED_TOKENS
 from ..recipe import Examples
 from .declared import DeclaredExampleMaker
@@ -60,8 +64,6 @@ from .redaction.redactor import Redactor
 # Only the built-in recipe applies these options, from revision 2 on.
 SAFEGUARD_OPTIONS = ("mask", "redact")
 BUILT_IN_OPTIONS = (*SAFEGUARD_OPTIONS, *DECLARATION_OPTIONS, "reasoning", "target_modules")
-# The result of each model's trial, which the recipes of all members share.
-MAX_PACKED_LENGTHS = WeakKeyDictionary[Any, float]()
 
 
 class Chat(ChatEncoding):
@@ -89,8 +91,8 @@ class Chat(ChatEncoding):
     # With more local epochs each site overfits its own data before the updates are averaged.
     config = {"local_epochs": 1, "learning_rate": 5e-4, "batch_size": 4}
     _tuning_rate = 2e-4
-    # Rows up to this length are packed. _try_packing() sets it.
-    _max_packed_length: float = 0
+    # Rows are padded until _try_packing() has found the model's own runner.
+    _runner = ModelRunner()
     _redactor = Redactor(SiteContext())
     # The mean loss of each example in the last evaluation. Paired sums need no second pass with it.
     _evaluated_losses: Sequence[float] = ()
@@ -148,9 +150,10 @@ class Chat(ChatEncoding):
         if targets != ALL_LINEAR:
             # PEFT shortens the list to suffixes such as down_proj, which it would apply to routed experts on loading.
             adapted.active_peft_config.target_modules = targets
-        if self.is_built_in and self.device == "cpu":
+        adapted.to(self.device)
+        if self.is_built_in and self.device != "mps":
             fuse_layers(adapted)
-        return cast(torch.nn.Module, adapted.to(self.device))
+        return cast(torch.nn.Module, adapted)
 
     @cached_property
     def _skeleton(self) -> Any:
@@ -230,15 +233,18 @@ class Chat(ChatEncoding):
     def _answer_metrics(self, net: Any, examples: Sequence[Any]) -> dict[str, float]:
         """Score in one pass. Greedy decoding gives exactly an answer if each of its tokens is the likeliest one."""
         loss, answers, is_right, means = 0.0, [], [], {}
+        graphed = self._runner.evaluation(net, self._memory_budget)
         for part in tracked(list(micro_batches(self, examples)), "evaluating"):
-            logits, labels = self.logits_and_labels(net, part)
-            losses = torch.nn.functional.cross_entropy(logits, labels, reduction="none").cpu()
+            replayed = graphed.replay(self._token_batch(part)) if graphed else None
+            outputs = replayed or losses_and_hits(*self.logits_and_labels(net, part))
+            # A GPU computes meanwhile.
             views = [self._redactor.evaluated(self, talk) for talk in part]
+            losses, hits = (output.cpu() for output in outputs)
             for talk, scored in zip(part, self._limited_losses(losses, views), strict=True):
                 loss += scored.sum().item()
                 means[id(talk)] = scored.sum().item() / max(1, len(scored))
             own = [(talk, length) for talk in part for length in self._answer_lengths(talk)]
-            found = (logits.argmax(1) == labels).cpu().split([length for _, length in own])
+            found = hits.split([length for _, length in own])
             answers += found
             for (talk, _), answer in zip(own, found, strict=True):
                 is_right.append(bool(answer.all()) and not getattr(talk, "hides_value", False))
@@ -263,20 +269,32 @@ class Chat(ChatEncoding):
         return "\n".join(map(one_line, self.shown_lines(example)))
 
     def _try_packing(self, net: Any) -> None:
-        if net not in MAX_PACKED_LENGTHS:
-            with self.autocast():
-                MAX_PACKED_LENGTHS[net] = max_packed_length(net, self.device)
-        self._max_packed_length = MAX_PACKED_LENGTHS[net]
+        self._runner = runner_of(net)
 
     def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]:
-        if not self._max_packed_length:
-            return iter(())
-        return packed_lengths((scored_rows(self.sequences(talk)) for talk in examples), self._max_packed_length)
+        return self._runner.packed_lengths(scored_rows(self.sequences(talk)) for talk in examples)
+
+    def _has_graphs(self, net: Any) -> bool:
+        return self._runner.has_graphs(net)
+
+    def _begin_replays(self, net: Any) -> Replay | None:
+        self._try_packing(net)
+        cap = LossCap(limit.MAX_NATS, tuple(self.encoder.stop_ids))
+        if (graphed := self._runner.training(net, self._memory_budget, cap)) is None:
+            return None
+        return lambda part, divisor: graphed.backward(self._token_batch(part), divisor)
+
+    def _token_batch(self, examples: Sequence[Any]) -> TokenBatch:
+        rows, firsts = list[Tokens](), list[int]()
+        for talk in examples:
+            rows += (sequences := self.sequences(talk))
+            firsts += word_starts(sequences, talk.limited if isinstance(talk, Example) else (), len(firsts))
+        return TokenBatch(scored_rows(rows), labels_of(rows), firsts)
 
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         trained = [parameter for parameter in net.parameters() if parameter.requires_grad]
-        # On a CPU the default takes ten operations for each of an adapter's hundreds of small tensors.
-        return torch.optim.AdamW(trained, learning_rate, fused=self.device == "cpu" or None)
+        # The default takes many more operations for an adapter's hundreds of small tensors.
+        return torch.optim.AdamW(trained, learning_rate, fused=self.device != "mps" or None)
 
     def _logit_bytes(self, net: Any) -> int:
         # The logits and their log-softmax, both in float32.
@@ -302,10 +320,9 @@ class Chat(ChatEncoding):
 
     def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor]:
         rows = [tokens for messages in examples for tokens in self.sequences(messages)]
-        labels = [label for one in rows for label in one.labels[1:] if label != IGNORED]
-        if (logits := self._packed_logits(net, scored_rows(rows))) is None:
+        if (logits := self._runner.packed_logits(net, scored_rows(rows))) is None:
             logits = self._padded_logits(net, examples)
-        return logits, torch.tensor(labels, dtype=torch.long, device=self.device)
+        return logits, torch.tensor(labels_of(rows), dtype=torch.long, device=self.device)
 
     def _padded_logits(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
         """Return the logits of padded rows. A micro-batch that was sized for packing is computed in parts."""
@@ -322,33 +339,23 @@ class Chat(ChatEncoding):
         return torch.cat([checkpoint(forward, *inputs, use_reentrant=False) for inputs in parts])
 
     def _padded_inputs(self, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor, torch.Tensor]:
-        """Return the tokens, their attention mask, and a mask of the positions whose logits are needed."""
+        """Return the tokens, their attention mask, and the indexes of those whose logits are needed."""
         rows = [tokens for messages in examples for tokens in self.sequences(messages)]
         ids = padded([one.ids for one in rows], self.tokenizer.pad_token_id or 0).to(self.device)
         mask = padded([[1] * len(one.ids) for one in rows], 0).to(self.device)
         # The logits at one position predict the token at the next.
-        targets = padded([[*one.labels[1:], IGNORED] for one in rows], IGNORED).to(self.device)
-        return ids, mask, targets != IGNORED
-
-    def _packed_logits(self, net: Any, rows: Sequence[ScoredRow]) -> torch.Tensor | None:
-        """Return the rows' logits from one packed sequence, or None if they must be padded instead."""
-        if not rows or not any(packed_lengths([rows], self._max_packed_length)):
-            return None
-        # Small blocks of attention skip more masked tokens, but a GPU prefers few large operations.
-        block_size = 64 if self.device == "cpu" else 512
-        try:
-            with self.autocast():
-                return packed_logits(net, rows, block_size, self.device).float()
-        except UnpackableError:
-            # The model treats long sequences differently from those of the trial.
-            self._max_packed_length = MAX_PACKED_LENGTHS[net] = 0
-            return None
+        targets = padded([[*one.labels[1:], IGNORED] for one in rows], IGNORED)
+        return ids, mask, (targets != IGNORED).flatten().nonzero()[:, 0].to(self.device)
 
 
 def scored_rows(sequences: Iterable[Tokens]) -> list[ScoredRow]:
     """Return the sequences that have a loss. The logits at one position predict the token at the next."""
     found = [(ids, [at for at, label in enumerate(labels[1:]) if label != IGNORED]) for ids, labels in sequences]
     return [ScoredRow.of(ids, positions) for ids, positions in found if positions]
+
+
+def labels_of(sequences: Iterable[Tokens]) -> list[int]:
+    return [label for one in sequences for label in one.labels[1:] if label != IGNORED]
 
 
 def padded(rows: Sequence[Sequence[int]], value: int) -> torch.Tensor:

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from itertools import accumulate
 from typing import Any
 
 import torch
 from torch import Tensor
-from transformers import AttentionInterface
 from transformers.integrations.sdpa_attention import sdpa_attention_forward
 
+from ..attention import own_attention
 from .running import running
 
-IMPLEMENTATION = "federated_rows"
 # A cache grows by so many tokens at a time, because growing copies it.
 CACHE_GROWTH = 32
 
@@ -42,11 +42,9 @@ class RowCache:
         return [one[:, :, :end] for one in pair]
 
 
-def attend(
-    layer: Any, query: Tensor, key: Tensor, value: Tensor, mask: Tensor | None, *, row_caches: Any, **options: Any
-) -> tuple[Tensor, None]:
+def attend(row_caches: Any, layer: Any, query: Tensor, key: Tensor, value: Tensor, **options: Any) -> Tensor:
     """Let each row attend to its own cache. `row_caches` has each cache with the number of the row's new tokens."""
-    if mask is not None or options.get("sliding_window"):
+    if options.get("sliding_window"):
         raise NotImplementedError("the layer does not attend to all earlier tokens")
     outputs, counts = [], [count for _, count in row_caches]
     parts = zip(row_caches, *(one.split(counts, 2) for one in (query, key, value)), strict=True)
@@ -59,7 +57,7 @@ def attend(
         if cache.length:
             causal = query.new_ones(1, 1, count, cache.length + count, dtype=torch.bool).tril(cache.length)
         outputs.append(sdpa_attention_forward(layer, queries, keys, values, causal, **options)[0])
-    return torch.cat(outputs, 1).to(query.dtype), None
+    return torch.cat(outputs, 1).to(query.dtype)
 
 
 def attend_once(query: Tensor, keys: Tensor, values: Tensor, scale: float | None) -> Tensor:
@@ -73,9 +71,6 @@ def attend_once(query: Tensor, keys: Tensor, values: Tensor, scale: float | None
     return output.reshape(1, 1, query.shape[1], -1)
 
 
-AttentionInterface.register(IMPLEMENTATION, attend)
-
-
 def next_logits(net: Any, rows: Sequence[tuple[RowCache, list[int]]]) -> Tensor:
     """Read the tokens that each row's cache lacks, and return the logits of each row's next token."""
     counts = [len(ids) - cache.length for cache, ids in rows]
@@ -86,13 +81,8 @@ def next_logits(net: Any, rows: Sequence[tuple[RowCache, list[int]]]) -> Tensor:
     }
     tensors = {name: torch.tensor(values, device=net.device) for name, values in inputs.items()}
     caches = [(cache, count) for (cache, _), count in zip(rows, counts, strict=True)]
-    config = net.config.get_text_config()
-    with running(net):
-        usual, config._attn_implementation = config._attn_implementation, IMPLEMENTATION
-        try:
-            logits: Tensor = net(**tensors, use_cache=False, row_caches=caches).logits
-        finally:
-            config._attn_implementation = usual
+    with running(net), own_attention(net):
+        logits: Tensor = net(**tensors, use_cache=False, attend=partial(attend, caches)).logits
     for cache, ids in rows:
         cache.length = len(ids)
     return logits[0].float()
