@@ -2,7 +2,7 @@ import { CoordinatorError, Paused, UsageError } from './errors.js';
 import type { Credentials } from './token.js';
 
 // A test compares this with package.json, which bundlers do not all let a module import.
-const VERSION = '0.12.0';
+const VERSION = '0.13.0';
 
 // One slice takes this long at 70 kbit/s. Without a limit, a dead connection would hang the Island.
 const TRANSFER_TIMEOUT_MS = 120_000;

@@ -1,0 +1,1 @@
+-- After 0.12.0: changes of tables, and functions whose name, arguments or result changed.
