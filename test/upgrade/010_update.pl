@@ -145,8 +145,8 @@ sub update_beside_island
 	my ($elsewhere) = @_;
 	my $real = FederatedTest::Processes->new($fed);
 	$elsewhere->sql(q{GRANT USAGE ON SCHEMA learning TO island_1; SELECT learning.federated_register_island('island-1', role_name => 'island_1')});
-	# The fed of the tree refuses a coordinator that is older than itself.
-	local $ENV{PATH} = Releases::folder($releases[-1]) . "/bin:$ENV{PATH}";
+	# From 0.12.0 on, fed refuses a coordinator that is older than itself.
+	local $ENV{PATH} = Releases::folder($old->has('0.12.0') ? $from : '0.11.0') . "/bin:$ENV{PATH}";
 	$real->run(1, '--dsn', 'dbname=elsewhere', '--train', 'true');
 	$real->wait_for_log(1, qr/ready/);
 	$elsewhere->sql("BEGIN; $update");

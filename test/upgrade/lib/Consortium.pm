@@ -18,6 +18,7 @@ use Digest::SHA qw(hmac_sha256_hex sha256 sha256_hex);
 use FederatedTest;
 use FederatedTest::Connection;
 use FederatedTest::Host;
+use FederatedTest::Http;
 use FederatedTest::Island;
 use InitdbCache;
 use IO::Socket::INET;
@@ -53,7 +54,7 @@ sub new
 	install($fed->node, 'elsewhere', 'learning');
 	$self->$_ for qw(write_reports open_books finish_one finish_pair start_private start_trained begin_import hand_out);
 	if ($self->has('0.2.0')) { $self->$_ for qw(start_corrected start_buffered start_region) }
-	if ($self->has('0.3.0')) { $self->start_closed }
+	if ($self->has('0.3.0') && !$self->has('0.12.0')) { $self->start_closed }
 	if ($self->has('0.4.0')) { $self->$_ for qw(start_group start_record start_intermittent change_recipe invite_as_owner) }
 	if ($self->has('0.11.0')) { $self->borrow_workload }
 	if ($self->has('0.5.0')) { $self->$_ for qw(finish_study start_devices) }
@@ -63,6 +64,7 @@ sub new
 	if ($self->has('0.9.0')) { $self->$_ for qw(finish_declared start_slow) }
 	if ($self->has('0.10.0')) { $self->$_ for qw(change_options start_retried) }
 	if ($self->has('0.11.0')) { $self->start_continued }
+	if ($self->has('0.12.0')) { $self->$_ for qw(finish_scored replace_machine) }
 	# Hosts come last, because they poll for as long as they run.
 	$self->$_ for qw(start_open start_masked start_aggregating);
 	# what has to be there afterwards
@@ -292,7 +294,7 @@ sub start_record
 	my ($self) = @_;
 	my $fed = $self->fed;
 	my $workload = $fed->new_workload($self->players);
-	my %config = (min_participants => PLAYERS, epsilon_budget => 1);
+	my %config = (min_participants => PLAYERS, epsilon_budget => 1, $self->has('0.12.0') ? (make_current => 'always') : ());
 
 	$fed->sql(qq{SELECT federated_set_training($workload, '{"recipe": "table", "recipe_revision": 3,
 		"privacy": {"epsilon": 3, "delta": 1e-5, "unit": "row",
@@ -340,13 +342,14 @@ sub invite_as_owner
 	return;
 }
 
-# A creator has used another's workload, when that needed no permission.
+# A creator has used another's workload. Before 0.12.0, that needed no permission.
 sub borrow_workload
 {
 	my ($self) = @_;
 	my $fed = $self->fed;
 	my $workload = $self->{borrowed} = $fed->new_workload($self->players);
 
+	$fed->sql("SELECT federated_share_workload($workload, 'bob')") if $self->has('0.12.0');
 	FederatedTest::Connection->new($fed->node, 'bob')
 	  ->sql("SELECT federated_cancel_session(federated_start_session('borrowed', $workload, 1, '{\"min_participants\": 9}'))");
 	return;
@@ -579,6 +582,41 @@ sub start_continued
 		continues => $first, base_version => '2');
 	$self->{sessions}{continued} = $session;
 	$fed->wait_for_round($session, 1);
+	return;
+}
+
+# Sites with conditions have scored the result of a declared task, which all creators may train. One was then removed.
+sub finish_scored
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $workload = $fed->new_workload($self->players);
+	my $name = $fed->sql("SELECT name FROM federated.workloads WHERE id = $workload");
+	my $terms = { share => ['counts'], pairs => \1, scores => { metric => 'exact_match', paths => [] } };
+	my ($training, $offer) = (Study::json_task(), JSON::PP::encode_json({ data => { $name => { terms => $terms } } }));
+
+	$fed->sql("SELECT federated_set_training($workload, '$training'), federated_share_workload($workload, all_creators => true)");
+	$_->sql(qq{SELECT federated_accept_workload($workload, 100, NULL, '{"max_local_epochs": 20}'), federated_heartbeat('$offer')})
+	  for $self->players;
+	$_->{report} = \&Study::clear_score for $self->players;
+	$fed->play($fed->start_session($workload, 1, min_participants => PLAYERS, make_current => 'always'), $self->players);
+	delete $_->{report} for $self->players;
+	$fed->sql("SELECT federated_remove_site($workload, 'island-3', 'the contract has ended')");
+	return;
+}
+
+# A new machine has redeemed an invitation for an Island that had a token and a database role.
+sub replace_machine
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $http = FederatedTest::Http->new($fed);
+
+	$fed->sql(q{CREATE ROLE old_machine LOGIN IN ROLE federated_island;
+		SELECT federated_register_island('moved', role_name => 'old_machine'), federated_issue_token('moved', 'island')});
+	$http->bearer($fed->sql("SELECT federated_invite_island('moved')"))->post('enroll', {})->{status} == 201
+	  or die 'the new machine cannot enroll';
+	$http->stop;
 	return;
 }
 
@@ -1014,7 +1052,7 @@ sub public_values
 sub additions
 {
 	my ($self) = @_;
-	my ($record, $declared, $closed) = map { $self->session($_) } qw(record declared closed);
+	my ($record, $declared, $closed) = map { $self->session($_) // '' } qw(record declared closed);
 	my %query = (
 		groups => 'SELECT host_id, max_islands, group_name, retired_at FROM federated.islands WHERE max_islands > 0 OR group_name IS NOT NULL',
 		'record-level charges' => 'SELECT session_id, workload_id, plan, rounds FROM federated.record_charges',
@@ -1035,7 +1073,7 @@ sub additions
 		%query,
 		outcomes => "SELECT s.id, s.kind, s.rules, s.reason_code, s.stop_code, o.reasons, o.decision
 			FROM federated.session_outcomes o JOIN federated.sessions s ON s.id = o.session_id
-			WHERE s.finished_at IS NOT NULL AND s.id <> '$closed'",
+			WHERE s.finished_at IS NOT NULL AND s.id::text <> '$closed'",
 		'kinds of versions' => 'SELECT id, kind, converged FROM federated.model_versions WHERE converged IS NOT NULL',
 		'kept trainers' => 'SELECT session_id, site, members, workload_id FROM federated.kept_trainers',
 		'kept estimates' => 'SELECT workload_id, version, source, owner_role, estimate FROM federated.kept_estimates',
@@ -1097,6 +1135,19 @@ sub additions
 		thresholds => "SELECT version_id, federated_statement(version_id) #> '{test_thresholds,rows}',
 			judgement -> 'test_verdict' FROM federated.versions WHERE held_out ? 'threshold_90_rows'")
 	  if $self->has('0.10.0');
+	%query = (
+		%query,
+		'shared workloads' => "SELECT id, shared_with, shared_with_all FROM federated_api.workloads
+			WHERE shared_with <> '{}' OR shared_with_all",
+		conditions => 'SELECT island_id, workload_id, conditions FROM federated.consents WHERE conditions IS NOT NULL',
+		'removed sites' => 'SELECT island_id, workload_id, removed_at, removed_by, reason FROM federated.removed_sites',
+		'replaced tokens' => 'SELECT jti, replaced_at FROM federated.tokens WHERE replaced_at IS NOT NULL',
+		'replaced logins' => 'SELECT name, lost_island FROM federated.logins WHERE lost_island IS NOT NULL',
+		'scores of rounds' => 'SELECT round_id, rival_version, score FROM federated.round_scores WHERE score IS NOT NULL',
+		'scores of versions' => "SELECT version_id, judgement -> 'score', may_keep FROM federated.versions
+			WHERE judgement ? 'score'",
+		'forced moves' => 'SELECT id, workload_id, to_version_id FROM federated.head_moves WHERE is_forced')
+	  if $self->has('0.12.0');
 	my %found = map { $_ => $self->fed->sql("SELECT * FROM ($query{$_}) q ORDER BY q::text") } keys %query;
 
 	$found{$_} ne '' or die "the database has no $_" for keys %found;

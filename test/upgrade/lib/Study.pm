@@ -35,6 +35,16 @@ sub clear_gain
 	return encode_json({ evaluation => { accuracy => $task->{kind} eq 'train' ? 0.5 : 0.9, num_examples => 100 } });
 }
 
+# Returns an Island's report with the score of 20 persons: both versions are right for 8, and only the result for 10.
+sub clear_score
+{
+	my ($task) = @_;
+	my %sums = (100 => 1, 76 => 1, 64 => 10, (map { $_ => 20 } 70 .. 72), (map { $_ => 18 } 73 .. 75), map { $_ => 8 } 60 .. 63);
+	my %report = (evaluation => { loss => $task->{kind} eq 'train' ? 1 : 0.9, num_examples => 20 });
+
+	return encode_json({ %report, sums => $task->{score_against} ? \%sums : { 100 => 1 } });
+}
+
 # Returns the held-out metrics that fed ask --compare --record stores.
 sub creator_test
 {
