@@ -49,7 +49,7 @@ WIDENED = {
     "0.11.0": ["invoices"],
 }
 # By release: the workloads that train again. Each does so in the oldest archive of its revision or ledger, in which it
-# is open, and those that keep the most state also in the newest.
+# is open, and those that keep the most state also in the newest, and in the last one whose folders are migrated.
 TRAINED = {
     "0.4.0": ["text", "image"],
     "0.5.0": ["table", "text", "image", "cost", "documents", "cox", "private", "tenants"],
@@ -59,6 +59,7 @@ TRAINED = {
     "0.9.0": ["notes"],
     "0.10.0": ["orders"],
     "0.11.0": ["table", "private", "noisy", "support", "triage", "orders"],
+    "0.12.0": ["table", "private", "noisy", "support", "triage", "orders"],
 }
 
 

@@ -8,10 +8,13 @@ import sys
 from pathlib import Path
 
 import pytest
-from archives import unpacked
+from archives import stored_versions, unpacked
+from packaging.version import Version
 from releases import FLOOR, NEW, released
 
 FORMAT = 4
+# The releases whose folders have an earlier format.
+OLDER_FORMATS = [version for version in stored_versions() if Version(version) < Version("0.12.0")]
 # This command reads the settings of a site, and then fails because it has no tenants.
 CHEAPEST_COMMAND = ["status", "table-site", "--tenants"]
 
@@ -38,9 +41,10 @@ def test_every_folder_gets_the_format_number(migrated):
         assert json.loads(content)["format"] == FORMAT, name
 
 
-def test_ledgers_journals_keys_and_models_are_not_written(migrated):
+def test_ledgers_journals_keys_and_models_are_not_written(version, migrated):
     _, old, new = migrated
-    assert {path.name for path in old if old[path] != new.get(path)} == {"settings.json"}
+    written = {path.name for path in old if old[path] != new.get(path)}
+    assert written == ({"settings.json"} if version in OLDER_FORMATS else set())
 
 
 def test_the_migration_runs_once(migrated):
@@ -50,6 +54,7 @@ def test_the_migration_runs_once(migrated):
     assert files_of(archive) == first
 
 
+@pytest.mark.releases(*OLDER_FORMATS)
 def test_a_killed_migration_ends_as_an_undisturbed_one(version):
     with unpacked(version) as archive:
         # The steps for the other sites are the same. The caps come from "noisy".
@@ -62,7 +67,7 @@ def test_a_killed_migration_ends_as_an_undisturbed_one(version):
         assert int(done.stdout.split()[-1]) >= 2 * len(archive.workloads)
 
 
-def test_the_previous_release_refuses_a_migrated_folder(migrated):
+def test_a_release_of_the_previous_format_refuses_a_migrated_folder(migrated):
     archive, *_ = migrated
     commands = [(name, ["join", "--resume", f"{name}-site", "--dry-run"]) for name in archive.workloads]
     for refused in archive.attempt(released(FLOOR), *commands):
