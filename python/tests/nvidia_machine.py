@@ -8,7 +8,7 @@ import torch
 
 from federated._bases import nvidia
 
-# Each CUDA version's architectures, from PyTorch's releases.
+# Each CUDA version's architectures, from PyTorch's releases. A build for 12.6 must now be compiled from source.
 ARCHITECTURES = {
     "12.6": ["sm_50", "sm_60", "sm_70", "sm_75", "sm_80", "sm_86", "sm_90"],
     "13.0": ["sm_75", "sm_80", "sm_86", "sm_90", "sm_100", "sm_120", "compute_120"],

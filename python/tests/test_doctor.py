@@ -144,7 +144,7 @@ def test_an_unusable_gpu_gets_its_reason_and_remedy(doctor, machine):
     machine("550.163.01", "8.6", "13.0")
     code, out = doctor()
     assert "Card 8.6, 17.2 GB, compute capability 8.6, driver 550.163.01" in out and "On the GPU" not in out
-    assert code == 1 and "cannot be used, because PyTorch" in out and out.endswith("/whl/cu126\n")
+    assert code == 1 and "cannot be used, because PyTorch" in out and "Install NVIDIA driver 580 or newer" in out
 
 
 def test_a_machine_without_a_gpu_passes_unless_a_card_lacks_its_driver(doctor, tmp_path):
@@ -158,8 +158,12 @@ def test_a_machine_without_a_gpu_passes_unless_a_card_lacks_its_driver(doctor, t
     assert (code, report["verdict"]) == (1, "gpu_unusable") and "Install NVIDIA driver" in report["remedy"]
 
 
-def test_without_pytorch_it_names_the_card_and_the_build_that_fits(tmp_path):
-    write_nvidia_smi(tmp_path, "535.261.03", "7.0")
+@pytest.mark.parametrize(
+    ("driver", "capability", "advice"),
+    [("580.1", "8.0", ["install torch"]), ("535.1", "8.0", ["driver 580", "install torch"]), ("535.1", "7.0", [])],
+)
+def test_without_pytorch_it_names_the_card_and_what_it_needs(driver, capability, advice, tmp_path):
+    write_nvidia_smi(tmp_path, driver, capability)
     program = (
         "import sys; sys.modules['torch'] = None; from federated._commands.doctor import machine;"
         " machine.version_of = lambda _: None; from federated._commands import main; main()"
@@ -168,4 +172,5 @@ def test_without_pytorch_it_names_the_card_and_the_build_that_fits(tmp_path):
     done = subprocess.run([sys.executable, "-c", program, "doctor", "--json"], env=env, capture_output=True, text=True)
     report = json.loads(done.stdout)
     assert (done.returncode, done.stderr, report["verdict"], report["checks"]) == (1, "", "missing_libraries", [])
-    assert report["gpus"][0]["name"] == "Card 7.0" and report["remedy"].endswith("/whl/cu126")
+    assert report["gpus"][0]["name"] == f"Card {capability}"
+    assert [words for words in ("driver 580", "install torch") if words in report["remedy"]] == advice

@@ -20,15 +20,11 @@ case $* in *SOABI*) echo abi; exit ;; *torch | *torch-*) shift 5 ;; *) exit ;; e
 case $* in *.whl) echo coordinator ;; *) echo "$*" ;; esac >>"$HOME/pip"
 if echo "$*" | grep -qsf "$HOME/blocked"; then exit 1; fi
 case $* in *force* | *.whl) ;; *) [ ! -e "$version" ] || exit 0 ;; esac
-case $* in *cpu*) cuda=None ;; *cu126* | *cu12-*) cuda="'12.6'" ;; *) cuda="'13.2'" ;; esac
+case $* in *cpu*) cuda=None ;; *) cuda="'13.2'" ;; esac
 mkdir -p "${version%/*}"
 echo "cuda: Optional[str] = $cuda" >"$version"
 """
-LIBRARIES = {
-    "cpu": ["torch-2+cpu.whl"],
-    "gpu 13": ["torch-2.whl", "nvidia_cuda_runtime-13.0.96-py3.whl"],
-    "gpu 12": ["torch-2.whl", "nvidia_cuda_runtime_cu12-12.6.77-py3.whl"],
-}
+LIBRARIES = {"cpu": ["torch-2+cpu.whl"], "gpu": ["torch-2.whl", "nvidia_cuda_runtime-13.0.96-py3.whl"]}
 
 
 class Site:
@@ -50,7 +46,7 @@ class Site:
         paths = [self.get / "libraries" / file for file in LIBRARIES[name]]
         for path in paths:
             path.touch()
-        (self.get / f"libraries/{name[:3]}-abi.txt").write_text(checksums(paths, self.get / "libraries"))
+        (self.get / f"libraries/{name}-abi.txt").write_text(checksums(paths, self.get / "libraries"))
 
     def install(self, *options, **variables):
         """Run the installer, and return how it has asked pip for PyTorch."""
@@ -73,28 +69,27 @@ def site(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("driver", "capabilities", "build"),
+    ("driver", "capabilities", "obstacle"),
     [
-        ("580.65.06", ["7.5"], "pypi"),
-        ("610.43", ["6.1", "12.0"], "pypi"),
-        ("580.65.06", ["7.0"], "cu126"),
-        ("550.163.01", ["9.0"], "cu126"),
-        ("525.60.13", ["5.0"], "cu126"),
-        ("575.57", ["10.0"], "cpu"),
-        ("535.261.03", ["3.7"], "cpu"),
-        ("520.61", ["8.6"], "cpu"),
-        ("470.256.02", ["8.6"], "cpu"),
+        ("580.65.06", ["7.5"], None),
+        ("610.43", ["6.1", "12.0"], None),
+        ("580.65.06", ["7.0"], "card"),
+        ("535.261.03", ["6.1"], "card"),
+        ("550.163.01", ["9.0"], "driver"),
+        ("575.57", ["10.0"], "driver"),
+        ("470.256.02", ["8.6"], "driver"),
     ],
 )
-def test_it_downloads_only_the_build_that_fits(driver, capabilities, build, site, monkeypatch):
+def test_it_downloads_only_the_build_that_fits(driver, capabilities, obstacle, site, monkeypatch):
     site.add_gpu(driver, *capabilities)
-    index = "" if build == "pypi" else f"{INDEX}/{build}"
-    assert site.install() == [f"{index} torch".strip()]
-    assert f"has driver {driver}" in site.said and ("will use the CPU" in site.said) == (build == "cpu")
+    assert site.install() == [f"{INDEX}/cpu torch" if obstacle else "torch"]
+    assert f"has driver {driver}" in site.said and ("will use the CPU" in site.said) == bool(obstacle)
+    assert ("update the driver" in site.said) == (obstacle == "driver")
     assert site.install() == []
-    # The package's remedy names the same build.
+    # The package gives the same advice.
     monkeypatch.setenv("PATH", f"{site.folder}:{os.defpath}")
-    assert nvidia.fitting_build(nvidia.nvidia_cards()[0]) == (None if build == "cpu" else f"torch {index}".strip())
+    advice = {None: "--force-reinstall torch", "card": "use a newer one", "driver": "Install NVIDIA driver 580"}
+    assert advice[obstacle] in nvidia.remedy_for(nvidia.nvidia_cards()[0])
 
 
 def test_on_arm_an_older_card_has_no_build(site, monkeypatch):
@@ -104,14 +99,7 @@ def test_on_arm_an_older_card_has_no_build(site, monkeypatch):
     (site.get / "federated-1-py3-none-linux_aarch64.whl").touch()
     assert site.install() == [f"{INDEX}/cpu torch"] and "will use the CPU" in site.said
     monkeypatch.setattr(platform, "machine", lambda: "aarch64")
-    assert nvidia.fitting_build(nvidia.Card("T4G", "580.1", None, 75)) is None
-
-
-def test_a_build_that_has_dropped_the_card_is_replaced(site):
-    site.add_gpu("580.1", "10.0")
-    site.install()
-    site.add_gpu("580.1", "7.0")
-    assert site.install() == [f"--force-reinstall {INDEX}/cu126 torch"]
+    assert nvidia.is_too_old(nvidia.Card("T4G", "580.1", None, 75))
 
 
 def test_without_a_gpu_it_installs_the_build_for_cpus(site):
@@ -126,36 +114,47 @@ def test_a_gpu_that_cannot_be_checked_gets_the_default_build(site):
 def test_another_run_replaces_only_a_build_that_cannot_use_the_gpu(site):
     site.add_gpu("550.1", "8.6")
     assert site.install("--without-torch") == []
-    assert site.install("--cpu") == [f"{INDEX}/cpu torch"]
-    assert site.install(FEDERATED_TORCH_INDEX="https://mirror.test/whl/cpu/") == [
-        "--force-reinstall --index-url https://mirror.test/whl/cu126 torch"
+    assert site.install(FEDERATED_TORCH_INDEX="https://mirror.test/cpu") == [
+        "--index-url https://mirror.test/cpu torch"
     ]
     site.add_gpu("580.1", "8.6")
+    assert site.install("--cpu") == []
+    assert site.install() == ["--force-reinstall torch"]
     assert site.install() == site.install("--cpu") == []
 
 
-def test_a_site_with_only_pypi_is_installed_and_told_which_build_fits(site):
+def test_a_site_with_only_pypi_is_installed_despite_an_old_driver(site):
     site.add_gpu("550.1", "8.6")
     (site.folder / "blocked").write_text("pytorch.org")
-    assert site.install()[:2] == [f"{INDEX}/cu126 torch", "torch"]
-    assert f"-m pip install --force-reinstall {INDEX}/cu126 torch\n" in site.said
+    assert site.install() == [f"{INDEX}/cpu torch", "torch"]
+    site.add_gpu("580.1", "8.6")
+    assert site.install() == []
+
+
+def test_a_failed_replacement_names_its_command(site):
+    site.install()
+    site.add_gpu("580.1", "8.6")
+    (site.folder / "blocked").write_text("torch$")
+    assert site.install() == ["--force-reinstall torch"] and "-m pip install --force-reinstall torch\n" in site.said
 
 
 @pytest.mark.parametrize(
-    ("driver", "offered", "taken", "is_replaced"),
-    [
-        ("580.1", ["cpu", "gpu 13"], "gpu", False),
-        ("550.1", ["cpu", "gpu 12"], "gpu", False),
-        ("550.1", ["cpu", "gpu 13"], "cpu", True),
-        ("550.1", ["gpu 13"], "gpu", True),
-        ("470.1", ["cpu", "gpu 13"], "cpu", False),
-    ],
+    ("driver", "offered", "taken"),
+    [("580.1", ["cpu", "gpu"], "gpu"), ("550.1", ["cpu", "gpu"], "cpu"), ("550.1", ["gpu"], "gpu")],
 )
-def test_a_site_without_internet_access_gets_the_coordinators_libraries(driver, offered, taken, is_replaced, site):
+def test_a_site_without_internet_access_gets_the_coordinators_libraries(driver, offered, taken, site):
     site.add_gpu(driver, "8.6")
     (site.folder / "blocked").write_text("torch$")
     for name in offered:
         site.offer(name)
-    assert site.install() == ["coordinator", *[f"--force-reinstall {INDEX}/cu126 torch"] * is_replaced]
+    assert site.install() == ["coordinator"]
     assert (site.folder / "fed/libraries.txt").read_text() == (site.get / f"libraries/{taken}-abi.txt").read_text()
-    assert ("To use the GPU, run" in site.said) == is_replaced
+
+
+def test_after_an_update_of_the_driver_the_coordinators_build_for_gpus_is_taken(site):
+    site.add_gpu("550.1", "8.6")
+    site.offer("cpu")
+    site.offer("gpu")
+    site.install()
+    site.add_gpu("580.1", "8.6")
+    assert site.install() == ["coordinator"]

@@ -10,18 +10,20 @@ MISMATCH = (
     "CUDA initialization: Unexpected error from cudaGetDeviceCount(). Did you run some cuda functions before? Error"
     " 803: system has unsupported display driver / cuda driver combination (Triggered internally at /a/b.cpp:109.)"
 )
+NEW_DRIVER = f"{nvidia.INSTALL_DRIVER}, restart the machine, and then run: fed doctor"
 
 
 @pytest.mark.parametrize(
     ("setup", "reason", "remedy"),
     [
-        (("550.163.01", "8.6", "13.0"), "needs driver 580 or newer, but this one is 550.163.01", "/whl/cu126"),
-        (("570.86", "12.0", "13.0"), "needs driver 580", "driver 580 or newer, and then run: fed doctor"),
-        (("580.82", "7.0", "13.0"), "does not support the Card 7.0, of compute capability 7.0", "/whl/cu126"),
+        (("550.163.01", "8.6", "13.0"), "needs driver 580 or newer, but this one is 550.163.01", NEW_DRIVER),
+        (("570.86", "12.0", "13.0"), "needs driver 580", NEW_DRIVER),
+        (("580.82", "7.0", "13.0"), "does not support the Card 7.0, of compute capability 7.0", "use a newer one."),
+        (("535.261.03", "7.0", "13.0"), "needs driver 580", "use a newer one."),
+        (("535.261.03", "8.0", None), "built without CUDA", NEW_DRIVER),
         (("580.82", "12.0", "12.6"), "compute capability 12.0", "--force-reinstall torch"),
         (("580.82", "8.9", None), "built without CUDA, so it cannot use the Card 8.9", "--force-reinstall torch"),
-        (("470.256.02", "8.6", "12.6"), "needs driver 525", "driver 525 or newer, and then run: fed doctor"),
-        (("535.1", "3.7", "12.6"), "compute capability 3.7", "use a newer one."),
+        (("550.163.01", "8.6", "12.6", MISMATCH), "(Error 803", "driver was updated."),
         (("580.82", None, "13.0", MISMATCH), "(Error 803: system has unsupported display", "driver was updated."),
     ],
 )

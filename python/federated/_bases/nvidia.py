@@ -14,14 +14,9 @@ from typing import NamedTuple
 
 from .._util.text import warn
 
-# The oldest driver for each major version of CUDA, by NVIDIA's rule of minor version compatibility.
-MIN_DRIVERS = {11: 450, 12: 525, 13: 580}
-# PyTorch's builds in the order of preference: the CUDA version, the compute capabilities times ten, and the arguments
-# for pip. packaging/get/install has the same rule.
-BUILDS = (
-    (13, range(75, 1000), "torch"),
-    (12, range(50, 100), "torch --index-url https://download.pytorch.org/whl/cu126"),
-)
+# PyTorch is published only for CUDA 13, which needs this driver. packaging/get/install has the same limits.
+MIN_DRIVER = 580
+INSTALL_DRIVER = f"Install NVIDIA driver {MIN_DRIVER} or newer (on Debian 12 and 13, from NVIDIA's repository)"
 DRIVER_REMEDY = "Check that nvidia-smi works, and restart the machine if the NVIDIA driver was updated."
 NVIDIA_SMI_SECONDS = 20
 
@@ -71,27 +66,16 @@ def hides_gpus() -> bool:
 
 
 def is_too_old(card: Card) -> bool:
-    oldest = 80 if platform.machine() == "aarch64" else min(capabilities.start for _, capabilities, _ in BUILDS)
+    oldest = 80 if platform.machine() == "aarch64" else 75
     return card.capability is not None and card.capability < oldest
 
 
-def fitting_build(card: Card) -> str | None:
-    """Return pip's arguments for a build of PyTorch that supports the card and its driver, if there is one."""
-    if is_too_old(card):
-        return None
-    for cuda, capabilities, arguments in BUILDS:
-        if card.driver_branch >= MIN_DRIVERS[cuda] and (card.capability is None or card.capability in capabilities):
-            return arguments
-    return None
-
-
 def remedy_for(card: Card) -> str:
-    if arguments := fitting_build(card):
-        return f"In the Python environment of fed, run: pip install --force-reinstall {arguments}"
     if is_too_old(card):
         return "No current build of PyTorch supports this card, so use a newer one."
-    oldest_cuda = min(cuda for cuda, supported, _ in BUILDS if card.capability is None or card.capability in supported)
-    return f"Install NVIDIA driver {MIN_DRIVERS[oldest_cuda]} or newer, and then run: fed doctor"
+    if card.driver_branch < MIN_DRIVER:
+        return f"{INSTALL_DRIVER}, restart the machine, and then run: fed doctor"
+    return "In the Python environment of fed, run: pip install --force-reinstall torch"
 
 
 def has_kernels(architectures: Sequence[str], capability: int) -> bool:
@@ -112,15 +96,11 @@ def missing_kernels() -> GpuProblem | None:
     major, minor = torch.cuda.get_device_capability()
     if has_kernels(architectures, capability := 10 * major + minor):
         return None
-    # Without nvidia-smi, the driver is at least as new as this build needs.
-    driver = next((card.driver for card in nvidia_cards()), str(oldest_driver(torch.version.cuda)))
+    # Without nvidia-smi, the driver counts as new enough, because PyTorch has initialized CUDA.
+    driver = next((card.driver for card in nvidia_cards()), str(MIN_DRIVER))
     card = Card(torch.cuda.get_device_name(), driver, None, capability)
     reason = f"PyTorch {torch.__version__} does not support the {card.name}, of compute capability {major}.{minor}"
     return GpuProblem(reason, remedy_for(card))
-
-
-def oldest_driver(cuda: str | None) -> int:
-    return MIN_DRIVERS.get(int((cuda or "0").partition(".")[0]), max(MIN_DRIVERS.values()))
 
 
 def missing_gpu(complaint: str) -> GpuProblem | None:
@@ -132,8 +112,9 @@ def missing_gpu(complaint: str) -> GpuProblem | None:
     card, build, cuda = cards[0], f"PyTorch {torch.__version__}", torch.version.cuda
     if not cuda:
         return GpuProblem(f"{build} was built without CUDA, so it cannot use the {card.name}", remedy_for(card))
-    if card.driver_branch < (needed := oldest_driver(cuda)):
-        reason = f"{build} was built for CUDA {cuda} and needs driver {needed} or newer, but this one is {card.driver}"
+    # A PyTorch that was compiled from source for an earlier CUDA has not failed because of the driver's version.
+    if card.driver_branch < MIN_DRIVER and int(cuda.partition(".")[0]) >= 13:
+        reason = f"{build} for CUDA {cuda} needs driver {MIN_DRIVER} or newer, but this one is {card.driver}"
         return GpuProblem(reason, remedy_for(card))
     return failed_initialization(complaint)
 

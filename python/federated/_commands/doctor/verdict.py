@@ -6,15 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ..._bases.nvidia import MIN_DRIVERS, Card, GpuProblem, fitting_build
+from ..._bases.nvidia import INSTALL_DRIVER, MIN_DRIVER, Card, GpuProblem, is_too_old
 from ...errors import NEEDED
 from .anonymous import anonymous, error_text
 
 OK = "ok"
 NO_DRIVER = GpuProblem(
     "this machine has an NVIDIA card, but nvidia-smi does not report it",
-    f"Install NVIDIA driver {MIN_DRIVERS[12]} or newer, and restart the machine. A container or a job must also be"
-    " given the GPU.",
+    f"{INSTALL_DRIVER}, and restart the machine. A container or a job must also be given the GPU.",
 )
 REPORT = "If the check still fails, report a bug with this output."
 
@@ -48,8 +47,10 @@ class Verdict(NamedTuple):
 
 def missing_libraries(error: Exception, cards: Sequence[Card], has_torch: bool) -> Verdict:
     remedy = NEEDED
-    if cards and not has_torch and (arguments := fitting_build(cards[0])):
-        remedy += f". With pip, first get the build of PyTorch for this GPU: pip install {arguments}"
+    if cards and not has_torch and not is_too_old(cards[0]):
+        if cards[0].driver_branch < MIN_DRIVER:
+            remedy += f". {INSTALL_DRIVER} to use the GPU"
+        remedy += ". With pip, first get the build of PyTorch for this GPU: pip install torch"
     summary = f"No device was checked, because a library cannot be loaded ({error_text(error)})."
     return Verdict("missing_libraries", summary, remedy)
 
