@@ -7,21 +7,17 @@ import json
 import math
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
-from dataclasses import asdict, dataclass, field
+from contextlib import ExitStack, contextmanager
+from dataclasses import asdict
 from functools import partial
-from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
 import federated
 import numpy as np
-import psutil
 from federated._use.exports.ollama import write_modelfile
 from federated._use.predictors.options import PredictOptions
 from federated._use.training_file import write_training
@@ -31,6 +27,7 @@ from safetensors.torch import save_file
 from lib.published import record
 from quality import datasets
 from quality.answering import PARALLEL, ollama_program, ollama_server
+from quality.endpoints import CHAT, Endpoint, Load, clients_text, fed_endpoint
 from quality.options import common_parser, start_run
 from quality.stored import log, store
 from quality.tables import drafted
@@ -39,7 +36,6 @@ from quality.tasks.data import Row, Task
 from quality.tasks.training import train, write_site
 
 ARMS = ("chat", "table")
-CHAT = "/v1/chat/completions"
 # Each program answers its rows in so many parts.
 TURNS = 2
 # A single client gets every tenth row.
@@ -48,63 +44,6 @@ TABLE_REQUESTS = 2000
 # This holds each prompt with its longest answer. A larger context would only cost Ollama memory.
 OLLAMA_CONTEXT = 512
 HEAD = ["server", "answers a second", "median latency, ms", "95th percentile, ms", "CPU ms an answer", "exact answers"]
-
-
-@dataclass
-class Load:
-    """Holds the times of one series of requests, in seconds."""
-
-    seconds: float = 0
-    cpu_seconds: float = 0
-    latencies: list[float] = field(default_factory=list)
-    answers: list[Any] = field(default_factory=list)
-    exact: int | None = None
-
-    def add(self, other: "Load") -> None:
-        self.seconds += other.seconds
-        self.cpu_seconds += other.cpu_seconds
-        self.latencies += other.latencies
-        self.answers += other.answers
-
-
-@dataclass
-class Endpoint:
-    process: psutil.Process
-    address: str
-    path: str
-
-    def cpu_seconds(self) -> float:
-        return sum(sum(one.cpu_times()[:2]) for one in (self.process, *self.process.children(recursive=True)))
-
-    def load(self, bodies: list[Any], clients: int) -> Load:
-        """Let each client send its next request as soon as it has an answer, over one connection."""
-        waiting, replies = iter(list(enumerate(map(json.dumps, bodies)))), {}
-
-        def client(_: int) -> None:
-            with closing(HTTPConnection(self.address)) as connection:
-                for at, body in waiting:
-                    sent = time.perf_counter()
-                    connection.request("POST", self.path, body.encode(), {"Content-Type": "application/json"})
-                    text = (response := connection.getresponse()).read()
-                    assert response.status == 200, text
-                    replies[at] = time.perf_counter() - sent, json.loads(text)
-
-        began, cpu_before = time.perf_counter(), self.cpu_seconds()
-        with ThreadPoolExecutor(clients) as pool:
-            list(pool.map(client, range(clients)))
-        latencies, answers = zip(*(replies[at] for at in sorted(replies)), strict=True)
-        return Load(time.perf_counter() - began, self.cpu_seconds() - cpu_before, list(latencies), list(answers))
-
-
-@contextmanager
-def fed_endpoint(model: Path, path: str) -> Iterator[Endpoint]:
-    command = [sys.executable, "-m", "federated.commands", "model", "serve", str(model), "--port", "0"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
-        try:
-            assert server.stdout
-            yield Endpoint(psutil.Process(server.pid), server.stdout.readline().strip().partition("://")[2], path)
-        finally:
-            server.terminate()
 
 
 @contextmanager
@@ -129,10 +68,6 @@ def with_exact(load: Load, rows: list[Row]) -> Load:
 
     load.exact = sum(map(is_exact, load.answers, rows))
     return load
-
-
-def clients_text(clients: int) -> str:
-    return "1 client" if clients == 1 else f"{clients} clients"
 
 
 def chat_load(endpoint: Endpoint, clients: int, model: Path, task: Task, rows: list[Row]) -> Load:
