@@ -37,9 +37,10 @@ def save(file: Path, table: Table) -> None:
     file.write_text(f'{{"head": {json.dumps(table["head"], ensure_ascii=False)}, "rows": [\n{rows}\n]}}\n')
 
 
-def record(results: Path, name: str, head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+def record(results: Path, name: str, head: Sequence[str], rows: Iterable[Sequence[object]], gpu: str = "") -> str:
     """Store a table among a run's results, and return it as Markdown. The first cell identifies a row."""
-    table = {"head": list(head), "rows": [{"cells": list(map(str, row)), "machine": machine()} for row in rows]}
+    hardware = f"{gpu} with {machine()}" if gpu else machine()
+    table = {"head": list(head), "rows": [{"cells": list(map(str, row)), "machine": hardware} for row in rows]}
     save(results / "tables" / f"{name}.json", table)
     return markdown(table)
 

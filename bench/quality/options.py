@@ -6,9 +6,10 @@ import sys
 from pathlib import Path
 
 
-def common_parser(description: str | None) -> argparse.ArgumentParser:
+def common_parser(description: str | None, needs_data: bool = True) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=description)
-    parser.add_argument("--data", type=Path, required=True)
+    if needs_data:
+        parser.add_argument("--data", type=Path, required=True)
     parser.add_argument("--results", type=Path, required=True)
     parser.add_argument("--quick", action="store_true")
     return parser
