@@ -116,6 +116,8 @@ class Surrogates:
         self.row, self.lexicon, self.random = row, lexicon, random
         self.taken = set(PIECE.findall(row.text.casefold()))
         self.drawn: dict[str, str] = {}
+        # The formats that each value has. A row with many numbers needs several draws for each.
+        self.formats: dict[str, list[str]] = {}
 
     def draw(self, scalar: Scalar, kept: Collection[str], order: Order) -> Surrogate | None:
         """Return the valid draw that hides the fewest other numbers, or None if no draw fits."""
@@ -157,10 +159,12 @@ class Surrogates:
             return False
         if not DIGIT.search(new):
             return True
-        formats = (name for name in FORMATS if formatted_value(scalar.text, name) is not None)
-        if any(formatted_value(new, name) is None for name in formats):
+        if scalar.text not in self.formats:
+            self.formats[scalar.text] = [name for name in FORMATS if formatted_value(scalar.text, name) is not None]
+        if any(formatted_value(new, name) is None for name in self.formats[scalar.text]):
             return False
-        return impossible_dates(new) <= impossible_dates(scalar.text)
+        impossible = impossible_dates(new)
+        return not impossible or impossible <= impossible_dates(scalar.text)
 
     def speller(self, scalar: Scalar, copies: Sequence[str], kept: Collection[str]) -> Respell:
         value, spellings = scalar.text, [*copies, scalar.text]
