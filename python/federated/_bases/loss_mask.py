@@ -64,7 +64,7 @@ class Encoder:
         texts = ("Where is my parcel?", "Yes, it left today.", "And then?", "It arrives on Monday.")
         talk = [{"role": ("user", "assistant")[index % 2], "content": text} for index, text in enumerate(texts)]
         for length in (2, 4):
-            sequences = self.sequences(talk[:length], self.prompt)
+            sequences = self.sequences(talk[:length])
             answers = [ids for one in sequences for is_learned, ids in stretches(one) if is_learned]
             for answer, ids in zip(texts[1:length:2], answers, strict=True):
                 expected = self.tokenizer.decode(self.continuation(self.ended(answer + self.suffix, False))).strip()
@@ -73,16 +73,19 @@ class Encoder:
                 if not (found.endswith(expected) if self.keeps_reasoning else found == expected):
                     raise Unlearnable(f"the loss would cover {found!r} instead of the answer {answer!r}")
 
-    def sequences(self, messages: list[Message], prompt: Callable[[list[Message]], list[int]]) -> list[Tokens]:
-        """The sequences in which all answers are learned. `prompt` has the tokens that ask for an answer."""
+    def sequences(
+        self, messages: list[Message], prompt: Callable[[list[Message]], list[int]] | None = None
+    ) -> list[Tokens]:
+        """Return the sequences in which all answers are learned. `prompt` overrides the tokens that ask for one."""
         if messages[0]["role"] == "text":
             ids, end = self.tokenizer(messages[0]["content"])["input_ids"], self.tokenizer.eos_token_id
             ids += [] if end is None or ids[-1:] == [end] else [end]
             return [Tokens.of(ids, ids)]
         found: list[Tokens] = []
         for index in learned(messages):
-            asked = array("i", prompt(messages[:index]))
-            answer = self.continuation(self.completion(messages[: index + 1]))
+            text = "" if prompt else self.text(messages[:index], True)
+            asked = array("i", prompt(messages[:index]) if prompt else self.ids(text))
+            answer = self.continuation(self.completion(messages[: index + 1], text))
             is_continued = found and asked[: len(found[-1].ids)] == found[-1].ids
             labels = list(found.pop().labels) if is_continued else []
             found.append(Tokens.of([*asked, *answer], labels + [IGNORED] * (len(asked) - len(labels)) + answer))
@@ -102,8 +105,8 @@ class Encoder:
                 return whole[len(before) :]
         return self.ids(text)
 
-    def completion(self, messages: list[Message]) -> str:
-        """What the model has to write after the generation prompt for the last message, up to its end token."""
+    def completion(self, messages: list[Message], prompt: str = "") -> str:
+        """Return the last message as the model writes it, up to its end token. `prompt` saves rendering that again."""
         *context, answer = messages
         reasoning, content = self.split_reasoning(answer)
         if not content.strip() and not answer.get("tool_calls"):
@@ -114,7 +117,7 @@ class Encoder:
             [*context[:-1], {**context[-1], "content": OTHER}], True
         ):
             raise Unlearnable("the base model's chat template drops tool results")
-        prompt, whole = self.text(context, True), self.text(messages, False)
+        prompt, whole = prompt or self.text(context, True), self.text(messages, False)
         if whole.startswith(prompt):
             text = whole[len(prompt) :]
         else:
