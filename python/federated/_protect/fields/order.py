@@ -19,10 +19,8 @@ class Order:
 
     def __init__(self, row: FieldRow, copies: Collection[range], codes: Collection[range]) -> None:
         """Never hide what the answer has in `copies`, and ignore the digits in `codes`, such as phone numbers."""
-        self.is_month_first = row.finder.is_month_first({one.text for one in row.contained})
-        self.old = {
-            at: one for at, one in row.finder.magnitudes(self.is_month_first).items() if not is_within(at, codes)
-        }
+        self.is_month_first = row.is_month_first
+        self.old = {at: one for at, one in row.magnitudes.items() if not is_within(at, codes)}
         self.current, self.copies = dict(self.old), copies
 
     def depth(self, places: Collection[range]) -> int:

@@ -11,13 +11,16 @@ from ..._bases.loss_mask import Encoder
 from ..._read.example import Example
 from ..._read.split import Examples
 from ..._workload.declaration import LABEL
+from ..cache import DrawCache
 from ..detectors.identifiers import plain
 from ..free_text.phrases import MIN_SOURCES
 from ..free_text.rule import SAMPLE, Redaction, label_count, readers_of, script_warnings
 from ..masking import identifiers
 from ..protection import ExampleProtection, Masking, sparing_codes
 from . import report
+from .row import estimated_bytes
 from .rule import FieldRule, RowRule
+from .views import FieldExample
 
 
 class FieldMasking(ExampleProtection):
@@ -25,8 +28,8 @@ class FieldMasking(ExampleProtection):
 
     def __init__(self, encoder: Encoder, masking: Masking) -> None:
         assert masking.task, "only a declared task has fields"
-        self.encoder, self.masking = encoder, masking
-        self.row_rule = RowRule(masking.task, masking.detector, masking.public, readers_of(encoder)[1])
+        self.encoder, self.masking, self.cache = encoder, masking, DrawCache(estimated_bytes)
+        self.row_rule = RowRule(masking.task, masking.detector, masking.public, readers_of(encoder)[1], self.cache)
 
     def rule_for(self, example: Example, hidden: Collection[str] = ()) -> RowRule:
         return replace(self.row_rule, detector=sparing_codes(self.masking.detector, example, hidden))
@@ -41,12 +44,24 @@ class FieldMasking(ExampleProtection):
         view = judged.evaluated(Random(0)).encoded(self.encoder)
         return replace(view, freed_codes=example.freed_codes, hides_value=judged.hides_value)
 
+    def judged(self, example: Example, hidden: Collection[str] = ()) -> FieldExample:
+        """Return the decisions on a stored example's row. They hold until the memorised strings change."""
+
+        def judge() -> FieldExample:
+            rule = self.field_rule or self.rule_for(example, hidden)
+            return rule.example(example.original, hidden)
+
+        return self.cache.memo(example).get("judged", (frozenset(hidden), example.freed_codes), judge)
+
     def draw(self, example: Example, random: Random, hidden: Collection[str]) -> Example:
-        rule = self.field_rule or self.rule_for(example, hidden)
-        return rule.example(example.original, hidden).draw(random).encoded(self.encoder)
+        judged = self.judged(example, hidden)
+        view = judged.draw(random)
+        if judged.needs_true_view and view is judged.true_view:
+            return self.cache.memo(example).get("true view", view, lambda: view.encoded(self.encoder))
+        return view.encoded(self.encoder)
 
     def notes(self, trained: Sequence[Example], held_out: Sequence[Example]) -> Iterator[str]:
-        sample, shares = [self.rule_for(one).example(one.original) for one in trained[:SAMPLE]], report.FieldShares()
+        sample, shares = [self.judged(one) for one in trained[:SAMPLE]], report.FieldShares()
         keys = Counter(key for example in sample for key in {one.text for one in example.real if one.is_key})
         listed = {one.text for example in sample for one in example.row.listed if one.is_key}
         # Persons are not counted here, so a key is named only if it is public, or too common to be one person's.
@@ -87,7 +102,7 @@ class FieldRedaction(FieldMasking):
         yield from report.identifier_notes(kinds, rule.detector.keep)
         shares, learned, total = report.FieldShares(), 0, 0
         for one in trained[:SAMPLE]:
-            views = (example := rule.example(one.original)).views(random)
+            views = (example := self.judged(one)).views(random)
             shares.add(example, views, lambda _: True)
             learned += label_count(views[-1].encoded(self.encoder).tokens or [])
             total += label_count(text.encode(views[-1].talk))

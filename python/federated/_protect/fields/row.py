@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator
+from functools import cached_property
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -15,7 +16,8 @@ from ..._workload.schema import parsed_schema
 from ..detectors.identifiers import Detector, occurrences, plain
 from ..free_text.inputs import MAX_VALUE_WORDS
 from ..masking import NATIONAL_DIGITS, masked
-from .matching import CopyFinder, amounts
+from ..values import DIGIT
+from .matching import CopyFinder, Magnitude, amounts
 from .scalars import Scalar, scalars_of
 from .secrets import RowSecrets
 
@@ -57,6 +59,14 @@ class FieldRow:
         if task.schema:
             self.apply_schema()
 
+    @cached_property
+    def is_month_first(self) -> bool:
+        return self.finder.is_month_first({one.text for one in self.contained})
+
+    @cached_property
+    def magnitudes(self) -> dict[range, Magnitude]:
+        return self.finder.magnitudes(self.is_month_first)
+
     def at(self, place: range) -> str:
         return self.text[place.start : place.stop]
 
@@ -67,8 +77,10 @@ class FieldRow:
         return {scalar.text, *map(self.at, self.places(scalar))}
 
     def find_copies(self) -> None:
-        self.finder = CopyFinder(re.sub(r"\\[nrt]", "  ", self.input) if self.task.json_inputs else self.input)
-        found = {text: self.finder.find(text) for text in {one.text for one in self.scalars}}
+        finder = CopyFinder(re.sub(r"\\[nrt]", "  ", self.input) if self.task.json_inputs else self.input)
+        found = {text: finder.find(text) for text in {one.text for one in self.scalars}}
+        # A row may be cached, and its draws do not need the indexes that this search has built.
+        self.finder = CopyFinder(finder.text)
         self.copies: dict[Scalar, list[range]] = {}
         # The kind of each value that is a single identifier, as all its copies are.
         self.kinds: dict[Scalar, str] = {}
@@ -120,6 +132,13 @@ class FieldRow:
 
     def codes_of(self, scalars: Iterable[Scalar]) -> set[str]:
         return {code for one in scalars for code in self.identifiers[one]}
+
+
+def estimated_bytes(messages: Example) -> int:
+    """Estimate the memory of a row with its judgement and its encoded true view."""
+    text, answer = "".join(part["content"] for part in messages), str(messages[-1]["content"])
+    scalars, digits = answer.count(",") + answer.count(":"), len(DIGIT.findall(text))
+    return 10_000 + 25 * len(text.encode(errors="replace")) + 1200 * scalars + 80 * digits
 
 
 def is_short(cell: str) -> bool:

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from ..._read.example import Example
 from ..._workload.declaration import Declaration
 from ..._workload.field_paths import Steps, path_of
+from ..cache import DrawCache
 from ..detectors.identifiers import Detector, Span, Strings, merged, plain
 from ..free_text.names import WORDS
 from ..free_text.phrases import Sources, frequent
@@ -40,11 +41,14 @@ class RowRule:
     detector: Detector
     public: PublicAnswers
     lexicon: Lexicon
+    cache: DrawCache
     own_names: re.Pattern[str] | None = None
     teaches_placeholders = True
 
     def row_of(self, messages: Example) -> FieldRow:
-        return FieldRow(messages, self.task, self.detector)
+        # The rules that share a cache have the same task, and their detectors differ only in the kept strings.
+        memo = self.cache.memo(messages)
+        return memo.get("row", self.detector.keep, lambda: FieldRow(messages, self.task, self.detector))
 
     def judge(self, row: FieldRow) -> RowJudgement:
         exempt = row.listed - row.secret
@@ -155,7 +159,7 @@ class FieldRule(RowRule):
         ids: Mapping[str, Collection[str]],
         freed_fields: Collection[str],
     ) -> None:
-        super().__init__(rule.task, rule.detector, rule.public, rule.lexicon, substitution.names)
+        super().__init__(rule.task, rule.detector, rule.public, rule.lexicon, rule.cache, substitution.names)
         self.substitution, self.ids, self.freed_fields = substitution, ids, freed_fields
         self.keep = set(map(plain, self.detector.keep))
         open_hashes, secret_hashes, texts = [], [], []

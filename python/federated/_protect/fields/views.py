@@ -62,7 +62,7 @@ class View(NamedTuple):
             shift = text.index(answer.strip()) - answer.index(answer.strip())
             return [range(max(0, one.start + shift), min(len(text), one.stop + shift)) for one in self.excluded]
 
-        sequences, (speller, _) = encoder.sequences(self.talk.messages, encoder.prompt), readers_of(encoder)
+        sequences, (speller, _) = encoder.sequences(self.talk.messages), readers_of(encoder)
         if self.excluded:
             sequences = [speller.without_loss(one, places_in) for one in sequences]
         return replace(self.talk, tokens=sequences)
@@ -137,7 +137,7 @@ class FieldExample:
         """Return whether the answer hides something that the input lacks, so that no model can be right."""
         return bool(set(self.row.scalars) - self.real - self.replaced.keys() - self.echoed)
 
-    @property
+    @cached_property
     def needs_true_view(self) -> bool:
         if self.open_objects or not self.replaced:
             return True
@@ -145,13 +145,14 @@ class FieldExample:
 
     def draw(self, random: Random) -> View:
         if self.needs_true_view and (not self.replaced or random.random() < 0.5):
-            return self.true_view()
+            return self.true_view
         return self.copy_view(random)
 
     def views(self, random: Random) -> list[View]:
-        true = [self.true_view()] if self.needs_true_view else []
+        true = [self.true_view] if self.needs_true_view else []
         return [*true, self.copy_view(random)] if self.replaced else true
 
+    @cached_property
     def true_view(self) -> View:
         return self.view(self.placeholders, {}, self.real | self.echoed, self.present)
 

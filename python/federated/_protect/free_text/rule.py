@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from array import array
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from enum import IntEnum, auto
 from functools import lru_cache
@@ -20,6 +20,7 @@ from ..._bases.loss_mask import IGNORED, Encoder, Tokens
 from ..._read.conversations.messages import Message, learned
 from ..._read.example import Example
 from ..._read.sheet import WARNING
+from ..cache import DrawCache
 from ..detectors.birth_dates import FIRST_RECENT_YEAR
 from ..detectors.identifiers import occurrences
 from ..masking import ANSWERING
@@ -30,7 +31,7 @@ from .copies import SYSTEM_ROLES, shared_lengths
 from .inputs import name_warnings, possible_names
 from .names import WORDS, NameFinder, caseless_scripts, is_caseless
 from .phrases import MIN_SOURCES, Phrase, Sources, Speller, frequent, phrases, without_labels
-from .surrogates import Lexicon, Substitution, Texts, compound_key, searchable, texts_of, words_of
+from .surrogates import Lexicon, RareWords, Rewriter, Substitution, Texts, compound_key, searchable, texts_of, words_of
 
 # The share of learned tokens is measured on at most this many conversations. They are in the order of a hash.
 SAMPLE = 500
@@ -94,6 +95,7 @@ class Redaction(ExampleProtection):
         self.has_prose, self.learns_expected_words = has_prose, learns_expected_words
         self.keep, self.public, self.task = masking.detector.keep, masking.public, masking.task
         self.speller, lexicon = readers_of(encoder)
+        self.cache = DrawCache(estimated_bytes)
         shared = list(shared_lengths([talk.original for talk in talks]))
         spellings, words = counted_words(talks, shared, origins.sources)
         self.caseless_scripts = caseless_scripts(spellings)
@@ -169,12 +171,21 @@ class Redaction(ExampleProtection):
         yield from script_warnings({script for one in tenants for script in one.caseless_scripts})
 
     def substituted(self, talk: Example, random: Random) -> Example:
-        names = possible_names(self.task, talk) if self.task else ()
-        spared = set(input_words(talk) if self.learns_expected_words else ())
-        return self.substitution.apply(talk, random, names, spared)
+        def search() -> tuple[Texts, RareWords]:
+            names = possible_names(self.task, talk) if self.task else ()
+            spared = set(input_words(talk) if self.learns_expected_words else ())
+            return self.substitution.search(talk, names, spared)
+
+        # Without prose, this rule only measures a sample, and draws no row later.
+        texts, rare = self.cached("rare words", talk, search) if self.has_prose else search()
+        return Rewriter(self.substitution, talk, texts, random, rare).rewritten()
+
+    def cached[T](self, stage: str, talk: Example, compute: Callable[[], T]) -> T:
+        """Reuse a stage's last result for a row, unless a surrogate or a memorised string has changed its text."""
+        return self.cache.memo(talk).get(stage, (talk.messages, talk.replacements), compute)
 
     def encode(self, talk: Example) -> list[Tokens]:
-        return self.encoder.sequences(talk.messages, self.encoder.prompt)
+        return self.encoder.sequences(talk.messages)
 
     def phrases(self, text: str, talk: Example) -> Iterator[Phrase]:
         return phrases(text, {*talk.replacements, *self.keep})
@@ -210,17 +221,32 @@ class Redaction(ExampleProtection):
 
     def evaluated(self, example: Example) -> Example:
         """Limit every word that is not always taught. A model gets worse at such words while its answers improve."""
-        sequences = self.encode(example)
-        limited = [joined(words, WordFate.LIMITED, WordFate.NEVER) for words in self.judged(example, sequences)]
+
+        def encode() -> tuple[list[Tokens], list[list[range]]]:
+            sequences = self.encode(example)
+            judged = self.judged(example, sequences)
+            return sequences, [joined(words, WordFate.LIMITED, WordFate.NEVER) for words in judged]
+
+        sequences, limited = self.cached("evaluated", example, encode)
         return replace(example, tokens=sequences, limited=limited)
 
     def draw(self, example: Example, random: Random, hidden: Collection[str]) -> Example:
-        sequences = self.encode(drawn := self.substituted(self.masking.draw(example, random, hidden), random))
-        labelled, limited = [], []
+        drawn = self.substituted(self.masking.draw(example, random, hidden), random)
+        sequences, limited = self.cached("labelled", drawn, lambda: self.labelled(drawn))
+        return replace(drawn, tokens=sequences, limited=limited)
+
+    def labelled(self, drawn: Example) -> tuple[list[Tokens], list[list[range]]]:
+        """Return a draw's sequences without the labels of words that never get a loss, and its limited words."""
+        sequences, labelled, limited = self.encode(drawn), [], []
         for tokens, words in zip(sequences, self.judged(drawn, sequences), strict=True):
             labelled.append(without_labels(tokens, chain(*joined(words, WordFate.NEVER))))
             limited.append(joined(words, WordFate.LIMITED))
-        return replace(drawn, tokens=labelled, limited=limited)
+        return labelled, limited
+
+
+def estimated_bytes(talk: Example) -> int:
+    """Estimate the memory of a conversation's memo. Each answer may have a sequence with all earlier turns."""
+    return 5000 + len(repr(talk.messages).encode()) * (12 + 4 * len(learned(talk)))
 
 
 def input_words(talk: Example) -> dict[str, int]:

@@ -229,10 +229,8 @@ class Substitution:
         names = {word[0].casefold() for word in words if self.could_be_name(word) or word[0] in possible_names}
         return ({word[0] for word in words} & self.lexicon.ordinary) - names - self.finder.proper
 
-    def apply(
-        self, talk: Example, random: Random, possible_names: Collection[str] = (), spared: Set[str] = frozenset()
-    ) -> Example:
-        """Replace the rare words, except the ordinary ones among `spared`.
+    def search(self, talk: Example, possible_names: Collection[str], spared: Set[str]) -> tuple[Texts, RareWords]:
+        """Find the rare words that a Rewriter replaces, except the ordinary ones among `spared`.
 
         Those in `possible_names` are taken for names wherever they stand.
         """
@@ -240,7 +238,7 @@ class Substitution:
         rare = self.rare_words(talk, texts, possible_names)
         if candidates := (rare.copied - rare.name_parts) & spared:
             rare.prompted -= candidates & self.ordinary_words(talk, texts, possible_names)
-        return Rewriter(self, talk, texts, random, rare).rewritten()
+        return texts, rare
 
     def without_own_names(self, talk: Example) -> Example:
         """Replace only the site's own names, with fixed surrogates."""
