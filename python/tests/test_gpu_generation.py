@@ -11,7 +11,10 @@ from test_generation import MODELS, PROMPTS, TOKENIZER, drafts_of, model_of
 
 from federated._compute.generation import flat_cache, gpu_batch, running
 from federated._compute.graphs import LOG
+from federated._model_server.chat_backend import ChatBackend
+from federated._model_server.queries import Query
 from federated._use.answerer import Answerer
+from federated._use.predictors.chat import ChatPredictor
 
 MANY = {key: [1, 10 + key] + [9] * (key % 7) for key in range(40)}
 
@@ -131,3 +134,26 @@ def test_answers_continue_on_the_cpu_when_the_gpu_is_full(gpu, capsys):
     gpu.is_full = True
     assert texts_of(answerer) == expected
     assert answerer.net.device.type == "cpu" and capsys.readouterr().err.count("using the CPU") == 1
+
+
+@pytest.mark.parametrize("fills_up", [False, True])
+def test_a_server_admits_a_request_at_the_next_step(fills_up, gpu):
+    def ask(text):
+        query = Query([text], {"max_new_tokens": 5})
+        backend.add(slot := backend.read_rows(query)[0])
+        backend.step()
+        return slot
+
+    def predictor():
+        return ChatPredictor({"recipe": "chat"}, model_of("Llama", stops=[2]), TOKENIZER)
+
+    expected = [one["answer"] for one in predictor().predict(["a?", "b?c?"], max_new_tokens=5)]
+    backend, steps = ChatBackend(predictor()), 2
+    slots = [ask("a?")]
+    gpu.is_full = fills_up
+    slots.append(ask("b?c?"))
+    while backend.batch:
+        backend.step()
+        steps += 1
+    assert [slot.result.text for slot in slots] == expected
+    assert backend.answerer.net.device.type == "cpu" if fills_up else steps == 6

@@ -3,7 +3,7 @@
 # ruff: noqa: F811 - the tests take imported fixtures
 import gc
 import weakref
-from itertools import pairwise
+from itertools import count, pairwise
 from random import Random
 
 import pytest
@@ -49,10 +49,10 @@ def assert_same(found, expected, tolerance=1e-4):
     assert (found[1] - expected[1]).norm() < tolerance * expected[1].norm()
 
 
-def limited_talks(recipe, count, seed=0):
+def limited_talks(recipe, rows, seed=0):
     """Return conversations of many lengths, whose answers have limited words of one and of two tokens."""
     random, examples = Random(seed), []
-    for line in range(count):
+    for line in range(rows):
         messages = talk("Where is it? " * random.randint(1, 5), "Yes it left today. " * random.randint(1, 2))
         (tokens,) = recipe.sequences(messages)
         end = len(tokens.ids) - 1
@@ -290,3 +290,22 @@ def test_pytorch_accepts_the_call_of_flash_attention(is_cached, monkeypatch):
         query, key, offsets = torch.empty(64, 4, 16), torch.empty(80, 2, 16), torch.empty(17, dtype=torch.int)
     segments = attention.Segments(offsets, offsets, offsets[1:] if is_cached else None, 64, 80)
     assert segments.attend(query, key, key.bfloat16(), 0.5).shape == query.shape
+
+
+def test_a_stopped_round_continues_from_its_checkpoint(base, gpu, tmp_path):
+    def a_round(file, stops_after=None):
+        def proximal(_):
+            if next(steps) == stops_after:
+                raise KeyboardInterrupt
+
+        (recipe, net), steps = built(base), count()
+        task = task_of(limited_talks(recipe, 12))
+        task._checkpoint, task.host_id, task.proximal = file, "north", proximal
+        return train_round(recipe, net, task), flat(trainable(net)).detach().cpu(), next(steps)
+
+    expected = a_round(None)
+    with pytest.raises(KeyboardInterrupt):
+        a_round(tmp_path / "round", stops_after=2)
+    loss, weights, steps = a_round(tmp_path / "round")
+    assert (loss, steps) == (pytest.approx(expected[0]), 2)
+    torch.testing.assert_close(weights, expected[1])
