@@ -11,6 +11,7 @@ from test_generation import MODELS, PROMPTS, TOKENIZER, drafts_of, model_of
 
 from federated._compute.generation import flat_cache, gpu_batch, running
 from federated._compute.graphs import LOG
+from federated._compute.memory import cached_values
 from federated._model_server.chat_backend import ChatBackend
 from federated._model_server.queries import Query
 from federated._use.answerer import Answerer
@@ -108,7 +109,7 @@ def test_the_batch_of_a_real_model_fits_in_the_gpu(gpu):
         net = transformers.LlamaForCausalLM(config := transformers.LlamaConfig(**shape)).bfloat16()
     parts = {name: getattr(net, name) for name in ("config", "dtype", "parameters", "get_input_embeddings")}
     rows, tokens = running.batch_limits(SimpleNamespace(device=gpu.device, **parts))
-    assert 2 * running.cached_values(config, 4096) == 128 * 1024
+    assert 2 * cached_values(config, 4096) == 128 * 1024
     assert rows == 128 and 1e9 < tokens * 128 * 1024 < 2e9
 
 
@@ -119,6 +120,19 @@ def test_answers_continue_without_a_faulty_graph(replay, gpu, monkeypatch, capsy
         answerer = Answerer(model_of("Llama"), TOKENIZER)
         assert texts_of(answerer) == on_the_cpu(model_of("Llama")) and answerer.engine.is_continuous
     assert capsys.readouterr().err.count("without CUDA graphs") == 1
+
+
+def test_a_failed_trial_is_reported(gpu, monkeypatch, capsys):
+    monkeypatch.setattr("federated._compute.attention.Segments.attend", lambda *_: 1 / 0)
+    assert texts_of(Answerer(model_of("Llama"), TOKENIZER)) == on_the_cpu(model_of("Llama"))
+    assert "without CUDA graphs, because one failed with ZeroDivisionError" in " ".join(capsys.readouterr().err.split())
+
+
+def test_a_mask_covers_only_the_cells_in_use(gpu):
+    answerer = Answerer(model_of("Llama"), TOKENIZER)
+    texts_of(answerer)
+    cache = answerer.engine.idle[0].cache
+    assert {shape.cells for shape in cache.graphs.shapes("decoding")} == {1024} and cache.cells > 1024
 
 
 def test_a_model_that_reads_from_the_device_is_not_captured(gpu, capsys):
@@ -136,6 +150,7 @@ def test_answers_continue_on_the_cpu_when_the_gpu_is_full(gpu, capsys):
     assert answerer.net.device.type == "cpu" and capsys.readouterr().err.count("using the CPU") == 1
 
 
+@pytest.mark.filterwarnings("ignore:.*were cut off")
 @pytest.mark.parametrize("fills_up", [False, True])
 def test_a_server_admits_a_request_at_the_next_step(fills_up, gpu):
     def ask(text):

@@ -18,9 +18,11 @@ from federated._compute import attention, graphs
 from federated._compute.capture import ForbiddingReads
 from federated._compute.layout import TokenBatch, TreeLayout
 from federated._compute.packing import ScoredRow
+from federated._evaluate.memorisation.recital import RecitalTest
 from federated._island.models import adapt
 from federated._read.example import Example
 from federated._site.consent.dry_run import DryRunTask
+from federated._use.answerer import Answerer
 from federated.recipes import Examples
 from federated.recipes.clipping import clipped_sum, trainable
 from federated.recipes.loop import backward, train_round
@@ -220,6 +222,42 @@ def test_an_ordinary_pass_that_runs_out_of_memory_takes_that_of_the_graphs(base,
     assert "smaller micro-batches" not in capsys.readouterr().err and not cache.is_enabled
 
 
+@pytest.mark.parametrize("work", ["measuring", "guard", "answering"])
+def test_other_work_takes_the_memory_of_the_graphs_before_it_leaves_the_gpu(work, gpu, tmp_path, monkeypatch):
+    monkeypatch.setenv("FEDERATED_DEVICE", "auto")
+    recipe, net = built(write_family("Mistral Nemo", tmp_path, sliding_window=500))
+    replayed(recipe, net, TALKS)
+    cache, secret = recipe._runner.graphs, [talk("Where?", "Mail zq.xk@example.org today.")]
+
+    def fail(*_):
+        if cache.graphs:
+            raise torch.OutOfMemoryError("CUDA out of memory")
+
+    net.get_output_embeddings().register_forward_hook(fail)
+    if work == "measuring":
+        recipe.prepare(net, TALKS)
+    elif work == "guard":
+        test = RecitalTest(recipe, secret)
+        assert test.losses(net, test.all_probes())
+    else:
+        assert Answerer(net, recipe.tokenizer).answer("1?", 2).cut_after == 2
+    assert not cache.graphs and net.device.type == "cuda"
+
+
+def test_a_graph_whose_check_was_interrupted_is_checked_later(base, gpu, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    recipe, net = built(base)
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr("federated._compute.step.require_close", interrupt)
+        replayed(recipe, net, TALKS)
+    freeze(gpu.graphs[0], [one.latest for one in recipe._runner.gradients.values()] + trainable(net))
+    torch.nn.init.normal_(trainable(net)[-1])
+    replay = recipe._begin_replays(net)
+    assert replay(TALKS[:1], 1) is not None and replay(TALKS, 1) is None
+
+
 def test_the_memory_of_graphs_is_bounded_and_ends_with_the_model(base, gpu, monkeypatch):
     monkeypatch.setattr(graphs, "MAX_GRAPHS", 2)
     recipe, net = built(base)
@@ -270,7 +308,7 @@ def test_each_token_attends_to_exactly_its_own_row(seed):
     assert len(seen) == shape.length and all(seen) and {key for own in seen for key in own} == set(range(shape.keys))
     expected = [ids[: end + 1] for ids in texts for end in range(len(ids))]
     assert [inputs.ids[inputs.keys[seen[at]]].tolist() for at in inputs.scored[: len(labels)]] == expected
-    mask = attention.Segments(inputs.query_offsets, inputs.key_offsets, None, shape.length, shape.keys).mask
+    mask = attention.Segments(inputs.query_offsets, inputs.key_offsets, None, shape.length, shape.keys).mask()
     assert [row.nonzero()[:, 0].tolist() for row in mask] == seen
 
 

@@ -11,6 +11,8 @@ from contextlib import contextmanager, suppress
 import psutil
 
 SAMPLE_SECONDS = 0.005
+# No thread may free the memory of a GPU while another one captures a CUDA graph.
+CAPTURE_LOCK = threading.RLock()
 
 
 def is_out_of_memory(error: BaseException) -> bool:
@@ -23,9 +25,10 @@ def free_memory() -> None:
     """Return the memory of unreachable tensors to the system, so that another process can use it."""
     import torch
 
-    # Models contain reference cycles.
-    gc.collect()
-    torch.cuda.empty_cache()
+    with CAPTURE_LOCK:
+        # Models contain reference cycles.
+        gc.collect()
+        torch.cuda.empty_cache()
     if torch.backends.mps.is_available():
         torch.mps.empty_cache()
     # Only glibc has this function.

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
-from functools import cached_property
+from dataclasses import dataclass, field
 from typing import Any
 
 import torch
@@ -50,10 +49,8 @@ def by_token(states: Tensor) -> Tensor:
     return states.squeeze(0).transpose(0, 1)
 
 
-def has_flash_attention(query: Tensor, value: Tensor) -> bool:
-    size = query.shape[-1]
-    fits = query.dtype.itemsize == 2 and size == value.shape[-1] and size <= MAX_FLASH_HEAD and size % 8 == 0
-    return bool(fits and query.is_cuda and torch.cuda.get_device_capability() >= FLASH_CAPABILITY)
+def has_flash_attention(device: torch.device, dtype: torch.dtype) -> bool:
+    return device.type == "cuda" and dtype.itemsize == 2 and torch.cuda.get_device_capability() >= FLASH_CAPABILITY
 
 
 @dataclass
@@ -70,25 +67,30 @@ class Segments:
     key_counts: Tensor | None
     queries: int
     keys: int
+    # All layers share the additive mask, of which each would otherwise save a copy for the backward pass.
+    bias: Tensor | None = field(default=None, init=False)
 
     def attend(self, query: Tensor, key: Tensor, value: Tensor, scale: float | None) -> Tensor:
         """Compute attention on tensors of the shape (tokens, heads, size)."""
         # Under autocast, rotary embeddings leave query and key in float32.
         query, key = query.to(value.dtype), key.to(value.dtype)
-        if has_flash_attention(query, value):
+        size = query.shape[2]
+        suits_flash = size == value.shape[2] and size <= MAX_FLASH_HEAD and size % 8 == 0
+        if suits_flash and has_flash_attention(query.device, query.dtype):
             offsets = self.query_offsets, self.key_offsets, self.queries, self.keys
             options = {"window_size": (-1, 0), "enable_gqa": True, "seqused_k": self.key_counts}
             output: Tensor = varlen.varlen_attn(query, key, value, *offsets, scale=scale, **options)
             return output
-        # With a mask, PyTorch's memory-efficient kernel needs as many heads of keys as of queries.
-        groups = query.shape[1] // key.shape[1]
-        key, value = (one.unsqueeze(2).expand(-1, -1, groups, -1).flatten(1, 2) for one in (key, value))
-        query, key, value = (one.transpose(0, 1).unsqueeze(0) for one in (query, key, value))
-        return by_token(scaled_dot_product_attention(query, key, value, attn_mask=self.mask, scale=scale))
+        if self.bias is None:
+            self.bias = query.new_zeros(self.queries, self.keys).masked_fill_(~self.mask(), -torch.inf)
+        # The heads that share their keys form a batch, because the efficient kernel with a mask has no such groups.
+        grouped = query.unflatten(1, (key.shape[1], -1)).permute(2, 1, 0, 3)
+        key, value = (one.transpose(0, 1).expand(len(grouped), -1, -1, -1) for one in (key, value))
+        output = scaled_dot_product_attention(grouped, key, value, attn_mask=self.bias, scale=scale)
+        return output.permute(2, 1, 0, 3).flatten(1, 2)
 
-    @cached_property
     def mask(self) -> Tensor:
-        """Whether each query sees each key."""
+        """Return whether each query sees each key."""
         queries, keys = (torch.arange(count, device=self.key_offsets.device) for count in (self.queries, self.keys))
         query_ends, key_starts = self.query_offsets[1:], self.key_offsets[:-1]
         key_ends = self.key_offsets[1:] if self.key_counts is None else key_starts + self.key_counts

@@ -5,13 +5,13 @@ from __future__ import annotations
 import gc
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import cache
 from typing import Any
 
 import torch
 from torch import Tensor
 from torch.utils._python_dispatch import TorchDispatchMode
 
+from .._bases.memory import CAPTURE_LOCK
 from .._read.cells import Array
 
 aten = torch.ops.aten
@@ -39,12 +39,6 @@ class ForbiddingReads(TorchDispatchMode):
         return func(*args, **kwargs)
 
 
-@cache
-def side_stream() -> Any:
-    """Return the stream of all warm-ups and captures. cuBLAS keeps a workspace for each stream that it has seen."""
-    return torch.cuda.Stream()
-
-
 def upload(values: Array, target: Tensor) -> None:
     """Copy values to the device without waiting for it, which only pinned memory allows."""
     target.copy_(torch.from_numpy(values).pin_memory(), non_blocking=True)
@@ -52,12 +46,8 @@ def upload(values: Array, target: Tensor) -> None:
 
 def warm_up(compute: Callable[[], object]) -> None:
     """Let the libraries initialize themselves, which a capture forbids, and find out whether a capture can succeed."""
-    torch.cuda.synchronize()
-    try:
-        with torch.cuda.stream(side_stream()), ForbiddingReads():
-            compute()
-    finally:
-        torch.cuda.synchronize()
+    with ForbiddingReads():
+        compute()
 
 
 @contextmanager
@@ -78,14 +68,16 @@ class GraphPool:
     def __init__(self, size: int = 0) -> None:
         self.size = size
         self.handle: Any = None
+        self.stream: Any = None
 
     def capture[T](self, compute: Callable[[], T]) -> tuple[Callable[[], None], T]:
         """Return a function that repeats the computation, and the tensors into which it writes its result."""
-        graph = torch.cuda.CUDAGraph()
+        # Memory is reused only within a stream.
+        graph, self.stream = torch.cuda.CUDAGraph(), self.stream or torch.cuda.Stream()
         # A server's other threads may use the GPU meanwhile.
-        recording = torch.cuda.graph(graph, self.handle, side_stream(), capture_error_mode="thread_local")
+        recording = torch.cuda.graph(graph, self.handle, self.stream, capture_error_mode="thread_local")
         # A capture that fails does not restore the stream.
-        with without_collection(), torch.cuda.stream(torch.cuda.current_stream()), recording:
+        with CAPTURE_LOCK, without_collection(), torch.cuda.stream(torch.cuda.current_stream()), recording:
             if self.handle is None:
                 # All graphs divide this one block. Separate blocks would not fit the tensors of a longer sequence.
                 torch.empty(self.size, dtype=torch.uint8, device="cuda")

@@ -13,7 +13,7 @@ from weakref import WeakSet
 import torch
 from torch import Tensor
 
-from .._bases.memory import is_out_of_memory
+from .._bases.memory import CAPTURE_LOCK, free_memory, is_out_of_memory
 from .._read.cells import Array
 from .._util.text import one_line, warn
 from . import capture
@@ -62,6 +62,7 @@ class Graph:
     inputs: Tensor
     replay: Callable[[], None]
     outputs: tuple[Tensor, ...]
+    is_checked: bool = False
 
     def __call__(self, values: Array) -> tuple[Tensor, ...]:
         """Compute the outputs for these inputs. They are valid until any graph of the model runs again."""
@@ -96,7 +97,8 @@ class GraphCache:
         self.state: Hashable = None
         self.warmed_up: set[Hashable] = set()
         self.is_enabled = True
-        CACHES.add(self)
+        with CAPTURE_LOCK:
+            CACHES.add(self)
 
     def follow(self, net: Any) -> None:
         """Drop the graphs if the model has changed by more than the values of its tensors."""
@@ -168,7 +170,20 @@ def describe_failure(error: Exception) -> str:
 
 def release_graphs() -> bool:
     """Give up all graphs after the device has run out of memory. Return whether that has freed any."""
-    holders = [one for one in CACHES if one.graphs]
-    for one in holders:
-        one.give_up(NO_MEMORY)
+    with CAPTURE_LOCK:
+        holders = [one for one in CACHES if one.graphs]
+        for one in holders:
+            one.give_up(NO_MEMORY)
     return bool(holders)
+
+
+def with_memory_of_graphs[T](compute: Callable[[], T]) -> T:
+    """Return `compute()`. If the device runs out of memory while graphs hold some, give them up and repeat it."""
+    try:
+        return compute()
+    except RuntimeError as error:
+        if not (is_out_of_memory(error) and release_graphs()):
+            raise
+    # Within the handler, the traceback would keep the failed attempt's tensors.
+    free_memory()
+    return compute()

@@ -50,6 +50,18 @@ def weight_bytes(net: Any) -> int:
     return sum(parameter.nbytes for parameter in net.parameters())
 
 
+def cached_values(config: Any, width: int) -> int:
+    """Estimate the numbers that the keys and values of one token take in all layers."""
+
+    def setting(name: str, default: int) -> int:
+        value = getattr(config, name, None)
+        return value if isinstance(value, int) and value else default
+
+    heads = setting("num_attention_heads", 1)
+    key_width = setting("num_key_value_heads", heads) * setting("head_dim", width // heads)
+    return 2 * key_width * setting("num_hidden_layers", 1)
+
+
 def saved_bytes(net: Any, forward: Callable[[], object]) -> int:
     """Return the bytes that a forward pass saves for the backward pass. None is kept, so any size can be measured."""
     weights = {parameter.untyped_storage().data_ptr() for parameter in net.parameters()}

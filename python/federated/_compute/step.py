@@ -6,6 +6,7 @@ host launches while the graph runs. No graph therefore contains a learning rate,
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -19,13 +20,18 @@ from .gradients import FlatGradient, flattened
 from .graphs import Graph, GraphCache, require_close
 from .layout import StepInputs, StepShape, TokenBatch, TreeLayout, blank_vector
 from .losses import LossCap, capped_losses, losses_and_hits
-from .memory import MemoryBudget
+from .memory import MemoryBudget, cached_values
 from .packing import ScoredRow, logits_at, packed_logits
 from .precision import autocast, compute_type, device_of
 
 # Rounding explains these relative errors of the losses and of the gradient, by the bytes of the type that computes.
 # In bfloat16, a single short row of Granite 350M has up to 0.9% and 9%.
 LOSS_TOLERANCE, GRADIENT_TOLERANCE = {4: 1e-3, 2: 0.03}, {4: 1e-2, 2: 0.25}
+
+# Padding and repeated keys may take a micro-batch this far beyond its budget.
+OVERHEAD = 1.5
+# An evaluation holds its logits in the model's type and twice in float32.
+LOGIT_BYTES = 12
 
 
 def fixed_logits(net: Any, inputs: StepInputs[Tensor]) -> Tensor:
@@ -51,6 +57,9 @@ class Evaluation:
         with torch.no_grad():
             return losses_and_hits(fixed_logits(net, inputs), inputs.labels)
 
+    def needed_bytes(self, net: Any, shape: StepShape, budget: MemoryBudget) -> float:
+        return LOGIT_BYTES * shape.scored * len(net.get_output_embeddings().weight)
+
     def check(self, net: Any, batch: TokenBatch, losses: Tensor) -> None:
         with torch.no_grad():
             expected, _ = losses_and_hits(packed_logits(net, batch.rows), as_tensor(batch.labels, losses))
@@ -72,6 +81,11 @@ class Training:
 
         with torch.enable_grad():
             return (self.gradient.compute(net, token_losses, compute_type(net)),)
+
+    def needed_bytes(self, net: Any, shape: StepShape, budget: MemoryBudget) -> float:
+        width = net.get_input_embeddings().weight.shape[1]
+        key_bytes = cached_values(net.config.get_text_config(), width) * compute_type(net).itemsize
+        return float((shape.length + budget.answer_cost * shape.scored) * budget.token_bytes + shape.keys * key_bytes)
 
     def check(self, net: Any, batch: TokenBatch, losses: Tensor) -> None:
         labels, firsts = as_tensor(batch.labels, losses), as_tensor(batch.firsts, losses)
@@ -116,11 +130,11 @@ class GraphedPass:
         if not (self.cache.is_enabled and device_of(self.net) == "cuda" and self.can_pack(batch.rows)):
             return None
         layout, count = TreeLayout(batch), len(batch.labels)
-        if (needed := layout.shape()) is None or self.cost(len(layout.packed.ids), count) > self.budget.tokens:
+        if (needed := layout.shape()) is None or not self.fits(needed):
             return None
         with self.cache.giving_up_on_failure():
             shape, graph = self.graph_for(needed)
-            if not self.is_checked:
+            if not (self.is_checked and graph.is_checked):
                 self.check(batch, shape, graph)
             return tuple(output[:count] for output in graph(layout.vector(shape)))
         return None
@@ -133,16 +147,17 @@ class GraphedPass:
         self.kind.gradient.accumulate(1 / divisor)
         return outputs[0].sum()
 
-    def cost(self, length: int, scored: int) -> float:
-        return length + self.budget.answer_cost * scored
+    def fits(self, shape: StepShape) -> bool:
+        budget = self.budget
+        # Before its first round, a model has no measured budget.
+        allowed = OVERHEAD * budget.tokens * budget.token_bytes if budget.token_bytes else math.inf
+        return self.kind.needed_bytes(self.net, shape, budget) <= allowed
 
     def graph_for(self, needed: StepShape) -> tuple[StepShape, Graph]:
         shape = min((one for one in self.cache.shapes(self.kind) if one.holds(needed)), default=needed)
         if graph := self.cache.get(self.kind, shape):
             return shape, graph
-        if isinstance(self.kind, Training):
-            self.cache.reserve(self.cost(shape.length, shape.scored) * self.budget.token_bytes)
-        self.is_checked = False
+        self.cache.reserve(self.kind.needed_bytes(self.net, shape, self.budget))
         compute = partial(self.kind.fixed, self.net, shape)
         return shape, self.cache.add(self.kind, shape, compute, blank_vector(shape))
 
@@ -151,4 +166,4 @@ class GraphedPass:
         batch = with_wrong_labels(batch, len(self.net.get_output_embeddings().weight))
         losses, *_ = graph(TreeLayout(batch).vector(shape))
         self.kind.check(self.net, batch, losses[: len(batch.labels)])
-        self.is_checked = True
+        self.is_checked = graph.is_checked = True

@@ -11,7 +11,7 @@ from .._bases.fallback import with_cpu_fallback
 from .._bases.loading import device_name, has_native_bf16, leave_gpu, may_leave_gpu
 from .._bases.memory import free_memory, is_out_of_memory
 from .._bases.widening import compute_in_float32
-from .._compute.graphs import release_graphs
+from .._compute.graphs import release_graphs, with_memory_of_graphs
 from .._compute.memory import (
     ExampleSizes,
     ExampleTooLarge,
@@ -56,7 +56,7 @@ def fit(recipe: Any, net: Any, examples: Sequence[Any]) -> None:
     had_checkpointing = has_checkpointing(base)
     while True:
         try:
-            recipe._memory_budget = fitted_budget(recipe, net, examples)
+            recipe._memory_budget = with_memory_of_graphs(lambda: fitted_budget(recipe, net, examples))
             return
         except (ExampleTooLarge, RuntimeError) as error:
             if not (isinstance(error, ExampleTooLarge) or is_out_of_memory(error)) or not can_move(recipe, net):

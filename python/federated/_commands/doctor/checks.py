@@ -52,6 +52,8 @@ def outcomes_on(device: str) -> Iterator[Outcome]:
     for stored_type in stored_types:
         with using(device), tempfile.TemporaryDirectory(prefix="fed-doctor-") as folder, LOG.collecting() as failures:
             outcome = run_trial(Path(folder), stored_type)
+        if device == "cuda" and not outcome.has_graphs:
+            failures.append("the tiny model cannot be captured")
         yield replace(outcome, graph_failure=anonymous(failures[0])) if failures else outcome
 
 

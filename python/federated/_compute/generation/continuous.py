@@ -10,9 +10,10 @@ from typing import Any
 from torch import Tensor
 from transformers import DynamicCache, DynamicLayer, RepetitionPenaltyLogitsProcessor
 
+from ..graphs import MismatchError
 from .drafts import AnswerDraft
 from .padded import padded
-from .running import is_rounding, log_probabilities, may_regroup, running
+from .running import is_rounding, log_probabilities, running
 
 # These generation settings are applied here, or have no effect on greedy decoding. Any other one needs generate().
 KNOWN_SETTINGS = {
@@ -58,19 +59,14 @@ class ContinuousBatch[Cache](ABC):
     def trial_logits(self, sample: list[int], ids: list[int]) -> Iterator[Tensor]:
         """Yield the logits after `ids[:-1]` and then `ids`, beside another row. The ids begin with the sample."""
 
-    def passes_trial(self, sample: list[int]) -> bool:
-        """Try whether a row gets the logits of generate() when it is read in parts and behind another row."""
+    def check(self, sample: list[int]) -> None:
+        """Raise unless a row gets the logits of generate() when it is read in parts and behind another row."""
         options = {"max_new_tokens": 2, "min_new_tokens": 2, "output_logits": True, "return_dict_in_generate": True}
-        try:
-            if not (may_regroup(self.net) and has_plain_decoding(self.net)):
-                return False
-            with running(self.net):
-                expected = self.net.generate(**padded([sample * 2], self.net.device), do_sample=False, **options)
-            pairs = zip(expected.logits, self.trial_logits(sample, expected.sequences[0, :-1].tolist()), strict=True)
-            return all(is_rounding(logits[0], found, self.net.dtype) for logits, found in pairs)
-        except Exception:
-            # A model that does not pass its arguments on to its attention layers fails in its own way.
-            return False
+        with running(self.net):
+            expected = self.net.generate(**padded([sample * 2], self.net.device), do_sample=False, **options)
+        pairs = zip(expected.logits, self.trial_logits(sample, expected.sequences[0, :-1].tolist()), strict=True)
+        if not all(is_rounding(logits[0], found, self.net.dtype) for logits, found in pairs):
+            raise MismatchError("its logits differ from those of transformers")
 
     def advance(self) -> list[AnswerDraft]:
         """Admit the waiting rows that fit, take one step, and return the rows that have finished."""

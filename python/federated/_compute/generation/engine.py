@@ -8,12 +8,13 @@ from threading import Lock
 from typing import Any
 
 from ..._bases.memory import free_memory, is_out_of_memory
-from ..graphs import release_graphs
-from .continuous import ContinuousBatch
+from ..graphs import LOG, NO_MEMORY, describe_failure, release_graphs
+from .continuous import ContinuousBatch, has_plain_decoding
 from .cpu_batch import CpuBatch, shared_prefix
 from .drafts import AnswerDraft
 from .gpu_batch import GpuBatch
 from .padded import PaddedBatches
+from .running import may_regroup
 
 BATCHES: dict[str, type[CpuBatch | GpuBatch]] = {"cpu": CpuBatch, "cuda": GpuBatch}
 
@@ -30,8 +31,16 @@ class GenerationEngine:
 
     @cached_property
     def is_continuous(self) -> bool:
-        kind = BATCHES.get(self.net.device.type)
-        return kind is not None and kind(self.net).passes_trial(self.sample)
+        device, is_plain = self.net.device.type, False
+        try:
+            if is_plain := device in BATCHES and may_regroup(self.net) and has_plain_decoding(self.net):
+                BATCHES[device](self.net).check(self.sample)
+        except Exception as error:
+            # A model that does not pass its arguments on to its attention layers fails in its own way.
+            if is_plain and device == "cuda":
+                LOG.add(describe_failure(error))
+            return False
+        return is_plain
 
     def continuous_batch(self, prefix: list[int]) -> ContinuousBatch[Any]:
         """Return an empty batch for prompts that probably start with these tokens."""
@@ -44,11 +53,12 @@ class GenerationEngine:
         return batch
 
     def give_up_continuous(self, error: RuntimeError) -> None:
-        """Leave a device that is out of memory to padded batches, which can shrink and move to the CPU."""
-        if not is_out_of_memory(error):
+        """Leave a GPU that is out of memory to padded batches, which can shrink and move to the CPU."""
+        if self.net.device.type == "cpu" or not is_out_of_memory(error):
             raise error
         self.is_continuous, self.idle = False, []
         release_graphs()
+        LOG.add(NO_MEMORY)
 
     def generate(self, drafts: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
         """Yield each draft as soon as it is finished."""

@@ -17,7 +17,7 @@ import torch
 from torch import Tensor
 
 from ..._read.cells import Array
-from ..attention import Segments, by_token, own_attention
+from ..attention import Segments, by_token, has_flash_attention, own_attention
 from ..graphs import GraphCache, require_close
 from ..layout import padded_to
 from ..packing import logits_at
@@ -59,12 +59,14 @@ class DecodeInputs[T](NamedTuple):
 class DecodeShape(NamedTuple):
     length: int
     rows: int
+    # Attention reads so many of the first cells.
+    cells: int
 
     def split(self, vector: Tensor) -> DecodeInputs[Tensor]:
         segments = self.rows + 1
         return DecodeInputs(*vector.split([self.length] * 3 + [self.rows] + [segments + 1] * 2 + [segments]))
 
-    def vector(self, chunks: Sequence[Chunk], cache_size: int) -> Array:
+    def vector(self, chunks: Sequence[Chunk]) -> Array:
         """Return the inputs of a step. The chunks must be in the order of their regions."""
         fillers = self.length - sum(len(ids) for _, ids in chunks)
         places = [range(region.length, region.length + len(ids)) for region, ids in chunks]
@@ -76,7 +78,7 @@ class DecodeShape(NamedTuple):
             cells=[*range(fillers), *cells],
             lasts=padded_to([end - 1 for end in ends[1:]], self.rows, 0),
             query_offsets=padded_to([0, *ends], self.rows + 2, self.length),
-            key_offsets=padded_to([0, *starts], self.rows + 2, cache_size),
+            key_offsets=padded_to([0, *starts], self.rows + 2, self.cells),
             key_counts=padded_to([fillers, *(own.stop for own in places)], self.rows + 1, 0),
         )
         return np.concatenate(inputs, dtype=np.int64)
@@ -118,8 +120,8 @@ class FlatCache:
         """Read the chunks, and return the logits after each. They are valid until the next step."""
         count = sum(len(ids) for _, ids in chunks)
         length = next(length for length in STEP_LENGTHS if length >= count)
-        shape = DecodeShape(length, min(length, self.max_rows))
-        vector = shape.vector(chunks, self.cells)
+        shape = DecodeShape(length, min(length, self.max_rows), self.cells_to_read(chunks))
+        vector = shape.vector(chunks)
         with running(self.net):
             if (logits := self.replayed(shape, vector, len(chunks))) is None:
                 logits = self.computed(shape, vector)
@@ -127,17 +129,25 @@ class FlatCache:
             region.length += len(ids)
         return logits[: len(chunks)].float()
 
+    def cells_to_read(self, chunks: Sequence[Chunk]) -> int:
+        """Return all cells if each row reads only its own. With a mask, each reads all, so unused ones are costly."""
+        if has_flash_attention(self.net.device, self.net.dtype):
+            return self.cells
+        region, ids = chunks[-1]
+        return min(self.cells, 1 << (region.start + region.length + len(ids)).bit_length())
+
     def replayed(self, shape: DecodeShape, vector: Array, rows: int) -> Tensor | None:
         """Return the logits from a graph, or None if there is none. A step can be repeated without harm."""
         if not self.graphs.is_enabled or self.net.device.type != "cuda":
             return None
         with self.graphs.giving_up_on_failure():
-            if graph := self.graphs.get("decoding", shape):
+            if (graph := self.graphs.get("decoding", shape)) and graph.is_checked:
                 return graph(vector)[0]
-            graph = self.graphs.add("decoding", shape, partial(self.forward, shape), shape.vector([], self.cells))
+            graph = self.graphs.add("decoding", shape, partial(self.forward, shape), shape.vector([]))
             # The graph runs first, so that it cannot rely on keys that the ordinary computation has written.
             found, expected = graph(vector)[0], self.computed(shape, vector)
             require_close("logits", found[:rows], expected[:rows], ROUNDING[self.net.dtype.itemsize])
+            graph.is_checked = True
             return expected
         return None
 
@@ -147,7 +157,7 @@ class FlatCache:
     def forward(self, shape: DecodeShape, vector: Tensor) -> tuple[Tensor]:
         inputs = shape.split(vector)
         offsets = inputs.query_offsets.int(), inputs.key_offsets.int(), inputs.key_counts.int()
-        segments = Segments(*offsets, shape.length, self.cells)
+        segments = Segments(*offsets, shape.length, shape.cells)
 
         def attend(layer: Any, query: Tensor, key: Tensor, value: Tensor, **options: Any) -> Tensor:
             if options.get("sliding_window"):
@@ -158,7 +168,9 @@ class FlatCache:
             keys, values = self.layers[layer]
             keys.index_copy_(0, inputs.cells, new[0])
             values.index_copy_(0, inputs.cells, new[1])
-            return segments.attend(by_token(query), keys, values, options.get("scaling")).unsqueeze(0)
+            return segments.attend(
+                by_token(query), keys[: shape.cells], values[: shape.cells], options.get("scaling")
+            ).unsqueeze(0)
 
         tokens = {"input_ids": inputs.ids[None], "position_ids": inputs.positions[None]}
         with own_attention(self.net):

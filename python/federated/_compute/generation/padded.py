@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 import torch
@@ -12,6 +12,7 @@ from torch import Tensor
 
 from ..._bases.fallback import with_cpu_fallback
 from ..._bases.memory import is_out_of_memory
+from ..graphs import with_memory_of_graphs
 from .drafts import AnswerDraft
 from .running import LOCK, batch_limits, is_rounding, log_probabilities, may_regroup, running
 
@@ -116,10 +117,10 @@ class PaddedBatches:
     def complete(self, batch: Sequence[AnswerDraft]) -> Iterator[AnswerDraft]:
         """Answer a batch, in parts if it does not fit in the device's memory."""
         if len(batch) == 1:
-            yield from with_cpu_fallback(self.net.device.type, lambda: self.run([replace(batch[0])]), self.move_to_cpu)
+            yield from with_cpu_fallback(self.net.device.type, partial(self.attempt, batch), self.move_to_cpu)
             return
         try:
-            finished = self.run([replace(draft) for draft in batch])
+            finished = self.attempt(batch)
         except RuntimeError as error:
             if not is_out_of_memory(error):
                 raise
@@ -130,6 +131,10 @@ class PaddedBatches:
         self.max_tokens = len(batch) * (len(batch[-1].prompt) + longest_answer(batch)) // 2
         for part in self.batches(batch):
             yield from self.complete(part)
+
+    def attempt(self, batch: Sequence[AnswerDraft]) -> list[AnswerDraft]:
+        """Answer copies of the drafts, so that a failure leaves no tokens in them."""
+        return with_memory_of_graphs(lambda: self.run([replace(draft) for draft in batch]))
 
     def move_to_cpu(self) -> None:
         with LOCK:

@@ -12,6 +12,7 @@ from torch import Tensor
 
 from ..._bases.loading import device_memory, has_native_bf16
 from ..._bases.widening import HALF_TYPES, WideProducts
+from ..memory import cached_values
 
 # The limits of a batch on a CPU. A single row may have more tokens.
 BATCH_ROWS, BATCH_TOKENS = 16, 4096
@@ -40,18 +41,6 @@ def batch_limits(net: Any) -> tuple[int, int]:
     rows = max(1, min(GPU_BATCH_ROWS, int(room / 2 / row_bytes)))
     token_bytes = (cached_values(config, width) + ACTIVATIONS * width) * net.dtype.itemsize
     return rows, max(1, int((room - rows * row_bytes) / token_bytes))
-
-
-def cached_values(config: Any, width: int) -> int:
-    """Estimate the numbers that the keys and values of one token take in all layers."""
-
-    def setting(name: str, default: int) -> int:
-        value = getattr(config, name, None)
-        return value if isinstance(value, int) and value else default
-
-    heads = setting("num_attention_heads", 1)
-    key_width = setting("num_key_value_heads", heads) * setting("head_dim", width // heads)
-    return 2 * key_width * setting("num_hidden_layers", 1)
 
 
 def is_emulated(net: Any) -> bool:

@@ -10,11 +10,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 import torch
 
+from ..._compute.graphs import with_memory_of_graphs
 from ..._compute.packing import ScoredRow, logits_at
 from ..._util.progress import progress
 from ...recipes.chat.recipe import Chat, padded
@@ -44,7 +45,9 @@ def evaluating(net: Any, as_base: bool = False) -> Iterator[None]:
 
 def packed_tokens(recipe: Chat) -> int:
     """Return the tokens of a packed pass. A GPU takes hardly longer for a whole micro-batch."""
-    return max(BATCH_TOKENS, recipe.micro_batch_tokens)
+    budget = recipe._memory_budget
+    fitting = budget.tokens / (1 + budget.answer_cost) if budget.token_bytes else 0
+    return max(BATCH_TOKENS, int(min(fitting, recipe.micro_batch_tokens)))
 
 
 def scored_row(tokens: Sequence[int], places: Sequence[int]) -> ScoredRow:
@@ -119,7 +122,8 @@ class RecitalTest:
                 size = count_within(self.recipe._runner.packed_lengths(rows), packed_tokens(self.recipe))
                 size = size or max(1, BATCH_TOKENS // waiting[-1][1][-1])
                 batch, waiting[-size:] = waiting[-size:], []
-                losses = token_losses(self.recipe, net, [(sequences[key], own) for key, own in batch])
+                scored = [(sequences[key], own) for key, own in batch]
+                losses = with_memory_of_graphs(partial(token_losses, self.recipe, net, scored))
                 found.update(zip(((key, place) for key, own in batch for place in own), losses, strict=True))
                 advance(len(batch))
         return {probe: sum(found[id(probe.tokens), place] for place in own) for probe, own in places.items()}

@@ -282,7 +282,12 @@ class Chat(ChatEncoding):
         cap = LossCap(limit.MAX_NATS, tuple(self.encoder.stop_ids))
         if (graphed := self._runner.training(net, self._memory_budget, cap)) is None:
             return None
-        return lambda part, divisor: graphed.backward(self._token_batch(part), divisor)
+
+        def replay(part: Sequence[Any], divisor: float) -> torch.Tensor | None:
+            # A lack of memory may have turned checkpointing on since the round began.
+            return None if self._memory_budget.has_checkpointing else graphed.backward(self._token_batch(part), divisor)
+
+        return replay
 
     def _token_batch(self, examples: Sequence[Any]) -> TokenBatch:
         rows, firsts = list[Tokens](), list[int]()
