@@ -1,6 +1,6 @@
 """Simulates CUDA graphs. A replay repeats the captured operations on the same memory, and runs no Python of ours."""
 
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 
 import torch
 from torch import Tensor
@@ -47,8 +47,7 @@ def install_graphs(monkeypatch):
 
     monkeypatch.setattr(torch.cuda, "CUDAGraph", SimulatedGraph)
     monkeypatch.setattr(torch.cuda, "graph", capturing)
-    for name in ("Stream", "stream", "current_stream"):
-        monkeypatch.setattr(torch.cuda, name, nullcontext)
+    monkeypatch.setattr(torch.cuda, "Stream", object)
     monkeypatch.setattr(Tensor, "pin_memory", Tensor.clone)
     monkeypatch.setattr("federated._compute.attention.FLASH_CAPABILITY", (99, 0))
     monkeypatch.setattr("federated._compute.graphs.LOG.reasons", [])

@@ -76,8 +76,7 @@ class GraphPool:
         graph, self.stream = torch.cuda.CUDAGraph(), self.stream or torch.cuda.Stream()
         # A server's other threads may use the GPU meanwhile.
         recording = torch.cuda.graph(graph, self.handle, self.stream, capture_error_mode="thread_local")
-        # A capture that fails does not restore the stream.
-        with CAPTURE_LOCK, without_collection(), torch.cuda.stream(torch.cuda.current_stream()), recording:
+        with CAPTURE_LOCK, without_collection(), recording:
             if self.handle is None:
                 # All graphs divide this one block. Separate blocks would not fit the tensors of a longer sequence.
                 torch.empty(self.size, dtype=torch.uint8, device="cuda")

@@ -149,10 +149,13 @@ class TaskTest:
             list(answerer.answers(sample, tokens))
             return time.monotonic() - start
 
-        # A model's first batch also tries whether it can be batched. A GPU then captures graphs, for each version anew.
-        if self.recipe.device == "cpu":
+        # A model's first batch also tries whether it can be batched.
+        if self.recipe.device == "cuda":
+            # Each version repeats that trial, and captures graphs of its own.
+            warm_up = timed(1 + TIMED_TOKENS)
+        else:
+            warm_up = 0.0
             list(answerer.answers(dict(enumerate(encoded[:2])), 1))
-        warm_up = 0.0 if self.recipe.device == "cpu" else timed(1 + TIMED_TOKENS)
         reading = timed(1)
         step = max(0.0, timed(1 + TIMED_TOKENS) - reading) / TIMED_TOKENS
         steps = lengths.mean() * math.ceil(len(encoded) / batch_limits(net)[0])

@@ -157,10 +157,8 @@ def time_round(
     scale = examples / len(sample) if recipe.is_rowwise else growth * scale
     if recipe._has_graphs(net) and not recipe.privacy:
         found = time_gpu_pass(recipe, partial(train_epoch, recipe, net, one_epoch), data.trained, size)
-        first_seconds, seconds = (
-            first_seconds + found.first,
-            found.fixed + growth * found.epoch * config["local_epochs"],
-        )
+        first_seconds += found.first
+        seconds = found.fixed + growth * found.epoch * config["local_epochs"]
     else:
         seconds = scale * timed(recipe.train, net, task) * config["local_epochs"]
     if not recipe._site_context.masks:
