@@ -14,7 +14,7 @@ from .losses import LossCap
 from .memory import MemoryBudget, has_checkpointing, transformer_of
 from .packing import ScoredRow, UnpackableError, max_packed_length, packed_lengths, packed_logits
 from .precision import device_of
-from .step import Evaluation, GraphedPass, Training
+from .step import EvaluationStep, GraphedPass, TrainingStep
 
 
 class ModelRunner:
@@ -57,7 +57,7 @@ class ModelRunner:
         """Begin an evaluation with graphs, or return None if the model has none."""
         if not self.has_graphs(net):
             return None
-        return GraphedPass(net, self.graphs, Evaluation(), budget, self.can_pack)
+        return GraphedPass(net, self.graphs, EvaluationStep(), budget, self.can_pack)
 
     def training(self, net: Any, budget: MemoryBudget, cap: LossCap) -> GraphedPass | None:
         """Begin a round with graphs, or return None if the model has none."""
@@ -69,7 +69,7 @@ class ModelRunner:
                 self.gradients[key] = FlatGradient(trained)
         if not self.graphs.is_enabled:
             return None
-        return GraphedPass(net, self.graphs, Training(self.gradients[key], cap), budget, self.can_pack)
+        return GraphedPass(net, self.graphs, TrainingStep(self.gradients[key], cap), budget, self.can_pack)
 
 
 # The recipes of all tenants share a model, and with it its runner.

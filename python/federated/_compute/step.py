@@ -49,7 +49,7 @@ def fixed_logits(net: Any, inputs: StepInputs[Tensor]) -> Tensor:
 
 
 @dataclass(frozen=True)
-class Evaluation:
+class EvaluationStep:
     """Computes each token's loss, and whether its label is the likeliest token."""
 
     def fixed(self, net: Any, shape: StepShape, vector: Tensor) -> tuple[Tensor, ...]:
@@ -67,7 +67,7 @@ class Evaluation:
 
 
 @dataclass(frozen=True)
-class Training:
+class TrainingStep:
     """Computes each token's capped loss, and writes the gradient of their sum."""
 
     gradient: FlatGradient
@@ -116,7 +116,7 @@ class GraphedPass:
 
     net: Any
     cache: GraphCache
-    kind: Evaluation | Training
+    kind: EvaluationStep | TrainingStep
     budget: MemoryBudget
     can_pack: Callable[[Sequence[ScoredRow]], bool]
     is_checked: bool = False
@@ -141,7 +141,7 @@ class GraphedPass:
 
     def backward(self, batch: TokenBatch, divisor: float) -> Tensor | None:
         """Add the gradient of the batch's loss over `divisor` to the parameters, and return that loss, or None."""
-        assert isinstance(self.kind, Training), "an evaluation has no gradient"
+        assert isinstance(self.kind, TrainingStep), "an evaluation has no gradient"
         if (outputs := self.replay(batch)) is None:
             return None
         self.kind.gradient.accumulate(1 / divisor)

@@ -21,7 +21,6 @@ from .._read.split import ExampleArray, take
 from .._util.progress import progress
 from .._util.text import say, warn
 from .checkpoint import Checkpoint
-from .protocol import Replay
 
 # The share of a round's steps in which the learning rate rises. The optimizer starts anew in each round, and its first
 # steps are erratic.
@@ -35,6 +34,11 @@ EXACT_MEAN = {
     "dp_sigma": (),
     "buffer_size": (),
 }
+
+
+# It adds the gradient of a micro-batch's weighted losses over a divisor to the parameters, and returns their sum. It
+# returns None if the micro-batch needs an ordinary backward pass.
+type Replay = Callable[[Sequence[Any], float], torch.Tensor | None]
 
 
 class Objective(Protocol):

@@ -23,12 +23,8 @@ if TYPE_CHECKING:
     from .._workload.training import TrainingSpec
     from .clipping import Descent
     from .context import SiteContext
+    from .loop import Replay
     from .sums import Predictions
-
-
-# It adds the gradient of a micro-batch's weighted losses over a divisor to the parameters, and returns their sum. It
-# returns None if the micro-batch needs an ordinary backward pass.
-type Replay = Callable[[Sequence[Any], float], torch.Tensor | None]
 
 
 class Statistic(NamedTuple):

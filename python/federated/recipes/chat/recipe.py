@@ -51,9 +51,8 @@ from ..._workload.declared import read_declared
 from ..._workload.schema import check_kind, new_schema
 from ...errors import FederatedError
 from ..context import SiteContext
-from ..loop import batches, micro_batches, within_memory
+from ..loop import Replay, batches, micro_batches, within_memory
 from ..lora import resolve_targets
-from ..protocol import Replay
 from ..public import MAX_CORRECTED_TOKENS
 from ..recipe import Examples
 from .declared import DeclaredExampleMaker
