@@ -50,7 +50,9 @@ def by_token(states: Tensor) -> Tensor:
 
 
 def has_flash_attention(device: torch.device, dtype: torch.dtype) -> bool:
-    return device.type == "cuda" and dtype.itemsize == 2 and torch.cuda.get_device_capability() >= FLASH_CAPABILITY
+    if device.type != "cuda" or dtype.itemsize != 2:
+        return False
+    return bool(torch.cuda.get_device_capability() >= FLASH_CAPABILITY)
 
 
 @dataclass
