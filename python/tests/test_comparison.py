@@ -516,6 +516,32 @@ def test_an_overtrained_chat_model(
     assert rounds[total + 1 :] == [*range(1, 3 + progress().state["tuning_rounds"])]
 
 
+def test_a_comparison_is_not_reused_after_a_consent_to_expected_words(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    from chat_bases import TEMPLATES, chat_on, write_base
+
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    (file := tmp_path / "chats.csv").write_text("question,answer\n" + "".join(f"{n}?,today\n" for n in range(40)))
+    recipe, weights = chat_on(write_base(tmp_path / "base", TEMPLATES["turns"][0])), tmp_path / "joint.safetensors"
+    module_model(recipe.build()).save(weights)
+    site = saved_site("north", file=str(file), split_salt="salt", training=recipe.training, redact=True)
+    site.folder.comparison.mkdir()
+    (site.folder.comparison / "joint.safetensors").symlink_to(weights)
+    monkeypatch.setattr("federated._site.model.tune.installed", lambda _: {"training": recipe.training, "version": 2})
+    monkeypatch.setattr(LocalTraining, "download", lambda self: ({}, 2, 0))
+
+    def work(has_consent: bool) -> MemberTraining:
+        site.settings = replace(site.settings, learns_expected_words=has_consent)
+        local = LocalTraining(site)
+        local.data.read()
+        return MemberTraining(local, local.data.largest)
+
+    work(has_consent=False).save(tuning_rounds=3)
+    assert "tuning_rounds" in work(has_consent=False).state
+    assert "tuning_rounds" not in work(has_consent=True).state
+
+
 def points(seed: int, centre: float, rows: int) -> Any:
     x = torch.randn(rows, 30, generator=torch.Generator().manual_seed(seed)) + centre
     return torch.utils.data.TensorDataset(x, ((x * (-1) ** torch.arange(30)).sum(1) > 0).long())

@@ -158,6 +158,8 @@ class MemberTraining:
         if context.redacts:
             # Stored losses are comparable only under the same cap.
             inputs.append(MAX_NATS)
+        if context.redacts and context.learns_expected_words:
+            inputs.append("expected words")
         if context.freed_fields:
             inputs.append(sorted(context.freed_fields))
         if self.trainer.schedule:
