@@ -60,6 +60,11 @@ def write_format_3(folder: Folder, **changes: Any) -> None:
     write_json(folder.settings, values | changes)
 
 
+def write_format_4(folder: Folder) -> None:
+    """Rewrite a folder's settings as version 0.12.0 stored them."""
+    write_json(folder.settings, json.loads(folder.settings.read_text()) | {"format": 4})
+
+
 def snapshot(folder: Path) -> dict[Path, tuple[int, int]]:
     """Return what changes when any file in a folder is created, written or removed."""
     return {path: (path.stat().st_ino, path.stat().st_mtime_ns) for path in (folder, *folder.rglob("*"))}

@@ -9,9 +9,9 @@ from types import SimpleNamespace
 import pytest
 import torch
 from chat_bases import TEMPLATES, write_base
-from sites import saved_site, write_format_3
+from sites import saved_site, write_format_3, write_format_4
 from test_redaction import USUAL, examples_of, step
-from test_site_migration import CHAT
+from test_site_migration import CHAT, JSON_TASK, WITH_KIND
 from test_tenants import own_home  # noqa: F401 - a fixture
 from tickets import exchange, said, site_recipe
 
@@ -23,7 +23,7 @@ from federated._site.consent.changes import sharing_changes
 from federated._site.consent.offers import open_terms
 from federated._site.context import context_of
 from federated._site.joining.request import Approver, Request
-from federated._site.joining.terms import terms_of
+from federated._site.joining.terms import following_workload, terms_of
 from federated._site.site import Site
 from federated.recipes.context import rebind
 
@@ -168,12 +168,25 @@ def test_the_screen_states_both_shares(chat):
 
 
 @pytest.mark.parametrize("approver", Approver)
-def test_a_joined_site_learns_expected_words_only_after_a_deliberate_consent(approver):
-    folder = saved_site("north", training=CHAT, redact=True).folder
-    write_format_3(folder)
+@pytest.mark.parametrize(
+    ("training", "write_old_format"), [(CHAT, write_format_3), (JSON_TASK, write_format_3), (JSON_TASK, write_format_4)]
+)
+def test_a_joined_site_learns_expected_words_only_after_a_deliberate_consent(training, write_old_format, approver):
+    folder = saved_site("north", training=training, redact=True).folder
+    write_old_format(folder)
     before = Site(folder).settings
     assert not before.pending_changes and not context_of(before).learns_expected_words
     terms = terms_of(Site(folder), Request({}, {}, approver, settle=None, confirm=None))
     is_proposed = approver in (Approver.ACCEPT_CHANGES, Approver.DRY_RUN)
     assert context_of(terms).learns_expected_words == is_proposed == ("expects" in str(sharing_changes(before, terms)))
     assert "expects" in str(open_terms(before)) and "expects" not in str(open_terms(replace(before, redact=False)))
+
+
+@pytest.mark.parametrize("approver", [Approver.YES, Approver.ACCEPT_CHANGES])
+def test_a_site_with_labels_gets_the_offer_only_when_its_task_becomes_json(approver):
+    folder = saved_site("north", training=WITH_KIND, redact=True).folder
+    write_format_4(folder)
+    site, request = Site(folder), Request({}, {}, approver, settle=None, confirm=None)
+    assert "expects" not in str(open_terms(site.settings) + sharing_changes(site.settings, terms_of(site, request)))
+    terms = terms_of(following_workload(site, {"id": 1, "training": JSON_TASK}), request)
+    assert terms.learns_expected_words == (approver is Approver.ACCEPT_CHANGES) != ("expects" in str(open_terms(terms)))

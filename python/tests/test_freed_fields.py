@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from sites import settings_with
+from sites import settings_with, write_format_4
 from support.site import clinic  # noqa: F401 - fixture
 from test_declared import write
 from test_declared_values import base  # noqa: F401 - fixture
@@ -21,11 +21,13 @@ from federated._local.fed_simulate.consortium import Consortium
 from federated._site import runner
 from federated._site.consent import fields
 from federated._site.consent.changes import sharing_changes
+from federated._site.consent.offers import EXPECTED_WORDS
 from federated._site.context import context_of
 from federated._site.gate import Gate
 from federated._site.joining import questions
 from federated._site.options import apply_options
 from federated._site.settings import Bounds, read_settings, write_settings
+from federated._site.site import folder_of
 from federated.errors import FederatedError
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -140,6 +142,40 @@ def test_an_unattended_site_frees_a_field_only_by_name(clinic, started):
     taken_back = clinic.fed(*resume, "--answer=personal:a=b=yes")
     assert "drugs[]=no" in taken_back and "protects a=b again" in taken_back and "again from now on" not in said
     assert started[1:] == [{"drugs[]"}, set(), {"a=b"}, set()]
+
+
+def test_a_joined_site_learns_expected_values_only_after_accept_changes(clinic, started, monkeypatch):
+    check_consent_to_expected_values(clinic, clinic.invitation(), started, monkeypatch)
+
+
+def test_all_tenants_learn_expected_values_only_after_accept_changes(clinic, started, monkeypatch):
+    workload, code = clinic.admin._workload(clinic.name), clinic.folder / "code"
+    code.write_text(create_invitation(clinic.admin._way, workload, clinic.name, None, 2)["code"])
+    join = [clinic.api.url, clinic.file, f"--code-file={code}", "--by=ward"]
+    check_consent_to_expected_values(clinic, join, started, monkeypatch)
+
+
+def check_consent_to_expected_values(clinic, join, started, monkeypatch):
+    def run(data):
+        (learns,) = {one.recipe._site_context.learns_expected_words for one in data.members.values()}
+        started.append(learns)
+
+    def said_by(*arguments):
+        return " ".join(clinic.fed(*arguments).split())
+
+    monkeypatch.setattr(runner, "run", run)
+    clinic.home = folder_of(clinic.name)
+    resume, offer = ("join", "--resume", clinic.name), f"does not learn {EXPECTED_WORDS}"
+    assert offer not in said_by("join", *join, "--yes") + said_by("status") and started == [True]
+
+    write_format_4(clinic.home)
+    assert offer in said_by(*resume) and offer in said_by(*resume, "--yes")
+    assert f"would share more ({EXPECTED_WORDS})" in said_by(*resume, "--dry-run")
+    assert offer in (status := said_by("status")) and f"{clinic.name} --accept-changes" in status
+    assert started[1:] == [False, False]
+
+    assert offer not in said_by(*resume, "--accept-changes") + said_by(*resume) + said_by("status")
+    assert started[3:] == [True, True] and EXPECTED_WORDS in clinic.events("agreed")[-1]["changes"][0]
 
 
 def test_an_answer_about_a_field_waits_for_the_question_about_redaction(clinic, base, started, monkeypatch):

@@ -12,14 +12,14 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from sites import SETTINGS_OF_0_3_0, keep_only, saved_site, snapshot, write_format_3
+from sites import SETTINGS_OF_0_3_0, keep_only, saved_site, snapshot, write_format_3, write_format_4
 from support.site import clinic, joined  # noqa: F401 - fixtures
 
 from federated._site import migrate, runner
 from federated._site.budget import caps, ledger
 from federated._site.folder import read_json, root
 from federated._site.joining import proposal
-from federated._site.settings import Budget, Tenancy
+from federated._site.settings import RECORD_NOISE, Bounds, Budget, Tenancy
 from federated._site.site import Site, all_sites
 from federated._site.status import State
 
@@ -28,6 +28,7 @@ TEXT = {"recipe": "text", "recipe_revision": 3}
 CHAT = {"recipe": "chat", "recipe_revision": 2}
 DECLARED = {**CHAT, "options": {"inputs": ["note"], "target": "code"}}
 WITH_KIND = {**DECLARED, "answer": {"kind": "label", "keys": []}}
+JSON_TASK = {**DECLARED, "answer": {"kind": "json", "keys": []}}
 SUMS = {"summary": {"sum_slots": 9}, "share": ("counts",)}
 LABELS = {"summary": {"labels": {"yes": 9}}, "tenants": Tenancy("00", 5, "shop")}
 UNCORRECTED = {"agreed": ["counts", "metrics"]}
@@ -83,7 +84,7 @@ def contents():
 def test_a_site_waits_only_if_it_would_go_beyond_its_consent(values, stored, change):
     settings = Site(old_site(stored=stored, **values)).settings
     assert [change in line for line in settings.pending_changes] == ([True] if change else [])
-    assert not settings.closed_reason and formats() == {4}
+    assert not settings.closed_reason and formats() == {migrate.FORMAT}
 
 
 @pytest.mark.parametrize(
@@ -105,6 +106,46 @@ def test_a_site_with_the_present_rules_keeps_every_setting():
     assert Site(site.folder).settings == replace(site.settings, is_encoding_unchecked=True, learns_expected_words=False)
 
 
+@pytest.mark.parametrize(
+    ("values", "keeps_term", "is_offered"),
+    [
+        ({}, False, True),
+        ({"redact": None, "training": {**JSON_TASK, "options": {**DECLARED["options"], "redact": True}}}, False, True),
+        ({"tenants": Tenancy("00", 5, "shop")}, False, True),
+        ({"training": {**JSON_TASK, "privacy": {"epsilon": 3}}}, False, False),
+        ({"bounds": Bounds(require=(RECORD_NOISE,))}, False, False),
+        ({"validate_only": True}, False, False),
+        ({"training": WITH_KIND}, False, False),
+        ({"redact": False}, True, False),
+        ({"redact": None, "mask": True}, True, False),
+        ({"training": {**DECLARED, "answer": {"kind": "text"}}}, True, False),
+        ({"training": CHAT}, True, False),
+        ({"training": CHAT, "learns_expected_words": False}, False, True),
+    ],
+)
+def test_format_4_loses_only_the_expected_words_of_a_site_that_redacts_by_field(values, keeps_term, is_offered):
+    site = saved_site("north", **{"training": JSON_TASK, "redact": True, **values})
+    write_format_4(site.folder)
+    settings = Site(site.folder).settings
+    assert settings == replace(site.settings, learns_expected_words=keeps_term) and formats() == {migrate.FORMAT}
+    assert settings.could_learn_expected_words == is_offered
+
+
+def test_format_4_skips_the_steps_for_older_formats():
+    site = saved_site("north", training=TEXT, budget=Budget(session_epsilon=3), pending_changes=("it would send more",))
+    site.journal.record("left")
+    write_format_4(site.folder)
+    others = contents().keys()
+    assert Site(site.folder).settings == site.settings and contents().keys() == others
+
+
+def test_a_site_of_format_4_keeps_its_rule_while_its_folder_cannot_be_migrated():
+    folder = saved_site("north", training=JSON_TASK, redact=True).folder
+    write_format_4(folder)
+    with folder.lock():
+        assert not Site(folder).settings.learns_expected_words and formats() == {4}
+
+
 def test_implicit_values_become_explicit(tmp_path):
     site = saved_site("north", training=TEXT, file=str(tmp_path), redact=True)
     site.journal.record("agreed", told={"examples": 110, "left_out": 10})
@@ -112,8 +153,8 @@ def test_implicit_values_become_explicit(tmp_path):
     keep_only(site.folder, *SETTINGS_OF_0_3_0)
     assert Site(site.folder).status.state is State.LEFT
     expected = {"answers": {"documents": "no"}, "summary": {"examples": 110, "left_out": 10}, "timed_samples": 90}
-    expected |= {"format": 4, "compare": False, "merges_4bit": True, "always_redacted": False, "layout": {}}
-    assert read_json(site.folder.settings).items() >= expected.items()
+    expected |= {"compare": False, "merges_4bit": True, "always_redacted": False, "layout": {}}
+    assert read_json(site.folder.settings).items() >= expected.items() and formats() == {migrate.FORMAT}
     before = snapshot(root())
     all_sites()
     assert snapshot(root()) == before
@@ -135,7 +176,7 @@ def test_an_interrupted_migration_ends_as_an_undisturbed_one(monkeypatch):
     old_machine()
     all_sites()
     expected, replace_file = contents(), Path.replace
-    assert formats() == {4} and caps.limits(for_sessions=True) == {"row": {"": 3}}
+    assert formats() == {migrate.FORMAT} and caps.limits(for_sessions=True) == {"row": {"": 3}}
     assert ledger.session_path().read_text() == '{"steps": 1}\n{"cut off'
     for survived in range(4):
         old_machine()
@@ -172,7 +213,7 @@ def test_no_folder_changes_its_format_beside_a_running_site_of_an_earlier_releas
         assert formats() == {3} and sites["waiting"].settings.pending_changes
         assert caps.limit(sites["cap5"].settings) == 3
     all_sites()
-    assert formats() == {4}
+    assert formats() == {migrate.FORMAT}
 
 
 def test_a_folder_opens_on_a_full_disk(monkeypatch):

@@ -12,9 +12,9 @@ from archives import stored_versions, unpacked
 from packaging.version import Version
 from releases import FLOOR, NEW, released
 
-FORMAT = 4
+FORMAT = 5
 # The releases whose folders have an earlier format.
-OLDER_FORMATS = [version for version in stored_versions() if Version(version) < Version("0.12.0")]
+OLDER_FORMATS = [version for version in stored_versions() if Version(version) < Version("0.13.0")]
 # This command reads the settings of a site, and then fails because it has no tenants.
 CHEAPEST_COMMAND = ["status", "table-site", "--tenants"]
 
@@ -67,8 +67,17 @@ def test_a_killed_migration_ends_as_an_undisturbed_one(version):
         assert int(done.stdout.split()[-1]) >= 2 * len(archive.workloads)
 
 
-def test_a_release_of_the_previous_format_refuses_a_migrated_folder(migrated):
+@pytest.mark.releases("0.12.0")
+def test_only_sites_that_redact_by_field_lose_expected_words(migrated):
+    archive, old, new = migrated
+    for name in archive.workloads:
+        before, after = (json.loads(files[archive.home / f"{name}-site/settings.json"][0]) for files in (old, new))
+        assert after == before | {"format": FORMAT, "learns_expected_words": name != "orders"}, name
+    assert new.keys() == old.keys()
+
+
+def test_a_release_of_the_previous_format_refuses_a_migrated_folder(version, migrated):
     archive, *_ = migrated
     commands = [(name, ["join", "--resume", f"{name}-site", "--dry-run"]) for name in archive.workloads]
-    for refused in archive.attempt(released(FLOOR), *commands):
+    for refused in archive.attempt(released(max(FLOOR, version, key=Version)), *commands):
         assert refused.returncode == 1 and "written by a newer version of fed" in refused.words, refused.output

@@ -123,6 +123,14 @@ def test_a_site_goes_on_redacting_by_field(readings, screens):
     assert "would redact" not in screen and "needs new consent" not in readings["orders"].output
 
 
+@pytest.mark.releases("0.10.0", "0.12.0")
+def test_a_json_site_starts_without_expected_words_and_is_offered_them(archive, readings):
+    offer = "learn rare phrases and values that the model nearly expects"
+    assert offer in readings["orders"].output and "needs new consent" not in readings["orders"].output
+    assert offer in archive.run(NEW, ("orders", ["status", "orders-site"]))[0].words
+    assert (offer in readings["support"].output) == (not archive.since("0.12.0"))
+
+
 @pytest.mark.releases("0.4.0", FLOOR)
 def test_the_command_of_an_installed_service_starts_a_site(archive, readings):
     """A unit sets this variable, and runs `python -m federated.commands` as the tests do."""

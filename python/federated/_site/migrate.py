@@ -12,16 +12,17 @@ import json
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
+from .._workload.declaration import JSON, LABEL
 from .._workload.schema import parsed_schema
 from .._workload.training import Input, TrainingSpec
 from ..errors import FederatedError
 from .folder import Folder, joined_folders, read_json, root, write_file
 from .journal import Journal
 
-# Versions 0.3.0 and 0.4.0 wrote no format, and versions 0.5.0 to 0.11.0 wrote 2 or 3.
-FORMAT = 4
+# Versions 0.3.0 and 0.4.0 wrote no format, versions 0.5.0 to 0.11.0 wrote 2 or 3, and version 0.12.0 wrote 4.
+FORMAT = 5
 # The contents that a consent from before version 0.6.0 covers, as far as the site's other terms allow them.
 FIRST_CONTENTS = (
     *("weights", "hessian", "class_means", "word_counts", "samples", "steps", "settings", "training_metrics"),
@@ -38,6 +39,13 @@ OBSOLETE_CONSENTS = ("tenant_labels", "loss_sums", "paired_sums")
 TRAINED_SHARE = 0.9
 
 
+class OldFolder(NamedTuple):
+    """Holds the format that a folder has on disk, and its settings in the present format."""
+
+    stored_format: int
+    settings: dict[str, Any]
+
+
 def migrate_folders() -> None:
     """Migrate all folders of this user, because sites share ledgers, caps and opt-outs.
 
@@ -47,24 +55,25 @@ def migrate_folders() -> None:
         return
     with contextlib.suppress(OSError, ValueError), locked(root()):
         folders = old_folders()
-        store_session_caps(folders.values())
-        for folder in folders:
+        before_4 = {folder: old.settings for folder, old in folders.items() if old.stored_format < 4}
+        store_session_caps(before_4.values())
+        for folder in before_4:
             store_departure(folder)
         # A running site of an earlier release reads its neighbours too, and would decline its tasks if it could not.
         if not any(folder.is_running() for folder in folders):
-            for folder, settings in folders.items():
-                store(folder.settings, settings)
+            for folder, old in folders.items():
+                store(folder.settings, old.settings)
 
 
-def old_folders() -> dict[Folder, dict[str, Any]]:
+def old_folders() -> dict[Folder, OldFolder]:
     """Return the migrated settings of each folder that still has an earlier format."""
     found = {}
     for folder in joined_folders():
         # A damaged file is reported by the command that needs it.
         with contextlib.suppress(OSError, ValueError, TypeError, LookupError, AttributeError):
             stored = json.loads(folder.settings.read_text())
-            if stored.get("format", 1) < FORMAT:
-                found[folder] = migrated(stored, Journal(folder.journal))
+            if (stored_format := stored.get("format", 1)) < FORMAT:
+                found[folder] = OldFolder(stored_format, migrated(stored, Journal(folder.journal)))
     return found
 
 
@@ -117,12 +126,36 @@ def store_departure(folder: Folder) -> None:
 
 def migrated(stored: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
     """Return the content of a settings file in the present format. A present or newer one is returned as it is."""
-    if stored.get("format", 1) >= FORMAT:
-        return dict(stored)
+    values = dict(stored)
+    if values.get("format", 1) < 4:
+        values = to_format_4(values, journal)
+    if values["format"] < 5:
+        values = to_format_5(values)
+    return values
+
+
+def to_format_5(old: Mapping[str, Any]) -> dict[str, Any]:
+    """Turn off expected words at each site that redacts by field, because its consent screen did not name them."""
+    spec = TrainingSpec.parse(old.get("training"))
+    new = {**old, "format": 5}
+    # Version 0.12.0 stored the term for every new site, but applied it only to free text. It still has no effect on
+    # labels or with record-level privacy, but a workload's kind of answer and a site's requirements can change.
+    # A site that does not redact keeps the term, because it learns less with redaction than it has agreed to.
+    if has_redaction(old, spec) and (spec.answer or {}).get("kind") in (JSON, LABEL):
+        new["learns_expected_words"] = False
+    return new
+
+
+def has_redaction(old: Mapping[str, Any], spec: TrainingSpec) -> bool:
+    return bool(old.get("redact") or spec.options.get("redact"))
+
+
+def to_format_4(stored: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
+    """Convert the settings of versions 0.3.0 to 0.11.0."""
     old = with_implicit_values(stored, journal)
     spec = TrainingSpec.parse(old.get("training"))
     new = {key: value for key, value in old.items() if key not in OBSOLETE_KEYS}
-    new["format"] = FORMAT
+    new["format"] = 4
     new["pending_changes"] = list(pending_changes(old, spec))
     # A custom recipe may be a subclass of the chat recipe, which only its first reading shows.
     may_be_chat = spec.descriptor.generates_text or spec.is_custom
@@ -130,7 +163,7 @@ def migrated(stored: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
     # Up to version 0.11.0, the encoding of a file was guessed, and an answer overrode its byte order mark.
     new["is_encoding_unchecked"] = True
     # Up to version 0.11.0, redaction taught a word only if five persons had it after the same word.
-    new["learns_expected_words"] = not (old.get("redact") or spec.options.get("redact"))
+    new["learns_expected_words"] = not has_redaction(old, spec)
     new["agreed"] = [name for name in old["agreed"] if name not in OBSOLETE_CONSENTS]
     if spec.is_custom and "metrics" in old["agreed"] and "answer_scores" not in old["agreed"]:
         # A custom recipe could report these metrics before they were a content of their own.

@@ -17,7 +17,7 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 from .._evaluate.protection import Protection
 from .._use.unmerged import can_stay_unmerged
-from .._workload.declaration import JSON, LABEL
+from .._workload.declaration import LABEL
 from .._workload.schema import parsed_schema
 from .._workload.training import TrainingSpec
 from ..errors import FederatedError
@@ -145,7 +145,7 @@ class Settings(Baseline):
     redact: bool | None = option("--redact")
     # Whether each consent so far has included redaction.
     always_redacted: bool = True
-    # False if the site's consent covers only the phrases of five persons, and not the words that the model expects.
+    # False if the site's consent covers only what five persons have, and nothing rare that the model nearly expects.
     learns_expected_words: bool = True
     redact_tuning: bool = option("--redact-tuning", True)
     mask: bool | None = option("--mask")
@@ -258,10 +258,10 @@ class Settings(Baseline):
 
     @property
     def could_learn_expected_words(self) -> bool:
-        """Return whether only the lack of consent keeps expected words out of the site's free text."""
+        """Return whether only the lack of consent keeps expected words out of the site's free text or JSON."""
         task = self.spec.declaration
-        writes_text = task is None or task.kind not in (JSON, LABEL)
-        return writes_text and self.can_free_fields and not self.learns_expected_words
+        has_labels = task is not None and task.kind == LABEL
+        return not has_labels and self.can_free_fields and not self.learns_expected_words
 
     @property
     def freed_fields(self) -> list[str]:

@@ -16,7 +16,7 @@ from ..._workload.training import TrainingSpec
 from ...errors import FederatedError
 from ..dataset import Reading, is_query, query_connection
 from ..settings import Baseline, Settings, options_of
-from . import policy, wording
+from . import offers, policy, wording
 
 # By how much the share of left-out rows, or of a column's missing cells, may rise above that at the last consent.
 LEFT_OUT_RISE = 0.25
@@ -133,7 +133,7 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
     if saved.redacts and (freed := [path for path in now.freed_fields if path not in saved.freed_fields]):
         added.append(f"the rare values of {' and '.join(freed)}")
     if now.redacts and now.learns_expected_words and not saved.learns_expected_words:
-        added.append("frequent and copied words that the model nearly expects")
+        added.append(offers.EXPECTED_WORDS)
     if saved.requires_record_noise and not now.is_always_noisy:
         added.append("updates and figures without record-level noise")
     return ([f"it would share more ({', '.join(added)})"] if added else []) + epsilon_changes(saved, now)

@@ -7,6 +7,9 @@ from collections.abc import Iterator, Sequence
 from ..gate import not_agreed
 from ..settings import Settings
 
+# One term covers the phrases of free text, and the keys and values of JSON.
+EXPECTED_WORDS = "rare phrases and values that the model nearly expects"
+
 
 def open_terms(settings: Settings) -> list[str]:
     """Return what the site would also do, each beginning with a verb."""
@@ -14,7 +17,7 @@ def open_terms(settings: Settings) -> list[str]:
     if contents := not_agreed(settings):
         terms.append(f"send {', '.join(contents)}")
     if settings.could_learn_expected_words:
-        terms.append("learn frequent and copied words that the model nearly expects")
+        terms.append(f"learn {EXPECTED_WORDS}")
     return terms
 
 
