@@ -5,6 +5,7 @@ import re
 from random import Random
 
 from federated import recipes
+from federated._protect.free_text.phrases import without_labels
 from federated.recipes.context import rebind
 
 GAP = "\1"
@@ -24,12 +25,13 @@ class Steps:
         self.examples = self.recipe.examples(self.recipe.read_data(file, {}))
         self.note = self.examples.note
 
-    def draws(self, count):
-        """Yield each draw, and its answer with GAP for each character that has no loss."""
-        random = Random(0)
-        for stored in self.examples.trained * count:
-            talk = self.recipe._redactor.redrawn(self.recipe, stored, random)
-            ((ids, labels),) = self.recipe.sequences(talk)
+    def draws(self, count, is_expected=True):
+        """Yield each view, and its answer with GAP for each character that has no loss.
+
+        The model expects either all limited words, or none.
+        """
+        for talk in views_of(self.recipe, self.examples.trained * count, Random(0)):
+            ids, labels = sequence_of(self.recipe, talk, is_expected)
             pieces = self.recipe.tokenizer.convert_ids_to_tokens(list(ids))
             text = "".join(one if label >= 0 else GAP * len(one) for one, label in zip(pieces, labels, strict=True))
             # The tokenizer has one character for each byte.
@@ -38,6 +40,17 @@ class Steps:
             for character in answer:
                 learned += GAP if GAP in [next(flags) for _ in character.encode()] else character
             yield talk, learned
+
+
+def views_of(recipe, examples, random):
+    return [view for talk in examples for view in recipe._redactor.redrawn(recipe, talk, random)]
+
+
+def sequence_of(recipe, talk, is_expected):
+    (tokens,) = recipe.sequences(talk)
+    return (
+        tokens if is_expected else without_labels(tokens, (at for own in talk.limited for word in own for at in word))
+    )
 
 
 def fields_of(talk, learned):

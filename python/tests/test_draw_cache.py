@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 from chat_bases import TEMPLATES, chat_on, write_base
-from field_steps import Steps, name
+from field_steps import Steps, name, views_of
 from tickets import exchange, read, site_recipe
 
 from federated._bases import chat_template
@@ -53,7 +53,7 @@ def calls(owner, method):
 
 
 def epoch(recipe, examples, random):
-    drawn = [recipe._redactor.redrawn(recipe, talk, random) for talk in examples.trained]
+    drawn = views_of(recipe, examples.trained, random)
     drawn += [recipe._redactor.evaluated(recipe, talk) for talk in examples.held_out]
     return [(one.messages, one.tokens, one.limited, one.replacements) for one in drawn]
 

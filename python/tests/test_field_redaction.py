@@ -14,6 +14,7 @@ import pandas as pd
 import pytest
 import torch
 from chat_bases import TEMPLATES, write_base
+from field_steps import sequence_of, views_of
 from sites import settings_with
 
 from federated._bases import load_tokenizer
@@ -59,15 +60,14 @@ class Reader:
         self.note = "\n".join([*self.sheet.notes, self.examples.note])
 
     def draws(self, count=1):
-        random, redactor = Random(0), self.recipe._redactor
-        return [redactor.redrawn(self.recipe, talk, random) for talk in self.examples.trained for _ in range(count)]
+        return views_of(self.recipe, [talk for talk in self.examples.trained for _ in range(count)], Random(0))
 
-    def learned(self, talk):
-        ((_, labels),) = self.recipe.sequences(talk)
+    def learned(self, talk, is_expected=True):
+        _, labels = sequence_of(self.recipe, talk, is_expected)
         return self.recipe.tokenizer.decode([one for one in labels if one >= 0]).removesuffix(END).strip()
 
-    def all_learned(self, count=1):
-        return "\n".join(map(self.learned, self.draws(count)))
+    def all_learned(self, count=1, is_expected=True):
+        return "\n".join(self.learned(talk, is_expected) for talk in self.draws(count))
 
 
 @pytest.fixture
@@ -138,7 +138,7 @@ def test_a_value_needs_five_persons(read, persons, is_learned):
     ids = [row["patient_id"] for row in rows if row["note"] in trained][:persons]
     rows += [{**row, "patient_id": ids[n % persons]} for n, row in enumerate(visits({"finding": "syphilis"}, 20))]
     site = read(rows, group="patient_id")
-    assert ("syphilis" in site.all_learned(2)) == is_learned and "at least 5 persons" in site.note
+    assert ("syphilis" in site.all_learned(2, is_expected=False)) == is_learned and "at least 5 persons" in site.note
 
 
 @pytest.mark.parametrize(
@@ -238,11 +238,14 @@ def planted_rows(random):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_no_planted_secret_gets_a_loss(read, seed):
+def test_no_planted_secret_gets_a_loss_beyond_the_limit(read, seed):
     rows, secrets = planted_rows(Random(seed))
     site = read(rows, answers={"person": "who"})
-    learned = site.all_learned(2).casefold()
-    assert not [part for one in secrets for part in re.findall(r"\w{9,}|\d[\d.]{6,}", one) if part.lower() in learned]
+    # The first seven are copied, and get a surrogate even if the model expects them.
+    for planted, is_expected in ((secrets, False), (secrets[:7], True)):
+        learned = site.all_learned(2, is_expected).casefold()
+        parts = (part for one in planted for part in re.findall(r"\w{9,}|\d[\d.]{6,}", one))
+        assert not [part for part in parts if part.lower() in learned]
     for talk in site.draws():
         assert json.loads(talk[-1]["content"])["ok"] is True and site.learned(talk).startswith('{"items": [{"')
 
@@ -386,7 +389,7 @@ def test_an_input_that_identifies_persons_is_counted(read, column, kind):
     rows = [{**row, column: 4800000 + 7 * (n // 2)} for n, row in enumerate(visits({"v": "well"}, 80))]
     rows += [{**row, column: 4800539} for row in visits({"v": "harbour pilot"}, 14)]
     site = read(rows, inputs=[column, "note"], kind=kind)
-    assert "harbour" not in (learned := site.all_learned()) and "well" in learned
+    assert "harbour" not in (learned := site.all_learned(is_expected=False)) and "well" in learned
     private = read(rows, inputs=[column, "note"], kind=kind, epsilon=3)
     gaps.person_doubt(private.recipe, private.sheet, private.examples, has_epsilon=True)
     assert f'"{column}" repeats, up to 14 times' in "".join(private.sheet.warnings)

@@ -34,8 +34,8 @@ def read(base, tmp_path):
     return reader
 
 
-def all_learned(site, count=2):
-    return "\n".join(learned for _, learned in site.draws(count))
+def all_learned(site, count=2, is_expected=True):
+    return "\n".join(learned for _, learned in site.draws(count, is_expected))
 
 
 def lost_fields(site):
@@ -48,9 +48,9 @@ def schema_of(**properties):
 
 def test_the_keys_and_listed_values_of_a_schema_are_learned_and_shown(read):
     rows = [("It is Zirconite.", {"stone": "Zirconite", "other": "rarest"})] * 3 + [("None.", {"stone": "none"})] * 12
-    assert not re.search("Zirconite|other", all_learned(read(rows)))
+    assert not re.search("Zirconite|other", all_learned(read(rows), is_expected=False))
     site = read(rows, schema=schema_of(stone={"enum": ["Zirconite", "none", "unused"]}, other={"type": "string"}))
-    assert '"other":' in (learned := all_learned(site)) and "rarest" not in learned
+    assert '"other":' in (learned := all_learned(site, is_expected=False)) and "rarest" not in learned
     assert all(("Zirconite" in talk[0]["content"]) == ("Zirconite" in own) for talk, own in site.draws(1))
     assert "only because the schema lists them: Zirconite, other." in site.note
 
@@ -114,7 +114,8 @@ def test_a_freed_field_is_learned_as_it_is_except_for_personal_values(read):
     for talk, learned in site.draws(1):
         out = json.loads(talk.original[-1]["content"])
         assert f'["{out["drugs"][0]}"' in learned and out["drugs"][0] in talk[0]["content"]
-        assert not any(one in learned for one in (*hidden, out["patient"]))
+        assert not any(one in learned for one in (*hidden[:3], out["patient"]))
+    assert "uncopied" not in all_learned(site, is_expected=False)
     assert rows[5][1]["drugs"][0] not in all_learned(read(rows, schema=FREED["schema"]))
 
 

@@ -180,7 +180,7 @@ def test_that_one_person_has_a_value_gets_no_loss(base, tmp_path):
         {"note": f"Case {n}!", "out": {"risk": risk, "plan": "x"}}
         for n, risk in enumerate(["abuse", 7, ["abuse"], {"of": "abuse"}])
     ]
-    answers = [learned for _, learned in Steps(base, tmp_path, usual + rare).draws(1)]
+    answers = [learned for _, learned in Steps(base, tmp_path, usual + rare).draws(1, is_expected=False)]
     assert sum(f'"risk":{GAP * 2}' in one for one in answers) >= 3
     assert all(re.search(f'"risk":( false|{GAP * 2})', one) for one in answers)
     # Many persons have a text there, although no two have the same.
@@ -301,11 +301,12 @@ def real_losses(site, count):
 
 
 # Sites have agreed to what the rule learns. If it would learn any further value, they must agree again.
-REAL_LOSSES = {"redact": "9751d24c02f174f9", "epsilon": "193e951012ea0061"}
+REAL_LOSSES = {"redact": "20b7c9c90088a9cf", "frequent values only": "9751d24c02f174f9", "epsilon": "193e951012ea0061"}
 
 
 @pytest.mark.parametrize("protection", REAL_LOSSES)
 def test_the_same_real_values_get_a_loss(base, tmp_path, protection):
-    learned = real_losses(Steps(base, tmp_path, list(mixed_rows(Random(2))), protection), 2)
+    rows, has_limit = list(mixed_rows(Random(2))), protection != "frequent values only"
+    learned = real_losses(Steps(base, tmp_path, rows, protection, learns_expected_words=has_limit), 2)
     assert len(learned) > 100
     assert hashlib.sha256(json.dumps(sorted(learned)).encode()).hexdigest()[:16] == REAL_LOSSES[protection]

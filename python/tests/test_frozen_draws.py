@@ -9,6 +9,7 @@ from random import Random
 
 import pytest
 from chat_bases import TEMPLATES, write_base
+from field_steps import views_of
 from tickets import exchange
 
 from federated import recipes
@@ -48,7 +49,7 @@ def test_a_seed_draws_the_same_conversations(base, tmp_path, protection):
     recipe = recipes.recipe_of(recipes.with_privacy(training, 3, {}) if protection == "epsilon" else training, "salt")
     rebind(recipe, learns_expected_words=protection != "phrases only")
     examples = recipe.examples(recipe.read_data(file, {}))
-    drawn = [recipe._redactor.redrawn(recipe, talk, random) for talk in examples.trained]
+    drawn = views_of(recipe, examples.trained, random)
     texts = decoded_sequences(recipe, [*drawn, *examples.held_out])
     assert hashlib.sha256(json.dumps(texts).encode()).hexdigest()[:16] == DIGESTS[protection]
 
@@ -113,7 +114,8 @@ VISIT = {
 }
 VISIT_DIGESTS = {
     "none": "92b6a7dacaffcdd0",
-    "redact": "1b67cd49d652e15f",
+    "redact": "a7225155ad21b921",
+    "frequent values only": "1b67cd49d652e15f",
     "mask": "e5148e6994a779c9",
     "epsilon": "e5148e6994a779c9",
 }
@@ -130,12 +132,13 @@ def test_a_seed_draws_the_same_answers_under_a_schema(base, tmp_path, protection
             out |= {"patient": name} | ({"day": f"2024-03-{n + 1:02}"} if n % 5 else {})
             text = f"{name} ({name}@clinic.org) took {dose} mg of aspirin on {n + 1} March 2024."
             print(json.dumps({"text": text, "out": out}), file=stream)
-    options = {"mask": protection == "mask", "redact": protection in ("redact", "epsilon"), "schema": VISIT}
+    options = {"mask": protection == "mask", "redact": protection not in ("none", "mask"), "schema": VISIT}
     training = recipes.new_training("chat", inputs=["text"], target="out", **options)
     training |= {"base": {"name": str(base)}, "answer": {"kind": "json", "keys": []}}
     recipe = recipes.recipe_of(recipes.with_privacy(training, 3, {}) if protection == "epsilon" else training, "salt")
+    rebind(recipe, learns_expected_words=protection != "frequent values only")
     examples = recipe.examples(recipe.read_data(file, {}))
-    drawn = [recipe._redactor.redrawn(recipe, talk, random) for talk in examples.trained if protection != "none"]
+    drawn = views_of(recipe, examples.trained, random) if protection != "none" else []
     texts = [decoded_sequences(recipe, side) for side in (drawn or examples.trained, examples.held_out)]
     assert not examples.left_out
     assert hashlib.sha256(json.dumps(texts).encode()).hexdigest()[:16] == VISIT_DIGESTS[protection]

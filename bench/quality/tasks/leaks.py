@@ -7,10 +7,11 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache
-from itertools import cycle
+from itertools import cycle, zip_longest
 from typing import Any
 
 from federated._bases.loss_mask import IGNORED
+from federated._protect.free_text.phrases import without_labels
 from federated._read.split import HELD_OUT
 from federated._use.answerer import Answerer
 
@@ -158,9 +159,10 @@ def piece_of(tokenizer: Any, token: int) -> str:
 
 
 def learned_parts(recipe: Any, drawn: Any, parts: Sequence[str]) -> set[str]:
-    """Return the parts that a drawn example has with a loss on at least one of their tokens."""
+    """Return the parts that a drawn example has with an unlimited loss on at least one of their tokens."""
     found = set()
-    for ids, labels in recipe.sequences(drawn):
+    for tokens, limited in zip_longest(recipe.sequences(drawn), getattr(drawn, "limited", ()), fillvalue=()):
+        ids, labels = without_labels(tokens, (at for word in limited for at in word))
         pieces = [piece_of(recipe.tokenizer, token) for token in ids]
         has_loss = [label != IGNORED for piece, label in zip(pieces, labels, strict=True) for _ in piece]
         text = "".join(pieces)

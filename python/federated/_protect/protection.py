@@ -37,7 +37,11 @@ class ExampleProtection(ABC):
 
     @abstractmethod
     def draw(self, example: Example, random: Random, hidden: Collection[str]) -> Example:
-        """Return the view for one training step. `hidden` has the strings that a model has begun to memorise."""
+        """Return a view for a training step. `hidden` has the strings that a model has begun to memorise."""
+
+    def draws(self, example: Example, random: Random, hidden: Collection[str]) -> list[Example]:
+        """Return all views that one training step takes of an example."""
+        return [self.draw(example, random, hidden)]
 
     @abstractmethod
     def notes(self, trained: Sequence[Example], held_out: Sequence[Example]) -> Iterator[str]:

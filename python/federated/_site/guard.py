@@ -56,8 +56,8 @@ class RoundTest(RecitalTest):
         """Return the rare strings that get a loss. A memorised one stays under watch after it has been replaced."""
         if not (probes := self.strings(index)):
             return []
-        (drawn,) = self.recipe._redrawn([self.examples[index]])
-        text = "\0".join(part.text for part in self.finder.answers(drawn))
+        views = self.recipe._redrawn([self.examples[index]])
+        text = "\0".join(part.text for view in views for part in self.finder.answers(view))
         return [probe for probe in probes if probe.text in text or probe.text in self.recipe._redactor.hidden]
 
     def drawn(self, seed: object) -> list[int]:

@@ -145,7 +145,7 @@ class RecipeProtocol(ABC):
         """Return a new optimizer for one round on this many examples."""
 
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
-        """Return the examples as one step trains on them. Under record-level privacy, none depends on another."""
+        """Return the examples that one step trains on. Under record-level privacy, none depends on another."""
         return examples
 
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:

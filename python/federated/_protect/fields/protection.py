@@ -10,7 +10,7 @@ from random import Random
 from ..._bases.loss_mask import Encoder
 from ..._read.example import Example
 from ..._read.split import Examples
-from ..._workload.declaration import LABEL
+from ..._workload.declaration import JSON, LABEL
 from ..cache import DrawCache
 from ..detectors.identifiers import plain
 from ..free_text.phrases import MIN_SOURCES
@@ -20,7 +20,7 @@ from ..protection import ExampleProtection, Masking, sparing_codes
 from . import report
 from .row import estimated_bytes
 from .rule import FieldRule, RowRule
-from .views import FieldExample
+from .views import FieldExample, View
 
 
 class FieldMasking(ExampleProtection):
@@ -55,7 +55,9 @@ class FieldMasking(ExampleProtection):
 
     def draw(self, example: Example, random: Random, hidden: Collection[str]) -> Example:
         judged = self.judged(example, hidden)
-        view = judged.draw(random)
+        return self.encoded(example, judged, judged.draw(random))
+
+    def encoded(self, example: Example, judged: FieldExample, view: View) -> Example:
         if judged.needs_true_view and view is judged.true_view:
             return self.cache.memo(example).get("true view", view, lambda: view.encoded(self.encoder))
         return view.encoded(self.encoder)
@@ -88,12 +90,21 @@ class FieldRedaction(FieldMasking):
                 if isinstance(cell := cells.get(one.line), str):
                     ids[one.original[-2]["content"]].add(cell)
         originals, sources = [one.original for one in data.trained], text.origins.sources
-        self.field_rule = FieldRule(self.row_rule, text.substitution, originals, sources, ids, freed_fields)
+        # A site teaches only the labels that five persons have, so that a rare one in a model is another site's.
+        has_limit = text.learns_expected_words and self.row_rule.task.kind == JSON
+        self.field_rule = FieldRule(self.row_rule, text.substitution, originals, sources, ids, freed_fields, has_limit)
         self.text, self.unit = text, unit
 
     @property
     def text_rule(self) -> Redaction:
         return self.text
+
+    def draws(self, example: Example, random: Random, hidden: Collection[str]) -> list[Example]:
+        """Return both views. With one in each step, a model learns the keys and labels beside a rare name slowly."""
+        if not self.field_rule.has_limit:
+            return super().draws(example, random, hidden)
+        judged = self.judged(example, hidden)
+        return [self.encoded(example, judged, view) for view in judged.views(random)]
 
     def notes(self, trained: Sequence[Example], held_out: Sequence[Example]) -> Iterator[str]:
         rule, text, random = self.field_rule, self.text_rule, Random(0)
@@ -103,7 +114,8 @@ class FieldRedaction(FieldMasking):
         shares, learned, total = report.FieldShares(), 0, 0
         for one in trained[:SAMPLE]:
             views = (example := self.judged(one)).views(random)
-            shares.add(example, views, lambda _: True)
+            unlikely = {value for value in example.limited if not rule.is_expectable(example.row, value)}
+            shares.add(example, views, lambda _: True, unlikely)
             learned += label_count(views[-1].encoded(self.encoder).tokens or [])
             total += label_count(text.encode(views[-1].talk))
         # The screen of a site with tenants states this share for each of them.
@@ -112,5 +124,5 @@ class FieldRedaction(FieldMasking):
         yield from shares.notes(self.unit)
         yield from report.value_notes(rule.real_values.values(), {code for one in trained for code in one.freed_codes})
         yield from report.listed_notes(rule.schema_values)
-        yield from report.rule_notes(rule.task.kind == LABEL, bool(rule.task.schema), self.unit)
+        yield from report.rule_notes(rule.task.kind == LABEL, bool(rule.task.schema), self.unit, rule.has_limit)
         yield from script_warnings(text.caseless_scripts)

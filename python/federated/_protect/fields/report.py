@@ -33,6 +33,8 @@ class Fate(Enum):
 
     REAL = auto()
     MADE_UP = auto()
+    # The value is rare, and has a loss in the steps in which the model nearly expects it.
+    EXPECTED = auto()
     # The value has a loss, but may depend on a hidden number, does depend on a hidden part, or describes one.
     UNCERTAIN = auto()
     NO_EVIDENCE = auto()
@@ -46,8 +48,14 @@ class Fate(Enum):
     ONLY = auto()
 
 
+LEARNED = (Fate.REAL, Fate.MADE_UP, Fate.EXPECTED)
 GUESSED = (Fate.UNCERTAIN, Fate.NO_EVIDENCE, Fate.NO_SUBJECT)
-SHARE_NAMES = {Fate.REAL: "real", Fate.MADE_UP: "made up", **dict.fromkeys(GUESSED, "uncertain")}
+SHARE_NAMES = {
+    Fate.REAL: "real",
+    Fate.MADE_UP: "made up",
+    Fate.EXPECTED: "if expected",
+    **dict.fromkeys(GUESSED, "uncertain"),
+}
 SHOW_TERMS = (
     "A term such as a shop or a drug stays visible with --keep TEXT, or if a JSON answer copies it into a field that"
     ' the schema marks with "x-personal": false and the site frees.'
@@ -86,21 +94,24 @@ CAUSES = {
 }
 
 
-def fate_of(value: Scalar, example: FieldExample, views: Sequence[View]) -> Fate:
-    """Judge a key or value by itself. A placeholder teaches the model no value."""
+def fate_of(value: Scalar, example: FieldExample, views: Sequence[View], unlikely: Collection[Scalar]) -> Fate:
+    """Judge a key or value by itself. A placeholder teaches the model no value, nor does a loss above the limit."""
+    if value in unlikely:
+        return Fate.RARE
     if value in example.real:
+        learned = Fate.EXPECTED if value in example.limited else Fate.REAL
         if value in example.judged.copied:
-            return Fate.REAL
+            return learned
         if example.describes_hidden(value):
             return Fate.NO_SUBJECT
-        return Fate.UNCERTAIN if example.hides_number else Fate.REAL
+        return Fate.UNCERTAIN if example.hides_number else learned
     if value in example.replaced:
         if any(value in view.learned for view in views):
             return Fate.MADE_UP
         return Fate.SECRET if value in example.row.secret else Fate.NO_SURROGATE
     if value in example.row.secret or value in example.judged.secrets:
         return Fate.SECRET
-    if value not in example.judged.allowed:
+    if value not in example.judged.allowed or value in example.judged.limited:
         return Fate.RARE
     return Fate.CODE if example.teaches_placeholders else Fate.SECRET
 
@@ -114,15 +125,25 @@ class FieldShares:
         # The uncopied values of each field, and how many of those that count as real stand beside a hidden part.
         self.observations, self.exposed = defaultdict[str, list[Observation]](list), Counter[str]()
 
-    def add(self, example: FieldExample, views: Sequence[View], is_known: Callable[[Scalar], bool]) -> None:
+    def add(
+        self,
+        example: FieldExample,
+        views: Sequence[View],
+        is_known: Callable[[Scalar], bool],
+        unlikely: Collection[Scalar] = (),
+    ) -> None:
         keys = {one.steps: one for one in example.row.scalars if one.is_key}
         uncopied = defaultdict[str, set[str]](set)
         for value in example.row.values:
             own = [keys[steps] for end in range(len(value.steps)) if (steps := value.steps[: end + 1]) in keys]
-            has_keys = all(any(key in view.learned for view in views) for key in own)
+            has_keys = all(key not in unlikely and any(key in view.learned for view in views) for key in own)
             # A rare key may be a person's name, so no path with one is shown.
-            name = name_of(value) if all(key in example.real and is_known(key) for key in own) else RARE_KEYS
-            self.fates[name][fate := fate_of(value, example, views) if has_keys else Fate.RARE_KEY] += 1
+            is_named = all(key in example.real and key not in example.limited and is_known(key) for key in own)
+            name = name_of(value) if is_named else RARE_KEYS
+            fate = fate_of(value, example, views, unlikely) if has_keys else Fate.RARE_KEY
+            if fate in LEARNED and any(key in example.limited for key in own):
+                fate = Fate.EXPECTED
+            self.fates[name][fate] += 1
             if fate in SHARE_NAMES:
                 self.taught[name].add(value.folded)
             if fate in (Fate.REAL, *GUESSED) and value not in example.judged.copied:
@@ -165,7 +186,7 @@ class FieldShares:
             if loss := losses.get(name):
                 measured = f"predictable in {loss.after:.0%} of the rows instead of {loss.before:.0%}"
                 lost[Fate.NO_EVIDENCE, False].append(f"{shown} ({measured})")
-            is_low = total >= MIN_SOURCES and fates[Fate.REAL] + fates[Fate.MADE_UP] < LOW_SHARE * total
+            is_low = total >= MIN_SOURCES and learned_count(fates) < LOW_SHARE * total
             if is_low and causes and causes[0] is not Fate.NO_EVIDENCE:
                 lost[causes[0], bool(fates[Fate.ONLY] or beside)].append(shown)
         for (cause, has_one_answer), names in lost.items():
@@ -173,6 +194,10 @@ class FieldShares:
             effect = " The model would always give their empty or commonest answer." if has_one_answer else ""
             reason = CAUSES[cause].format(least=MIN_SOURCES, unit=unit)
             yield coded(NoteCode.LOST_FIELDS, f"{start} {short_list(names, limit=MAX_FIELDS)}.{effect} {reason}")
+
+
+def learned_count(fates: Counter[Fate]) -> int:
+    return sum(fates[fate] for fate in LEARNED)
 
 
 def name_of(scalar: Scalar) -> str:
@@ -186,7 +211,7 @@ def shares_text(fates: Counter[Fate]) -> str:
     parts = Counter[str]()
     for fate in (fate for fate in Fate if fates[fate]):
         parts[SHARE_NAMES.get(fate, "lost")] += fates[fate]
-    learned = percent((fates[Fate.REAL] + fates[Fate.MADE_UP]) / fates.total())
+    learned = percent(learned_count(fates) / fates.total())
     if len(parts) == 1:
         return learned if "lost" in parts else f"{learned} ({next(iter(parts))})"
     return f"{learned} ({', '.join(f'{percent(count / fates.total())} {name}' for name, count in parts.items())})"
@@ -239,13 +264,20 @@ def is_about_shares(line: str) -> bool:
     return line.startswith((SHARES, LOST, UNCERTAIN))
 
 
-def rule_notes(is_label: bool, has_schema: bool, unit: str) -> Iterator[str]:
+def rule_notes(is_label: bool, has_schema: bool, unit: str, has_limit: bool) -> Iterator[str]:
     pronoun = "it" if is_label else "them"
-    condition = f"only if at least {MIN_SOURCES} {unit} have {pronoun}"
+    condition = f"{'' if has_limit else 'only '}if at least {MIN_SOURCES} {unit} have {pronoun}"
     if has_schema:
         condition += f", or the schema lists {pronoun}"
     if is_label:
         yield f"A label is learned {condition}."
+    elif has_limit:
+        yield (
+            "A rare name, number or date that the input contains is replaced by a made-up one in both, which teaches"
+            f" the model to copy it. Other keys and values are learned {condition}, or in a step in which the model"
+            " nearly expects them. A row with both kinds has two views. The example shows one, so it can leave out a"
+            " value that is learned."
+        )
     else:
         yield (
             "A rare value that the input contains is replaced by a made-up one in both, which teaches the model to copy"
@@ -258,9 +290,10 @@ def rule_notes(is_label: bool, has_schema: bool, unit: str) -> Iterator[str]:
         "Contact details, account numbers, dates of birth, credentials and IDs are never learned as they are, if fed"
         " recognises them."
     )
+    guessable = ", and so can one that is easy to guess" if has_limit else ""
     yield (
-        f"{WARNING}redaction is no guarantee. Any other value that {MIN_SOURCES} {unit} have can reach other sites."
-        " In a session with record-level privacy, noise replaces this rule."
+        f"{WARNING}redaction is no guarantee. Any other value that {MIN_SOURCES} {unit} have can reach other"
+        f" sites{guessable}. In a session with record-level privacy, noise replaces this rule."
     )
 
 

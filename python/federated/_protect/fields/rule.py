@@ -24,6 +24,7 @@ from ..masking import identifiers
 from ..public import PublicAnswers
 from ..values import DIGIT
 from .copying import CopyingFields
+from .expected import can_be_limited, items_of, key_parts, units_of, value_parts
 from .optional import OptionalKeys, objects_of
 from .row import FieldRow
 from .scalars import Scalar
@@ -81,6 +82,7 @@ class RowRule:
             lexicon=self.lexicon,
             spans=merged(span for span in spans if not any(span.start in at and span.end <= at.stop for at in visible)),
             real=real,
+            limited=self.limited_places(row, real & judged.limited),
             replaced=replaced,
             independent=independent,
             open_objects=self.open_objects(row, replaced, real - independent),
@@ -126,6 +128,9 @@ class RowRule:
     def rare_spans(self, row: FieldRow, judged: RowJudgement, secret: list[Span]) -> list[Span]:
         return []
 
+    def limited_places(self, row: FieldRow, scalars: Collection[Scalar]) -> dict[Scalar, list[range]]:
+        return {}
+
     def kept_words(self, value: str) -> set[str]:
         return set()
 
@@ -158,9 +163,11 @@ class FieldRule(RowRule):
         sources: Sources,
         ids: Mapping[str, Collection[str]],
         freed_fields: Collection[str],
+        has_limit: bool,
     ) -> None:
         super().__init__(rule.task, rule.detector, rule.public, rule.lexicon, rule.cache, substitution.names)
         self.substitution, self.ids, self.freed_fields = substitution, ids, freed_fields
+        self.has_limit = has_limit
         self.keep = set(map(plain, self.detector.keep))
         open_hashes, secret_hashes, texts = [], [], []
         spellings, listed, self.copying = dict[int, Scalar](), dict[int, Scalar](), CopyingFields()
@@ -170,6 +177,7 @@ class FieldRule(RowRule):
             secret = row.secret | by_id
             others = [one for one in row.scalars if one not in secret]
             own = {*map(identity, others), *(hash(one.folded) for one in others), *type_facts(row).values()}
+            own.update(item_identity(one, item) for one in others for item in items_of(one))
             open_hashes.append(array("q", own.union(map(path_identity, others))))
             marked = (hash((one.folded, "marked")) for one in row.marked | by_id if one.is_distinct)
             secret_hashes.append(array("q", {*marked, *(hash(one.folded) for one in secret if one.is_distinct)}))
@@ -186,7 +194,9 @@ class FieldRule(RowRule):
         self.phrases = FrequentPhrases(set(substitution.frequent) - id_words, texts, sources)
         usual = [one for key, one in spellings.items() if key in self.frequent]
         self.copying.settle({one.folded for one in (*usual, *listed.values())}, (text for text, _ in texts))
-        self.open_paths = optional.open_paths(lambda key: identity(key) in self.frequent, self.copying.fields)
+        self.open_paths = optional.open_paths(
+            lambda key: has_limit or identity(key) in self.frequent, self.copying.fields
+        )
         # The screen lists the frequent values, and the keys and values that only the schema frees.
         self.real_values = {one.folded: one.text for one in usual if not self.is_shared_secret(one)}
         rare = (one for key, one in listed.items() if key not in self.frequent)
@@ -219,7 +229,21 @@ class FieldRule(RowRule):
         copied |= {one for one in row.contained if not one.is_key and one.field in self.copying.fields}
         freed = self.freed(row, copied - secrets, allowed - secrets)
         codes = row.codes_of(allowed | freed) - row.codes_of(secrets)
-        return RowJudgement(allowed | freed, exempt | freed, copied, codes, frozenset(secrets))
+        rare = set(row.scalars) - allowed - freed - secrets if self.has_limit else ()
+        limited = frozenset(one for one in rare if can_be_limited(one, one in copied))
+        return RowJudgement(allowed | freed | limited, exempt | freed, copied, codes, frozenset(secrets), limited)
+
+    def limited_places(self, row: FieldRow, scalars: Collection[Scalar]) -> dict[Scalar, list[range]]:
+        in_input = set(units_of(row.input)) if scalars else set()
+
+        def parts_of(scalar: Scalar) -> list[range]:
+            if scalar.is_key:
+                return key_parts(row.at(scalar.place))
+            return value_parts(
+                row.at(scalar.place), in_input, lambda item: item_identity(scalar, item) in self.frequent
+            )
+
+        return {one: parts_of(one) for one in scalars}
 
     def freed(self, row: FieldRow, copied: set[Scalar], allowed: set[Scalar]) -> set[Scalar]:
         """Return the copied values of the freed fields, except those that overlap a personal value of the row."""
@@ -245,14 +269,28 @@ class FieldRule(RowRule):
         spared = words_in(" ".join(text for one in judged.exempt for text in row.spellings(one)))
         # A freed field does not make a possible date of birth public.
         public = words_in(" ".join(one.text for one in row.listed & judged.exempt))
-        spans = rare_spans(row, self.substitution, secret)
+        spans = rare_spans(row, self.substitution, secret, words_in(" ".join(one.text for one in judged.limited)))
         return [one for one in spans if words_in(row.at(place_of(one))) - (public if one.kind == "DATE" else spared)]
+
+    def is_expectable(self, row: FieldRow, scalar: Scalar) -> bool:
+        """Return whether a model can come to expect a rare value, because the input or five persons have its words.
+
+        Ordinary words are enough for a key, whose words each have a limit of their own.
+        """
+        known = (set(units_of(row.input)), self.substitution.frequent, self.lexicon.ordinary if scalar.is_key else ())
+        items = (item for item in items_of(scalar) if item_identity(scalar, item) not in self.frequent)
+        words = (unit for item in items for unit in units_of(item) if unit[0].isalnum())
+        return all(any(word in own for own in known) for word in words)
 
     def kept_words(self, value: str) -> set[str]:
         return self.phrases.kept_words(value)
 
     def choices(self, row: FieldRow, changes_numbers: bool) -> set[Scalar]:
-        return self.copying.choices_in(row, changes_numbers)
+        # In a field that does not copy, the input may have a rare value by chance.
+        by_chance = {
+            one for one in row.values if one.field not in self.copying.fields and not self.is_frequent(row, one)
+        }
+        return self.copying.choices_in(row, changes_numbers) | (by_chance if self.has_limit else set())
 
     def open_objects(self, row: FieldRow, replaced: Collection[Scalar], dependent: Collection[Scalar]) -> set[Steps]:
         return {steps for steps in objects_of(row) if path_of(steps) in self.open_paths}
@@ -272,6 +310,10 @@ def changes_numbers(row: FieldRow, replaced: Collection[Scalar]) -> bool:
 
 def identity(scalar: Scalar) -> int:
     return hash((scalar.is_key, scalar.field.casefold(), scalar.folded))
+
+
+def item_identity(scalar: Scalar, item: str) -> int:
+    return hash((scalar.is_key, scalar.field.casefold(), "item", item.casefold()))
 
 
 def path_identity(scalar: Scalar) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Set
 
 from ..._read.example import Example
 from ..._read.markup import without_markup
@@ -65,15 +65,17 @@ def own_name_spans(row: FieldRow, names: re.Pattern[str] | None, keep: Collectio
     return [Span(*name.span(), "NAME") for name in names.finditer(searchable(row.text, keep))] if names else []
 
 
-def rare_spans(row: FieldRow, site: Substitution, identifiers: Iterable[Span]) -> Iterator[Span]:
-    """Yield the rare names, numbers and possible dates of birth, and the rare words that the answer copies."""
+def rare_spans(row: FieldRow, site: Substitution, identifiers: Iterable[Span], spared: Set[str]) -> Iterator[Span]:
+    """Yield the rare names, numbers and possible dates of birth, and the rare words that the answer copies.
+
+    An ordinary word among `spared` stays.
+    """
     # An agent's name or another secret word may be the first half of a rare full name, so it stays in the search.
     skipped = (span[:2] for span in identifiers if span.kind not in ("NAME", "PRIVATE"))
     rest = blanked(row.input + row.text[len(row.input) :], skipped)
     question, answer = rest[: len(row.input)], rest[row.answer.start :]
     talk = Example(0, [{"role": "user", "content": question}, {"role": "assistant", "content": answer}])
-    texts = site.texts(talk)
-    rare = site.rare_words(talk, texts, possible_names(row.task, row.messages))
+    texts, rare = site.search(talk, possible_names(row.task, row.messages), spared)
     hidden, searched = rare.prompted | rare.names | rare.codes, texts.without_values
     for text, offset in ((question, 0), (answer, row.answer.start)):
         dates = FULL_DATES.finditer(texts.whole[text]) if rare.dates else ()

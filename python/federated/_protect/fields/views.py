@@ -1,4 +1,4 @@
-"""Writes the two views of a row, from which a step takes one. Input and answer are always changed alike.
+"""Writes the two views of a row, of which a step takes one or both. Input and answer are always changed alike.
 
 The true view hides secrets and rare names visibly, so that no value becomes false. The copy view gives rare copied
 values surrogates. Any uncopied value may depend on those, so it has a loss only in the true view.
@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from random import Random
 from typing import NamedTuple
 
@@ -42,6 +42,8 @@ class RowJudgement(NamedTuple):
     codes: set[str]
     # These are hidden whole, whatever the detectors find in them.
     secrets: frozenset[Scalar] = frozenset()
+    # These are allowed although they are rare, and get a loss only while the model nearly expects them.
+    limited: frozenset[Scalar] = frozenset()
 
 
 class View(NamedTuple):
@@ -50,22 +52,27 @@ class View(NamedTuple):
     talk: Example
     learned: Collection[Scalar]
     excluded: list[range]
+    # Each of these places has a loss only while it is within the limit.
+    limited: list[range]
 
     def encoded(self, encoder: Encoder) -> Example:
         """Return the row with its tokens, which have no label at the excluded places."""
         answer = self.talk[-1]["content"]
 
-        def places_in(text: str) -> list[range]:
+        def moved(places: list[range], text: str) -> list[range]:
             # A template can trim the answer and add to it. If the tokenizer has changed it, no place is certain.
             if answer.strip() not in text:
                 return [range(len(text))]
             shift = text.index(answer.strip()) - answer.index(answer.strip())
-            return [range(max(0, one.start + shift), min(len(text), one.stop + shift)) for one in self.excluded]
+            return [range(max(0, one.start + shift), min(len(text), one.stop + shift)) for one in places]
 
         sequences, (speller, _) = encoder.sequences(self.talk.messages), readers_of(encoder)
+        limited = []
+        if self.limited:
+            limited = [speller.words_at(one, partial(moved, self.limited)) for one in sequences]
         if self.excluded:
-            sequences = [speller.without_loss(one, places_in) for one in sequences]
-        return replace(self.talk, tokens=sequences)
+            sequences = [speller.without_loss(one, partial(moved, self.excluded)) for one in sequences]
+        return replace(self.talk, tokens=sequences, limited=limited)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,6 +87,8 @@ class FieldExample:
     # These get a loss as they are in the true view. Most keys and the independent values do so in the copy view too.
     real: set[Scalar]
     independent: set[Scalar]
+    # The real ones that are rare, with the places in them that each have one limit.
+    limited: dict[Scalar, list[range]]
     # These get a surrogate, which keeps the given words.
     replaced: dict[Scalar, set[str]]
     # The true view may teach that these values, lists and objects are present, and of which type they are.
@@ -219,14 +228,24 @@ class FieldExample:
             places[one] = range(len(answer), len(answer) + len(text))
             answer, done = answer + text, one.place.stop
         answer += row.text[done:]
-        excluded = list(revealing_places(answer, places, learned, present, open_objects))
+        revealing = partial(revealing_places, answer, places, present=present, open_objects=open_objects)
+        excluded, limited = list(revealing(learned)), self.limited_places(places, learned)
+        if limited:
+            # The punctuation that only a rare value calls for reveals that the row has one.
+            limited += set(revealing([one for one in learned if one not in self.limited])).difference(excluded)
         for one in (one for one in row.scalars if one not in learned):
             # Its quotes are all that an empty string has.
             margin = 0 if places[one] else len(one.quote)
             excluded.append(range(places[one].start - margin, places[one].stop + margin))
         question = row.task.prompt([edited(row.text, cell, edits) for cell in row.cells.values()])[-1]
         messages = [*row.system, question, {**row.messages[-1], "content": answer}]
-        return View(row.messages.protected(messages, replacements=frozenset(edits.values())), learned, excluded)
+        talk = row.messages.protected(messages, replacements=frozenset(edits.values()))
+        return View(talk, learned, excluded, sorted(limited, key=lambda place: place.start))
+
+    def limited_places(self, places: Mapping[Scalar, range], learned: Collection[Scalar]) -> list[range]:
+        """Return the limited places in an answer that has its keys and values at `places`."""
+        starts = {one: places[one].start for one in self.limited if one in learned}
+        return [range(start + at.start, start + at.stop) for one, start in starts.items() for at in self.limited[one]]
 
 
 def same_size_placeholder(text: str) -> str:

@@ -123,10 +123,24 @@ class Speller:
                 yield SpelledAnswer(start, *self.spell(ids))
             start += len(ids)
 
+    def words_at(self, tokens: Tokens, places_in: Callable[[str], Iterable[range]]) -> list[range]:
+        """Return the positions of the tokens at each of the ascending places in an answer."""
+        return joined_words(one.positions(place) for one in self.answers(tokens) for place in places_in(one.text))
+
     def without_loss(self, tokens: Tokens, places_in: Callable[[str], Iterable[range]]) -> Tokens:
         """Remove the label of each token that overlaps one of the places in its answer."""
         excluded = (at for one in self.answers(tokens) for place in places_in(one.text) for at in one.positions(place))
         return without_labels(tokens, excluded)
+
+
+def joined_words(words: Iterable[Sequence[int]]) -> list[range]:
+    """Return the range of each word's positions. Words that share a token become one."""
+    found: list[range] = []
+    for positions in filter(None, words):
+        shares_token = found and positions[0] < found[-1].stop
+        start = found.pop().start if shares_token else positions[0]
+        found.append(range(start, positions[-1] + 1))
+    return found
 
 
 def without_labels(tokens: Tokens, positions: Iterable[int]) -> Tokens:

@@ -30,7 +30,7 @@ from .authors import name_pattern
 from .copies import SYSTEM_ROLES, shared_lengths
 from .inputs import name_warnings, possible_names
 from .names import WORDS, NameFinder, caseless_scripts, is_caseless
-from .phrases import MIN_SOURCES, Phrase, Sources, Speller, frequent, phrases, without_labels
+from .phrases import MIN_SOURCES, Phrase, Sources, Speller, frequent, joined_words, phrases, without_labels
 from .surrogates import Lexicon, RareWords, Rewriter, Substitution, Texts, compound_key, searchable, texts_of, words_of
 
 # The share of learned tokens is measured on at most this many conversations. They are in the order of a hash.
@@ -266,13 +266,8 @@ def input_words(talk: Example) -> dict[str, int]:
 
 
 def joined(words: Iterable[Word], *losses: WordFate) -> list[range]:
-    """Return the positions of the words that have one of these losses. Words that share a token become one."""
-    found: list[range] = []
-    for positions in (word.positions for word in words if word.loss in losses and word.positions):
-        shares_token = found and positions[0] < found[-1].stop
-        start = found.pop().start if shares_token else positions[0]
-        found.append(range(start, positions[-1] + 1))
-    return found
+    """Return the positions of the words that have one of these losses."""
+    return joined_words(word.positions for word in words if word.loss in losses)
 
 
 def token_losses(words: Iterable[Word]) -> Iterable[WordFate]:

@@ -224,7 +224,7 @@ class Chat(ChatEncoding):
         return [one.key if isinstance(one, Example) else one for one in examples]
 
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
-        return [self._redactor.redrawn(self, talk, SystemRandom()) for talk in examples]
+        return [view for talk in examples for view in self._redactor.redrawn(self, talk, SystemRandom())]
 
     def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
         return within_memory(self, net, task.data.held_out, lambda: self._answer_metrics(net, task.data.held_out))
@@ -264,7 +264,8 @@ class Chat(ChatEncoding):
 
     def show(self, example: Any) -> str:
         if self._redactor.drops_rare_phrases or self._spec.declaration:
-            example = self._redactor.redrawn(self, example, Random(0))
+            # A row's first view has its true values, and its last one the surrogates.
+            example = self._redactor.redrawn(self, example, Random(0))[-1]
         return "\n".join(map(one_line, self.shown_lines(example)))
 
     def _try_packing(self, net: Any) -> None:

@@ -48,7 +48,8 @@ class LearnedWords:
         counts, draws = defaultdict[str, Counter[str]](Counter), min(SAMPLE, MAX_REPEATS * len(examples))
         (speller, _), has_fields = readers_of(recipe.encoder), recipe._spec.declaration is not None
         for seed, talk in enumerate(islice(cycle(examples.trained), draws)):
-            sequences = recipe._redactor.redrawn(recipe, talk, Random(seed)).tokens or ()
+            views = recipe._redactor.redrawn(recipe, talk, Random(seed))
+            sequences = [tokens for view in views for tokens in view.tokens or ()]
             for key, word in {one for tokens in sequences for one in learned_words(speller, tokens, has_fields)}:
                 counts[key][word] += 1
         return cls(counts, draws, len(examples))

@@ -118,17 +118,19 @@ class Redactor:
             return talk
         return self.protection_of(recipe, talk).evaluated(talk)
 
-    def redrawn(self, recipe: ChatEncoding, talk: Sequence[Message], random: Random) -> Sequence[Message]:
-        """Return a stored example as one step trains on it."""
+    def redrawn(self, recipe: ChatEncoding, talk: Sequence[Message], random: Random) -> Sequence[Sequence[Message]]:
+        """Return the views of a stored example on which one step trains."""
         if not isinstance(talk, Example) or talk.protection is None:
-            return talk
-        drawn = self.protection_of(recipe, talk).draw(talk, random, self.hidden)
-        if not drawn.tokens and drawn == talk:
-            return drawn
-        # A surrogate can have a few more tokens than the one whose length was checked.
-        end = None if math.isinf(recipe.context_length) else int(recipe.context_length)
-        sequences = drawn.tokens or recipe.encode(drawn.messages)
-        return replace(drawn, tokens=[Tokens(ids[:end], labels[:end]) for ids, labels in sequences])
+            return [talk]
+        views = self.protection_of(recipe, talk).draws(talk, random, self.hidden)
+        return [view if not view.tokens and view == talk else with_tokens(recipe, view) for view in views]
+
+
+def with_tokens(recipe: ChatEncoding, drawn: Example) -> Example:
+    # A surrogate can have a few more tokens than the one whose length was checked.
+    end = None if math.isinf(recipe.context_length) else int(recipe.context_length)
+    sequences = drawn.tokens or recipe.encode(drawn.messages)
+    return replace(drawn, tokens=[Tokens(ids[:end], labels[:end]) for ids, labels in sequences])
 
 
 def is_by_field(recipe: ChatEncoding, example: Example) -> bool:
