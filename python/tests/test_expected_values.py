@@ -10,6 +10,10 @@ from chat_bases import TEMPLATES, write_base
 from field_steps import GAP, Steps, name
 
 SYMPTOMS = ("cough", "fever", "rash", "pain", "nausea")
+USUAL = [
+    {"note": f"Case {n}: {one} on the left side, in this view.", "out": {"signs": one}}
+    for n, one in enumerate(SYMPTOMS * 9)
+]
 
 
 @pytest.fixture(scope="module")
@@ -22,11 +26,7 @@ def read(base, tmp_path):
     """Return a site with usual rows, and three rows that have the given note and answer."""
 
     def reader(note, answer, **options):
-        usual = [
-            {"note": f"Case {n}: {one} on the left side, in this view.", "out": {"signs": one}}
-            for n, one in enumerate(SYMPTOMS * 9)
-        ]
-        return Steps(base, tmp_path, usual + [{"note": f"{note}{'!' * n}", "out": answer} for n in range(3)], **options)
+        return Steps(base, tmp_path, USUAL + [{"note": f"{note}{'!' * n}", "out": answer} for n in range(3)], **options)
 
     return reader
 
@@ -90,10 +90,48 @@ def test_a_rare_key_is_limited_and_not_named_on_the_screen(read):
         ("Nothing.", {"signs": "ward7@clinic.org"}, "clinic"),
         ("Nothing.", {"password": "left side"}, "left"),
         ("Nothing.", {"signs": "赵钱"}, "赵"),
+        ("Seen on 14 March 2024.", {"signs": "visit on 14 March 2024"}, "14"),
+        ("Weighs 83.7 kg.", {"signs": "83.7 kilograms"}, "83.7"),
+        ("We saw Ms Kowalska.", {"kowalska_role": "none"}, "kowalska"),
+        ("We saw Frau Müller.", {"signs": "mueller"}, "mueller"),
+        ("We saw José Núñez.", {"signs": "jose nunez"}, "nunez"),
+        ("Nothing.", {"x7k2q9": "none"}, "7"),
+        ("Nothing.", {"signs": ";;;"}, ";"),
     ],
 )
 def test_names_secrets_and_copied_numbers_get_no_loss_even_if_expected(read, note, answer, secret):
     assert secret not in "".join(learned_of(read(note, answer), is_expected=True))
+
+
+def with_item(item):
+    pairs = [*((item, one) for one in SYMPTOMS), *((one, item) for one in SYMPTOMS)]
+    return USUAL + [{"note": f"Says {' and '.join(pair)}.", "out": {"signs": ", ".join(pair)}} for pair in pairs]
+
+
+def test_the_screen_lists_a_frequent_item(base, tmp_path):
+    site = Steps(base, tmp_path, with_item("bluebird"))
+    assert all("bluebird" in learned for learned in learned_of(site, is_expected=False))
+    assert "learned as they are: bluebird, cough," in site.note
+
+
+def test_a_password_stays_secret_as_an_item(base, tmp_path):
+    logins = [{"note": f"Login {n}.", "out": {"password": "bluebird"}} for n in range(10)]
+    site = Steps(base, tmp_path, logins + with_item("bluebird"))
+    assert not any("bluebird" in learned for _, learned in site.draws(1)) and "bluebird" not in site.note
+
+
+def test_a_joined_list_is_never_taught_beside_other_numbers(base, tmp_path):
+    random, rows, taught = Random(0), [], 0
+    for _ in range(40):
+        tested, levels = random.sample(SYMPTOMS, 3), random.sample(range(1111, 9999), 3)
+        high = ", ".join(one for one, level in zip(tested, levels, strict=True) if level > 5000)
+        note = f"Tested {', '.join(tested)}. Results {', '.join(f'{one} mg' for one in levels)}."
+        rows += [{"note": note, "out": {"high": high, "levels": levels}}] if "," in high else []
+    for talk, learned in Steps(base, tmp_path, rows).draws(2):
+        if json.loads(talk[-1]["content"])["high"] in learned:
+            assert talk[0] == talk.original[0]
+            taught += 1
+    assert taught
 
 
 def test_a_step_takes_both_views_and_only_the_true_one_teaches_a_rare_judgement(base, tmp_path):

@@ -8,7 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection
+from difflib import get_close_matches
+from unicodedata import normalize
 
+from ..detectors.identifiers import plain
 from ..free_text.names import is_caseless
 from ..values import DIGIT
 from .scalars import Scalar
@@ -17,23 +20,40 @@ from .surrogates import CLASS_OF
 # A date or a time is one unit, because each of its numbers would be within the limit. The parts of a key are several.
 UNIT = re.compile(r"\d+(?:[^\w\s]\d+)*|[^\W\d_]+|_+|[^\w\s]+")
 ITEM = re.compile(r"[^,;\s](?:[^,;]|[,;](?=\d))*")
+# A name of five letters may differ in one.
+MIN_SIMILARITY = 0.8
 
 
 def units_of(text: str) -> list[str]:
     return UNIT.findall(text.casefold())
 
 
-def can_be_limited(scalar: Scalar, is_copied: bool) -> bool:
+def can_be_limited(scalar: Scalar, is_copied: bool, in_input: Collection[str]) -> bool:
     """Return whether a rare key or value may stay real, provided that no name or secret touches it."""
     units = units_of(scalar.text)
-    # Without capitals nothing marks a name. A copied number or date may identify a person, so it needs a surrogate.
-    is_quantity = DIGIT.search(scalar.text) or not CLASS_OF.keys().isdisjoint(units)
-    return not any(map(is_caseless, units)) and not (is_copied and is_quantity)
+    # Without capitals nothing marks a name.
+    if not items_of(scalar) or any(map(is_caseless, units)):
+        return False
+    numbers = [unit for unit in units if DIGIT.search(unit)]
+    # A number or date from the input may identify a person. A key would give each part of a code its own limit.
+    if numbers and (is_copied or scalar.is_key or any(number in in_input for number in numbers)):
+        return False
+    return not is_copied or CLASS_OF.keys().isdisjoint(units)
 
 
-def items_of(scalar: Scalar) -> list[str]:
+def unusual_words(text: str, ordinary: Collection[str]) -> set[str]:
+    """Return the words that are not ordinary, without accents."""
+    return {plain(normalize("NFKD", unit)) for unit in units_of(text) if unit.isalpha() and unit not in ordinary}
+
+
+def respells(words: Collection[str], names: Collection[str]) -> bool:
+    """Return whether a word is one of the names in another spelling, as "mueller" is."""
+    return any(get_close_matches(word, names, n=1, cutoff=MIN_SIMILARITY) for word in words)
+
+
+def items_of(scalar: Scalar) -> list[Scalar]:
     """Return the items of a list that is joined in one string. Any other value is its own single item."""
-    return [item.strip() for item in ITEM.findall(scalar.text)]
+    return [scalar._replace(text=item.strip()) for item in ITEM.findall(scalar.text)]
 
 
 def key_parts(spelled: str) -> list[range]:

@@ -99,7 +99,7 @@ def fate_of(value: Scalar, example: FieldExample, views: Sequence[View], unlikel
     if value in unlikely:
         return Fate.RARE
     if value in example.real:
-        learned = Fate.EXPECTED if value in example.limited else Fate.REAL
+        learned = Fate.EXPECTED if example.limited.get(value) else Fate.REAL
         if value in example.judged.copied:
             return learned
         if example.describes_hidden(value):

@@ -24,7 +24,7 @@ from ..masking import identifiers
 from ..public import PublicAnswers
 from ..values import DIGIT
 from .copying import CopyingFields
-from .expected import can_be_limited, items_of, key_parts, units_of, value_parts
+from .expected import can_be_limited, items_of, key_parts, respells, units_of, unusual_words, value_parts
 from .optional import OptionalKeys, objects_of
 from .row import FieldRow
 from .scalars import Scalar
@@ -72,8 +72,10 @@ class RowRule:
                 spans += secret_spans(row, one, is_copied=False)
         covered = Coverage(row, spans)
         real = {one for one in judged.allowed if not covered.touches(one.place)}
+        real -= self.respelled(row, real & judged.limited, spans)
         replaced = self.with_kept_words(row, judged.copied - real, covered, Coverage(row, secret))
-        independent = self.independent(row, real & judged.copied, replaced, spans)
+        # Frequencies cannot show whether a rare value was chosen for a replaced one.
+        independent = self.independent(row, (real & judged.copied) - judged.limited, replaced, spans)
         # A quantity comes back into view only now, so that it has gained no loss.
         visible = [place for one in quantities for place in row.places(one)]
         return FieldExample(
@@ -89,6 +91,12 @@ class RowRule:
             present={steps for steps, fact in type_facts(row).items() if self.may_teach(fact)},
             teaches_placeholders=self.teaches_placeholders,
         )
+
+    def respelled(self, row: FieldRow, scalars: Collection[Scalar], spans: list[Span]) -> set[Scalar]:
+        """Return those of the keys and values that have a hidden word in another spelling."""
+        ordinary = self.lexicon.ordinary
+        names = unusual_words(" ".join(row.at(place_of(one)) for one in spans), ordinary) if scalars else ()
+        return {one for one in scalars if names and respells(unusual_words(one.text, ordinary), names)}
 
     def quantities(self, row: FieldRow, hidden: Collection[str]) -> set[Scalar]:
         """Return the copied values that the schema types as numbers, and that nothing marks as secrets."""
@@ -171,13 +179,15 @@ class FieldRule(RowRule):
         self.keep = set(map(plain, self.detector.keep))
         open_hashes, secret_hashes, texts = [], [], []
         spellings, listed, self.copying = dict[int, Scalar](), dict[int, Scalar](), CopyingFields()
-        optional = OptionalKeys()
+        optional, items = OptionalKeys(), dict[int, Scalar]()
         for row in map(self.row_of, talks):
             by_id = self.with_ids(row)
             secret = row.secret | by_id
             others = [one for one in row.scalars if one not in secret]
             own = {*map(identity, others), *(hash(one.folded) for one in others), *type_facts(row).values()}
-            own.update(item_identity(one, item) for one in others for item in items_of(one))
+            own_items = {item_identity(item): item for one in others if has_limit for item in items_of(one)}
+            own.update(own_items)
+            items |= {key: item for key, item in own_items.items() if not item.is_key and not item.is_literal}
             open_hashes.append(array("q", own.union(map(path_identity, others))))
             marked = (hash((one.folded, "marked")) for one in row.marked | by_id if one.is_distinct)
             secret_hashes.append(array("q", {*marked, *(hash(one.folded) for one in secret if one.is_distinct)}))
@@ -197,8 +207,9 @@ class FieldRule(RowRule):
         self.open_paths = optional.open_paths(
             lambda key: has_limit or identity(key) in self.frequent, self.copying.fields
         )
-        # The screen lists the frequent values, and the keys and values that only the schema frees.
-        self.real_values = {one.folded: one.text for one in usual if not self.is_shared_secret(one)}
+        # The screen lists the frequent values and items, and the keys and values that only the schema frees.
+        shown = [*(item for key, item in items.items() if key in self.frequent), *usual]
+        self.real_values = {one.folded: one.text for one in shown if not self.is_shared_secret(one)}
         rare = (one for key, one in listed.items() if key not in self.frequent)
         self.schema_values = {one.text for one in rare if not self.is_shared_secret(one)}
 
@@ -229,9 +240,16 @@ class FieldRule(RowRule):
         copied |= {one for one in row.contained if not one.is_key and one.field in self.copying.fields}
         freed = self.freed(row, copied - secrets, allowed - secrets)
         codes = row.codes_of(allowed | freed) - row.codes_of(secrets)
-        rare = set(row.scalars) - allowed - freed - secrets if self.has_limit else ()
-        limited = frozenset(one for one in rare if can_be_limited(one, one in copied))
+        limited = self.limited(row, set(row.scalars) - allowed - freed - secrets, copied)
         return RowJudgement(allowed | freed | limited, exempt | freed, copied, codes, frozenset(secrets), limited)
+
+    def limited(self, row: FieldRow, rare: Collection[Scalar], copied: Collection[Scalar]) -> frozenset[Scalar]:
+        """Return those of the rare keys and values that may stay real under the limit."""
+        if not self.has_limit or not rare:
+            return frozenset()
+        in_input = set(units_of(row.input))
+        harmless = (one for one in rare if not any(map(self.is_shared_secret, items_of(one))))
+        return frozenset(one for one in harmless if can_be_limited(one, one in copied, in_input))
 
     def limited_places(self, row: FieldRow, scalars: Collection[Scalar]) -> dict[Scalar, list[range]]:
         in_input = set(units_of(row.input)) if scalars else set()
@@ -240,7 +258,7 @@ class FieldRule(RowRule):
             if scalar.is_key:
                 return key_parts(row.at(scalar.place))
             return value_parts(
-                row.at(scalar.place), in_input, lambda item: item_identity(scalar, item) in self.frequent
+                row.at(scalar.place), in_input, lambda item: item_identity(scalar._replace(text=item)) in self.frequent
             )
 
         return {one: parts_of(one) for one in scalars}
@@ -278,19 +296,15 @@ class FieldRule(RowRule):
         Ordinary words are enough for a key, whose words each have a limit of their own.
         """
         known = (set(units_of(row.input)), self.substitution.frequent, self.lexicon.ordinary if scalar.is_key else ())
-        items = (item for item in items_of(scalar) if item_identity(scalar, item) not in self.frequent)
-        words = (unit for item in items for unit in units_of(item) if unit[0].isalnum())
+        items = (item for item in items_of(scalar) if item_identity(item) not in self.frequent)
+        words = (unit for item in items for unit in units_of(item.text) if unit[0].isalnum())
         return all(any(word in own for own in known) for word in words)
 
     def kept_words(self, value: str) -> set[str]:
         return self.phrases.kept_words(value)
 
     def choices(self, row: FieldRow, changes_numbers: bool) -> set[Scalar]:
-        # In a field that does not copy, the input may have a rare value by chance.
-        by_chance = {
-            one for one in row.values if one.field not in self.copying.fields and not self.is_frequent(row, one)
-        }
-        return self.copying.choices_in(row, changes_numbers) | (by_chance if self.has_limit else set())
+        return self.copying.choices_in(row, changes_numbers)
 
     def open_objects(self, row: FieldRow, replaced: Collection[Scalar], dependent: Collection[Scalar]) -> set[Steps]:
         return {steps for steps in objects_of(row) if path_of(steps) in self.open_paths}
@@ -312,8 +326,8 @@ def identity(scalar: Scalar) -> int:
     return hash((scalar.is_key, scalar.field.casefold(), scalar.folded))
 
 
-def item_identity(scalar: Scalar, item: str) -> int:
-    return hash((scalar.is_key, scalar.field.casefold(), "item", item.casefold()))
+def item_identity(item: Scalar) -> int:
+    return hash(("item", identity(item)))
 
 
 def path_identity(scalar: Scalar) -> int:
