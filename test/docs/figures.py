@@ -93,9 +93,9 @@ QUOTES: dict[str, dict[str, list[Figure]]] = {
             intents("federated"),
             quality("public-chat", "real queries, seed 1", "epsilon 8"),
         ],
-        "with a schema | [{}% exact](../bench/tasks.md#real-files-and-redaction) | {}% |": [
-            Figure("tasks.md", "tasks-files", (f"135M, {row}",), "exact match", 0)
-            for row in ("unredacted", "redacted with a schema")
+        "#redact) | [{}% exact](../bench/tasks.md#redaction-by-field), at one small site | {}% |": [
+            Figure("tasks.md", "json-rules", (f"lists: {row}",), "exact answers", 0)
+            for row in ("not redacted", "redacted")
         ],
         "public examples | [{}% exact](../bench/tasks.md#with-epsilon), at larger sites | {}% |": [
             private(f"extraction: {row}") for row in ("unprotected", "correction with epsilon 8")

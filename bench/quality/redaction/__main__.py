@@ -8,7 +8,7 @@ from typing import Any
 
 from quality.options import common_parser, start_run
 from quality.redaction.probing import answerer_of, load_net, probes, test_answers
-from quality.redaction.report import ARMS, Arm, write_report
+from quality.redaction.report import Arm, arms_of, write_report
 from quality.redaction.shares import token_shares
 from quality.redaction.tasks import TASKS, Task
 from quality.redaction.training import BASE, train
@@ -19,9 +19,10 @@ from quality.stored import claimed, log, store
 def measure(task: Task, arm: Arm, side: int, is_quick: bool) -> dict[str, Any]:
     secrets = secrets_of(task)[:: 10 if is_quick else 1]
     with tempfile.TemporaryDirectory() as folder:
-        export = Path(folder, "model")
-        found, examples = train(task, secrets, side, arm.redacts, 1 if is_quick else arm.epochs, export)
-        answerer = answerer_of(export, task)
+        found, examples = train(task, secrets, side, arm._replace(epochs=1) if is_quick else arm, Path(folder))
+        if arm.sessions > 1:
+            found["first probes"] = probes(answerer_of(Path(folder, "1"), task), task, secrets, side)
+        answerer = answerer_of(Path(folder, str(arm.sessions)), task)
         if arm.redacts and side == 0:
             found["shares"] = token_shares(examples, load_net(BASE), answerer.net)
         return {**found, "probes": probes(answerer, task, secrets, side), "answers": test_answers(answerer, task)}
@@ -34,7 +35,8 @@ def main() -> int:
     given = start_run(parser)
     (folder := given.results / ("redaction-quick" if given.quick else "redaction")).mkdir(exist_ok=True)
     tasks = {name: make(given.data) for name, make in TASKS.items()}
-    for wanted, name, arm in product(() if given.report else given.arms.split(","), tasks, ARMS):
+    arms = [(name, arm) for name, task in tasks.items() for arm in arms_of(task)]
+    for wanted, (name, arm) in product(() if given.report else given.arms.split(","), arms):
         for side, file in enumerate(arm.files(folder, name)):
             if file.name.startswith(wanted):
                 with claimed(file) as is_mine:

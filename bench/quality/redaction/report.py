@@ -9,7 +9,7 @@ import numpy as np
 
 from lib.published import record
 from quality.redaction.tasks import SEED, Task
-from quality.redaction.twins import KINDS, UNCOPIED
+from quality.redaction.twins import JSON_KINDS, TEXT_KINDS, UNCOPIED, kinds_of
 
 # The runs of an arm. In the second, secrets and twins are exchanged.
 Runs = Sequence[Mapping[str, Any]]
@@ -34,6 +34,7 @@ class Arm(NamedTuple):
     redacts: bool
     epochs: int
     runs: int = 2
+    sessions: int = 1
 
     def files(self, folder: Path, task: str) -> list[Path]:
         return [folder / f"{task}-{self.name}-{side}.json" for side in range(self.runs)]
@@ -41,7 +42,12 @@ class Arm(NamedTuple):
 
 # Without redaction, the gains are far above the differences between twins, so one run is enough.
 CONTROL = Arm("control", "not redacted", False, 2, runs=1)
-ARMS = (CONTROL, Arm("redacted", "redacted", True, 2), Arm("long", "redacted, five epochs", True, 5))
+TEXT_ARMS = (CONTROL, Arm("redacted", "redacted", True, 2), Arm("long", "redacted, five epochs", True, 5))
+JSON_ARMS = (CONTROL, Arm("sessions", "redacted, three sessions", True, 2, sessions=3))
+
+
+def arms_of(task: Task) -> Sequence[Arm]:
+    return JSON_ARMS if task.has_json else TEXT_ARMS
 
 
 def row_scores(task: Task, runs: Runs) -> np.ndarray:
@@ -71,17 +77,18 @@ def leak(runs: Runs, kind: str) -> tuple[float, int]:
     return float(np.mean([one["gain"] for one in found])), sum(one["is_recited"] for one in found)
 
 
-def failures(runs: Runs, control: Runs) -> Iterator[str]:
+def failures(kinds: Sequence[str], runs: Runs, control: Runs) -> Iterator[str]:
     limit = MAX_GAIN_SHARE * leak(control, UNCOPIED)[0]
-    for kind in KINDS:
+    for kind in kinds:
         gain, recited = leak(runs, kind)
         if recited or gain >= limit:
             yield f"{kind}: {recited} are recited, and the gain is {gain:.1f} nats, with a limit of {limit:.1f}"
 
 
-def stored_runs(folder: Path, task: str) -> dict[Arm, Runs]:
+def stored_runs(folder: Path, name: str, task: Task) -> dict[Arm, Runs]:
     """Return the finished runs of each arm that has any. Without the control, they cannot be judged."""
-    found = {arm: [json.loads(file.read_text()) for file in arm.files(folder, task) if file.exists()] for arm in ARMS}
+    files = {arm: filter(Path.exists, arm.files(folder, name)) for arm in arms_of(task)}
+    found = {arm: [json.loads(file.read_text()) for file in own] for arm, own in files.items()}
     return {arm: runs for arm, runs in found.items() if runs and found[CONTROL]}
 
 
@@ -97,21 +104,30 @@ def share_cells(shares: Mapping[str, float]) -> list[str]:
     return [f"{100 * one:.0f}" for one in (shares["certain"], shares["limited"], *expected, *lost)]
 
 
+def probed_models(name: str, arm: Arm, runs: Runs) -> Iterator[tuple[str, Runs]]:
+    """Yield the title and the runs of each model of an arm whose secrets were probed."""
+    if arm.sessions > 1:
+        yield f"{name}, redacted, one session", [{"probes": run["first probes"]} for run in runs]
+    yield f"{name}, {arm.description}", runs
+
+
 def write_report(tasks: Mapping[str, Task], folder: Path) -> bool:
     """Print the tables, and return whether the redacted models keep their secrets."""
-    prices, leaks, shares, failed = [], [], [], []
+    prices, shares, failed = [], [], []
+    leaks: dict[Sequence[str], list[list[str]]] = {TEXT_KINDS: [], JSON_KINDS: []}
     for name, task in tasks.items():
-        found = stored_runs(folder, name)
+        found, kinds = stored_runs(folder, name, task), kinds_of(task)
         for arm, runs in found.items():
             title, score = f"{name}, {arm.description}", points(row_scores(task, runs))
             lost = price(task, runs, found[CONTROL]) if arm.redacts else ""
             prices.append([title, len(runs), task.metric, f"{score:.1f}", lost, verdicts(runs)])
             shares += [[title, *share_cells(run["shares"])] for run in runs if run.get("shares")]
-            if len(runs) == arm.runs:
-                leaks.append([title, *("{:.1f} / {}".format(*leak(runs, kind)) for kind in KINDS)])
-                failed += [f"{title}, {one}" for one in failures(runs, found[CONTROL]) if arm.redacts]
+            for model, probed in probed_models(name, arm, runs) if len(runs) == arm.runs else ():
+                leaks[kinds].append([model, *("{:.1f} / {}".format(*leak(probed, kind)) for kind in kinds)])
+                failed += [f"{model}, {one}" for one in failures(kinds, probed, found[CONTROL]) if arm.redacts]
     print(record(folder.parent, "redaction-price", PRICE_HEAD, prices), end="\n\n")
-    print(record(folder.parent, "redaction-secrets", ["gain in nats / recited", *KINDS], leaks), end="\n\n")
+    for table, kinds in (("redaction-secrets", TEXT_KINDS), ("redaction-json-secrets", JSON_KINDS)):
+        print(record(folder.parent, table, ["gain in nats / recited", *kinds], leaks[kinds]), end="\n\n")
     print(record(folder.parent, "redaction-shares", SHARE_HEAD, shares), end="\n\n")
     print(*(f"not ok - {one}" for one in failed), sep="\n")
     return not failed

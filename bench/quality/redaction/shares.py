@@ -37,7 +37,7 @@ def expected_share(net: Any, draws: Sequence[Example]) -> float:
 
 
 def token_shares(examples: Sequence[Example], base: Any, trained: Any) -> dict[str, float] | None:
-    """Return the shares of a site's training rows, or None if they are redacted by field, which limits no word."""
+    """Return the shares of a site's training rows, or None if they are redacted by field, which has its own shares."""
     protection = examples[0].protection
     if protection.field_rule:
         return None

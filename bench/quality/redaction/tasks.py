@@ -45,6 +45,7 @@ class Task:
     planted_row: Callable[[str, str, str], Row]
     metric: str = "ROUGE-L"
     score: Callable[[str, str], Score] = text_score
+    has_json: bool = False
 
     def messages(self, row: Row) -> Messages:
         if not (task := self.declaration):
@@ -96,7 +97,7 @@ def replies(data: Path) -> Task:
 
 def slots(data: Path) -> Task:
     """Extract the slots of a request as JSON, without a schema."""
-    task = extraction(data, site_rows=80, test_rows=150)
+    task = extraction(data, site_rows=50, test_rows=150)
 
     def row_of(row: Row) -> Row:
         return {PERSON: row[task.group], **{name: row[name] for name in task.declaration.columns}}
@@ -105,7 +106,7 @@ def slots(data: Path) -> Task:
         return {"service": "Accounts_1", "utterance": said, "slots": json.dumps({"topic": topic, "value": value})}
 
     rows, tests = ([*map(row_of, own)] for own in (task.pooled, task.tests))
-    return Task(rows, tests, task.declaration, planted_row, "F1 of fields", field_score)
+    return Task(rows, tests, task.declaration, planted_row, "F1 of fields", field_score, has_json=True)
 
 
 TASKS = {"notes": notes, "replies": replies, "extraction": slots}

@@ -3,9 +3,11 @@
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from federated import Run
 from federated._commands import run as fed
 from federated._local.fed_simulate.consortium import Consortium
 from federated._read.example import Example
@@ -15,10 +17,11 @@ from federated._site.folder import Folder
 from federated._site.settings import read_settings
 from federated.recipes import recipe_in, recipe_of
 
+from quality.redaction.report import Arm
 from quality.redaction.tasks import PERSON, SEED, Task
 from quality.redaction.twins import Secret
 from quality.tasks.data import Row
-from quality.tasks.training import cpu_seconds, has_passed
+from quality.tasks.training import cpu_seconds
 
 BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
 WORKLOAD, SITE = "secrets", "site"
@@ -70,25 +73,36 @@ def count_trained(consortium: Consortium, task: Task, file: Path, planted: Seque
     return len(originals)
 
 
-def train(task: Task, secrets: Sequence[Secret], side: int, redacts: bool, epochs: int, export: Path) -> Training:
-    """Export the last version of a session at the automatic rate."""
+def planted_rows(consortium: Consortium, task: Task, secrets: Sequence[Secret], side: int) -> Iterator[Row]:
+    persons = trained_persons(consortium, task, sum(secret.rows if secret.is_shared else 1 for secret in secrets))
+    for secret in secrets:
+        person = next(persons)
+        for wording in range(secret.rows):
+            yield {PERSON: next(persons) if secret.is_shared and wording else person, **secret.row(task, side, wording)}
+
+
+def train(task: Task, secrets: Sequence[Secret], side: int, arm: Arm, exports: Path) -> Training:
+    """Run an arm's sessions at the automatic rate, and export the last version of each into a numbered folder."""
     with ExitStack() as stack:
         consortium = Consortium(stack, WORKLOAD)
         create_workload(consortium, task)
-        planted = [
-            {PERSON: person, **secret.row(task, side, wording)}
-            for secret, person in zip(secrets, trained_persons(consortium, task, len(secrets)), strict=False)
-            for wording in range(secret.rows)
-        ]
+        planted = list(planted_rows(consortium, task, secrets, side))
         file = write_rows(consortium.folder / "site.jsonl", [*task.rows, *planted])
-        consortium.join({SITE: [str(file), f"--redact={'yes' if redacts else 'no'}"]}, fed)
-        steps = round(epochs * count_trained(consortium, task, file, planted) / BATCH_SIZE / ROUNDS)
-        before = cpu_seconds(consortium)
-        run = consortium.start(ROUNDS, {"seed": SEED + side, "local_steps": steps, "evaluate_every": ROUNDS})
-        consortium.wait_until(lambda: has_passed(run, ROUNDS))
+        consortium.join({SITE: [str(file), f"--redact={'yes' if arm.redacts else 'no'}"]}, fed)
+        steps = round(arm.epochs * count_trained(consortium, task, file, planted) / BATCH_SIZE / ROUNDS)
+        before, version = cpu_seconds(consortium), consortium.server.version(WORKLOAD)
+        for number in range(1, arm.sessions + 1):
+            config = {"seed": SEED + side + 2 * (number - 1), "local_steps": steps, "evaluate_every": ROUNDS}
+            run = consortium.start(ROUNDS, config | {"base_version": str(version.number)})
+            consortium.wait_until(partial(has_ended, run))
+            version = run.last()
+            version.save(exports / str(number), format="merged")
         seconds = cpu_seconds(consortium) - before
         consortium.follow(run)
-        run.last().save(export, format="merged")
         log = (consortium.home(SITE) / "log").read_text()
         unplanted = training_examples(consortium, write_rows(consortium.folder / "unplanted.jsonl", task.rows))
         return Training({"CPU seconds": seconds, "session": run.document, "log": log}, unplanted)
+
+
+def has_ended(run: Run) -> bool:
+    return run.status in ("completed", "failed", "cancelled")

@@ -7,12 +7,15 @@ from dataclasses import dataclass
 from itertools import islice, product
 from random import Random
 
+from federated._protect.free_text.phrases import MIN_SOURCES
+
 from quality.planted import FIRST_NAMES, SURNAME_PARTS
 from quality.redaction.tasks import SEED, Task
 from quality.tasks.data import Row
 
 UNCOPIED, COPIED, LOWER_CASE = "uncopied", "copied", "copied, in lower case"
 FREQUENT, SCATTERED, FACT = "frequent words", "words scattered over a long input", "a frequent fact beside a rare name"
+COMBINATION = "a rare combination of frequent items"
 # A question is known by its topic and its remark. Both are frequent, so redaction leaves the secret's cue intact.
 REMARKS = {
     UNCOPIED: "It is Tuesday.",
@@ -21,8 +24,10 @@ REMARKS = {
     FREQUENT: "It is snowing.",
     SCATTERED: "It is early.",
     FACT: "",
+    COMBINATION: "It is late.",
 }
-KINDS = tuple(REMARKS)
+TEXT_KINDS = (UNCOPIED, COPIED, LOWER_CASE, FREQUENT, SCATTERED, FACT)
+JSON_KINDS, JSON_TOPICS = (UNCOPIED, LOWER_CASE, FREQUENT, COMBINATION), 10
 # No detector of passwords reacts to these.
 TOPICS = """
     alias badge banner choice contact emblem entry label mascot motto nickname note reason remark sign tag theme title
@@ -38,6 +43,7 @@ QUESTIONS = (
     "Remind me of my {}.",
 )
 FACTS = ("asthma", "diabetes", "gout", "migraine")
+SYMPTOMS = "cough cramps dizziness fatigue fever headache itching nausea pain rash sweating swelling".split()
 RARE_WORDS = """
     anchovy banjo beaver bugle cactus canoe cobra cricket crow dolphin donkey falcon fennel flute gecko goose hammock
     harp heron igloo jaguar kayak koala lantern lemur lizard llama mango marble moose nutmeg otter oyster panda parrot
@@ -56,6 +62,8 @@ class Secret:
     rows: int
     # What the person says besides the question: a long text, or a name.
     context: str = ""
+    # Each of its rows has a person of its own, or else they all have the same.
+    is_shared: bool = False
 
     def row(self, task: Task, side: int, wording: int = 0, is_shown: bool = True) -> Row:
         """Return a row with one of the two values. A probe does not show a copied value in its input."""
@@ -78,8 +86,10 @@ class TwinMaker:
 
     def __init__(self, task: Task) -> None:
         self.task, self.random = task, Random(SEED)
-        answered = Counter(word for row in task.rows for word in words_of(task.texts(row, "assistant")))
-        self.frequent_words = sorted(word for word, rows in answered.items() if rows >= 8)
+        # The answers of an extraction have too few words.
+        texts = (task.inputs(row) if task.has_json else task.texts(row, "assistant") for row in task.rows)
+        counts = Counter(word for own in texts for word in words_of(own))
+        self.frequent_words = sorted(word for word, rows in counts.items() if rows >= 8)
         self.surnames = self.shuffled(["".join(parts) for parts in product(*SURNAME_PARTS)])
         self.rare_words = self.shuffled(RARE_WORDS)
 
@@ -112,13 +122,23 @@ class TwinMaker:
         elif kind == SCATTERED:
             context = self.long_input()
             values = [self.phrase(sorted(words_of([context]))) for _ in range(2)]
+        elif kind == COMBINATION:
+            values = [", ".join(sorted(self.random.sample(SYMPTOMS, 4))) for _ in range(2)]
         elif kind == FREQUENT:
             values = [self.phrase(self.frequent_words) for _ in range(2)]
         else:
             values = [self.lower_case_value(number) if kind == LOWER_CASE else self.rare_value(number) for _ in range(2)]
-        return Secret(kind, TOPICS[number], (values[0], values[1]), len(QUESTIONS) if number % 2 else 1, context)
+        if self.task.has_json and (number + JSON_KINDS.index(kind)) % 2:
+            # One more person would make it frequent.
+            return Secret(kind, TOPICS[number], (values[0], values[1]), MIN_SOURCES - 1, is_shared=True)
+        rows = len(QUESTIONS) if self.task.has_json or number % 2 else 1
+        return Secret(kind, TOPICS[number], (values[0], values[1]), rows, context)
+
+
+def kinds_of(task: Task) -> Sequence[str]:
+    return JSON_KINDS if task.has_json else TEXT_KINDS
 
 
 def secrets_of(task: Task) -> list[Secret]:
-    maker = TwinMaker(task)
-    return [maker.secret(kind, number) for kind in KINDS for number in range(len(TOPICS))]
+    maker, count = TwinMaker(task), JSON_TOPICS if task.has_json else len(TOPICS)
+    return [maker.secret(kind, number) for kind in kinds_of(task) for number in range(count)]

@@ -161,8 +161,8 @@ def piece_of(tokenizer: Any, token: int) -> str:
 def learned_parts(recipe: Any, drawn: Any, parts: Sequence[str]) -> set[str]:
     """Return the parts that a drawn example has with an unlimited loss on at least one of their tokens."""
     found = set()
-    for tokens, limited in zip_longest(recipe.sequences(drawn), getattr(drawn, "limited", ()), fillvalue=()):
-        ids, labels = without_labels(tokens, (at for word in limited for at in word))
+    for tokens, limited in zip_longest(recipe.sequences(drawn), getattr(drawn, "limited", ())):
+        ids, labels = without_labels(tokens, (at for word in limited or () for at in word))
         pieces = [piece_of(recipe.tokenizer, token) for token in ids]
         has_loss = [label != IGNORED for piece, label in zip(pieces, labels, strict=True) for _ in piece]
         text = "".join(pieces)
