@@ -43,7 +43,6 @@ _Static_assert(FED_SAFEGUARDS == 18, "CELLS needs one argument for each safeguar
 #define FOR_adjusted_sums     CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, D, D, _, _, D)
 #define FOR_residual_sums     CELLS(D, D, _, _, D, _, M, _, _, _, _, _, D, D, D, _, _, D)
 #define FOR_class_means       CELLS(D, D, _, _, D, _, M, _, _, _, _, _, _, _, D, _, _, D)
-#define FOR_word_counts       CELLS(D, D, _, _, D, _, _, _, _, _, _, _, _, _, _, _, _, D)
 #define FOR_samples           CELLS(D, _, _, _, O, _, M, O, _, _, _, _, _, _, _, _, _, _)
 #define FOR_steps             CELLS(D, O, _, _, _, _, M, _, _, _, O, _, _, _, _, _, _, O)
 #define FOR_settings          CELLS(D, O, _, _, O, _, _, _, _, _, O, _, _, _, _, _, _, O)
@@ -114,13 +113,6 @@ const FedDisclosure fed_disclosures[] = {
 		IN_ROUNDS, "the mean embedding of each label in the first round",
 		.note = "It comes with each label's proportion and the embeddings' covariance. The mean of a few examples"
 		" reveals much of their content.",
-		.refusal = NOT_AGREED,
-	},
-	{
-		CONTENT(word_counts), FED_AS_UPDATE, {"holds.word_counts"},
-		IN_ROUNDS, "mean word counts",
-		.note = "Hashing does not hide words: anyone who has an update or the model can test whether a word, such as"
-		" a name, is likely to occur, and with which label.",
 		.refusal = NOT_AGREED,
 	},
 	{

@@ -19,7 +19,7 @@ RECIPES = {
     "task": ({"recipe": "chat", "recipe_revision": 2, "base": {"name": "base"}, "options": DECLARATION}, "", ""),
     "image": ({"recipe": "image", "base": {"name": "base"}}, "class_means", ""),
     "text": ({"recipe": "text", "recipe_revision": 3, "base": {"name": "base"}}, "class_means", ""),
-    "ngrams": ({"recipe": "text", "recipe_revision": 3}, "word_counts", ""),
+    "ngrams": ({"recipe": "text", "recipe_revision": 3}, "", ""),
     "table": ({"recipe": "table", "recipe_revision": 3}, "", "calibration"),
     "regression": ({"recipe": "regression"}, "hessian", ""),
     "adjusted": ({"recipe": "regression", "adjusted": True}, "hessian adjusted_sums residual_sums", ""),
@@ -38,7 +38,7 @@ CONSENTS = {
     "narrow": ("current", ALL),
 }
 # The narrow consent lacks these, although the site's other terms may allow them.
-NOT_AGREED = {"counts", "labels", "folds", "word_counts", "trainer_error", "task_scores", "test_size"}
+NOT_AGREED = {"counts", "labels", "folds", "class_means", "trainer_error", "task_scores", "test_size"}
 POLICIES = {
     "no policy": {},
     "hidden": {"secagg_weights": "hidden"},

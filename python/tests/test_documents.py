@@ -102,13 +102,23 @@ def test_a_step_equals_sgd_on_centred_vectors(is_private):
     torch.testing.assert_close(net(vectors), plain(vectors - centre))
 
 
-@pytest.mark.parametrize("config", [{}, {"dp_sigma": 1}])
-def test_the_end_of_a_long_text_is_learned(config):
+def test_the_end_of_a_long_text_is_learned():
     examples = [(contract(number, [LABELS[number % 3]]), number % 3) for number in range(60)]
     net = (recipe := ngram_recipe()).build()
-    recipe.train(net, DryRunTask(Examples(examples[:30], [], {}), {**recipe.config, "seed": 0, **config}))
+    recipe.train(net, DryRunTask(Examples(examples[:30], [], {}), {**recipe.config, "seed": 0}))
     assert recipe.report(net, examples[30:])["metrics"]["accuracy"] == 1
-    assert (recipe.make_optimizer(net, 1, 30).centre is net.centre) == bool(net.centre.any()) == (not config)
+
+
+def test_training_neither_writes_nor_reads_the_stored_centre():
+    def trained(stored):
+        examples = [(contract(number, [LABELS[number % 3]]), number % 3) for number in range(12)]
+        net = (recipe := ngram_recipe()).build()
+        net.centre.fill_(stored)
+        recipe.train(net, DryRunTask(Examples(examples, [], {}), {**recipe.config, "seed": 0}))
+        assert (net.centre == stored).all()
+        return net.linear.weight
+
+    assert torch.equal(trained(0), trained(1e-5))
 
 
 @pytest.mark.parametrize("multi_label", [False, True])

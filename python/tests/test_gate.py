@@ -64,7 +64,7 @@ def promised(case):
     declines = [
         case.policy == "record noise" and not case.is_noisy,
         case.consent == "validate only" and case.task != "validation",
-        case.consent == "narrow" and (case.task.startswith("fold") or "word_counts" in fields),
+        case.consent == "narrow" and (case.task.startswith("fold") or "class_means" in fields),
         "adjusted_sums" in fields and (case.is_before_gate or case.consent == "none"),
         case.validates and "validation" not in share,
         case.validates and not case.is_pooled and ("site-results" not in share or case.policy == "masked"),
@@ -247,7 +247,7 @@ def test_the_scores_of_fewer_than_ten_persons_are_withheld(tmp_path):
     assert [reply["message"] for reply in replies] == [{"scores": scores[0]}, {}, {}]
 
 
-@pytest.mark.parametrize("content", ["hessian", "class_means", "word_counts"])
+@pytest.mark.parametrize("content", ["hessian", "class_means"])
 def test_exact_statistics_are_declined_with_epsilon(content):
     assert "declined" in release({"holds": {content: 40}}, training={"privacy": {"epsilon": 3}})
     request = {"message": {"holds": {content: 40}}, "task": {"round_id": 1}}

@@ -25,7 +25,7 @@ from .journal import Journal
 FORMAT = 5
 # The contents that a consent from before version 0.6.0 covers, as far as the site's other terms allow them.
 FIRST_CONTENTS = (
-    *("weights", "hessian", "class_means", "word_counts", "samples", "steps", "settings", "training_metrics"),
+    *("weights", "hessian", "class_means", "samples", "steps", "settings", "training_metrics"),
     *("metrics", "evaluated", "counts", "calibration", "noisy_accuracy", "noisy_evaluated"),
     *("validation", "folds", "site_results", "row_counts", "labels", "missing", "round_time", "tenant_count"),
     *("pseudonyms", "reason", "trainer_error"),

@@ -167,7 +167,7 @@ TEXT_2 = replace(
 TEXT_1 = replace(
     TEXT_3, is_closed=True, contents=(), has_head=False, reads_documents=False, takes_public_examples=False
 )
-NGRAMS_3 = replace(TEXT_3, trainer=".text:NgramClassifier", has_no_base=True, contents=("word_counts",))
+NGRAMS_3 = replace(TEXT_3, trainer=".text:NgramClassifier", has_no_base=True, contents=())
 
 # The revisions of each recipe, oldest first.
 DESCRIPTORS = {

@@ -10,7 +10,6 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from ..._island.task import Task, declare_content
 from ..._util.statistics import Array
 from ...errors import FederatedError
 from ..classifier.base import Example
@@ -26,15 +25,15 @@ from .texts import TextRecipe
 LOGIT_SCALE = 200
 # The intercept's share of the learning rate. A faster one would absorb the differences between the sites' texts.
 INTERCEPT_RATE = 0.05
+# Centring on all of a site's mean would hide the words that set the site apart, and the labels that go with them.
+CENTRED_SHARE = 0.5
 PRIVATE_RATE = 0.001
 PUBLIC_EPOCHS = 20
 ENCODER_OPTIONS = ("rank", "max_length", "longest", "pooling", "load_in_4bit")
 
 
 class NgramNetwork(nn.Module):
-    """Maps vectors to logits. `centre`, the sites' mean vector, guides the optimizer and changes no prediction."""
-
-    centre: Tensor | None
+    """Maps vectors to logits."""
 
     def __init__(self, labels: int, scale: float, is_private: bool) -> None:
         super().__init__()
@@ -42,6 +41,7 @@ class NgramNetwork(nn.Module):
         self.linear = nn.Linear(BUCKETS, labels)
         for parameter in self.parameters():
             nn.init.zeros_(parameter)
+        # The stored format has this tensor. No site writes to it, because two exact means reveal a removed text.
         self.register_buffer("centre", None if is_private else torch.zeros(BUCKETS))
 
     def forward(self, vectors: Tensor) -> Tensor:
@@ -121,6 +121,11 @@ class NgramClassifier(TextRecipe):
 
     def notes(self, examples: Examples) -> Iterator[str]:
         yield "The model reads the whole of each text, as counts of words and word pairs."
+        if not self._spec.privacy:
+            yield (
+                "Hashing does not hide words. Anyone who has an update or the model can test whether a word,"
+                " such as a name, is likely to occur, and with which label."
+            )
 
     def vector(self, text: str) -> tuple[Array, Array]:
         if text not in self.vectors:
@@ -137,17 +142,7 @@ class NgramClassifier(TextRecipe):
         self.own_centre = torch.from_numpy(total / len(examples)).float().to(self.device)
 
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> Any:
-        own = self.own_centre
-        # The shared centre is zero at first, and noise or a server optimizer can distort it.
-        is_shared = net.centre is not None and (net.centre - own).norm() < own.norm()
-        return CentredSGD(net, net.centre if is_shared else own, learning_rate)
-
-    def train(self, net: Any, task: Task) -> None:
-        super().train(net, task)
-        # With dp_sigma the centre would use up the norm to which the update is clipped.
-        if net.centre is not None and not task.config.get("dp_sigma"):
-            declare_content(task, "word_counts")
-            net.centre.copy_(self.own_centre)
+        return CentredSGD(net, CENTRED_SHARE * self.own_centre, learning_rate)
 
 
 def sparse_logits(net: NgramNetwork, vectors: Sequence[tuple[Array, Array]]) -> Tensor:
