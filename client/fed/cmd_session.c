@@ -163,27 +163,16 @@ saved_integer(const json_t *settings, const char *key, char *out, size_t size)
 	return out;
 }
 
-/* The dashboard saves the body of POST /sessions. No config has a key "config", so the two cannot be confused. */
-static bool
-unwrap_settings(Request *request, FedError *err)
+static void
+apply_saved_settings(Request *request, const json_t *saved)
 {
-	json_t	   *settings = json_loads(request->config, 0, NULL);
-	const json_t *config = json_object_get(settings, "config");
-
-	if (json_is_object(config))
-	{
-		fed_json_copy(settings, "name", request->saved_name, sizeof(request->saved_name));
-		if (request->name == NULL && request->saved_name[0] != '\0')
-			request->name = request->saved_name;
-		if (request->workload == NULL)
-			request->workload = saved_integer(settings, "base_workload_id", request->saved_workload, sizeof(request->saved_workload));
-		if (request->rounds == NULL)
-			request->rounds = saved_integer(settings, "total_rounds", request->saved_rounds, sizeof(request->saved_rounds));
-		free(request->config);
-		request->config = fed_json_shortest(config);
-	}
-	json_decref(settings);
-	return request->config != NULL || fed_error_set(err, FED_ERR_LOCAL, "out of memory");
+	fed_json_copy(saved, "name", request->saved_name, sizeof(request->saved_name));
+	if (request->name == NULL && request->saved_name[0] != '\0')
+		request->name = request->saved_name;
+	if (request->workload == NULL)
+		request->workload = saved_integer(saved, "base_workload_id", request->saved_workload, sizeof(request->saved_workload));
+	if (request->rounds == NULL)
+		request->rounds = saved_integer(saved, "total_rounds", request->saved_rounds, sizeof(request->saved_rounds));
 }
 
 static bool
@@ -255,8 +244,9 @@ fed_cmd_session_start(int argc, char **argv)
 		fed_warn_ignored(watches ? "--watch" : "--no-watch", "in a dry run");
 	/* A script that captures the id or reads JSON does not expect to wait. */
 	watches |= !detaches && !common.json && isatty(STDOUT_FILENO);
-	request.config = fed_config_read_object(&config, &err);
-	if (request.config == NULL || !unwrap_settings(&request, &err) || !fed_config_merge(&config, &request.config, &err))
+	apply_saved_settings(&request, config.saved);
+	request.config = fed_config_text(&config, &err);
+	if (request.config == NULL)
 		code = fed_fail(NULL, &err);
 	else if (request.workload == NULL)
 		code = fed_usage_error(start_usage, "--workload is required");

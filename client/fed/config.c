@@ -100,33 +100,49 @@ add_pair(FedConfigOption *option, const char *argument)
 	snprintf(key, sizeof(key), "%.*s", (int) length, argument);
 	if ((value = parse_value(key, argument + length + 1, &option->err)) == NULL)
 		return;
-	if (option->overrides == NULL)
-		option->overrides = json_object();
-	earlier = json_object_get(option->overrides, key);
+	earlier = json_object_get(option->pairs, key);
 	if (earlier != NULL && !json_equal(earlier, value))
 		fed_print_message(stderr, "fed: warning: --config %s is given more than once; the last value is used\n", key);
-	if (json_object_set_new(option->overrides, key, value) != 0)
+	if (json_object_set(option->pairs, key, value) != 0 || json_object_set(option->config, key, value) != 0)
 		fed_error_set(&option->err, FED_ERR_LOCAL, "a key of --config is not valid UTF-8");
+	json_decref(value);
 }
 
-/* A second object replaces the first instead of adding to it. */
 static void
 add_object(FedConfigOption *option, const char *argument)
 {
-	if (option->object != NULL && strcmp(option->object, argument) != 0)
-		fed_print_message(stderr, "fed: warning: --config is given more than once; the last value is used\n");
-	option->object = argument;
-	if (option->overrides == NULL)
+	char	   *text = fed_json_argument("--config", argument, FED_MAX_CONFIG, &option->err);
+	json_t	   *object;
+	json_t	   *wrapped;
+
+	if (text == NULL)
 		return;
-	json_object_update_missing(option->overrides, option->defaults);
-	json_decref(option->defaults);
-	option->defaults = option->overrides;
-	option->overrides = NULL;
+	/* fed_json_parse() would round a seed of 19 digits. */
+	object = json_loads(text, 0, NULL);
+	free(text);
+	/* The dashboard saves the body of POST /sessions. No config has a key "config", so the two cannot be confused. */
+	wrapped = json_object_get(object, "config");
+	if (!json_is_object(object))
+		fed_error_set(&option->err, FED_ERR_LOCAL, "--config is not a JSON object, or has a number that is too large");
+	else if (json_object_update(option->config, json_is_object(wrapped) ? wrapped : object) != 0 ||
+			 (json_is_object(wrapped) && json_object_update(option->saved, object) != 0))
+		fed_error_memory(&option->err);
+	json_decref(object);
 }
 
 void
-fed_config_add(void *option, const char *argument)
+fed_config_add(void *arg, const char *argument)
 {
+	FedConfigOption *option = arg;
+
+	if (option->err.message[0] != '\0')
+		return;
+	if (option->config == NULL)
+	{
+		option->config = json_object();
+		option->saved = json_object();
+		option->pairs = json_object();
+	}
 	if (is_object(argument))
 		add_object(option, argument);
 	else
@@ -134,39 +150,25 @@ fed_config_add(void *option, const char *argument)
 }
 
 char *
-fed_config_read_object(const FedConfigOption *option, FedError *err)
+fed_config_text(const FedConfigOption *option, FedError *err)
 {
-	if (option->err.message[0] == '\0')
-		return fed_json_argument("--config", option->object != NULL ? option->object : "{}", FED_MAX_CONFIG, err);
-	*err = option->err;
-	return NULL;
-}
+	char	   *text;
 
-bool
-fed_config_merge(const FedConfigOption *option, char **config, FedError *err)
-{
-	json_t	   *object;
-
-	if (option->defaults == NULL && option->overrides == NULL)
-		return true;
-	/* fed_json_parse() would round a seed of 19 digits. */
-	object = json_loads(*config, 0, NULL);
-	if (!json_is_object(object))
+	if (option->err.message[0] != '\0')
 	{
-		json_decref(object);
-		return fed_error_set(err, FED_ERR_LOCAL, "--config is not a JSON object, or has a number that is too large");
+		*err = option->err;
+		return NULL;
 	}
-	json_object_update_missing(object, option->defaults);
-	json_object_update(object, option->overrides);
-	free(*config);
-	*config = fed_json_shortest(object);
-	json_decref(object);
-	return *config != NULL || fed_error_memory(err);
+	text = option->config == NULL ? strdup("{}") : fed_json_shortest(option->config);
+	if (text == NULL)
+		fed_error_memory(err);
+	return text;
 }
 
 void
 fed_config_free(FedConfigOption *option)
 {
-	json_decref(option->defaults);
-	json_decref(option->overrides);
+	json_decref(option->config);
+	json_decref(option->saved);
+	json_decref(option->pairs);
 }

@@ -9,23 +9,20 @@
 
 #include "common/error.h"
 
-/* The values of --config in the order of the command line. */
+/* The values of --config, merged in the order of the command line. The objects are NULL until there is a value. */
 typedef struct FedConfigOption
 {
-	const char *object;			/* the last JSON object or file; NULL if there is none */
-	json_t	   *defaults;		/* the KEY=VALUE settings before it */
-	json_t	   *overrides;		/* those after it */
+	json_t	   *config;
+	json_t	   *saved;			/* name, base_workload_id and total_rounds from the dashboard's settings files */
+	json_t	   *pairs;			/* the settings that were given as KEY=VALUE */
 	FedError	err;			/* the first invalid setting */
 } FedConfigOption;
 
 /* Adds a value of --config to a FedConfigOption. It is the "each" function of the option. */
 extern void fed_config_add(void *option, const char *argument);
 
-/* Returns the JSON text of the object, or "{}". malloc'd; NULL, and err filled, if any value was invalid. */
-extern char *fed_config_read_object(const FedConfigOption *option, FedError *err);
-
-/* Merges the KEY=VALUE settings into *config, which is malloc'd JSON text. */
-extern bool fed_config_merge(const FedConfigOption *option, char **config, FedError *err);
+/* Returns the config as JSON text. malloc'd; NULL, and err filled, if any value was invalid. */
+extern char *fed_config_text(const FedConfigOption *option, FedError *err);
 
 extern void fed_config_free(FedConfigOption *option);
 

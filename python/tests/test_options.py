@@ -30,7 +30,8 @@ from terminal import on_a_terminal
 
 import federated
 from federated import _commands as commands
-from federated._commands.config import read_config, without_replaced_objects
+from federated._commands import validate
+from federated._commands.config import read_config
 from federated._local.cluster import Cluster
 from federated._util import program
 from federated._version import VERSION
@@ -529,17 +530,41 @@ def test_both_programs_read_config_alike(fed: Fed, cluster: Cluster, tmp_path: P
             {"base_version": "1", "islands": ["7"], "min_participants": 1},
         ),
         (["batch_size=3", "local_epochs=2", "a=b.json"], {"batch_size": 4, "local_epochs": 2, "seed": 2**62 + 1}),
-        (['{"local_epochs": 5}', "@a=b.json", "seed=1", "seed=2"], {"batch_size": 4, "seed": 2}),
+        (['{"local_epochs": 5}', "@a=b.json", "seed=1", "seed=2"], {"local_epochs": 5, "batch_size": 4, "seed": 2}),
+        (
+            ['{"local_epochs": 5, "seed": 1}', "batch_size=3", '{"seed": 2}'],
+            {"local_epochs": 5, "batch_size": 3, "seed": 2},
+        ),
     ):
         started = fed(*start, *(f"--config={setting}" for setting in settings))
         assert started.code == 0, started.err
         (run := server.run(started.out.strip())).cancel()
-        assert run.document["given"] == read_config(without_replaced_objects(settings)) == expected
+        assert run.document["given"] == read_config(settings) == expected
     for setting, message in (("seed", "must be KEY=VALUE"), ("=1", "must be KEY=VALUE"), ("seed=@none", "none")):
         refused = fed(*start, "--config", setting)
         assert refused.code == 1 and message in refused.err
         with pytest.raises(federated.FederatedError, match=message):
             read_config([setting])
+
+
+@pytest.mark.usefixtures("toy")
+def test_a_settings_file_of_the_dashboard_merges_with_other_objects(fed: Fed, cluster: Cluster, tmp_path: Path) -> None:
+    server = federated.connect(cluster.dsn("alice"))
+    with cluster.connect() as admin:
+        [(workload_id,)] = admin.execute("SELECT federated_find_workload('toy')")
+    saved = {"name": "saved", "base_workload_id": workload_id, "total_rounds": 3, "config": {"batch_size": 4}}
+    (tmp_path / "saved.json").write_text(json.dumps(saved))
+    settings = ('{"secure_aggregation": true, "batch_size": 2}', "@saved.json", '{"local_epochs": 2}')
+    started = fed("session", "start", "--dsn", cluster.dsn("alice"), *(f"--config={setting}" for setting in settings))
+    assert started.code == 0, started.err
+    (run := server.run(started.out.strip())).cancel()
+    assert run.document["given"] == {"secure_aggregation": True, "batch_size": 4, "local_epochs": 2}
+    assert (run.document["name"], run.document["total_rounds"]) == ("saved", 3)
+
+
+def test_model_validate_merges_objects() -> None:
+    args = validate.parse(["w", "--folds=2", '--config={"secure_aggregation": true}', '--config={"local_epochs": 2}'])
+    assert args.config == {"secure_aggregation": True, "local_epochs": 2}
 
 
 def test_workload_delete(fed: Fed, cluster: Cluster, url: str, tmp_path: Path) -> None:

@@ -66,14 +66,6 @@ def config_value(key: str, text: str, parsed: Any) -> Any:
     return parsed
 
 
-def without_replaced_objects(settings: list[str]) -> list[str]:
-    """Drop all JSON objects but the last, for a command in which a second one has always replaced the first."""
-    objects = [setting for setting in settings if is_object(setting)]
-    if len(set(objects)) > 1:
-        warn("--config is given more than once; the last value is used")
-    return [setting for setting in settings if setting not in objects or setting == objects[-1]]
-
-
 def pairs(option: str, arguments: list[str]) -> dict[str, Any]:
     values: dict[str, Any] = {}
     for argument in arguments:

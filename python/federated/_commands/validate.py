@@ -13,7 +13,7 @@ from .._client.validation import Validation
 from .._util.tables import Table, table_rows
 from .._util.text import one_line, print_wrapped, say, shell_words
 from ..errors import FederatedError
-from .config import add_config, read_config, without_replaced_objects
+from .config import add_config, read_config
 from .connection import parser, print_json, server_of
 from .options import Parser, ask_yes_or_no, given_options
 
@@ -48,7 +48,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
 
 def overrides(cli: Parser, settings: list[str]) -> dict[str, Any]:
     try:
-        config = read_config(without_replaced_objects(settings))
+        config = read_config(settings)
     except FederatedError as error:
         cli.error(str(error))
     if not isinstance(islands := config.get("islands", []), list):
