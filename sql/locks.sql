@@ -25,10 +25,10 @@ FROM pg_proc p, regexp_split_to_table(p.prosrc, ';') statement,
 WHERE p.oid IN (SELECT oid FROM test.reaches)
 UNION ALL
 -- Only calls of the same kind wait for the locks of subscriptions, invitations and tokens. Only the removal of a
--- site waits at its gate.
+-- site waits at its gate, and only a change of the sharing waits for a start at the sharing gate.
 SELECT p.oid, p.proname, 'advisory', true FROM pg_proc p
 WHERE p.prosrc ~ 'pg_advisory_xact_lock(?!(_shared)?.hashtextextended.''federated (webhooks|invitations|tokens))'
-  AND p.prosrc !~ 'pg_advisory_xact_lock_shared.federated.site_gate';
+  AND p.prosrc !~ 'pg_advisory_xact_lock_shared.federated.(site|sharing)_gate';
 CREATE VIEW test.needed AS
 SELECT DISTINCT l.locked FROM test.reaches r JOIN test.locks l ON l.oid = r.oid WHERE r.entry = 'federated.advance(uuid)'::regprocedure AND l.waits;
 SELECT array_agg(locked) @> '{sessions,rounds,workload_heads,model_versions,accounts}' AS found FROM test.needed;

@@ -139,8 +139,7 @@ my @calls = (
 	q{federated_set_options(:pretrained, '{"max_length": 64}')},
 	q{federated_pause_session(:session), federated_cancel_session(:session)},
 	q{federated_invite_site(:workload, 'north'), federated_create_invitation(:workload, 'south'), federated_revoke_invitation(:workload, 'north')},
-	q{federated_share_workload(:workload, 'bob'), federated_unshare_workload(:workload, all_creators => true),
-		federated_remove_site(:workload, 'island-1'), federated_readmit_site(:workload, 'island-1')},
+	q{federated_remove_site(:workload, 'island-1'), federated_readmit_site(:workload, 'island-1')},
 	q{federated_subscribe('https://127.0.0.1/', '{*}', :session), federated_rotate_webhook_secret(:webhook),
 		federated_replay_webhook(:delivery), federated_replay_dead_webhooks(:webhook), federated_unsubscribe(:webhook)},
 	q{federated_plan_validation(federated_find_version(federated_find_workload('of bob')), 'evaluation', config => :at),
@@ -162,7 +161,9 @@ my @calls = (
 my @head_moves = (q{federated_rollback(:workload, 1)}, q{federated_stop_early(:session, :number)},
 	"federated_import_model(:workload, :model), $slices, federated_commit_import(:import)");
 
-my $called = join ',', map { /(federated_\w+)\(/g } @calls, @head_moves;
+my $sharing = q{federated_share_workload(:workload, 'bob'), federated_unshare_workload(:workload, all_creators => true)};
+
+my $called = join ',', map { /(federated_\w+)\(/g } @calls, @head_moves, $sharing;
 is( $fed->sql(
 		"SELECT string_agg(p.oid::regprocedure::text, ', ') FROM pg_proc p
 		WHERE has_function_privilege('federated_creator', p.oid, 'EXECUTE') AND p.proname <> ALL ('{$called}')
@@ -196,6 +197,12 @@ for my $case ((map { [ $_, 'completed' ] } @calls), map { [ $_, 'blocked' ] } @h
 my $tagged = parked_session($bob);
 hold(q{federated_tag_version(:workload, :number, 'promising')});
 is_deeply([ map { outcome($_) } retry($tagged) ], ['completed'], "tag_version, on a version of Bob's session");
+release();
+
+# Bob's start would wait for a change of the sharing, but his running session does not.
+my $shared = parked_session($bob);
+hold($sharing);
+is_deeply([ map { outcome($_) } retry($shared) ], ['completed'], 'share_workload, unshare_workload');
 release();
 
 # Starting a session reserves part of the workload's privacy budget.

@@ -12,6 +12,7 @@ DECLARE
 	decision jsonb;
 	reasons jsonb[];
 BEGIN
+	PERFORM federated.hold_sharing(session.workload_id);
 	PERFORM federated.require_may_train(federated.get_workload(session.workload_id));
 	PERFORM federated.require_argument('best_version', best_version);
 	SELECT * INTO STRICT session FROM federated.sessions s WHERE s.id = session.id FOR NO KEY UPDATE;

@@ -31,7 +31,9 @@ BEGIN
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'exactly one of the arguments "creator" and "all_creators" must be given';
 	END IF;
-	PERFORM federated.require_read_committed(), federated.lock_workload(workload.id);
+	PERFORM federated.require_read_committed();
+	PERFORM pg_advisory_xact_lock(federated.sharing_gate(workload.id));
+	PERFORM federated.lock_workload(workload.id);
 	-- After a restore, the migration may not have granted the earlier rights yet, and would miss them from now on.
 	PERFORM federated.migrate_sharing(workload);
 	RETURN federated.get_workload(workload.id);

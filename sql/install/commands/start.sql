@@ -121,6 +121,7 @@ BEGIN
 	PERFORM federated.require_role('federated_creator', 'start a session');
 	PERFORM federated.check_session_arguments(name, total_rounds);
 	PERFORM federated.require_argument('base_workload_id', base_workload_id);
+	PERFORM federated.hold_sharing(base_workload_id);
 	workload := federated.get_workload(base_workload_id);
 	PERFORM federated.lock_earlier_part(workload.id, total_rounds, config);
 	IF workload.training ? 'privacy' THEN

@@ -155,6 +155,7 @@ DECLARE
 BEGIN
 	PERFORM federated.require_role('federated_creator', 'validate a version');
 	workload := federated.get_workload((federated.known_version(version_id)).workload_id);
+	PERFORM federated.hold_sharing(workload.id);
 	-- The second of two equal calls must find the run of the first.
 	PERFORM federated.require_read_committed(), federated.lock_workload(workload.id) WHERE method <> 'evaluation';
 	plan := @extschema@.federated_plan_validation(version_id, method, folds, rounds, start_version, config, again);

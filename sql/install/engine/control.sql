@@ -24,6 +24,7 @@ DECLARE
 	away interval;
 	session federated.sessions := federated.require_session_owner(id, 'resume');
 BEGIN
+	PERFORM federated.hold_sharing(session.workload_id);
 	PERFORM federated.require_may_train(federated.get_workload(session.workload_id));
 	SELECT * INTO world FROM federated.identity_for(id);
 	-- Another cluster is another world: running the session on in both of them

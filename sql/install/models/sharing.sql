@@ -39,3 +39,26 @@ END
 $$;
 COMMENT ON FUNCTION federated.require_may_train(federated.workloads, text) IS
 	'Refuse (42501) a caller who may not start sessions or validations on a workload';
+
+CREATE OR REPLACE FUNCTION federated.sharing_gate(workload_id bigint) RETURNS bigint
+LANGUAGE sql IMMUTABLE
+RETURN hashtextextended('federated sharing', workload_id);
+COMMENT ON FUNCTION federated.sharing_gate(bigint) IS
+	'Return the key of an advisory lock that creators share to use a workload, and that unsharing takes alone';
+
+-- Unsharing pauses only the sessions that it sees, so it must wait for a start that has not committed yet.
+CREATE OR REPLACE FUNCTION federated.hold_sharing(workload_id bigint) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF (federated.get_workload(workload_id)).owner_role = federated.caller_name()
+		OR federated.caller_is('federated_admin') THEN
+		RETURN;
+	END IF;
+	PERFORM federated.require_read_committed();
+	PERFORM pg_advisory_xact_lock_shared(federated.sharing_gate(workload_id));
+END
+$$;
+COMMENT ON FUNCTION federated.hold_sharing(bigint) IS
+	'Keep the caller''s right to train a workload from changing until the end of the transaction. Check it afterwards';
