@@ -203,6 +203,9 @@ read_secagg(const json_t *rules, FedSecaggPolicy *out)
 	out->active_only = choice(json_object_get(rules, "secagg_mode"), 0) == 0;
 	out->hidden_weights = choice(json_object_get(rules, "secagg_weights"), 1) == 0;
 	out->metrics = choice(json_object_get(rules, "secagg_metrics"), 2);
+	/* Metrics and sums are computed from the same rows as the update, so the requirement covers them too. */
+	if (out->metrics > 1 && contains(json_object_get(rules, "require"), "secure_aggregation"))
+		out->metrics = 1;
 	out->min_cohort = count(rules, "min_cohort");
 	out->max_reveals_per_base = count(rules, "max_reveals_per_base");
 	fed_json_number(rules, "max_clip_norm", &out->max_clip_norm);

@@ -66,7 +66,7 @@ typedef struct FedSecaggPolicy
 {
 	bool		active_only;	/* "secagg_mode" is active */
 	bool		hidden_weights; /* "secagg_weights" is hidden: sample counts are not declared */
-	int			metrics;		/* the most open that "secagg_metrics" allows: 0 none, 1 masked, 2 visible */
+	int			metrics;		/* the most open that the policy allows: 0 none, 1 masked, 2 visible */
 	uint32_t	min_cohort;		/* 0: none is stated */
 	uint32_t	max_reveals_per_base;	/* 0: any number */
 	double		max_clip_norm;	/* 0: any */

@@ -321,6 +321,17 @@ test_hold(void)
 	unlink(path);
 }
 
+static int
+allowed_metrics(const char *rules)
+{
+	FedError	err = {0};
+	FedPolicy  *policy = load(rules, &err);
+	int			metrics = policy == NULL ? -1 : (int) fed_policy_secagg(policy)->metrics;
+
+	fed_policy_free(policy);
+	return metrics;
+}
+
 int
 main(void)
 {
@@ -382,6 +393,11 @@ main(void)
 		  fed_policy_secagg(policy)->metrics == 1 && fed_policy_secagg(policy)->max_reveals_per_base == 2 &&
 		  fed_policy_secagg(policy)->min_cohort == 5, "a policy says how much of it is enough");
 	fed_policy_free(policy);
+	check(allowed_metrics("{\"require\":[\"secure_aggregation\"]}") == 1 &&
+		  allowed_metrics("{\"require\":[\"secure_aggregation\"], \"secagg_metrics\":\"visible\"}") == 1 &&
+		  allowed_metrics("{\"require\":[\"secure_aggregation\"], \"secagg_metrics\":\"none\"}") == 0 &&
+		  allowed_metrics("{\"require\":[\"differential_privacy\"]}") == 2,
+		  "a policy that requires secure aggregation allows at most masked metrics");
 	policy = load("{\"metrics\":[\"loss\"]}", &err);
 	check(!fed_policy_shares_errors(NULL) && !fed_policy_shares_errors(policy) && refused("{\"share_trainer_errors\":\"yes\"}"),
 		  "what a trainer says of its errors stays here");

@@ -24,7 +24,7 @@ from federated._site.model.follow import fetch_version
 from federated._site.model.install import ModelFile, install, installed
 from federated._site.model.keeping import VersionTrial
 from federated._site.settings import SHARES
-from federated._site.site import open_site
+from federated._site.site import folder_of, open_site
 from federated._site.task_test import rows_of
 from federated._site.tenants.data import TenantData
 from federated._site.validation import Turn
@@ -152,13 +152,14 @@ def test_the_forecast_adds_up_the_tenants_that_score(idle, base, tmp_path):
     assert "for all tenants together: the size and time of your test" in screen
 
 
-def test_a_site_learns_that_secure_aggregation_need_not_mask_its_scores(idle, base, tmp_path):
-    idle.name, idle.file = "visible-scores", write(tmp_path / "rows.jsonl", requests(0, 20))
+def test_a_site_that_requires_secure_aggregation_sends_its_figures_only_masked(idle, base, tmp_path):
+    idle.name, idle.file = "masked-scores", write(tmp_path / "rows.jsonl", requests(0, 20))
+    idle.home = folder_of(idle.name)
     idle.creator.create(idle.name, "chat", base=str(base), **TASK)
-    join = ("join", *idle.invitation(), "--redact=no", "--require=secure-aggregation")
-    assert "ask for your metrics and sums unmasked" in idle.fed(*join, status=1)
-    (policy := tmp_path / "policy.json").write_text('{"secagg_metrics": "masked"}')
-    assert "unmasked" not in idle.fed(*join, "--policy", policy, status=1)
+    screen = idle.fed("join", *idle.invitation(), "--redact=no", "--require=secure-aggregation", "--yes")
+    contents = Gate(idle.site.settings).contents
+    assert {contents[name].action for name in ("metrics", "counts", "task_scores")} == {"mask"}
+    assert "unmasked" not in screen
 
 
 def turn_for(folder, settings, reading, recipe=None, **document):

@@ -49,7 +49,9 @@ BEGIN
 			WHEN hides_rows AND config ->> 'secagg_weights' = 'declared' THEN 'requires secagg_weights hidden'
 			WHEN array_position(openness, config ->> 'secagg_metrics')
 				 > array_position(openness, conditions ->> 'secagg_metrics')
-				THEN format('requires secagg_metrics %s', conditions ->> 'secagg_metrics') END;
+				THEN format('requires secagg_metrics %s', conditions ->> 'secagg_metrics')
+			WHEN conditions -> 'require' ? 'secure_aggregation' AND config ->> 'secagg_metrics' = 'visible'
+				THEN 'requires secure aggregation of its metrics too (secagg_metrics masked or none)' END;
 	ELSIF conditions -> 'require' ? 'secure_aggregation' THEN
 		RETURN 'requires secure aggregation';
 	END IF;

@@ -310,8 +310,6 @@ def guarantees(recipe: Recipe, sent: Sent) -> Iterator[str]:
         yield "Local epochs: no limit (--max-epochs sets one)."
     if "secure_aggregation" in rules.get("require", ()):
         yield summary("Secure aggregation: yes. It hides your update, but does not protect the model.")
-        if any(one.action == "allow" for one in sent.contents if one.name in ("metrics", "counts", "task_scores")):
-            yield "A session can ask for your metrics and sums unmasked, unless --policy sets secagg_metrics to masked."
     else:
         yield detail(
             "Secure aggregation: not guaranteed; each session decides (--require secure-aggregation enforces it)."
