@@ -26,11 +26,11 @@ class Limits(Case):
         self.session = str(server().value(document["ending"]["next_steps"][0]["sql"]))
         self.until("advertise")
 
-    def check_mean(self, samples, steps):
+    def check_mean(self, samples, steps, step=1e-6):
         self.until("done")
         self.assertEqual(server().status(self.session), ("completed", None))
         moved = server().weights(self.session) - self.base
-        numpy.testing.assert_allclose(moved, numpy.average(steps, weights=samples), rtol=2e-7, atol=2e-6)
+        numpy.testing.assert_allclose(moved, numpy.average(steps, weights=samples), rtol=2e-7, atol=2 * step)
 
     def test_the_mean_is_that_of_fed_avg(self):
         for samples, steps in ([200000, 10000, 10000], [0.5, -0.5, -0.5]), ([100, 100, 7], [3, 200, -90]):
@@ -63,6 +63,48 @@ class Limits(Case):
         self.run_printed_statement()
         self.until("done")
         numpy.testing.assert_allclose(server().weights(self.session) - self.base, 3002 / 3, rtol=1e-6)
+
+    def test_fewer_samples_than_declared(self):
+        samples, steps = [500] * 3, [0.0013, 0.0021, 0.0137]
+        for config in {}, {"secagg_range": 64}:
+            with self.subTest(config):
+                self.send([10**7, 500, 500], steps)
+                self.begin(NUMBERS, **config)
+                self.send(samples, steps)
+                self.until("aborted")
+                self.check_failed("secagg_sample_cap to 1024")
+                self.check_nothing_revealed()
+                self.run_printed_statement()
+                self.check_mean(samples, steps)
+
+    def test_hidden_counts_far_below_the_cap(self):
+        samples, steps = [500] * 3, [0.0013, 0.0021, 0.0137]
+        self.send([10**7, 500, 500], steps)
+        self.begin(NUMBERS, secagg_weights="hidden", secagg_sample_cap=2**24)
+        self.send(samples, steps)
+        self.until("failed")
+        self.check_failed("the mean would be rounded to multiples of 0.004")
+        self.check_cleared()
+        self.run_printed_statement()
+        self.check_mean(samples, steps)
+
+    def test_somewhat_fewer_samples_than_declared(self):
+        samples, steps = [100] * 3, [1, 2, 3]
+        self.send([300] * 3, steps)
+        self.begin(NUMBERS)
+        self.send(samples, steps)
+        self.check_mean(samples, steps)
+
+    def test_the_largest_island_drops_out(self):
+        samples, steps = [100, 200, 300], [0.0013, 0.0021, 0.0137]
+        self.send(samples, steps)
+        self.addCleanup(setattr, player(4), "samples", player(4).samples)
+        player(4).samples = 100000
+        self.begin([*NUMBERS, 4])
+        self.until("mask")
+        self.leave(4)
+        self.numbers = NUMBERS
+        self.check_mean(samples, steps, step=1e-5)
 
     def test_limits_that_a_user_chose_apply(self):
         self.send([300, 100, 100], [5, 1, 0])

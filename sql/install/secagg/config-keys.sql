@@ -10,8 +10,8 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
  ' with secagg_weights hidden. If not set: at least twice the largest declared count, or 1 with scaffold and fed_dyn,'
  ' which weight all Islands equally. Not allowed with distributed noise'),
 ('secagg_range', 'number', 0.000001, false, 1000000, NULL, NULL, 'Weight updates are clamped to ± this value; running'
- ' means and variances are not. If not set: the widest range at which the mean has a step below 0.000001, and at least'
- ' 1. Not allowed with distributed noise, where the clip norm sets the range'),
+ ' means and variances are not. If not set: the widest range at which the mean has a step below 0.000001, or 0.00001'
+ ' after drop-outs, and at least 1. Not allowed with distributed noise, where the clip norm sets the range'),
 ('secagg_metrics', 'text', NULL, false, NULL, '{masked,visible,none}', NULL, 'masked: only the sums of metrics are'
  ' revealed. visible: metrics are sent unmasked. none: they are not sent. If not set: masked, or none with dp_sigma'),
 ('secagg_metric_bounds', 'object', NULL, false, NULL, NULL, NULL, 'With secagg_metrics masked: the metrics to sum, each with its maximum absolute value: {"evaluation": {"accuracy": 1}, "training": {"loss": 10}}. A bound for the evaluation''s num_examples weights its means by that count. If not set: the bounds of the workload''s recipe'),

@@ -2,7 +2,8 @@
 --
 -- Masked updates are integers, so both must be fixed before a round. Unless a user sets them, they are derived from
 -- the declared sample counts, and config key secagg_derived lists them. A derived limit must never change the mean: a
--- round that exceeds one fails its session before the sum of the updates is unmasked.
+-- round that exceeds one fails its session before the sum of the updates is unmasked. So does a round whose weights are
+-- too small for the limits, whoever chose them.
 
 CREATE OR REPLACE FUNCTION federated.is_derived_limit(config jsonb, key text) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE
@@ -23,31 +24,48 @@ $$;
 COMMENT ON FUNCTION federated.derived_sample_cap(bigint[]) IS
 	'Return the secagg_sample_cap for Islands with these sample counts. An unknown count is NULL, and stands for 8192';
 
--- The mean has the step range / (levels * total weight), where an Island at the cap has the weight 1. The total is
--- that of the lightest round, and an Island with an unknown count may have a single sample.
-CREATE OR REPLACE FUNCTION federated.derived_range(config jsonb, counts bigint[]) RETURNS bigint
+-- The mean has the step range / (levels * total weight), where an Island at the cap has the weight 1.
+CREATE OR REPLACE FUNCTION federated.relative_step(config jsonb, counts bigint[]) RETURNS float8
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	cap CONSTANT bigint := config -> 'secagg_sample_cap';
-	cohort CONSTANT integer := config -> 'secagg_max_cohort';
-	in_round CONSTANT bigint := CASE WHEN federated.is_intermittent(config) THEN (config -> 'min_updates')::bigint
-									 ELSE federated.sample_size(config, least(cardinality(counts), cohort)) END;
 	weight CONSTANT float8 := (
-		SELECT sum(federated.secagg_weight(lightest.n, cap))::float8 / federated.secagg_weight(1, 1)
-		FROM (SELECT coalesce(n, 1) FROM unnest(counts) n ORDER BY 1 LIMIT in_round) lightest (n));
+		SELECT sum(federated.secagg_weight(n, cap))::float8 / federated.secagg_weight(1, 1) FROM unnest(counts) n);
 	-- FedNova and SCAFFOLD send updates per local step, and the mean is multiplied by the steps again. Unless
 	-- the config fixes their number, a typical one stands in.
 	steps CONSTANT float8 := least(coalesce(config -> 'secagg_max_local_steps', '1')::float8,
 								   coalesce(config -> 'local_steps', '100')::float8);
 BEGIN
+	RETURN steps / (federated.secagg_levels((config -> 'secagg_max_cohort')::integer) * weight);
+END
+$$;
+COMMENT ON FUNCTION federated.relative_step(jsonb, bigint[]) IS
+	'Return the step of the masked mean of Islands with these sample counts, as a fraction of secagg_range';
+
+-- The lightest round decides, and an Island with an unknown count may have a single sample. Drop-outs can leave only
+-- min_updates Islands, and their mean must still pass guard_precision().
+CREATE OR REPLACE FUNCTION federated.derived_range(config jsonb, counts bigint[]) RETURNS bigint
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	cohort CONSTANT integer := config -> 'secagg_max_cohort';
+	fewest CONSTANT integer := config -> 'min_updates';
+	in_round CONSTANT integer := CASE WHEN federated.is_intermittent(config) THEN fewest
+									  ELSE federated.sample_size(config, least(cardinality(counts), cohort)) END;
+	ascending CONSTANT bigint[] := ARRAY(SELECT coalesce(n, 1) FROM unnest(counts) n ORDER BY 1);
+	usual CONSTANT float8 := federated.relative_step(config, ascending[:in_round]);
+	worst CONSTANT float8 := federated.relative_step(config, ascending[:fewest]);
+BEGIN
 	RETURN (SELECT coalesce(max(1 << bits), 1) FROM generate_series(0, 19) bits
-			WHERE (1 << bits) * steps < 1e-6 * federated.secagg_levels(cohort) * weight);
+			WHERE (1 << bits) * usual < 1e-6 AND (1 << bits) * worst < 1e-5);
 END
 $$;
 COMMENT ON FUNCTION federated.derived_range(jsonb, bigint[]) IS
-	'Return the largest power of two as secagg_range at which the mean has a step below 1e-6, but at least 1';
+	'Return the largest power of two as secagg_range at which the mean has a step below 1e-6, and below 1e-5 after'
+	' drop-outs, but at least 1';
 
 CREATE OR REPLACE FUNCTION federated.with_derived_limits(config jsonb, counts bigint[]) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -166,7 +184,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.fail_masked_limit(federated.sessions, federated.rounds, text, jsonb) IS
-	'Fail a session whose round exceeded a derived limit. changes is the config with which it can be started again';
+	'Fail a session whose round does not fit its limits. changes is the config with which it can be started again';
 
 CREATE OR REPLACE FUNCTION federated.guard_sample_cap(session federated.sessions, round federated.rounds) RETURNS text
 LANGUAGE plpgsql VOLATILE
@@ -221,6 +239,75 @@ $$;
 COMMENT ON FUNCTION federated.guard_range(federated.sessions, federated.rounds, bigint) IS
 	'Fail a session if its Islands have clamped values to its derived range. Return that step, or NULL';
 
+-- A step that fitting limits would not make ten times finer is the price of the user's range, or of the algorithm.
+CREATE OR REPLACE FUNCTION federated.guard_precision(session federated.sessions, round federated.rounds,
+													 counts bigint[], fitting_cap bigint) RETURNS text
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	step CONSTANT float8 := (session.config -> 'secagg_range')::float8 * federated.relative_step(session.config, counts);
+	changes jsonb := '{}';
+	refitted jsonb;
+BEGIN
+	IF fitting_cap < (session.config -> 'secagg_sample_cap')::bigint THEN
+		changes := jsonb_build_object('secagg_sample_cap', fitting_cap);
+	END IF;
+	IF federated.is_derived_limit(session.config, 'secagg_range') THEN
+		changes := changes
+			|| jsonb_build_object('secagg_range', federated.derived_range(session.config || changes, counts));
+	END IF;
+	refitted := session.config || changes;
+	IF step > 10 * greatest(1e-6, (refitted -> 'secagg_range')::float8 * federated.relative_step(refitted, counts)) THEN
+		RETURN federated.fail_masked_limit(session, round,
+			format('its updates have far fewer samples than expected, so the mean would be rounded to multiples of %s',
+				   trim_scale(round(step::numeric, 1 - floor(log(step))::integer))),
+			changes);
+	END IF;
+	RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION federated.guard_precision(federated.sessions, federated.rounds, bigint[], bigint) IS
+	'Fail a session if the mean of updates with these sample counts is too coarse. Return that step, or NULL';
+
+CREATE OR REPLACE FUNCTION federated.guard_declared_weights(session federated.sessions, round federated.rounds)
+RETURNS text
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	counts bigint[];
+BEGIN
+	IF round.kind <> 'train' OR session.config ->> 'secagg_weights' <> 'declared' THEN
+		RETURN NULL;
+	END IF;
+	counts := federated.reported_counts(round);
+	RETURN federated.guard_precision(session, round, counts, federated.derived_sample_cap(counts));
+END
+$$;
+COMMENT ON FUNCTION federated.guard_declared_weights(federated.sessions, federated.rounds) IS
+	'Apply guard_precision() to the reported sample counts, before any share is revealed';
+
+-- Only the total is known. Equal counts give the same step, but the cap must fit one Island that has all samples.
+CREATE OR REPLACE FUNCTION federated.guard_hidden_weights(session federated.sessions, round federated.rounds,
+														  weights bigint, summed integer) RETURNS text
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	total bigint;
+BEGIN
+	IF round.kind <> 'train' OR session.config ->> 'secagg_weights' <> 'hidden' THEN
+		RETURN NULL;
+	END IF;
+	total := weights * (session.config -> 'secagg_sample_cap')::numeric / federated.secagg_weight(1, 1);
+	RETURN federated.guard_precision(session, round, array_fill(greatest(1, total / summed), ARRAY[summed]),
+									 federated.derived_sample_cap(ARRAY[total]));
+END
+$$;
+COMMENT ON FUNCTION federated.guard_hidden_weights(federated.sessions, federated.rounds, bigint, integer) IS
+	'Apply guard_precision() to the unmasked sum of hidden weights';
+
 CREATE OR REPLACE FUNCTION federated.masked_limit_changes(session federated.sessions) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -229,4 +316,4 @@ AS $$
 	FROM federated.session_outcomes o WHERE o.session_id = session.id
 $$;
 COMMENT ON FUNCTION federated.masked_limit_changes(federated.sessions) IS
-	'Return the config keys to set after a session has failed at a derived limit, or NULL if it has not';
+	'Return the config keys to set after a session has failed at a limit, or NULL if it has not';

@@ -90,7 +90,8 @@ BEGIN
 	IF problem IS NOT NULL THEN
 		RETURN federated.fail_secagg(session, 'secure aggregation: ' || problem);
 	END IF;
-	step := federated.guard_range(session, round, aux[3]);
+	step := coalesce(federated.guard_range(session, round, aux[3]),
+					 federated.guard_hidden_weights(session, round, aux[1], aux[2]::integer));
 	IF step IS NOT NULL THEN
 		RETURN step;
 	END IF;

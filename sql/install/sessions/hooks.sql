@@ -156,7 +156,8 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN coalesce(federated.guard_sample_cap(session, round), federated.guard_masked_fit(session, round));
+	RETURN coalesce(federated.guard_sample_cap(session, round), federated.guard_declared_weights(session, round),
+					federated.guard_masked_fit(session, round));
 END
 $$;
 COMMENT ON FUNCTION federated.before_masked_sum(federated.sessions, federated.rounds) IS
