@@ -60,7 +60,9 @@ AS $$
 	FROM federated.planned_session(federated.get_workload($1), 1, '{"secure_aggregation": true}'::jsonb || $2) p,
 		 LATERAL (SELECT p.config) planned (s)
 $$;
-SELECT test.settled(:workload, '{}');
+-- One key is enough for mode active. The mode is lower only if none of the session's Islands has a key
+SELECT test.settled(:workload, '{"min_participants": 4}');
+SELECT test.settled(:workload, '{"islands": ["island-b", "island-c", "island-d"]}');
 SELECT test.run_as('regress_admin', format('SELECT federated_enroll_identity(%L, sha256(%L))', 'island-' || x, x)) FROM unnest('{b,c}'::text[]) x;
 SELECT test.settled(:workload, '{}');
 SELECT test.settled(:workload, '{"secagg_mode": "semi_honest", "secagg_sample_cap": 50}');
@@ -68,17 +70,40 @@ SELECT test.settled(:workload, '{"min_participants": 4, "max_participants": 6, "
 SELECT test.settled(:workload, '{"min_participants": 4, "secagg_max_cohort": 128, "secagg_sample_cap": 1000000}');
 SELECT test.accept(:workload, 'd', 40);
 SELECT test.settled(:workload, '{"secagg_mode": "active", "min_participants": 4, "secagg_sample_cap": 50}');
+-- An Island without a key changes nothing for the others, and is not named if the session excludes it
+SELECT test.settled(:workload, '{}');
+SELECT test.settled(:workload, '{"islands": ["island-a", "island-b", "island-c"]}');
 SELECT test.try(current_user, format('SELECT test.settled(%s, %L)', :workload,
 	'{"secagg_weights": "hidden", "price": {"per_thousand_samples": 1, "max_samples": 10}, "budget": 100}'));
 
 -- Nobody has accepted yet: the mode is settled when training starts
 SELECT test.workload('early', 0, 0) AS early \gset
 SELECT test.start('early', :early, 1, '{"secure_aggregation": true, "min_participants": 3}') AS sid \gset
-SELECT test.accept(:early, 'abd', 40);
+CREATE VIEW test.early AS
+SELECT s.status, s.config -> 'secagg_mode' AS mode, federated_session(s.id) ->> 'notices' ~ 'secagg_mode is semi_honest' AS told,
+	   ARRAY(SELECT i.host_id FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
+			 WHERE p.session_id = s.id ORDER BY 1) AS participants
+FROM federated.sessions s WHERE s.finished_at IS NULL;
+-- The first Island has no key, and loses its place to those that have one
+SELECT test.accept(:early, 'd', 40);
 CALL test.drive(:'sid');
-SELECT test.status(:'sid'), config -> 'secagg_mode' AS mode FROM federated.sessions WHERE id = :'sid';
-SELECT federated_session(:'sid') ->> 'notices' ~ 'secagg_mode is semi_honest' AS told;
+TABLE test.early;
+SELECT test.accept(:early, 'ab', 40);
+CALL test.drive(:'sid');
+TABLE test.early;
+SELECT e.detail FROM federated.events e WHERE e.session_id = :'sid' AND e.kind = 'participant_uninvited';
+SELECT test.accept(:early, 'c', 40);
+CALL test.drive(:'sid');
+TABLE test.early;
+SELECT test.run_as('regress_admin', format('SELECT federated_cancel_session(%L)', :'sid'));
+-- No Island has a key
+DELETE FROM federated.island_identities;
+SELECT test.workload('keyless', 0, 0) AS keyless \gset
+SELECT test.start('keyless', :keyless, 1, '{"secure_aggregation": true, "min_participants": 3}') AS sid \gset
+SELECT test.accept(:keyless, 'abd', 40);
+CALL test.drive(:'sid');
+TABLE test.early;
 SELECT test.run_as('regress_admin', format('SELECT federated_cancel_session(%L)', :'sid'));
 
-DELETE FROM federated.island_identities;
+DROP VIEW test.early;
 DROP FUNCTION test.secagg(jsonb), test.settled(bigint, jsonb);

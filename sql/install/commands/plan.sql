@@ -24,8 +24,7 @@ BEGIN
 	planned.config := federated.complete_config(config, workload, total_rounds);
 	-- Not in complete_config(), which also runs when somebody reads the ending of a session.
 	IF federated.uses_secagg(planned.config) THEN
-		PERFORM federated.warn_of_secagg(planned.config, i.without, i.samples)
-		FROM federated.secagg_unnamed(workload.id) i;
+		PERFORM federated.warn_of_secagg(planned.config, workload.id);
 	END IF;
 	planned := federated.with_auto_settings(planned, workload, earlier);
 	planned.rules := federated.decision_rules(planned, workload)

@@ -86,7 +86,7 @@ BEGIN
 	IF federated.uses_secagg(bound) THEN
 		bound := jsonb_strip_nulls(jsonb_build_object('secagg_mode', coalesce(
 			(federated.earlier_part(given, workload)).config ->> 'secagg_mode',
-			federated.default_secagg_mode(workload.id)))) || bound;
+			federated.default_secagg_mode(bound || audience, workload.id)))) || bound;
 	END IF;
 	-- A larger delta would buy more rounds for the same epsilon.
 	IF bound ? 'epsilon_budget' THEN

@@ -110,6 +110,8 @@ BEGIN
 		SELECT jsonb_build_object('host_id', i.host_id, 'reason', CASE WHEN federated.is_alive(session, i.id)
 			THEN coalesce(federated.unmet_stated_condition(session, (
 				SELECT c FROM federated.consents c WHERE c.island_id = i.id AND c.workload_id = session.workload_id)),
+				CASE WHEN federated.requires_identity(session) AND NOT federated.has_identity(i.id)
+					 THEN 'has no identity key, which secure aggregation requires in mode active' END,
 				'no longer accepts the workload')
 			ELSE federated.absence_reason(session, i.id) END)
 		FROM federated.islands i WHERE i.id = ANY (absent)));

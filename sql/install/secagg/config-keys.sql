@@ -3,7 +3,7 @@
 INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choices, default_value, description) VALUES
 ('secure_aggregation', 'boolean', NULL, false, NULL, NULL, NULL, 'Enable secure aggregation: Islands mask their updates,'
  ' so that the coordinator learns only their sum. Required by all secagg_… keys'),
-('secagg_mode', 'text', NULL, false, NULL, '{active,semi_honest}', NULL, 'active: protects against a coordinator that deviates from the protocol. semi_honest: protects only against an honest-but-curious coordinator. If not set: active if every Island that accepts the workload has an identity key'),
+('secagg_mode', 'text', NULL, false, NULL, '{active,semi_honest}', NULL, 'active: protects against a coordinator that deviates from the protocol. semi_honest: protects only against an honest-but-curious coordinator. If not set: active, or semi_honest if none of the session''s Islands has an identity key'),
 ('secagg_weights', 'text', NULL, false, NULL, '{declared,hidden,unit}', NULL, 'declared: Islands disclose their sample counts. hidden: only the sum of the weights is visible. unit: equal weights, set automatically by dp_sigma. If not set: declared'),
 ('secagg_max_cohort', 'integer', 3, false, 128, NULL, NULL, 'Maximum number of Islands in a round. A lower number makes rounding errors smaller. If not set: max_participants, else the number of Islands that accept the workload'),
 ('secagg_sample_cap', 'integer', 1, false, 1000000000, NULL, NULL, 'Maximum weight of an Island, in samples. Required'

@@ -165,17 +165,7 @@ $$;
 COMMENT ON FUNCTION federated.secagg_unnamed(bigint) IS
 	'Of the Islands that accept a workload: how many, which have no identity, and how many samples they declare on average';
 
-CREATE OR REPLACE FUNCTION federated.default_secagg_mode(workload_id bigint) RETURNS text
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT CASE WHEN i.without IS NULL THEN 'active' ELSE 'semi_honest' END
-	FROM federated.secagg_unnamed(workload_id) i WHERE i.islands > 0
-$$;
-COMMENT ON FUNCTION federated.default_secagg_mode(bigint) IS
-	'Return the default secagg_mode of a workload''s sessions, or NULL if no Island has accepted the workload';
-
-CREATE OR REPLACE FUNCTION federated.warn_of_secagg(config jsonb, without text[], samples numeric) RETURNS void
+CREATE OR REPLACE FUNCTION federated.warn_of_secagg(config jsonb, workload_id bigint) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -184,6 +174,10 @@ DECLARE
 	cohort CONSTANT integer := config -> 'secagg_max_cohort';
 	levels CONSTANT float8 := floor(2147483647 / cohort);
 	cap CONSTANT numeric := config -> 'secagg_sample_cap';
+	samples CONSTANT numeric := (federated.secagg_unnamed(workload_id)).samples;
+	without CONSTANT text[] := (SELECT array_agg(i.host_id ORDER BY i.host_id COLLATE "C")
+								FROM federated.wanted_islands(config, workload_id) i
+								WHERE NOT federated.has_identity(i.id));
 BEGIN
 	IF mode = 'semi_honest' THEN
 		PERFORM federated.warn(
@@ -221,7 +215,7 @@ BEGIN
 	END IF;
 END
 $$;
-COMMENT ON FUNCTION federated.warn_of_secagg(jsonb, text[], numeric) IS 'Say what a session with secure aggregation will not do';
+COMMENT ON FUNCTION federated.warn_of_secagg(jsonb, bigint) IS 'Say what a session with secure aggregation will not do';
 
 CREATE OR REPLACE FUNCTION federated.settle_secagg(config jsonb, given jsonb, workload federated.workloads)
 RETURNS jsonb
@@ -236,7 +230,7 @@ BEGIN
 		RETURN config;
 	END IF;
 	SELECT * INTO invited FROM federated.secagg_unnamed(workload.id);
-	config := jsonb_strip_nulls(jsonb_build_object('secagg_mode', federated.default_secagg_mode(workload.id)))
+	config := jsonb_strip_nulls(jsonb_build_object('secagg_mode', federated.default_secagg_mode(config, workload.id)))
 		|| config;
 	cohort := coalesce((config -> 'secagg_max_cohort')::integer, (given -> 'max_participants')::integer,
 					   least(128, greatest(invited.islands, (config -> 'min_participants')::integer, (config -> 'min_updates')::integer)));
@@ -265,7 +259,7 @@ BEGIN
 	END IF;
 	RETURN session.config || jsonb_build_object('secagg_mode', CASE WHEN EXISTS (
 		SELECT FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL
-		AND NOT EXISTS (SELECT FROM federated.island_identities i WHERE i.island_id = p.island_id)) THEN 'semi_honest' ELSE 'active' END);
+		AND federated.has_identity(p.island_id)) THEN 'active' ELSE 'semi_honest' END);
 END
 $$;
 COMMENT ON FUNCTION federated.settle_secagg_mode(federated.sessions) IS

@@ -79,6 +79,49 @@ END
 $$;
 COMMENT ON FUNCTION federated.lists_group(jsonb) IS 'Whether config key "islands" names a group, which stands for any number of Islands';
 
+CREATE OR REPLACE FUNCTION federated.has_identity(island_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN EXISTS (SELECT FROM federated.island_identities i WHERE i.island_id = has_identity.island_id); END $$;
+COMMENT ON FUNCTION federated.has_identity(bigint) IS 'Test whether an Island has enrolled an identity key';
+
+CREATE OR REPLACE FUNCTION federated.wanted_islands(config jsonb, workload_id bigint) RETURNS TABLE (id bigint, host_id text)
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT i.id, i.host_id FROM federated.joined_islands(workload_id) j,
+		LATERAL (SELECT a.id, a.host_id FROM federated.islands a WHERE a.id = j OFFSET 0) i
+	WHERE federated.is_wanted(config, i.host_id)
+$$;
+COMMENT ON FUNCTION federated.wanted_islands(jsonb, bigint) IS
+	'List those of joined_islands() that a config does not exclude';
+
+-- An Island with a key refuses mode semi_honest, so one without a key must not lower the mode for it.
+CREATE OR REPLACE FUNCTION federated.default_secagg_mode(config jsonb, workload_id bigint) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE bool_or(federated.has_identity(i.id)) WHEN true THEN 'active' WHEN false THEN 'semi_honest' END
+	FROM federated.wanted_islands(config, workload_id) i
+$$;
+COMMENT ON FUNCTION federated.default_secagg_mode(jsonb, bigint) IS
+	'Return the default secagg_mode of a session with this config, or NULL if none of its Islands has joined yet';
+
+-- A session that was started before any of its Islands joined has no mode until its training starts.
+CREATE OR REPLACE FUNCTION federated.requires_identity(session federated.sessions) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF session.config ? 'secagg_mode' OR NOT federated.uses_secagg(session.config) THEN
+		RETURN session.config @> '{"secagg_mode": "active"}';
+	END IF;
+	RETURN federated.default_secagg_mode(session.config, session.workload_id) IS NOT DISTINCT FROM 'active';
+END
+$$;
+COMMENT ON FUNCTION federated.requires_identity(federated.sessions) IS
+	'Test whether a session admits only Islands that have an identity key';
+
 CREATE OR REPLACE FUNCTION federated.accepts_island(session federated.sessions, island_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -88,8 +131,7 @@ BEGIN
 		AND federated.outdated_fed(session, island_id) IS NULL AND federated.unmet_condition(session, island_id) IS NULL
 		AND federated.unfit_device(session, island_id) IS NULL
 		AND federated.outdated_consent(session.workload_id, island_id) IS NULL
-		AND (session.config ->> 'secagg_mode' IS DISTINCT FROM 'active'
-			 OR EXISTS (SELECT FROM federated.island_identities i WHERE i.island_id = accepts_island.island_id));
+		AND (NOT federated.requires_identity(session) OR federated.has_identity(island_id));
 END
 $$;
 COMMENT ON FUNCTION federated.accepts_island(federated.sessions, bigint) IS

@@ -185,8 +185,12 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
-	present CONSTANT bigint[] := federated.present_islands(session);
+	present bigint[] := federated.present_islands(session);
 BEGIN
+	-- An Island without a key may have been invited before the first one with a key joined.
+	IF NOT session.config ? 'secagg_mode' AND federated.requires_identity(session) THEN
+		present := ARRAY(SELECT id FROM unnest(present) id WHERE federated.has_identity(id));
+	END IF;
 	-- An Island may have changed its conditions since it was invited.
 	RETURN ARRAY(SELECT c.island_id FROM (SELECT a.island_id, a.workload_id, a.conditions, a AS consent
 										  FROM federated.consents a WHERE a.island_id = ANY (present) OFFSET 0) c
