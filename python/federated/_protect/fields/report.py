@@ -290,10 +290,10 @@ def rule_notes(is_label: bool, has_schema: bool, unit: str, has_limit: bool) -> 
         "Contact details, account numbers, dates of birth, credentials and IDs are never learned as they are, if fed"
         " recognises them."
     )
-    guessable = ", and so can one that is easy to guess" if has_limit else ""
+    guessable = " or that is easy to guess" if has_limit else ""
     yield (
-        f"{WARNING}redaction is no guarantee. Any other value that {MIN_SOURCES} {unit} have can reach other"
-        f" sites{guessable}. In a session with record-level privacy, noise replaces this rule."
+        f"{WARNING}redaction is no guarantee. Other sites can get a value that {MIN_SOURCES} {unit} have{guessable}."
+        " Record-level privacy replaces this rule with noise."
     )
 
 
