@@ -8,6 +8,7 @@ import re
 import socket
 import subprocess
 import time
+import weakref
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
@@ -30,8 +31,12 @@ class Api:
     def __init__(self, cluster: Cluster) -> None:
         with cluster.connect() as admin:
             admin.execute("ALTER ROLE federated_authenticator LOGIN")
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            self.dsn, self.port = cluster.dsn("federated_authenticator"), probe.getsockname()[1]
+        # While this socket is bound, the system gives its port to no connection. A server can still listen on it.
+        reservation = socket.socket()
+        weakref.finalize(self, reservation.close)
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        self.dsn, self.port = cluster.dsn("federated_authenticator"), reservation.getsockname()[1]
         self.url = f"http://127.0.0.1:{self.port}"
         # PostgREST picks a free port for 0.
         own = {"DB_URI": self.dsn, "SERVER_PORT": str(self.port), "ADMIN_SERVER_PORT": "0"}
