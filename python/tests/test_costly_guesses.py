@@ -8,6 +8,7 @@ from random import Random
 
 import pytest
 from chat_bases import TEMPLATES, write_base
+from field_steps import sequence_of
 from sites import as_agreed, saved_site
 from test_field_redaction import training_of, word, write
 
@@ -70,7 +71,7 @@ class Owner:
     def learned_teams(self):
         (data := data_of(open_site("north"))).read()
         recipe, talks = data.largest.recipe, data.largest.reading.examples.trained
-        labels = (one for talk in recipe._redrawn(talks) for _, own in recipe.sequences(talk) for one in own)
+        labels = (one for talk in recipe._redrawn(talks) for one in sequence_of(recipe, talk, is_expected=False)[1])
         text = recipe.tokenizer.decode([one for one in labels if one >= 0])
         return tuple(team for team in TEAMS if team in text)
 

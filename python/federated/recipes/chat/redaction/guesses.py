@@ -18,10 +18,12 @@ from typing import Any
 
 from ...._bases.loss_mask import IGNORED, Tokens
 from ...._protect.free_text.names import WORDS
-from ...._protect.free_text.phrases import MIN_SOURCES, Speller
+from ...._protect.free_text.phrases import MIN_SOURCES, Speller, without_labels
 from ...._protect.free_text.rule import SAMPLE, readers_of
+from ...._protect.protection import ExampleProtection
 from ...._read import Sheet
 from ...._read.conversations.units import PERSON, person_answer
+from ...._read.example import Example
 from ...._read.split import Examples
 from .trial import redacted
 
@@ -49,7 +51,7 @@ class LearnedWords:
         (speller, _), has_fields = readers_of(recipe.encoder), recipe._spec.declaration is not None
         for seed, talk in enumerate(islice(cycle(examples.trained), draws)):
             views = recipe._redactor.redrawn(recipe, talk, Random(seed))
-            sequences = [tokens for view in views for tokens in view.tokens or ()]
+            sequences = [tokens for view in views for tokens in certain_tokens(view, talk.protection)]
             for key, word in {one for tokens in sequences for one in learned_words(speller, tokens, has_fields)}:
                 counts[key][word] += 1
         return cls(counts, draws, len(examples))
@@ -64,6 +66,14 @@ class LearnedWords:
             if total - left >= least:
                 shares.append(1 - left / total)
         return max(shares)
+
+
+def certain_tokens(view: Example, protection: ExampleProtection) -> Sequence[Tokens]:
+    """Return a view's sequences. A limited JSON value counts as lost, because the model may never come to expect it."""
+    if not protection.field_rule or not view.limited:
+        return view.tokens or ()
+    pairs = zip(view.tokens or (), view.limited, strict=True)
+    return [without_labels(tokens, (at for word in words for at in word)) for tokens, words in pairs]
 
 
 def learned_words(speller: Speller, tokens: Tokens, has_fields: bool) -> Iterator[tuple[str, str]]:
