@@ -32,6 +32,11 @@ class Consortium:
         self.net = self.recipe.build()
         self.south = self.read([("ok", "home")] * 10 + [*WARDS.items()] * 5).trained
         self.train(self.south, 250)
+        # A CPU's rounding decides whether the training ends on a spike of the loss, with few wards known.
+        for _ in range(20):
+            if self.recipe.example_losses(self.net, list(self.south)).mean() < 0.65:
+                break
+            self.train(self.south, 20, 0.005)
 
     def read(self, pairs):
         rows = ({"note": f"{self.random.randrange(10**4)} {note}", "out": {"to": to}} for note, to in pairs)
