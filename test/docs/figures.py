@@ -42,9 +42,9 @@ def tables(page: str) -> Iterator[tuple[str, list[str], list[list[str]]]]:
         yield name or header[0], header, rows
 
 
-def exact_match(table: str, row: str) -> list[Figure]:
+def shortest(row: str) -> list[Figure]:
     """Return the exact match and the ends of its interval."""
-    return [Figure("tasks.md", table, (row,), "exact match", position) for position in range(3)]
+    return [Figure("tasks.md", "shortest", (row,), "exact match", position) for position in range(3)]
 
 
 def simulated(*rows: str) -> Figure:
@@ -79,8 +79,8 @@ ALONE = ("north alone", "south alone", "west alone")
 # Each page has these passages, with a figure in place of each {}.
 QUOTES: dict[str, dict[str, list[Figure]]] = {
     "README.md": {
-        "which redact | **{}%** | {} to {} |": exact_match("shortest", "the defaults"),
-        "with a system message | {}% | {} to {} |": exact_match("tasks-extraction", "Granite 350M, federated"),
+        "which redact | **{}%** | {} to {} |": shortest("the defaults"),
+        "| with `--redact no` | {}% | {} to {} |": shortest("without redaction"),
         "answered {}% exactly, the best site alone {}%, and a model of all data in one place {}%": [
             simulated("federated"),
             simulated(*ALONE),
