@@ -39,7 +39,10 @@ def test_a_site_keeps_its_encoding_and_split(archive, trained, workload):
             metrics = {key: value for key, value in metrics.items() if key != "auc"}
         if workload == "support":
             # This site redacts free text, and so caps the loss of untaught words. Its accuracy counts all tokens.
-            assert first["metrics"]["evaluation"]["loss"] <= metrics["loss"] and 0 < metrics["token_accuracy"] < 1
+            # A release that had the cap gives the same loss, apart from the CPU's rounding.
+            loss = first["metrics"]["evaluation"]["loss"]
+            assert loss < metrics["loss"] or loss == pytest.approx(metrics["loss"], rel=1e-5)
+            assert 0 < metrics["token_accuracy"] < 1
             metrics = {key: value for key, value in metrics.items() if key != "loss"}
         assert_kept(metrics, first["metrics"]["evaluation"])
         assert first["num_samples"] == last["num_samples"]
