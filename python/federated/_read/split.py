@@ -6,6 +6,7 @@ import hashlib
 import json
 import zlib
 from abc import abstractmethod
+from array import array
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
@@ -23,6 +24,7 @@ from .summary import by_cause
 
 # Of the 256 values of a digest's first byte.
 HELD_OUT = 26
+MIN_EXAMPLES = 10
 _IS_TEST_SET = ContextVar("is_test_set", default=False)
 
 
@@ -67,9 +69,19 @@ class Examples:
     # Whether the split is fit for differential privacy: see split().
     is_independent: bool = False
     sources: RowSources = field(default_factory=RowSources, kw_only=True, compare=False, repr=False)
+    # The line of each training and each held-out example. Empty if the recipe has made its own split.
+    lines: Sequence[int] = field(default=(), kw_only=True, compare=False, repr=False)
+    held_out_lines: Sequence[int] = field(default=(), kw_only=True, compare=False, repr=False)
+    # The number of further examples that a site does not use yet.
+    waiting: int = field(default=0, kw_only=True, repr=False)
 
     def __len__(self) -> int:
         return len(self.trained)
+
+    @property
+    def total(self) -> int:
+        """The number of examples in the file, used or not."""
+        return len(self.trained) + len(self.held_out) + len(self.left_out) + self.waiting
 
     @property
     def note(self) -> str:
@@ -86,10 +98,16 @@ class ExampleArray(Sequence[Any]):
     @abstractmethod
     def followed_by(self, others: Any) -> ExampleArray: ...
 
+    @abstractmethod
+    def content_hashes(self) -> Array:
+        """Return 64 bits for each example, which are equal for equal ones."""
+
 
 def take(examples: Sequence[Any], indexes: Array) -> Sequence[Any]:
     if isinstance(examples, ExampleArray):
         return examples.take(indexes)
+    if isinstance(examples, array):
+        return array(examples.typecode, np.asarray(examples)[indexes].tobytes())
     return [examples[index] for index in indexes.tolist()]
 
 
@@ -103,6 +121,7 @@ def split(
     left_out: Mapping[int, str],
     keys: Iterable[Any] | None = None,
     is_independent: bool = False,
+    lines: Sequence[int] = (),
 ) -> Examples:
     """Holds out about a tenth by a hash, so that an example stays on its side when the file grows.
 
@@ -115,9 +134,13 @@ def split(
     order = sorted(range(len(examples)), key=digests.__getitem__)
     ordered, groups = [examples[index] for index in order], sorted(digests)
     held = held_out_count(groups, bytes([HELD_OUT]), keys is not None, is_independent)
-    return rebalanced(
-        Examples(ordered[held:], ordered[:held], left_out, (), groups[held:], groups[:held], is_independent)
-    )
+    data = Examples(ordered[held:], ordered[:held], left_out, (), groups[held:], groups[:held], is_independent)
+    return rebalanced(with_lines(data, lines and [lines[index] for index in order]))
+
+
+def with_lines(data: Examples, lines: Sequence[int]) -> Examples:
+    """Give the examples their lines, which begin with those of the held-out side."""
+    return replace(data, lines=lines[len(data.held_out) :], held_out_lines=lines[: len(data.held_out)])
 
 
 def rebalanced(data: Examples) -> Examples:
@@ -134,15 +157,35 @@ def divided(whole: Examples, is_held: Array) -> Examples:
     """Split the result of all_held_out() by a mask."""
     groups, sides = whole.held_out_groups or range(len(is_held)), (np.flatnonzero(~is_held), np.flatnonzero(is_held))
     (trained, held_out), (own, others) = ([take(part, rows) for rows in sides] for part in (whole.held_out, groups))
-    return replace(whole, trained=trained, held_out=held_out, groups=own, held_out_groups=others)
+    data = replace(whole, trained=trained, held_out=held_out, groups=own, held_out_groups=others)
+    return with_lines(data, whole.held_out_lines and take(whole.held_out_lines, np.concatenate(sides[::-1])))
+
+
+def subset(data: Examples, is_trained: Array, is_held: Array) -> Examples:
+    """Keep the training and the held-out examples that these masks choose. The others count as waiting."""
+
+    def chosen(values: Sequence[Any], mask: Array) -> Sequence[Any]:
+        return take(values, np.flatnonzero(mask)) if len(values) == len(mask) else ()
+
+    return replace(
+        data,
+        trained=chosen(data.trained, is_trained),
+        groups=chosen(data.groups, is_trained),
+        lines=chosen(data.lines, is_trained),
+        held_out=chosen(data.held_out, is_held),
+        held_out_groups=chosen(data.held_out_groups, is_held),
+        held_out_lines=chosen(data.held_out_lines, is_held),
+        waiting=int((~is_trained).sum() + (~is_held).sum()),
+    )
 
 
 def all_held_out(data: Examples) -> Examples:
     """Hold out all examples, for a model that has seen none of them."""
     held = data.held_out
     examples = held.followed_by(data.trained) if isinstance(held, ExampleArray) else [*held, *data.trained]
-    groups = [*data.held_out_groups, *data.groups]
-    return replace(data, held_out=examples, held_out_groups=groups if len(groups) == len(examples) else ())
+    both = [*data.held_out_groups, *data.groups], [*data.held_out_lines, *data.lines]
+    groups, lines = (values if len(values) == len(examples) else () for values in both)
+    return replace(data, held_out=examples, held_out_groups=groups, held_out_lines=lines)
 
 
 def fold_of(data: Examples, fold: int, folds: int) -> Examples:
@@ -164,7 +207,7 @@ def reading_test_set() -> Iterator[None]:
 
 
 def require_enough(count: int, left_out: Mapping[int, str]) -> None:
-    if count < (least := 1 if _IS_TEST_SET.get() else 10):
+    if count < (least := 1 if _IS_TEST_SET.get() else MIN_EXAMPLES):
         reasons = "; ".join(by_cause(left_out.items())[:3])
         raise FederatedError(
             f"found only {count} examples; at least {least} are needed" + (f". Left out: {reasons}" if reasons else "")

@@ -42,6 +42,8 @@ from .doubts import InDoubt, refuse_doubtful
 from .gate import Gate, scored_task
 from .members import Member
 from .memorised import MASKED, strings_of
+from .releases import readings
+from .releases.history import History
 from .score_sums import MIN_PERSONS, published_paths, score_sums
 from .settings import Settings
 from .site import Site
@@ -73,6 +75,8 @@ class MemberData:
     changes: list[str] = field(init=False)
     # The sessions for which the journal has this reading.
     journaled: set[str | None] = field(default_factory=set)
+    is_released: bool = False
+    is_trained: bool = False
 
     def __post_init__(self) -> None:
         self.changes = data_changes(self.member.baseline, self.reading) if self.member.baseline else []
@@ -93,12 +97,21 @@ class MemberData:
     def read_privately(self) -> MemberData:
         recipe, sheet = self.recipe._with_privacy(), copy.copy(self.reading.sheet)
         sheet.notes, sheet.doubts, sheet.found, sheet.layout = [], [], dict(sheet.found), {}
-        reading = replace(self.reading, sheet=sheet, examples=dataset.examples_of(recipe, sheet), test=None)
+        reading = dataset.Reading(self.reading.file, sheet, dataset.examples_of(recipe, sheet), self.reading.sha256)
         # A safe reading that depends on other rows, such as that of suspected notes, is not available here.
         if stopping := [doubt for doubt in sheet.doubts if doubt.stops]:
             raise InDoubt(stopping)
         # The ordinary reading has been compared with the consent.
         return MemberData(replace(self.member, baseline=None), recipe, reading)
+
+    def remember(self, trains: bool) -> None:
+        """Store the fingerprints of the rows before a result is computed from them."""
+        if not self.is_released and not self.recipe.privacy:
+            readings.record_release(self.reading, self.member.folder)
+            self.is_released = True
+        if trains and not self.is_trained:
+            readings.record_training(self.reading, self.recipe, self.member.folder)
+            self.is_trained = True
 
     def readiness(self, settings: Settings) -> Readiness:
         """Find the reasons for which for_task() or the coordinator would leave this member out of a session."""
@@ -244,17 +257,18 @@ class SiteData:
         # Other recipes may read further files.
         stamp = dataset.stamp_of(file) if self.site.settings.spec.descriptor.is_tabular else None
         if stamp and self.last_source == (stamp, answers):
-            reading = self.largest.reading
+            reading = self.largest.reading.whole or self.largest.reading
         else:
             reading = dataset.Reading(file, *dataset.load(self.recipe, file, answers))
             refuse_doubtful(self.recipe, reading, member.folder, self.has_epsilon)
-        reading = testset.with_test_rows(reading, self.recipe, self.site.settings)
+        reading = testset.with_test_rows(reading, self.recipe, self.site.settings, History(member.folder))
+        reading = readings.releasable(reading, self.recipe, member.folder)
         self.members = {member.host_id: MemberData(member, self.recipe, reading)}
         self.last_source = stamp, dict(answers)
 
     def summary(self, seconds: float, seconds_a_test_row: float) -> dict[str, Any]:
-        readings = [data.reading for data in self.members.values()]
-        return dataset.summary_of(readings, self.recipe, seconds) | self.test_size(seconds_a_test_row)
+        own = [data.reading for data in self.members.values()]
+        return dataset.summary_of(own, self.recipe, seconds) | self.test_size(seconds_a_test_row)
 
     def task_test(self, data: MemberData) -> TaskTest:
         from .task_test import TaskTest
@@ -314,11 +328,20 @@ class SiteData:
             data.changes = []
             new_rows.accept(data.member.folder, data.reading)
 
+    def remember_first_rows(self) -> None:
+        """Store the rows behind the summary's counts, and those of a member that has trained without fingerprints."""
+        has_counts = not {"labels", "missing"}.isdisjoint(self.gate.summary())
+        for data in self.members.values():
+            has_trained = not data.member.folder.fingerprints.exists() and data.member.journal.updates_sent() > 0
+            if has_counts or has_trained:
+                data.remember(has_trained)
+
     def journal(self, session_id: str | None, members: Iterable[MemberData]) -> None:
         """Journal the members' data once for a start or a session. Readings in between get no line."""
         for data in (one for one in members if session_id not in one.journaled):
             facts = {"file": self.site.settings.file, "sha256": data.reading.digest, **data.reading.counts}
             notes: dict[str, Any] = {"session_id": session_id, "declined": bool(data.changes)}
+            notes["waiting"] = data.reading.examples.waiting
             notes["conversation"] = data.reading.examples.sources.conversation_key
             if test := data.reading.test:
                 notes["test"] = {"file": str(test.file), "sha256": test.digest, "used": len(test.examples.held_out)}
@@ -366,8 +389,8 @@ class SiteData:
         for host_id, data in self.members.items():
             key = host_id, data.reading.digest
             self.guesses[key] = known[key] if key in known else guesses.measure(self.site, data.recipe, data.reading)
-        readings = (data.reading for data in self.members.values())
-        guess = guesses.combined(list(filter(None, self.guesses.values())), readings)
+        own = (data.reading for data in self.members.values())
+        guess = guesses.combined(list(filter(None, self.guesses.values())), own)
         if guess != self.site.status.costly_guess:
             with contextlib.suppress(OSError):
                 self.site.update_status(costly_guess=guess)
@@ -389,7 +412,8 @@ class SiteData:
             prefix = "" if data.member.tenant is None else f'Tenant "{true_id(data.member.tenant)}": '
             with contextlib.suppress(OSError):
                 findings = new_rows.record(data.member.folder, data.reading)
-                lines += [prefix + line for line in findings.lines]
+                readings.save_waiting(data.reading, data.member.folder)
+                lines += [prefix + line for line in (*findings.lines, *data.reading.waiting)]
                 has_alerts |= bool(findings.alerts)
         say(*(news := [line for line in lines if line not in self.last_losses]))
         if news and has_alerts:
@@ -478,6 +502,7 @@ class SiteData:
         data = data.for_task(task)
         turn = Turn(self.site.settings, data.member.folder, data.recipe, data.reading, task)
         turn.check()
+        data.remember(trains=turn.trains and not turn.fold)
         # The recipe may be older than the consent.
         adjusts, needs_crowd = self.gate.adjustment
         rebind(data.recipe, adjusts=adjusts, needs_crowd=needs_crowd)

@@ -8,7 +8,7 @@ import json
 import os
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -88,6 +88,9 @@ class Reading:
     sha256: str = ""
     # The site's test file. Its held-out side is evaluated, and the other side has the rows that this file also has.
     test: Reading | None = None
+    # The lines that say which rows wait, and the reading that still has these rows.
+    waiting: Sequence[str] = ()
+    whole: Reading | None = None
 
     @cached_property
     def evaluated(self) -> Examples:
@@ -107,8 +110,12 @@ class Reading:
 
     @property
     def counts(self) -> dict[str, int]:
-        data = self.examples
-        return {"examples": len(data.trained) + len(data.held_out) + len(data.left_out), "left_out": len(data.left_out)}
+        return {"examples": self.examples.total, "left_out": len(self.examples.left_out)}
+
+    @property
+    def holds_out_rows(self) -> bool:
+        """Whether the recipe evaluates on held-out rows, even if all of them wait at present."""
+        return len((self.whole or self).examples.held_out) > 0
 
     @property
     def columns(self) -> list[str]:
@@ -181,8 +188,8 @@ def startup_of(seconds: float) -> int:
 
 def account(sheet: Sheet, examples: Examples) -> Iterator[str]:
     """Yield the lines that tell a site what became of its file."""
-    total = len(examples.trained) + len(examples.held_out) + len(examples.left_out)
-    what = f"files: {sheet.row_count + len(sheet.rejected):,} in all" if sheet.digest else f"file: {total:,} examples"
+    files = sheet.row_count + len(sheet.rejected)
+    what = f"files: {files:,} in all" if sheet.digest else f"file: {examples.total:,} examples"
     lines = [f"Your {what}, {len(examples.left_out):,} left out."]
     causes = by_cause(examples.left_out.items())
     lines += [f"    {cause}" for cause in causes[:20]]

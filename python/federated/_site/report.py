@@ -24,6 +24,7 @@ from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
 from .model.install import installed
 from .model.keeping import keeping_notice
 from .model.report import own_evaluation
+from .releases.readings import last_waiting
 from .settings import SECURE_AGGREGATION
 from .site import Site
 from .status import State
@@ -296,6 +297,7 @@ class SiteReport:
         (member,) = members.known()
         yield from memorised.describe(member.folder, site.settings.protection)
         yield from new_rows.describe(member.folder, site.name)
+        yield from last_waiting(member.folder)
         if self.model:
             yield from own_evaluation(self.model, site.settings) if "held_out" in self.model else ()
             yield from Comparison(site, member, self.model).describe()

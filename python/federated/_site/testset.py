@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from .._read import Question
 from .._read.cells import Array
-from .._read.conversations.origins import raw_texts
-from .._read.example import Example
 from .._read.sheet import WARNING
 from .._read.summary import by_cause
 from .._util.text import one_line
@@ -21,6 +18,8 @@ from ..errors import FederatedError
 from . import dataset
 from .dataset import Reading
 from .doubts import InDoubt
+from .releases.fingerprints import traces_of
+from .releases.history import History
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
 MAX_CAUSES = 5
 
 
-def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings) -> Reading:
+def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings, history: History) -> Reading:
     """Return the reading with the rows of the site's test file, if it has one."""
     from .._read.split import all_held_out, divided, reading_test_set
     from ..recipes.recipe import copy_of
@@ -52,45 +51,22 @@ def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings) -> Read
     except FederatedError as error:
         raise FederatedError(f'the test file "{file}" cannot be used: {error}') from None
     whole = all_held_out(examples)
-    return replace(reading, test=Reading(file, sheet, divided(whole, ~overlap(recipe, whole, reading.examples))))
+    is_known = overlap(recipe, whole, reading.examples, history)
+    return replace(reading, test=Reading(file, sheet, divided(whole, ~is_known)))
 
 
-def overlap(recipe: Recipe, test: Examples, own: Examples) -> Array:
-    """Return a mask of the test rows whose person or content is in the training file.
+def overlap(recipe: Recipe, test: Examples, own: Examples, history: History) -> Array:
+    """Return a mask of the test rows whose person or content is in the training file, or was once trained on.
 
-    Its held-out rows count too. A cross-validation trains on them, and a copy would be evaluated twice.
+    That file's held-out rows count too. A cross-validation trains on them, and a copy would be evaluated twice.
     """
-    from .._read.split import ExampleArray
-
     if len(test.held_out_groups) != len(test.held_out) or len(own.groups) != len(own.trained):
         raise FederatedError("--test needs a recipe that splits with hold_out(), to find the rows that are trained on")
-    groups = {*own.groups, *own.held_out_groups}
-    is_known = np.array([group in groups for group in test.held_out_groups])
-    # In a table, equal rows of two persons are two observations. A row without a person has its content as its group.
-    if isinstance(test.held_out, ExampleArray):
-        return is_known
-    known = {trace for traces in traces_of(recipe, [*own.trained, *own.held_out]) for trace in traces}
-    is_known |= [not known.isdisjoint(traces) for traces in traces_of(recipe, list(test.held_out))]
-    return is_known
-
-
-def traces_of(recipe: Recipe, examples: list[Any]) -> Iterator[list[str]]:
-    """Yield the texts by which each example is recognised: its split key, its content and its person."""
-    originals = [getattr(one, "original", one) for one in examples]
-    for example, key in zip(originals, recipe.split_keys(originals), strict=True):
-        traces = [json.dumps([key], default=str)]
-        if isinstance(example, Example):
-            # A conversation's key can be an ID, which a copy of the row may lack.
-            traces += contents_of(example)
-            traces += [example.person] if example.person else []
-        yield traces
-
-
-def contents_of(example: Example) -> list[str]:
-    """Return an example's words after and before cleaning, which depends on the other rows of its file."""
-    forms = filter(None, map(raw_texts, (example.messages, example.raw)))
-    # A declared task's input counts with any answer, as it does in the split.
-    return [json.dumps([text.split() for text in (texts[:-1] if example.cells else texts)]) for texts in forms]
+    traces = traces_of(recipe, test.held_out, test.held_out_groups)
+    is_known = history.was_trained(traces.hashes)
+    for side, groups in ((own.trained, own.groups), (own.held_out, own.held_out_groups)):
+        is_known |= np.isin(traces.hashes, traces_of(recipe, side, groups).hashes)
+    return np.isin(np.arange(len(test.held_out)), traces.examples[is_known])
 
 
 def account(reading: Reading) -> Iterator[str]:
@@ -102,4 +78,4 @@ def account(reading: Reading) -> Iterator[str]:
     yield one_line(f"Your test file {test.file.name}: {total:,} examples, {left_out:,} left out. None is trained on.")
     yield from (one_line(f"    {cause}") for cause in by_cause(rows.left_out.items())[:MAX_CAUSES])
     if known := len(rows.trained):
-        yield f"{WARNING}test rows are left out if your training file has the same row or person: {known:,}."
+        yield f"{WARNING}test rows are left out if your training file has or had the same row or person: {known:,}."

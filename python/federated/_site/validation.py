@@ -121,7 +121,8 @@ class Turn:
 
         def evaluate_with_sums(net: Any, task: Task) -> Any:
             wants_sums = self.document.get("sum_slots")
-            if not self.validates and not wants_sums and not self.has_old_split:
+            is_waiting = self.reading.holds_out_rows and not len(task.data.held_out)
+            if not self.validates and not wants_sums and not self.has_old_split and not is_waiting:
                 return evaluate(net, task)
             answer = (self.answer_once if self.validates else self.answer)(evaluate, net, task)
             task._sums = answer.get("sums" if self.is_masked else "merged_sums") if wants_sums else None

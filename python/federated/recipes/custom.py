@@ -15,7 +15,8 @@ import torch
 from .._bases import load, precision
 from .._bases.hub_kernels import without_hub_kernels
 from .._island.task import Task
-from .recipe import Recipe
+from .._read import Sheet
+from .recipe import Examples, Recipe
 
 
 class CustomRecipe(Recipe):
@@ -26,6 +27,11 @@ class CustomRecipe(Recipe):
 
     def _trial_examples(self) -> Sequence[Any]:
         return ()
+
+    def _restricted(self, sheet: Sheet, examples: Examples) -> Examples:
+        # It may have changed the examples of the recipe that it inherits from.
+        is_own = type(self).examples.__module__.split(".")[:2] != ["federated", "recipes"]
+        return examples if is_own else super()._restricted(sheet, examples)
 
     def _build_model(self) -> torch.nn.Module:
         # It may load a model without load_base(), which would download and run kernels from the Hub.

@@ -95,6 +95,10 @@ class RecipeProtocol(ABC):
     def hold_out(self, sheet: Sheet, examples: Mapping[int, Any], left_out: Mapping[int, str]) -> Examples:
         """Split the examples, which are given by line. The rows of one group, such as a patient, stay on one side."""
 
+    def _restricted(self, sheet: Sheet, examples: Examples) -> Examples:
+        """Repeat for a part of the sheet's examples whatever `examples` has counted or checked across rows."""
+        return examples
+
     # Asking for consent
 
     @abstractmethod

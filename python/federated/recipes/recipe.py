@@ -239,7 +239,7 @@ class Recipe(RecipeProtocol):
             examples = {line: example for line, example in examples.items() if line not in unknown}
         # Without a salt, the stored split of a first revision hashes the examples themselves, and has no keys.
         if column is None and self.split_salt is None and self.recipe_revision == 1 and not self._spec.privacy:
-            return split(examples.values(), left_out, is_independent=self.privacy is not None)
+            return split(examples.values(), left_out, is_independent=self.privacy is not None, lines=list(examples))
         keys = dict(zip(examples, self.split_keys(examples.values()), strict=True))
         if column is not None:
             groups = {line: row.get(column) for line, row in sheet.rows if line in keys}
@@ -251,7 +251,7 @@ class Recipe(RecipeProtocol):
             people = len({keys[line] for line, cell in groups.items() if not is_missing(cell)})
             sheet.notes.append(group_note(self, column, people, sum(map(is_missing, groups.values()))))
         salted = [(self.split_salt, key) for key in keys.values()]
-        return split(examples.values(), left_out, salted, is_independent=self.privacy is not None)
+        return split(examples.values(), left_out, salted, is_independent=self.privacy is not None, lines=list(examples))
 
     def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
         """Examples with equal keys stay on one side of the split. By default these are duplicates."""

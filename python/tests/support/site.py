@@ -159,7 +159,7 @@ def clinic(
 ) -> Iterator[Clinic]:
     for name in ("XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"):
         monkeypatch.setenv(name, str(tmp_path))
-    found = Clinic(request.node.name[5:45].replace("_", "-").strip("-"), shared_coordinator, tmp_path, capsys)
+    found = Clinic(re.sub(r"[\W_]", "-", request.node.name[5:45]).strip("-"), shared_coordinator, tmp_path, capsys)
     with found.api.restoring():
         yield found
         found.stop()

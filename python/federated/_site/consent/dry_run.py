@@ -23,7 +23,7 @@ from ..._util.text import duration
 from ...recipes import Examples, Recipe
 from ...recipes.loop import micro_batches
 from ...recipes.memory import build
-from ...recipes.protocol import scaled_config
+from ...recipes.protocol import ExactFit, scaled_config
 from ..gate import Gate, scored_task
 from ..settings import Settings
 from .forms import detail
@@ -145,13 +145,17 @@ def time_round(
         longest = [*longest, wordiest]
     if recipe.is_built_in:
         first_seconds += timed(recipe.prepare, net, longest)
-    task: Any = DryRunTask(Examples(longest, data.held_out[:2], {}), one_epoch)
+    # The held-out rows can all be waiting, and the screen must still name the metrics.
+    evaluated = (data.held_out if len(data.held_out) or not data.waiting or isinstance(recipe, ExactFit) else longest)[
+        :2
+    ]
+    task: Any = DryRunTask(Examples(longest, evaluated, {}), one_epoch)
     recipe.train(net, task)
     size = config["batch_size"] * (QUICK_STEPS if isinstance(data.trained, ExampleArray) else 1)
     sample, scale = typical_batch(recipe, data.trained, size)
     if recipe.privacy and not recipe.is_rowwise:
         one_epoch["batch_size"] = 1
-    task.data, examples = Examples(sample, data.held_out[:2], {}), growth * len(data)
+    task.data, examples = Examples(sample, evaluated, {}), growth * len(data)
     first_seconds += growth * scale * timed(recipe.prepare, net, sample)
     # A head on frozen embeddings takes the same time for a text of any length.
     scale = examples / len(sample) if recipe.is_rowwise else growth * scale

@@ -65,7 +65,7 @@ def details(data: SiteData, found: DryRun, gate: Gate) -> dict[str, str | bool]:
     """Return the amount of each content at this site, or else whether the site has it. It has all that are not here."""
     settings, recipe, examples = gate.settings, data.recipe, data.largest.reading.evaluated
     summary, total = settings.summary, len(examples) + len(examples.held_out)
-    uses_all = settings.validate_only or not data.largest.reading.examples.held_out
+    uses_all = settings.validate_only or not data.largest.reading.holds_out_rows
     evaluated = f"all {total:,}" if uses_all else f"{len(examples.held_out):,} held out"
     held, is_noisy = tensor_contents(recipe), settings.is_always_noisy
     return {
@@ -98,7 +98,7 @@ class Sent:
 
     def __init__(self, data: SiteData, found: DryRun, gate: Gate) -> None:
         self.gate, self.details = gate, details(data, found, gate)
-        self.evaluates_all_rows = not data.largest.reading.examples.held_out
+        self.evaluates_all_rows = not data.largest.reading.holds_out_rows
         self.has_tenants = gate.settings.tenants is not None
         table = [one for one in gate.tables.specific if self.details.get(one.name, True)]
         self.sums = "The counts are by outcome and predicted risk; the sums are of targets and errors"

@@ -16,6 +16,9 @@ from ..._workload.training import descriptor_of
 from ...errors import FederatedError
 from .. import dataset, testset
 from ..context import context_of
+from ..folder import Folder
+from ..releases.history import History
+from ..releases.readings import without_trained_groups
 from ..settings import Settings
 from .splits import OLD_SPLIT, has_old_split
 
@@ -54,7 +57,10 @@ def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
         predictor._recipe._bind_context(replace(context_of(settings), small_cells=(0, 0)))
         file = Path(settings.file)
         reading = dataset.Reading(file, *dataset.load(predictor._recipe, file, settings.answers))
-        examples = testset.with_test_rows(reading, predictor._recipe, settings).evaluated
+        # The model is in the site's folder of models.
+        history = History(Folder(model.parents[1]))
+        reading.examples = without_trained_groups(reading.examples, predictor._recipe, history)
+        examples = testset.with_test_rows(reading, predictor._recipe, settings, history).evaluated
     except (FederatedError, OSError) as error:
         return {"error": str(error), "data": data}
     report: dict[str, Any] = predictor._report(examples.held_out or examples.trained)

@@ -31,6 +31,7 @@ from ..context import layout_of
 from ..data import MemberData, SiteData
 from ..doubts import InDoubt, refuse_doubtful, with_remedy
 from ..members import Member
+from ..releases.readings import releasable
 from ..settings import Baseline
 from ..site import Site
 from ..status import State, read_status, update_status
@@ -156,6 +157,7 @@ class TenantData(SiteData):
             recipe = self.recipe_for(member)
             reading = dataset.Reading(Path(self.site.settings.file), sheet, dataset.examples_of(recipe, sheet), digest)
             refuse_doubtful(recipe, reading, member.folder, self.has_epsilon)
+            reading = releasable(reading, recipe, member.folder)
         self.sources[member.host_id] = source
         baseline = member.baseline or self.baseline_of(reading)
         return MemberData(replace(member, baseline=baseline, sha256=digest), recipe, reading)

@@ -18,6 +18,7 @@ from ..consent import guarantees, wording
 from ..members import Member
 from ..model.compare import Comparison, pending_comparisons
 from ..model.install import installed
+from ..releases.readings import last_waiting
 from ..site import Site
 from ..status import State, read_status
 from .members import Tenants
@@ -144,5 +145,6 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     yield from unreadiness(member) if tenants.serves(member) else ()
     yield from memorised.describe(member.folder, site.settings.protection)
     yield from new_rows.describe(member.folder, tenants.folder.name)
+    yield from last_waiting(member.folder)
     if model and tenants.serves(member):
         yield from Comparison(Site(tenants.folder, tenants.settings), member, model).describe()

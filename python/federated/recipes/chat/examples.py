@@ -21,7 +21,7 @@ from ..._read.conversations.units import PERSON, stored_unit
 from ..._read.example import Example, Report
 from ..._read.file_sheet import FileSheet
 from ..._read.sheet import ALSO_TRAINED, GROUP
-from ..._read.split import Examples, RowSources
+from ..._read.split import Examples, RowSources, with_lines
 from ..._read.text_files import CONTENT
 from ...errors import FederatedError
 from ..persons import person_key
@@ -75,6 +75,7 @@ class ExampleMaker:
             parts[texts[line]] = [replace(document, messages=[{"role": "text", "content": text}]) for text in own]
         data.trained, data.groups = passages(data.trained, data.groups)
         data.held_out, data.held_out_groups = passages(data.held_out, data.held_out_groups)
+        data = with_lines(data, [one.line for one in (*data.held_out, *data.trained)])
         data, protection = self.redactor.protect(self.recipe, sheet, data)
         note = f"The documents are learned as {sum(map(len, parts.values())):,} passages."
         return replace(data, notes=[note, *protection.notes])
@@ -210,9 +211,10 @@ def without_trained_conversations(sheet: Sheet, data: Examples, needs_held_out: 
             " To hold out whole conversations, name their column with --group COLUMN."
         )
         return data
-    held_out, groups = ([side[index] for index in kept] for side in (data.held_out, data.held_out_groups))
+    sides = data.held_out, data.held_out_groups, data.held_out_lines
+    held_out, groups, lines = (side and [side[index] for index in kept] for side in sides)
     left_out = dict(sorted({**data.left_out, **dropped}.items()))
-    return replace(data, held_out=held_out, held_out_groups=groups, left_out=left_out)
+    return replace(data, held_out=held_out, held_out_groups=groups, held_out_lines=lines, left_out=left_out)
 
 
 def without_greeting(messages: list[Any]) -> list[Any] | None:

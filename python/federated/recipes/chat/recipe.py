@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 from random import Random, SystemRandom
@@ -219,6 +220,11 @@ class Chat(ChatEncoding):
             return DeclaredExampleMaker(self, self._redactor, task).from_rows(sheet)
         maker = ExampleMaker(self, self._redactor)
         return maker.from_documents(sheet) if isinstance(sheet, FileSheet) else maker.from_rows(sheet)
+
+    def _restricted(self, sheet: Sheet, examples: Examples) -> Examples:
+        # A row that waits must not be the fifth that makes a phrase frequent.
+        trained, held_out = ([one.original for one in side] for side in (examples.trained, examples.held_out))
+        return self._redactor.protect(self, sheet, replace(examples, trained=trained, held_out=held_out))[0]
 
     def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
         return [one.key if isinstance(one, Example) else one for one in examples]

@@ -75,14 +75,22 @@ class Regression(Design, Recipe, ExactFit):
         require_enough(len(matrix), left_out)
         groups = group_hashes(sheet, self.group_column(sheet), self.split_salt)[is_used]
         hashes = np.where(groups, groups, row_hashes(matrix.astype(np.float32), self.split_salt or "")).tolist()
-        if refusal := self.bounds(hashes).refusal(matrix, hashes, "fewer columns or classes"):
-            raise FederatedError(refusal)
+        self.refuse_small_cells(matrix, hashes)
         remarks = [remark for column in columns for remark in column.remarks(lines, is_used)]
         causes = by_cause(((line, cell.remark) for line, _, cell in remarks), {c.remark: n for _, n, c in remarks})
         notes = ["Used as they are, so check that they are real:", *(f"    {one}" for one in causes)] if causes else []
         notes += filter(None, [self.constant_warning(matrix)])
         rows = Rows(matrix, OneHot(self.row_columns))
-        return Examples(rows, rows[:0], dict(sorted(left_out.items())), notes, hashes)
+        return Examples(rows, rows[:0], dict(sorted(left_out.items())), notes, hashes, lines=lines[is_used].tolist())
+
+    def refuse_small_cells(self, matrix: Array, persons: Sequence[int]) -> None:
+        if refusal := self.bounds(persons).refusal(matrix, persons, "fewer columns or classes"):
+            raise FederatedError(refusal)
+
+    def _restricted(self, sheet: Sheet, examples: Examples) -> Examples:
+        assert isinstance(examples.trained, Rows)
+        self.refuse_small_cells(examples.trained.matrix, examples.groups)
+        return examples
 
     def problems(self, columns: Sequence[EncodedColumn], matrix: Array) -> Iterator[tuple[int, str]]:
         """Yield the index of each row that is left out, with the reason."""

@@ -14,6 +14,7 @@ from torch import nn
 
 from ..._island.task import Task
 from ..._read import Sheet
+from ..._read.hashes import mixed
 from ..._read.split import Examples, require_enough
 from ..._util.statistics import Array
 from ..loop import is_exact_mean
@@ -26,7 +27,7 @@ from .columns import as_list
 from .encoded import EncodedColumn, notes_on
 from .formula import LINEAR_SCALE
 from .network import TabularNetwork
-from .rows import OneHot, Rows, group_hashes, mixed, row_hashes, split_rows
+from .rows import OneHot, Rows, group_hashes, row_hashes, split_rows
 from .schema import HIDDEN_UNITS, TableSchema
 
 # A large site takes larger batches, and then fewer epochs, until a round has at most this many steps.
@@ -127,7 +128,8 @@ class Tabular(TableSchema, Recipe, TableRecipe):
         matrix = np.empty((len(groups), len(columns)), np.float32)
         for position, column in enumerate(columns):
             matrix[:, position] = column.numbers()[is_used]
-        examples = split_rows(Rows(matrix, self.one_hot), self.hashes(matrix, groups), left_out, bool(self.privacy))
+        rows, hashes = Rows(matrix, self.one_hot), self.hashes(matrix, groups)
+        examples = split_rows(rows, lines[is_used], hashes, left_out, bool(self.privacy))
         examples.notes = list(notes_on(columns, lines, is_used))
         return examples
 

@@ -12,9 +12,10 @@ import numpy as np
 
 from ..._read import Sheet
 from ..._read.cells import Array
+from ..._read.hashes import mixed
 from ..._read.parsing.classes import plain_class
 from ..._read.parsing.numbers import is_missing
-from ..._read.split import HELD_OUT, ExampleArray, Examples, held_out_count, rebalanced
+from ..._read.split import HELD_OUT, ExampleArray, Examples, held_out_count, rebalanced, with_lines
 from .columns import Column
 
 
@@ -56,14 +57,8 @@ class Rows(ExampleArray):
     def followed_by(self, others: Any) -> Rows:
         return Rows(np.concatenate([self.matrix, others.matrix]), self.one_hot)
 
-
-def mixed(values: Array) -> Array:
-    """Apply the finalizer of SplitMix64 (Steele et al. 2014). Any change here moves every site's split."""
-    values = values + np.uint64(0x9E3779B97F4A7C15)
-    for shift, factor in ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB), (31, 1)):
-        values ^= values >> np.uint64(shift)
-        values *= np.uint64(factor)
-    return values
+    def content_hashes(self) -> Array:
+        return value_hashes(self.matrix.astype(np.float32, copy=False), "")
 
 
 def text_hash(text: str) -> int:
@@ -81,14 +76,19 @@ def group_hashes(sheet: Sheet, column: str | None, salt: str | None) -> Array:
     return sheet.cells(column).factors().map(group_hash, np.uint64)
 
 
-def row_hashes(matrix: Array, salt: str) -> Array:
-    """Return a hash of each row's values. Equal rows are different people, so each repetition gets another one."""
+def value_hashes(matrix: Array, salt: str) -> Array:
     hashes = np.full(len(matrix), text_hash(salt), np.uint64)
     # In parts, so that the columns are read from the processor's cache.
     for start in range(0, len(matrix), 2**14):
         part = slice(start, start + 2**14)
         for column in np.nan_to_num(matrix[part] + np.float32(0), nan=np.inf).view(np.uint32).T:
             hashes[part] = mixed(hashes[part] ^ column)
+    return hashes
+
+
+def row_hashes(matrix: Array, salt: str) -> Array:
+    """Return a hash of each row's values. Equal rows are different people, so each repetition gets another one."""
+    hashes = value_hashes(matrix, salt)
     order = np.argsort(hashes)
     ordered, positions = hashes[order], np.arange(len(order), dtype=np.uint64)
     is_first = np.concatenate([[True], ordered[1:] != ordered[:-1]])
@@ -96,11 +96,10 @@ def row_hashes(matrix: Array, salt: str) -> Array:
     return hashes
 
 
-def split_rows(rows: Rows, hashes: Array, left_out: Mapping[int, str], is_independent: bool) -> Examples:
+def split_rows(rows: Rows, lines: Array, hashes: Array, left_out: Mapping[int, str], is_independent: bool) -> Examples:
     """Hold out about a tenth, as `split()` does. Rows with equal hashes stay together."""
     order = np.argsort(hashes, kind="stable")
     ordered, groups = rows.take(order), array("Q", hashes[order].tobytes())
     held = held_out_count(groups, HELD_OUT << 56, True, is_independent)
-    return rebalanced(
-        Examples(ordered[held:], ordered[:held], left_out, (), groups[held:], groups[:held], is_independent)
-    )
+    data = Examples(ordered[held:], ordered[:held], left_out, (), groups[held:], groups[:held], is_independent)
+    return rebalanced(with_lines(data, array("q", lines[order].astype(np.int64).tobytes())))
