@@ -330,7 +330,9 @@ class SiteData:
 
     def remember_first_rows(self) -> None:
         """Store the rows behind the summary's counts, and those of a member that has trained without fingerprints."""
-        has_counts = not {"labels", "missing"}.isdisjoint(self.gate.summary())
+        if self.site.settings.is_always_noisy:
+            return
+        has_counts = not self.gate.contents.keys().isdisjoint({"labels", "missing"} & self.site.settings.summary.keys())
         for data in self.members.values():
             has_trained = not data.member.folder.fingerprints.exists() and data.member.journal.updates_sent() > 0
             if has_counts or has_trained:

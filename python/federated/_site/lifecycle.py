@@ -214,7 +214,7 @@ def start(data: SiteData, settings: Settings, request: Request) -> None:
     # This stores what needs no consent, such as redaction by default. An Island can restart on a full disk.
     with contextlib.suppress(OSError):
         data.site.save()
-    data.remember_first_rows()
+        data.remember_first_rows()
     accounts.store_approval(data.site)
     say(*describe.at_start(data.site), *fields.reminders(data.site.name, settings))
     return service.install(data.site) if request.background else runner.run(data)
