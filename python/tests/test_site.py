@@ -27,6 +27,7 @@ from federated import FederatedError
 from federated._site import service
 from federated._site.consent.changes import differences
 from federated._site.gate import Gate
+from federated._site.migrate import FORMAT
 from federated._site.model import evaluate, follow, lookup
 from federated._site.report import progress
 from federated._site.site import Site
@@ -214,7 +215,7 @@ def test_looking_at_a_site_writes_nothing(joined: Clinic) -> None:
     [
         ({"compare": "no"}, 'is damaged: "compare" has the wrong type: "no"'),
         ({"bounds": {"require": "noise"}}, 'is damaged: "require" has the wrong type'),
-        ({"format": 5}, "was written by a newer version of fed"),
+        ({"format": FORMAT + 1}, "was written by a newer version of fed"),
     ],
 )
 def test_settings_are_checked(change: Any, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

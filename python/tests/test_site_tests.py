@@ -23,7 +23,7 @@ from federated._site.gate import Gate
 from federated._site.model.follow import fetch_version
 from federated._site.model.install import ModelFile, install, installed
 from federated._site.model.keeping import VersionTrial
-from federated._site.releases.history import History
+from federated._site.releases.history import RowHistory
 from federated._site.settings import SHARES
 from federated._site.site import folder_of, open_site
 from federated._site.task_test import rows_of
@@ -195,7 +195,7 @@ def test_at_most_200_rows_are_answered_and_every_person_gets_a_turn():
 def reading_with(training, file, test):
     recipe = recipe_of(training, "salt")
     reading = dataset.Reading(file, *dataset.load(recipe, file, {}))
-    history = History(Folder(file.parent))
+    history = RowHistory(Folder(file.parent))
     return testset.with_test_rows(reading, recipe, settings_with(training=training, test=str(test)), history)
 
 

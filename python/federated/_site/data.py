@@ -43,7 +43,7 @@ from .gate import Gate, scored_task
 from .members import Member
 from .memorised import MASKED, strings_of
 from .releases import readings
-from .releases.history import History
+from .releases.history import RowHistory
 from .score_sums import MIN_PERSONS, published_paths, score_sums
 from .settings import Settings
 from .site import Site
@@ -261,7 +261,7 @@ class SiteData:
         else:
             reading = dataset.Reading(file, *dataset.load(self.recipe, file, answers))
             refuse_doubtful(self.recipe, reading, member.folder, self.has_epsilon)
-        reading = testset.with_test_rows(reading, self.recipe, self.site.settings, History(member.folder))
+        reading = testset.with_test_rows(reading, self.recipe, self.site.settings, RowHistory(member.folder))
         reading = readings.releasable(reading, self.recipe, member.folder)
         self.members = {member.host_id: MemberData(member, self.recipe, reading)}
         self.last_source = stamp, dict(answers)

@@ -19,7 +19,7 @@ from . import dataset
 from .dataset import Reading
 from .doubts import InDoubt
 from .releases.fingerprints import traces_of
-from .releases.history import History
+from .releases.history import RowHistory
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 MAX_CAUSES = 5
 
 
-def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings, history: History) -> Reading:
+def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings, history: RowHistory) -> Reading:
     """Return the reading with the rows of the site's test file, if it has one."""
     from .._read.split import all_held_out, divided, reading_test_set
     from ..recipes.recipe import copy_of
@@ -55,7 +55,7 @@ def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings, history
     return replace(reading, test=Reading(file, sheet, divided(whole, ~is_known)))
 
 
-def overlap(recipe: Recipe, test: Examples, own: Examples, history: History) -> Array:
+def overlap(recipe: Recipe, test: Examples, own: Examples, history: RowHistory) -> Array:
     """Return a mask of the test rows whose person or content is in the training file, or was once trained on.
 
     That file's held-out rows count too. A cross-validation trains on them, and a copy would be evaluated twice.

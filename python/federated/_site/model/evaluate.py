@@ -17,7 +17,7 @@ from ...errors import FederatedError
 from .. import dataset, testset
 from ..context import context_of
 from ..folder import Folder
-from ..releases.history import History
+from ..releases.history import RowHistory
 from ..releases.readings import without_trained_groups
 from ..settings import Settings
 from .splits import OLD_SPLIT, has_old_split
@@ -58,7 +58,7 @@ def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
         file = Path(settings.file)
         reading = dataset.Reading(file, *dataset.load(predictor._recipe, file, settings.answers))
         # The model is in the site's folder of models.
-        history = History(Folder(model.parents[1]))
+        history = RowHistory(Folder(model.parents[1]))
         reading.examples = without_trained_groups(reading.examples, predictor._recipe, history)
         examples = testset.with_test_rows(reading, predictor._recipe, settings, history).evaluated
     except (FederatedError, OSError) as error:

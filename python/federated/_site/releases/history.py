@@ -55,7 +55,7 @@ class Releases:
         return both.where(np.argsort(both.rows["row"], kind="stable"))
 
 
-class History:
+class RowHistory:
     """Reads each file once. A member without a folder has an empty history, and only storing creates files."""
 
     def __init__(self, folder: Folder) -> None:

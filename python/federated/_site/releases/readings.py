@@ -18,7 +18,7 @@ from ..dataset import Reading
 from ..folder import Folder, read_json, write_json
 from . import rule
 from .fingerprints import group_hashes, rows_of, traces_of
-from .history import History
+from .history import RowHistory
 
 if TYPE_CHECKING:
     from ...recipes import Examples, Recipe
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 WHY = f"so that the difference of two results never reveals fewer than {rule.MIN_PERSONS} persons"
 
 
-def without_trained_groups(data: Examples, recipe: Recipe, history: History) -> Examples:
+def without_trained_groups(data: Examples, recipe: Recipe, history: RowHistory) -> Examples:
     """Move the held-out groups that were once trained on back to training. A very small or uneven file resplits."""
     if not len(data.held_out) or not len(history.trained) or len(data.held_out_groups) != len(data.held_out):
         return data
@@ -50,7 +50,7 @@ def fingerprints(data: Examples, test: Reading | None) -> Array:
 
 def releasable(reading: Reading, recipe: Recipe, folder: Folder) -> Reading:
     """Return the reading without the rows that must wait. Record-level noise protects each person by itself."""
-    if recipe.privacy or not (history := History(folder)).releases.count:
+    if recipe.privacy or not (history := RowHistory(folder)).releases.count:
         return reading
     data = without_trained_groups(reading.examples, recipe, history)
     rows = history.keyed_rows(fingerprints(data, reading.test))
@@ -121,7 +121,7 @@ def describe(names: list[str], is_known: Array, holds_out_none: bool) -> Iterato
 
 def record_release(reading: Reading, folder: Folder) -> None:
     """Store the rows of a result that is about to be computed."""
-    history = History(folder)
+    history = RowHistory(folder)
     rows = history.keyed_rows(fingerprints(reading.examples, reading.test))
     if not rule.keeps_rule(history.releases, rows):
         raise FederatedError("another process has used other rows of this site since they were read; start it again")
@@ -129,7 +129,7 @@ def record_release(reading: Reading, folder: Folder) -> None:
 
 
 def record_training(reading: Reading, recipe: Recipe, folder: Folder) -> None:
-    History(folder).add_trained(traces_of(recipe, reading.examples.trained, reading.examples.groups).hashes)
+    RowHistory(folder).add_trained(traces_of(recipe, reading.examples.trained, reading.examples.groups).hashes)
 
 
 def save_waiting(reading: Reading, folder: Folder) -> None:
