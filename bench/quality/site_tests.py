@@ -113,7 +113,8 @@ def differences(score: dict[str, Any], asked: dict[str, Any]) -> list[str]:
         for name, pooled in figures.items()
         if any(abs(score[name][part] - value) > 0.001 for part, value in pooled["exact_match"].items())
     ]
-    summed = {path["path"]: counts_of(path) for path in score["paths"]}
+    hidden = score.get("hidden_paths", {})
+    summed = {path["path"]: counts_of(path) for path in score["paths"] if path["path"] not in hidden}
     pooled_paths = {path: counts_of(counts) for path, counts in own["paths"].items() if path in summed}
     return found + (["rows"] if score["rows"] != own["examples"] else []) + (["paths"] if summed != pooled_paths else [])
 

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from sites import as_agreed, settings_with
-from support.site import clinic, idle, journalled, patients, sites  # noqa: F401 - fixtures
+from support.site import UPDATES, clinic, idle, journalled, patients, sites  # noqa: F401 - fixtures
 from test_declared import write
 from test_declared_values import base  # noqa: F401 - a fixture
 from test_recipe_algorithms import COLUMNS, INPUTS
@@ -26,7 +26,7 @@ from federated._site.model.keeping import VersionTrial
 from federated._site.releases.history import RowHistory
 from federated._site.settings import SHARES
 from federated._site.site import folder_of, open_site
-from federated._site.task_test import rows_of
+from federated._site.task_test import HeldOutRow, TaskTest, rows_of
 from federated._site.tenants.data import TenantData
 from federated._site.validation import Turn
 from federated.recipes import recipe_of
@@ -49,7 +49,7 @@ def data_of(name):
     return data
 
 
-def assert_equal_to_fed_ask(clinic, workload, run, union):
+def assert_equal_to_fed_ask(clinic, workload, run, union, hidden=()):
     score = run.document["outcome"]["judgement"]["score"]
     version, rival = str(score["version"]), str(score["compared_version"])
     command = ("ask", workload, "--dsn", clinic.cluster.dsn("alice"), "--file", union, "--json")
@@ -62,9 +62,10 @@ def assert_equal_to_fed_ask(clinic, workload, run, union):
         summed = {part: score[name][part] for part in ("value", "low", "high")}
         assert summed == pytest.approx(figures["exact_match"], abs=1e-3), name
     assert score["wins"] - score["losses"] == own["exact_matches"] - other["exact_matches"]
-    assert {one["path"]: [one[name] for name in OUTCOMES] for one in score["paths"]} == {
-        path: [counts[name] for name in OUTCOMES] for path, counts in own["paths"].items()
-    }
+    summed = {one["path"]: [one[name] for name in OUTCOMES] for one in score["paths"]}
+    pooled = {path: [counts[name] for name in OUTCOMES] for path, counts in own["paths"].items()}
+    assert summed == {path: counts for path, counts in pooled.items() if path not in hidden}
+    assert score.get("hidden_paths", {}) == dict.fromkeys(hidden, score["sites"])
     return score["figure"]["value"]
 
 
@@ -85,10 +86,14 @@ def test_the_summed_scores_equal_those_of_fed_ask(sites, base, tmp_path):
     # The sites train with random seeds. Each attempt must match fed ask, and the last must have figures that say much.
     for _ in range(5):
         plain = sites.train(3, auto_settings=False, learning_rate=0.01, local_steps=60, make_current="always")
-        if (share := assert_equal_to_fed_ask(clinic, sites.workload, plain, union)) > 0.6:
+        if (share := assert_equal_to_fed_ask(clinic, sites.workload, plain, union, hidden=["b"])) > 0.6:
             break
     assert 0.6 < share < 1
     assert journalled(names[0], plain)["task_scores"] == "open"
+    # Few persons have the field "b", so no slot of it has arrived. With masks it is counted below.
+    assert any('"b"' in row.cells["out"] for row in answered)
+    assert max(int(slot) for one in clinic.sql(UPDATES, plain.id, "%") for slot in one["sums"] or ()) < 110
+    assert "Hidden: b." in plain.document["outcome"]["judgement"]["score"]["note"]
     for name in names:
         clinic.fed("keys", name, "--words", clinic.fed("keys", name).splitlines()[1])
     masked = sites.train(3, auto_settings=False, local_steps=1, secure_aggregation=True)
@@ -180,9 +185,23 @@ def test_a_masked_island_without_scores_hides_those_of_the_others(tmp_path):
 
 def test_sums_name_only_published_paths():
     counts = dict.fromkeys(score_sums.OUTCOMES, 0) | {"invented": 2}
-    scores = score_sums.RowScores([1.0], [0], {"b": counts, "Okafor": counts, "Plumtide": counts})
-    sums = score_sums.score_sums(scores, scores, ["a", "b"])
+    scores = score_sums.RowScores([1.0], [0], {"b": counts, "Okafor": counts, "Plumtide": counts}, {})
+    sums = score_sums.score_sums(scores, scores, ["a", "b"], is_masked=True)
     assert {slot: count for slot, count in sums.items() if int(slot) > 100} == {"112": 2}
+
+
+@pytest.mark.parametrize(("persons", "is_hidden"), [(0, True), (4, True), (5, False)])
+def test_a_field_has_counts_only_if_five_persons_have_it(persons, is_hidden):
+    test = TaskTest.__new__(TaskTest)
+    test.task = SimpleNamespace(schema=json.dumps(SCHEMA))
+    test.rows = [HeldOutRow({}, line // 3) for line in range(30)]
+    answers = [{"a": "Yes", "b": "No"} if row.person < persons else {"a": "Yes"} for row in test.rows]
+    holders = test.path_persons({line: json.dumps(answer) for line, answer in enumerate(answers, 1)})
+    counts = dict.fromkeys(score_sums.OUTCOMES, 6)
+    scores = score_sums.RowScores([1.0] * 30, [row.person for row in test.rows], {"a": counts, "b": counts}, holders)
+    plain, masked = (score_sums.score_sums(scores, scores, ["a", "b"], is_masked) for is_masked in (False, True))
+    assert plain.items() <= masked.items()
+    assert masked.keys() - plain.keys() == (set(map(str, range(110, 115))) if is_hidden else set())
 
 
 def test_at_most_200_rows_are_answered_and_every_person_gets_a_turn():

@@ -25,11 +25,11 @@ RISING, FALLING = [1.0, 1.1], [1.0, 0.9]
 class Site(Player):
     """A site without rows sends no score."""
 
-    rows = None
+    rows, fields = None, FIELDS
 
     def sums(self, task):
         if task["score_against"] and self.rows:
-            return score_sums(self.rows, FIELDS)
+            return score_sums(self.rows, self.fields)
         if task["secagg"]:
             rng = random.Random(self.number)
             return {100: 1} | {slot: rng.randrange(10**9) for slot in [*range(60, 66), *range(70, 76), 105, 111]}
@@ -75,7 +75,7 @@ class ScoreTest(unittest.TestCase):
         self.call("set_training", self.workload, CHAT)
         self.state(*[offer(PATHS)] * 3)
         for site in self.sites:
-            site.samples = 100
+            site.samples, site.fields = 100, FIELDS
             site.call("federated_accept_workload", self.workload, site.samples)
 
     def call(self, function, *arguments):
@@ -113,6 +113,21 @@ class ScoreTest(unittest.TestCase):
 
     def few_rows(self, **config):
         return [text for text in self.plan(**config)["notices"] if "test rows" in text]
+
+    def test_a_hidden_field_is_named_and_counts_say_which_sites_they_cover(self):
+        hidden = (0,) * 5
+        for site in self.sites:
+            site.fields = [*FIELDS[:2], hidden]
+        self.sites[0].fields = [FIELDS[0], hidden, hidden]
+        score = self.run_session([BETTER] * 3, RISING)["judgement"]["score"]
+        self.assertEqual((score["rows"], score["wins"], score["losses"]), (72, 30, 6))
+        self.assertEqual(score["hidden_paths"], {"guests[].name": 1, "time": 3})
+        self.assertEqual([row[:2] for row in score["tables"][1]["rows"]],
+                         [["guests[].name (2 of 3 sites)", "24 of 36"], ["date", "60 of 60"]])
+        env = {**os.environ, "PGUSER": "owner"}
+        shown = subprocess.run(["fed", "session", "show", str(self.session)], env=env, capture_output=True, text=True)
+        self.assertIn("Hidden: time, guests[].name at 1 of 3 sites.", " ".join(shown.stderr.split()))
+        self.assertIn("Hidden: time", self.call("model_card", self.call("find_version", self.workload)))
 
     def test_better_answers_outweigh_a_higher_loss(self):
         outcome = self.run_session([BETTER] * 3, RISING)

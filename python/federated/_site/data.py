@@ -515,13 +515,13 @@ class SiteData:
             worker.train = checkpoints.resumable(worker.train, turn.settings, turn.folder, data.reading, task)
         else:
             checkpoints.remove(turn.folder)
-        score = partial(self.score, worker, data, turn.model)
+        score = partial(self.score, worker, data, turn)
         worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(evaluate, score)
         worker.data = turn.examples()
         worker.samples = len(worker.data)
         return True
 
-    def score(self, worker: Worker, data: MemberData, weights: Path, rival: int) -> dict[str, float] | None:
+    def score(self, worker: Worker, data: MemberData, turn: Turn, rival: int) -> dict[str, float] | None:
         """Return the sums that compare the worker's model with another version, or None if there are none to send."""
         if not self.gate.offers_scores or not worker.fetch or (test := self.task_test(data)).persons < MIN_PERSONS:
             return None
@@ -535,13 +535,13 @@ class SiteData:
         try:
             with tempfile.TemporaryDirectory(prefix="download-", dir=self.site.folder.path) as folder:
                 worker.fetch(file := Path(folder, "model.safetensors"), rival)
-                result = test.scores(weights, self.site.settings.training, lambda: worker.model.target)
+                result = test.scores(turn.model, self.site.settings.training, lambda: worker.model.target)
                 other = test.scores(file, training_at(self.workload, rival), load_rival)
         except (FederatedError, OSError) as error:
             # The other metrics are still sent, so the loss can decide.
             say(one_line(f"Warning: {data.member.host_id} sends no scores against version {rival}: {error}"))
             return None
-        return score_sums(result, other, published_paths(test.task))
+        return score_sums(result, other, published_paths(test.task), turn.is_masked)
 
     def for_each(self, members: list[Member], work: Callable[[MemberData], None]) -> None:
         """Do the local training of some members."""

@@ -18,6 +18,8 @@ from .._workload.schema import parsed_schema
 
 # An Island answers at most so many rows. fed's gate withholds the scores of fewer persons.
 MAX_ROWS, MIN_PERSONS = 200, 10
+# Without masks, a path has counts only if at least so many persons have it. federated.hidden_text() states the number.
+MIN_PATH_PERSONS = 5
 # Each slot has the sum over persons of rows**i * own**j * rival**k, where these are a person's totals.
 MOMENT_SLOTS = {
     **{70: (0, 0, 0), 71: (1, 0, 0), 72: (2, 0, 0), 73: (0, 1, 0), 74: (1, 1, 0), 75: (0, 2, 0)},
@@ -39,6 +41,8 @@ class RowScores:
     values: Sequence[float]
     persons: Sequence[int]
     paths: Mapping[str, Mapping[str, int]]
+    # The number of persons whose expected answers have each path.
+    path_persons: Mapping[str, int]
 
 
 def metric_of(task: Declaration) -> str:
@@ -56,13 +60,16 @@ def offer_of(task: Declaration) -> dict[str, Any]:
     return {"metric": metric_of(task), "paths": published_paths(task)}
 
 
-def score_sums(result: RowScores, rival: RowScores, paths: Sequence[str]) -> dict[str, float]:
+def score_sums(result: RowScores, rival: RowScores, paths: Sequence[str], is_masked: bool) -> dict[str, float]:
     own, other = np.array(result.values), np.array(rival.values)
     rows, own_totals, other_totals = (np.bincount(result.persons, one) for one in (np.ones(len(own)), own, other))
     sums = {slot: float(np.sum(rows**i * own_totals**j * other_totals**k)) for slot, (i, j, k) in MOMENT_SLOTS.items()}
     sums |= {WINS: int(np.sum(own > other)), LOSSES: int(np.sum(own < other)), SCORING_ISLANDS: 1}
     counts = Counter[int]()
     for path in result.paths.keys() & paths:
+        # A path that nobody has is omitted too. Otherwise an omission would reveal that somebody has it.
+        if not is_masked and result.path_persons.get(path, 0) < MIN_PATH_PERSONS:
+            continue
         first = FIRST_PATH_SLOT + len(OUTCOMES) * paths.index(path)
         counts.update({first + place: result.paths[path][name] for place, name in enumerate(OUTCOMES)})
     return {str(slot): total for slot, total in {**sums, **+counts}.items()}

@@ -18,7 +18,8 @@ import numpy as np
 from safetensors.numpy import load_file
 
 from .._compute.generation.running import batch_limits
-from .._evaluate.scoring.answer_scores import exact_matches
+from .._evaluate.scoring.answer_scores import exact_matches, expected_value
+from .._evaluate.scoring.json_values import fields_in
 from .._evaluate.scoring.texts import rouge_l
 from .._read import Row, Sheet
 from .._read.cells import Array
@@ -30,6 +31,7 @@ from .._use.scorecards.answer_scorecard import AnswerScorecard
 from .._util.progress import progress
 from .._version import VERSION
 from .._workload.declaration import JSON, LABEL
+from .._workload.field_paths import path_of
 from . import base_losses
 from .consent.changes import definition
 from .folder import read_json
@@ -118,7 +120,18 @@ class TaskTest:
             values = [max((rouge_l(text or "", one) for one in expected), default=0.0) for text, expected in cases]
         numbers: dict[Hashable, int] = {}
         persons = [numbers.setdefault(self.rows[line - 1].person, len(numbers)) for line in card.references]
-        return RowScores(values, persons, card.scores["model"].get("paths", {}) if task.kind == JSON else {})
+        if task.kind != JSON:
+            return RowScores(values, persons, {}, {})
+        return RowScores(values, persons, card.scores["model"].get("paths", {}), self.path_persons(card.expected))
+
+    def path_persons(self, expected: Mapping[int, str]) -> dict[str, int]:
+        """Count the persons who have each path, from the expected answers by line. An invented field is nobody's."""
+        pairs = {
+            (path_of(steps), self.rows[line - 1].person)
+            for line, text in expected.items()
+            for steps, _ in fields_in(expected_value(text, JSON, self.task.schema))
+        }
+        return dict(Counter(path for path, _ in pairs))
 
     def sheet(self, lines: Container[int] | None = None) -> Sheet:
         rows = [Row(line, dict(row.cells)) for line, row in enumerate(self.rows, 1)]

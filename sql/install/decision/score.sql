@@ -96,6 +96,20 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.field_errors(jsonb, text[]) IS 'List the counts of each path, with the most errors first';
 
+-- An Island omits the counts of a path that too few of its persons have, so the total covers only the other Islands.
+CREATE OR REPLACE FUNCTION federated.hidden_paths(parts jsonb[], paths text[]) RETURNS jsonb
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_object_agg(h.path, h.sites)
+	FROM (SELECT p.path, count(*) AS sites FROM unnest(paths) WITH ORDINALITY p (path, place), unnest(parts) part
+		  WHERE NOT EXISTS (SELECT FROM generate_series(0, 4) outcome
+							WHERE federated.slot(part, int4(100 + 5 * p.place) + outcome) > 0)
+		  GROUP BY p.place, p.path) h
+$$;
+COMMENT ON FUNCTION federated.hidden_paths(jsonb[], text[]) IS
+	'Map each path that some unmasked sums omit to the number of those sums; NULL if there is no such path';
+
 CREATE OR REPLACE FUNCTION federated.score_figures(metric text, sums jsonb, candidates bigint DEFAULT 1) RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -161,6 +175,7 @@ DECLARE
 	rival CONSTANT integer := federated.score_against(round.id);
 	metric CONSTANT text := federated.score_metric(session.workload_id);
 	scored record;
+	paths text[];
 	sums jsonb;
 	derived jsonb;
 	obstacle text;
@@ -173,13 +188,16 @@ BEGIN
 	IF sums IS NULL THEN
 		RETURN;
 	END IF;
+	paths := federated.score_paths(session.workload_id, scored.islands);
 	-- A version before the last one is scored only because the held-out rows have chosen it.
 	derived := federated.score_figures(metric, sums,
 		CASE WHEN round.compares THEN federated.evaluated_rounds(session) ELSE federated.candidate_count(session) END);
 	derived := derived || jsonb_build_object(
 		'version', (federated.get_version(round.base_version_id)).version, 'compared_version', rival,
 		'participants', (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id),
-		'paths', federated.field_errors(sums, federated.score_paths(session.workload_id, scored.islands)));
+		'paths', federated.field_errors(sums, paths),
+		'hidden_paths', CASE WHEN NOT federated.masks_round(session, 'evaluate')
+							 THEN federated.hidden_paths(scored.parts, paths) END);
 	obstacle := federated.score_obstacle(session, round, derived, scored.parts);
 	UPDATE federated.round_scores s
 	SET score = jsonb_strip_nulls(derived || jsonb_build_object('decides', obstacle IS NULL, 'obstacle', obstacle))

@@ -42,6 +42,13 @@ END
 $$;
 COMMENT ON FUNCTION federated.score_table(jsonb) IS 'Tabulate the scores of both versions, and their difference';
 
+CREATE OR REPLACE FUNCTION federated.counted_path(score jsonb, path text) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN concat(path, ' (' || (score -> 'sites')::integer - (score -> 'hidden_paths' -> path)::integer
+					|| ' of ' || (score ->> 'sites') || ' sites)');
+COMMENT ON FUNCTION federated.counted_path(jsonb, text) IS
+	'Name a path of a score, with the number of sites that its counts cover if the others hide it';
+
 CREATE OR REPLACE FUNCTION federated.field_table(score jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -59,7 +66,8 @@ BEGIN
 						jsonb_array_length(score -> 'paths')),
 		'header', (ARRAY['', 'right', 'missing', 'invented', 'wrong', 'not in input'])[:columns],
 		'rows', (SELECT jsonb_agg((ARRAY[
-				f ->> 'path', federated.count_text(f -> 'right') || ' of ' || federated.count_text(f -> 'expected'),
+				federated.counted_path(score, f ->> 'path'),
+				federated.count_text(f -> 'right') || ' of ' || federated.count_text(f -> 'expected'),
 				federated.count_text(f -> 'missing'), federated.count_text(f -> 'invented'),
 				federated.count_text(f -> 'wrong'),
 				coalesce(federated.count_text(nullif(f -> 'not_in_input', '0')), '-')])[:columns] ORDER BY place)
@@ -84,6 +92,18 @@ END
 $$;
 COMMENT ON FUNCTION federated.shortfall_text(text) IS 'Say why a score does not decide, by the code of its obstacle';
 
+CREATE OR REPLACE FUNCTION federated.hidden_text(score jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('A site hides the counts of a field that fewer than five of its persons have. Hidden: %s.',
+				  federated.first_names(array_agg(
+					  concat(key, ' at ' || nullif(value, score -> 'sites')::text || ' of ' || (score ->> 'sites') || ' sites')
+					  ORDER BY value DESC, key COLLATE "C")))
+	FROM jsonb_each(score -> 'hidden_paths') HAVING count(*) > 0
+$$;
+COMMENT ON FUNCTION federated.hidden_text(jsonb) IS 'Name the paths of a score that sites hide; NULL if there are none';
+
 CREATE OR REPLACE FUNCTION federated.score_note(score jsonb) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -97,10 +117,11 @@ BEGIN
 			federated.interval_text(score -> 'interval')) END,
 		' The score gives no verdict, because ' || federated.shortfall_text(score ->> 'obstacle') || '.',
 		CASE WHEN score ->> 'obstacle' IN ('few_sites', 'few_persons', 'unclear')
-			 THEN ' Sites can add rows with fed join --test FILE.' END);
+			 THEN ' Sites can add rows with fed join --test FILE.' END,
+		' ' || federated.hidden_text(score));
 END
 $$;
-COMMENT ON FUNCTION federated.score_note(jsonb) IS 'State the wins and losses of a score, and why it does not decide';
+COMMENT ON FUNCTION federated.score_note(jsonb) IS 'State the wins and losses of a score, why it does not decide, and which fields are hidden';
 
 CREATE OR REPLACE FUNCTION federated.shown_score(score jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE STRICT
