@@ -42,10 +42,11 @@ SELECT test.workload('w', 0) AS w, test.workload('recipe', 0) AS recipe \gset
 SELECT federated_set_training(:recipe, '{"recipe": "table", "recipe_revision": 3}'), federated_grant_credits('regress_creator', 1000, 'a test') > 0;
 SELECT test.call('acme', 'add_member(''acme.1'')'), test.call('acme', 'add_member(''acme.2'')'), test.call('acme', 'heartbeat()') > '';
 SELECT count((test.call(host_id, 'heartbeat(''{"data": {"w": {"examples": 7}}}'')'), test.call(host_id, 'accept_workload(%s, 1000)', :'w'),
-			  test.call(host_id, 'enroll_identity(%1$L, sha256(%1$L))', host_id), test.call(host_id, 'report_trust('''')'))) FROM test.trainers;
+			  test.call(host_id, 'enroll_identity(%1$L, sha256(%1$L))', host_id))) FROM test.trainers;
 \set price '"price": {"per_thousand_samples": 1, "max_samples": 1000}, "budget": 10'
 SELECT test.begin('private', ('{"dp_sigma": 9, ' || :'price' || '}')::jsonb), test.train('private');
 SELECT test.begin('open', ('{' || :'price' || '}')::jsonb, 5), test.begin('masked', '{"secure_aggregation": true, "secagg_mode": "active"}');
+SELECT count(test.call(host_id, 'report_trust('''')')) FROM test.trainers;
 SELECT count(test.call(host_id, 'submit_update(%s, %L, 1)', test.round(test.sid('open'))::text, test.f32(1, 2)::text)) AS too_long FROM test.trainers;
 
 -- The rules. A probe runs for a single Island, a member and a group, whose name is $who, and for each of the row's entries.

@@ -40,7 +40,7 @@ FROM unnest(ARRAY[:chosen, :fixed]) w;
 SELECT n ->> 'text' AS notice
 FROM unnest(ARRAY[:chosen, :fixed]) w, unnest(ARRAY[:'rows', :'promise']::jsonb[]) c,
 	 jsonb_array_elements(test.planned(w, c, '{notice_details}')::jsonb) n
-WHERE n ->> 'code' IN ('epsilon_share', 'no_record_privacy') ORDER BY w, c, n ->> 'code';
+WHERE n ->> 'code' IN ('epsilon_share', 'no_record_privacy', 'not_ready') ORDER BY w, c, n ->> 'code';
 
 -- After one session per row, the total of the lineage or the workload is per row
 CREATE PROCEDURE test.train(workload bigint, VARIADIC configs jsonb[])

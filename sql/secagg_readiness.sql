@@ -35,6 +35,7 @@ CALL test.drive(:'sid');
 SELECT role, test.run_as(role, format('SELECT federated_session(%L) -> ''notices''', :'sid')) FROM unnest('{regress_creator,regress_a}'::name[]) role;
 SELECT test.trust('b', 'acd'), test.trust('c', 'abd');
 SELECT federated_session(:'sid') -> 'notices';
+CALL test.drive(:'sid');
 
 -- A session that fails for declined tasks gives their reasons to its creator. An Island reads only its own
 SELECT count(test.run_as('regress_' || x, format('SELECT federated_decline_task(%s, %L)', test.round(:'sid'), 'reason of ' || x))) FROM unnest('{b,c}'::text[]) x;

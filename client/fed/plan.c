@@ -165,7 +165,7 @@ print_islands(const json_t *plan)
 	}
 	print_row("Islands", "%zu can take part now%s%s", count, names, count > MAX_NAMED_ISLANDS ? " and others" : "");
 	print_refusals(json_object_get(plan, "not_agreed"));
-	if (count < needed)
+	if (count < needed && fed_json_text(plan, "refusal") == NULL)
 		print_row("", "the session would wait for more, because min_participants is %.0f", needed);
 }
 
@@ -253,7 +253,7 @@ is_part_of_any(const char *text, const json_t *notices)
 	return false;
 }
 
-/* The row of the Islands already has the notices about their conditions. */
+/* The row of the Islands already has the notices about their conditions and their readiness. */
 static void
 print_notices(const json_t *plan)
 {
@@ -265,7 +265,7 @@ print_notices(const json_t *plan)
 		const char *notice = json_string_value(json_array_get(notices, i));
 		const char *code = fed_json_text(json_array_get(json_object_get(plan, "notice_details"), i), "code");
 
-		if (notice != NULL && (code == NULL || strcmp(code, "unmet_condition") != 0))
+		if (notice != NULL && (code == NULL || (strcmp(code, "unmet_condition") != 0 && strcmp(code, "not_ready") != 0)))
 			print_row("Notice", "%s", notice);
 	}
 	for (size_t i = 0; i < json_array_size(private_notices); i++)

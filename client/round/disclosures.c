@@ -239,7 +239,7 @@ const FedDisclosure fed_disclosures[] = {
 		.refusal = NOT_AGREED,
 	},
 	{
-		CONTENT(reason), FED_IN_THE_OPEN, {"reason"},
+		CONTENT(reason), FED_IN_THE_OPEN, {"reason", "summary.declines"},
 		AS_NEEDED, "the reason for declining a task",
 	},
 	{

@@ -110,6 +110,10 @@ def test_sessions_beyond_the_bounds_are_declined(clinic: Clinic) -> None:
     clinic.until(lambda: clinic.events("sending"))
 
 
+SET_TRUSTED_KEYS = """
+UPDATE federated.island_identities d SET trusted_keys = %s FROM federated.islands i
+WHERE i.id = d.island_id AND i.host_id = 'keys-west' RETURNING i.id
+"""
 USE_UP_OFFERS = """
 WITH used AS (
     UPDATE federated.tasks t SET retries = 3 FROM federated.rounds r
@@ -156,17 +160,23 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
             islands[0].send_signal(signal.SIGCONT)
         wait_for(lambda: verified() == [True, True, False])
 
-        # The third site is training when the roster arrives. Its trainer never ends, and must not delay the refusal.
+        with pytest.raises(FederatedError, match=r"(?s)too few sites are ready.*keys-west will not take part"):
+            lead.start(joined.name, 1, secure_aggregation=True)
+
+        # A site that has reported nothing is invited. It is training when the roster arrives, and its trainer, which
+        # never ends, must not delay the refusal.
+        joined.sql(SET_TRUSTED_KEYS, None)
         (tmp_path / "keys-west.hold").touch()
         islands[1].send_signal(signal.SIGSTOP)
-        with pytest.warns(UserWarning, match=f"{REMEDY} .* at keys-west$"):
+        with pytest.warns(UserWarning, match="a round of 3 Islands"):
             run = lead.start(joined.name, 1, secure_aggregation=True, heartbeat_timeout=600)
         wait_for((tmp_path / "keys-west.hold.seen").exists)
         islands[1].send_signal(signal.SIGCONT)
         # The site would get further offers for half an hour, in which it could still verify the keys.
         wait_for(lambda: joined.sql(USE_UP_OFFERS, run.id) is not None and status_of(run) == "failed")
         assert "(keys-west: secure aggregation C9: " in run.document["reason"] and REMEDY in run.document["reason"]
-        assert REMEDY in run.notices[0] and "C9: " in joined.fed("status", "keys-west")
+        assert "C9: " in joined.fed("status", "keys-west")
+        joined.sql(SET_TRUSTED_KEYS, [])
         connection = ["--url", url, "--token-file", str(tmp_path / "token")]
         assert REMEDY in fed("session", "watch", run.id, *connection)
         waiting = '{"secure_aggregation": true, "min_participants": 4}'

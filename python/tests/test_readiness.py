@@ -1,121 +1,122 @@
-"""A site that has opted into record-level privacy learns at its start which sessions it would miss."""
+"""A site that would decline says so beforehand. Sessions leave it out, and nothing calls it ready."""
 
 # ruff: noqa: F811 - the tests take imported fixtures
 import json
-import signal
+import re
+import subprocess
 
 import pytest
-from chat_bases import TOOLS, write_base
-from sites import saved_site
-from support.site import clinic, sites  # noqa: F401 - fixtures
-from tickets import site_recipe, write_tickets
+from sites import settings_with
+from support.site import clinic, journalled, patients, sites  # noqa: F401 - fixtures
+from support.waiting import has_ended, status_of
 
-from federated._island.worker import Declined
-from federated._site.budget import readiness
-from federated._site.data import MemberData
-from federated._site.settings import Budget, Tenancy
-from federated._site.tenants import report
-from federated._site.tenants.data import data_of
+from federated import FederatedError
+from federated._site import declines
+from federated._site.status import Readiness
+from federated._util import program
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-OPTED_IN = Budget(session_epsilon=3)
-PAIRS = "question,answer|Q§,Yes"
-MERGED_CELLS = "ticket_id,role,text|§,user,Q§|,agent,Yes"
-UNABLE, UNSETTLED = "cannot train in sessions with dp_mode record", "cannot train in sessions with dp_unit"
+LOST = "has lost its data file or test file (fed status at the site names the file to restore)"
 
 
-@pytest.fixture(scope="module")
-def chat(tmp_path_factory):
-    return site_recipe(write_base(tmp_path_factory.mktemp("base"), TOOLS)).training
+def fed(clinic, *arguments):
+    """Return what the creator's command prints, in one line."""
+    command = [program.path(), *arguments, "--dsn", clinic.cluster.dsn("alice")]
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    return " ".join(done.stdout.split())
 
 
-@pytest.fixture
-def start(chat, tmp_path, monkeypatch):
-    """Return a function that reads a file as a starting site does."""
-    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-
-    def read(file, **values):
-        values = {"budget": OPTED_IN, "split_salt": "a", "summary": {"examples": 60}, **values}
-        (data := data_of(saved_site("north", training=chat, file=str(file), **values))).read()
-        data.adopt(data.with_layout(data.site.settings))
-        data.record()
-        return data
-
-    return read
+def join(sites, name, *options):
+    sites.owner.file = patients(sites.owner.folder / f"{name}.csv", 200)
+    sites.join(name, *options)
+    return sites.owner.file
 
 
-def stored_warnings(site):
-    return " ".join(readiness.warnings(site, readiness.last_found(site)))
+def wait_for_code(sites, name, code):
+    sites.until(lambda: sites.summary(name).get("declines") == code)
 
 
-def declines(data, tmp_path, unit):
-    (task := tmp_path / "task").write_text(json.dumps({"record_privacy": {"unit": unit}}))
-    try:
-        data.largest.for_task({"FED_TASK": str(task), "charge": ""})
-    except Declined:
-        return True
-    return False
+def participants_of(sites, **config):
+    run = sites.owner.creator.start(sites.workload, 1, heartbeat_timeout=600, **config)
+    sites.until(lambda: has_ended(run))
+    assert status_of(run) == "completed" and "islands" not in run.document["config"]
+    return [one["host_id"] for one in run.document["participants"]]
 
 
-@pytest.mark.parametrize(
-    ("layout", "answers", "warning"),
-    [
-        (MERGED_CELLS, {}, UNABLE),
-        (MERGED_CELLS, {"missing-ids": "continue"}, ""),
-        ("role,text|user,Q§|agent,Yes", {}, UNABLE),
-        (PAIRS, {}, UNSETTLED),
-        (PAIRS, {"conversation": "none"}, ""),
-    ],
-)
-def test_a_start_names_exactly_the_sessions_that_would_be_declined(start, tmp_path, capsys, layout, answers, warning):
-    data = start(write_tickets(tmp_path, layout, 60), answers=answers)
-    for text in (capsys.readouterr().out, stored_warnings(data.site)):
-        assert [words for words in (UNABLE, UNSETTLED) if words in text] == ([warning] if warning else [])
-    assert readiness.is_unable(readiness.last_found(data.site)) == (warning == UNABLE)
-    assert declines(data, tmp_path, "row") == (warning == UNABLE)
-    assert declines(data, tmp_path, "conversation") == bool(warning)
+def test_a_site_that_has_lost_a_file_is_left_out(sites):
+    clinic, test = sites.owner, patients(sites.owner.folder / "test.csv", 50, seed=2)
+    join(sites, "lost-a", "--test", test)
+    join(sites, "lost-b")
+    plan = ("session", "start", "--workload", sites.workload, "--dry-run")
+
+    test.rename(away := test.with_name("away"))
+    assert "test.csv" in clinic.fed("status", "lost-a", "--check", status=1)
+    wait_for_code(sites, "lost-a", "file")
+    assert journalled("lost-a")["reason"] == "open"
+    assert re.search("lost-a not_ready [0-9]+ has lost", fed(clinic, "workload", "show", sites.workload))
+    shown = fed(clinic, *plan)
+    assert f"1 can take part now: lost-b lost-a will not take part, because it {LOST}" in shown
+    assert "the start would be refused" in shown and "would wait" not in shown
+    with pytest.raises(
+        FederatedError, match=r"(?s)too few sites are ready.*lost-a will not take part.*recruit_timeout"
+    ):
+        clinic.creator.start(sites.workload, 1)
+
+    # A creator can choose to wait, and the session begins when the file is back.
+    waiting = clinic.creator.start(sites.workload, 1, recruit_timeout=600, heartbeat_timeout=600)
+    assert {"host_id": "lost-a", "reason": LOST, "code": "not_ready"} in waiting.document["recruiting"]["missing"]
+    away.rename(test)
+    assert "Problem" not in clinic.fed("status", "lost-a")
+    sites.until(lambda: has_ended(waiting))
+    assert status_of(waiting) == "completed"
+
+    # With enough others, a session neither invites the site nor waits for it.
+    join(sites, "lost-c").unlink()
+    wait_for_code(sites, "lost-c", "file")
+    assert participants_of(sites) == ["lost-a", "lost-b"]
 
 
-@pytest.mark.parametrize("budget", [OPTED_IN, Budget()])
-def test_only_a_site_that_has_opted_in_is_warned_in_advance(start, tmp_path, capsys, budget):
-    start(file := write_tickets(tmp_path, MERGED_CELLS, 60))
-    capsys.readouterr()
-    data, said = start(file, budget=budget), capsys.readouterr().out
-    assert ("Record-level privacy leaves such a row out" in said) == (budget == OPTED_IN)
-    assert bool(stored_warnings(data.site)) == (budget == OPTED_IN)
+def test_any_failed_reading_counts_and_only_its_code_is_sent(sites):
+    clinic, name = sites.owner, "unreadable"
+    file = join(sites, name)
+    sites.until(lambda: "evaluations_left" in sites.summary(name)["terms"])
+    before = sites.summary(name)
+    declared = "SELECT num_samples FROM federated.consents WHERE workload_id = federated_find_workload(%s)"
+    samples = clinic.sql(declared, sites.workload)
+
+    for spoil in (lambda: file.write_text("Okafor,Plumtide\n1,2\n"), lambda: patients(file, 200, labeled=20)):
+        spoil()
+        wait_for_code(sites, name, "data")
+        assert sites.summary(name) == {**before, "declines": "data"}
+        assert [row["ready"] for row in clinic.creator.islands(sites.workload) if row["host_id"] == name] == [False]
+        clinic.fed("status", name, "--check", status=1)
+        patients(file, 150)
+        wait_for_code(sites, name, None)
+        assert not re.search("Problem|needs new consent", clinic.fed("status", name))
+    # Outside sessions, the coordinator must not see the row count follow the file.
+    assert clinic.sql(declared, sites.workload) == samples
+
+    # A restored coordinator may have an old code.
+    stale = json.dumps({"data": {sites.workload: {**before, "declines": "file"}}})
+    clinic.sql("UPDATE federated.islands SET capabilities = %s WHERE host_id = %s RETURNING id", stale, name)
+    wait_for_code(sites, name, None)
 
 
-def test_only_changed_data_are_tried_again(start, tmp_path, capsys, monkeypatch):
-    data = start(write_tickets(tmp_path, MERGED_CELLS, 60))
-    capsys.readouterr()
-    with monkeypatch.context() as patch:
-        patch.setattr(MemberData, "read_privately", lambda _: pytest.fail("the same data were tried again"))
-        data.read()
-        data.record()
-    assert UNABLE not in capsys.readouterr().out and UNABLE in stored_warnings(data.site)
-    write_tickets(tmp_path, MERGED_CELLS.replace("|,", "|§,"), 60)
-    data.read()
-    data.record()
-    assert not stored_warnings(data.site)
+def test_a_site_that_declines_tries_again_although_no_file_changes(tmp_path, monkeypatch):
+    watch = declines.DataWatch(settings_with(file=str(file := patients(tmp_path / "rows.csv", 10))))
+    assert not watch.is_due(declines=True)
+    monkeypatch.setattr(declines, "RETRY_SECONDS", 0)
+    assert watch.is_due(declines=True) and not watch.is_due(declines=False)
+    # A file that is still being written is not read.
+    for rows in (20, 30):
+        patients(file, rows)
+        assert not watch.is_due(declines=False)
+    assert watch.is_due(declines=False)
 
 
-def test_a_tenant_that_cannot_train_is_named_but_fails_no_check(start, tmp_path, capsys):
-    file = write_tickets(tmp_path, "shop,ticket_id,role,text|a,§,user,Q§|a,§,agent,Yes|b,b§,user,R§|b,,agent,No", 60)
-    site = start(file, tenants=Tenancy("00", 5, "shop")).site
-    assert f"1 of 2 tenants {UNABLE}" in capsys.readouterr().out and not readiness.is_unable(readiness.last_found(site))
-    assert [member.tenant for member in site.members.active() if list(report.unreadiness(member))] == ["b"]
-    site.members.opt_out("b")
-    assert not stored_warnings(site)
-
-
-def test_the_check_fails_only_while_the_site_could_not_train(sites, chat):
-    owner, sites.workload = sites.owner, "ready-chat"
-    owner.creator.create(sites.workload, "chat", base=chat["base"]["name"])
-    owner.file = write_tickets(owner.folder, MERGED_CELLS, 200)
-    name = sites.join("ready-site", "--max-epsilon=3")
-    for text in (sites.log(name).read_text(), owner.fed("status", name), owner.fed("status", "--check", status=1)):
-        assert f"{name} {UNABLE}: found only 0" in text and "missing-ids=continue" in text
-    (process := sites.processes.pop()).send_signal(signal.SIGKILL)
-    process.wait()
-    sites.launch(name, "join", "--resume", name, "--answer=missing-ids=continue")
-    assert owner.fed("status", "--check") == f"{name}: OK\n" and UNABLE not in sites.log(name).read_text()
+def test_the_code_names_the_sessions_that_all_members_would_decline(monkeypatch):
+    watch = declines.DataWatch(settings_with(file=__file__))
+    unable, ungrouped = Readiness(problem="Okafor has no unit"), Readiness(lacks_conversations=True)
+    monkeypatch.setattr(declines.units, "unit_word", lambda _: "conversation")
+    cases = [[], [unable, Readiness()], [unable], [ungrouped]]
+    assert [watch.code(found) for found in cases] == [None, None, "record_privacy", "conversations"]

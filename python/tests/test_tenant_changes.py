@@ -21,6 +21,7 @@ from federated._local.cluster import Cluster
 from federated._site import runner
 from federated._site.budget import accounts, ledger
 from federated._site.consent import screen
+from federated._site.declines import DataWatch
 from federated._site.folder import Folder, root
 from federated._site.joining.request import Approver
 from federated._site.runner import CheckedTasks
@@ -48,6 +49,7 @@ class Session:
         self.data, self.files = data, Desk(folder, {}).files
         self.tasks = CheckedTasks.__new__(CheckedTasks)
         vars(self.tasks).update(data=data, site=data.site, island=mock.Mock(), checked_sessions={"s"})
+        self.tasks.watch = DataWatch(data.site.settings)
         self.tasks.worker, self.tasks.device_turn = data.make_worker(), DeviceTurn()
         assert self.tasks.read_data(session_id="s")
 

@@ -92,7 +92,7 @@ export function mayDropOut(session: Session, { n, t }: Pick<SecaggAttempt, 'n' |
 export function unverifiedWords(hosts: string[]): string {
   const named = someNames(hosts, 10);
   const remedy = hosts.length === 1 ? `Ask that site to run “fed keys ${hosts[0]}”.` : 'Ask each of these sites to run “fed keys NAME”, where NAME is the name of its Island.';
-  return `${named} ${hosts.length === 1 ? 'has' : 'have'} not verified the other Islands’ keys and would decline secure aggregation, which can make the session fail. ${remedy}`;
+  return `${named} ${hosts.length === 1 ? 'has' : 'have'} not verified the other Islands’ keys. Secure aggregation takes only sites that have verified each other. ${remedy}`;
 }
 
 const PROTECTION: Record<string, string> = {

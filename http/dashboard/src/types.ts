@@ -305,7 +305,8 @@ export interface SessionPlan {
   config: Config;
   notice_details?: Message[];
   ready: string[]; // Islands
-  unverified?: string[]; // Islands that would decline secure aggregation, because they have not verified the others' keys
+  not_agreed?: Record<string, string> | null; // why each Island or group would stay out
+  unverified?: string[]; // Islands that have not verified all the others' keys
   participants: number; // that are counted with: those, but as many as are needed
   credits: PlannedCredits | null; // null where it costs nothing
   privacy: PlannedPrivacy | null;

@@ -4,7 +4,8 @@ import { listsAll, participantCount } from './counts';
 import { formatDuration, plural, someNames } from './format';
 import { isOpening, openRound, roundsDone } from './phase';
 import {
-  isActive, type AbsentIsland, type Participant, type ParticipantStatus, type Round, type Session,
+  isActive, type AbsentIsland, type EligibleIsland, type Participant, type ParticipantStatus, type Round, type Session,
+  type SessionPlan,
 } from './types';
 
 const RECENT_ROUNDS = 10;
@@ -112,6 +113,15 @@ const REMEDIES = new Map<string | null, string>([
   ['not_registered', 'Check the name in the setting “Islands to invite”.'],
   ['no_identity', 'Ask the site to create one with “fed island keygen”.'],
 ]);
+
+// An Island that can train the workload may still stay out of a session with certain settings.
+export function underPlan(islands: EligibleIsland[], plan: Pick<SessionPlan, 'not_agreed'> | undefined): EligibleIsland[] {
+  const reasons = new Map(Object.entries(plan?.not_agreed ?? {}));
+  return islands.map((island) => {
+    const reason = reasons.get(island.host_id);
+    return island.eligible && reason ? { ...island, eligible: false, code: 'not_agreed', reason } : island;
+  });
+}
 
 export interface Absence {
   names: string[];

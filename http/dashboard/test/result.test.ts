@@ -10,7 +10,7 @@ import {
 } from '../src/result';
 import { allLabels, labelCounts, siteStatus, type Site } from '../src/sites';
 import type { Accepted, Metrics, Participant, Round, Session, Version } from '../src/types';
-import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
+import { absencesOf, secondsLeft, timeLeftWords, underPlan, waitingFor } from '../src/waiting';
 
 // Round n evaluates version n.
 const rounds = (...evaluations: Metrics[]): Round[] =>
@@ -124,6 +124,13 @@ test('a session names the Islands that it waits for, with the remedy if they are
     { host_id: 'c', code: 'requirements', reason: 'lacks tags: gpu' },
   ]);
   assert.deepEqual(absent.map(({ names, remedy }) => [names, remedy !== '']), [[['a', 'b'], true], [['c'], false]]);
+});
+
+test('an Island that a planned session leaves out is not counted as ready', () => {
+  const islands = ['a', 'constructor'].map((host_id) => ({ host_id, eligible: true, code: null, reason: null }));
+  const planned = underPlan(islands, { not_agreed: { a: 'has not verified the keys' } });
+  assert.deepEqual(planned.map(({ eligible, reason }) => [eligible, reason]), [[false, 'has not verified the keys'], [true, null]]);
+  assert.deepEqual(underPlan(islands, undefined), islands);
 });
 
 test('a site that waits for consent is not shown as unresponsive', () => {

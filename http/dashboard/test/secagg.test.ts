@@ -57,7 +57,7 @@ test('drop-outs that a round survives: as many as threshold and min_updates leav
 });
 
 test('Islands with unverified keys are named, with the remedy', () => {
-  assert.equal(unverifiedWords(['north']), 'north has not verified the other Islands’ keys and would decline secure aggregation, which can make the session fail. Ask that site to run “fed keys north”.');
+  assert.equal(unverifiedWords(['north']), 'north has not verified the other Islands’ keys. Secure aggregation takes only sites that have verified each other. Ask that site to run “fed keys north”.');
   assert.match(unverifiedWords(['a', 'b']), /^a and b have not verified .* each of these sites to run “fed keys NAME”, where NAME is the name of its Island/);
   assert.match(unverifiedWords([...'abcdefghijkl']), /^a, b, c, d, e, f, g, h, i, j and 2 more have not/);
 });

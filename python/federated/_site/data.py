@@ -62,10 +62,6 @@ if TYPE_CHECKING:
 MAX_WARNINGS = 10
 
 
-class MissingFile(FederatedError):
-    """Reports that a site's file is gone."""
-
-
 @dataclass
 class MemberData:
     member: Member
@@ -243,7 +239,7 @@ class SiteData:
         """
         file, resume = Path(self.site.settings.file), f"fed join --resume {self.site.name}"
         if not file.exists():
-            raise MissingFile(f'there is no file "{file}": restore it, or give its new path: {resume} FILE')
+            raise FederatedError(f'there is no file "{file}": restore it, or give its new path: {resume} FILE')
         try:
             self.load(file, in_session)
         except EncodingError as error:

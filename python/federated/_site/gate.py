@@ -201,7 +201,7 @@ class Gate:
         )
 
     def summary(
-        self, folder: Folder | None = None, evaluations_used: int | None = None, **renewed: int
+        self, folder: Folder | None = None, evaluations_used: int | None = None, **renewed: int | str
     ) -> dict[str, Any]:
         """Return what the coordinator is told of the site's data and terms. `renewed` replaces stored figures."""
         figures = {key: value for key, value in self.settings.summary.items() if key not in ("terms", "sum_slots")}
@@ -234,7 +234,9 @@ class Gate:
             terms["split_changed_at"] = self.settings.split_changed_at
         return terms
 
-    def send_summary(self, coordinator: Coordinator, folder: Folder, evaluations_used: int, **renewed: int) -> None:
+    def send_summary(
+        self, coordinator: Coordinator, folder: Folder, evaluations_used: int, **renewed: int | str
+    ) -> None:
         summary = self.summary(folder, evaluations_used, **renewed)
         replace_summary(coordinator, folder.host_id, self.settings.workload, summary)
 
@@ -260,6 +262,15 @@ def replace_summary(coordinator: Coordinator, host_id: str, workload: str, summa
             data.update({workload: summary} if summary else {})
             capabilities = {**capabilities, "data": data}
             coordinator.call("heartbeat", capabilities=capabilities, workload=None, fed_version=VERSION)
+
+
+def stated_decline(coordinator: Coordinator, host_id: str, workload: str) -> str | None:
+    """Return the code with which the site declines sessions, according to the coordinator."""
+    for island in coordinator.rows("islands", host_id=host_id):
+        data = island["capabilities"].get("data")
+        if isinstance(data, dict) and isinstance(summary := data.get(workload), dict):
+            return summary.get("declines")
+    return None
 
 
 def withdraw_summary(coordinator: Coordinator, host_id: str, workload: str) -> None:

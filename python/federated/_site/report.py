@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
@@ -16,6 +15,7 @@ from . import guesses, keys, leaving, lifecycle, memorised, new_rows, runner, se
 from .budget import accounts, describe, readiness, repair
 from .consent import fields, gaps, guarantees, offers, wording
 from .consent.changes import workload_change
+from .declines import lost_files
 from .gate import Gate
 from .joining.review import waiting_notice
 from .members import Member
@@ -88,10 +88,10 @@ class SiteReport:
         return line
 
     def find_problems(self) -> list[str]:
-        problem, file = None if self.failure else self.status.problem, self.site.settings.file
-        # The Island itself notices only at its next session that the file is gone, or is back.
-        if self.status.state is not State.LEFT and not os.access(file, os.R_OK):
-            problem = problem or f'the file "{file}" cannot be read'
+        problem = None if self.failure else self.status.problem
+        # The Island may not have noticed yet that a file is gone, or is back.
+        if self.status.state is not State.LEFT and (lost_file := next(iter(lost_files(self.site.settings)), None)):
+            problem = problem or f'the file "{lost_file}" cannot be read'
         elif self.status.file_missing:
             problem = None
         self.has_data_problem = problem is not None

@@ -28,10 +28,11 @@ from ..errors import FederatedError
 from . import checkpoints, keys, service
 from .budget import accounts, describe, repair
 from .consent.changes import workload_change
-from .data import MissingFile, SiteData, is_private
+from .data import SiteData, is_private
 from .deadline import deadline_warning
+from .declines import DataWatch, Decline, lost_files
 from .doubts import with_remedy
-from .gate import GateRefusal
+from .gate import GateRefusal, stated_decline
 from .model.follow import Follower
 from .model.install import remove_leftovers
 from .site import Site
@@ -41,6 +42,8 @@ from .validation import evaluations_this_year
 
 # Seconds between two checks of the workload. After a task they are more frequent, because a result is likely.
 POLL_SECONDS = 15.0
+# The same while the data cannot be used. An owner who has corrected them may ask for a session at once.
+DECLINING_POLL_SECONDS = 2.0
 # Seconds that a tenant's cancelled task may still run before the site restarts to get rid of it.
 CANCEL_SECONDS = 15.0
 
@@ -133,7 +136,7 @@ def noting_failure(site: Site) -> Iterator[None]:
                 # A message for the owner ends with the command to run, which must not be cut off.
                 limit = None if isinstance(error, NeedsOwner) else 1000
                 problem = one_line(str(error) or type(error).__name__)[:limit]
-                is_missing = isinstance(error, MissingFile)
+                is_missing = bool(lost_files(site.settings))
                 site.update_status(state=State.JOINED, problem=problem, has_failed=True, file_missing=is_missing)
         raise
 
@@ -208,6 +211,7 @@ class CheckedTasks(Conversation):
         self.current_task: dict[str, str] | None = None
         self.test_size = data.test_size(site.settings.seconds_a_test_row)
         self.last_report: tuple[int, dict[str, int]] | None = None
+        self.watch = DataWatch(site.settings)
         self.has_declared = False
         self.last_error: str | None = None
         self.device_turn = DeviceTurn()
@@ -284,7 +288,8 @@ class CheckedTasks(Conversation):
             if time.monotonic() >= self.poll_at:
                 self.poll()
                 self.polled_at = now = time.monotonic()
-                self.poll_at = now + min(max(1, now - self.last_task_at), POLL_SECONDS)
+                interval = min(POLL_SECONDS, DECLINING_POLL_SECONDS) if self.declines_all else POLL_SECONDS
+                self.poll_at = now + min(max(1, now - self.last_task_at), interval)
             try:
                 task = self.waiting.get(timeout=max(0, self.poll_at - time.monotonic()))
             except queue.Empty:
@@ -340,12 +345,33 @@ class CheckedTasks(Conversation):
             site.save(replace(site.settings, workload_id=workload["id"]))
         return workload
 
+    @property
+    def declines_all(self) -> bool:
+        return self.decline_code() in (Decline.FILE, Decline.DATA)
+
+    def decline_code(self) -> Decline | None:
+        return self.watch.code(list(self.data.readiness.values()))
+
+    def check_data(self, coordinator: Coordinator) -> None:
+        """Read the data without a task, if that could change whether the site is ready. This declares no new count."""
+        if not self.watch.is_due(declines=bool(self.decline_code())):
+            return
+        with self.site.members.acting(coordinator):
+            in_session = self.site.is_in_session(coordinator) or self.site.is_in_session(coordinator, "paused")
+        # A session keeps the rows with which it began.
+        if not (in_session and self.checked_sessions):
+            self.read_data(in_session=in_session)
+
     def report(self, coordinator: Coordinator) -> None:
-        """Send the site's summary at the start, and again when its used evaluations or its test have changed."""
+        """Send the site's summary at the start, and again when its evaluations, test or readiness have changed."""
         used = max((evaluations_this_year(one.member.folder) for one in self.data.members.values()), default=0)
-        if (used, self.test_size) != self.last_report:
+        code = self.decline_code()
+        # The stored code is read back, because a restore or another workload's process can bring back an old one.
+        stated = stated_decline(coordinator, self.site.host_id, self.site.settings.workload)
+        if (used, self.test_size) != self.last_report or code != stated:
+            declines = {"declines": code} if code else {}
             try:
-                self.data.gate.send_summary(coordinator, self.site.folder, used, **self.test_size)
+                self.data.gate.send_summary(coordinator, self.site.folder, used, **self.test_size, **declines)
             except GateRefusal as refusal:
                 self.update_status(problem=f"the summary of the data is not sent: {refusal}")
             self.last_report = used, self.test_size
@@ -372,9 +398,10 @@ class CheckedTasks(Conversation):
                 data.release(self.worker)
             if workload is None:
                 return
-            self.report(coordinator)
             if is_due and self.read_data(in_session=in_session):
                 self.has_declared = False
+            self.check_data(coordinator)
+            self.report(coordinator)
             if not self.has_declared:
                 self.declare(coordinator, workload)
                 self.has_declared = True
@@ -409,10 +436,11 @@ class CheckedTasks(Conversation):
                 self.save_lateness()
 
     def read_data(self, session_id: str | None = None, in_session: bool = False) -> bool:
-        """Return whether the data can be trained on. If not, the owner is told once, and the next task tries again."""
+        """Return whether the data can be trained on. If not, the owner is told once, and the coordinator too."""
         before = self.site.status
+        self.watch.begin_reading()
         try:
-            if session_id:
+            if session_id or self.watch.has_failed:
                 repair.repair_ledger(self.site)
             self.data.read(in_session=in_session)
             change = next(iter(self.data.changes), None)
@@ -423,16 +451,18 @@ class CheckedTasks(Conversation):
             self.data.journal(session_id, self.data.members.values() if session_id else ())
         except (FederatedError, OSError) as error:
             cause = one_line(with_remedy(error, self.site))
-            self.update_status(
-                state=State.JOINED, problem=f"tasks are declined: {cause}", file_missing=isinstance(error, MissingFile)
-            )
+            is_missing = bool(lost_files(self.site.settings))
+            self.update_status(state=State.JOINED, problem=f"tasks are declined: {cause}", file_missing=is_missing)
         else:
             self.update_status(state=State.NEEDS_CONSENT if change else State.JOINED, reason=change, problem=None)
             if change is None:
+                self.watch.end_reading(has_failed=False)
                 return True
             cause = f"{change}. Correct the data, or stop the Island and agree with fed join --resume {self.site.name}"
         # Sessions that have begun must not go on with rows that may have been deleted.
         self.checked_sessions.clear()
+        self.watch.end_reading(has_failed=True)
+        self.poll_at = 0.0
         if self.site.status != before:
             say(f"{self.site.name} declines its tasks: {cause}")
         return False

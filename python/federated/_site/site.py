@@ -81,8 +81,8 @@ class Site:
         elif is_missing(base):
             download_base(partial(self.connection.for_transfer, ca, code), self.settings.workload, base)
 
-    def is_in_session(self, coordinator: Coordinator) -> bool:
-        return any(row["workload"] == self.settings.workload for row in coordinator.rows("sessions", status="training"))
+    def is_in_session(self, coordinator: Coordinator, status: str = "training") -> bool:
+        return any(row["workload"] == self.settings.workload for row in coordinator.rows("sessions", status=status))
 
     def fetch_workload(self, coordinator: Coordinator) -> dict[str, Any] | None:
         """Return the workload as the coordinator has it now, or None if it is deleted or in the trash."""

@@ -12,6 +12,13 @@ SET search_path = pg_catalog, pg_temp
 AS $$ BEGIN RETURN config ? 'dp_record'; END $$;
 COMMENT ON FUNCTION federated.protects_records(jsonb) IS 'Whether a session with this config has record-level differential privacy';
 
+CREATE OR REPLACE FUNCTION federated.promises_conversations(config jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN config @> '{"dp_record": {"conversations": true}}'; END $$;
+COMMENT ON FUNCTION federated.promises_conversations(jsonb) IS
+	'Return whether a session with this config states its epsilon for one conversation';
+
 CREATE OR REPLACE FUNCTION federated.withholds_samples(round federated.rounds) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -23,6 +30,13 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$ BEGIN RETURN coalesce((config -> 'secure_aggregation')::boolean, false); END $$;
 COMMENT ON FUNCTION federated.uses_secagg(jsonb) IS 'Whether a session''s config asks for secure aggregation';
+
+CREATE OR REPLACE FUNCTION federated.verifies_keys(config jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN federated.uses_secagg(config) AND NOT config @> '{"secagg_mode": "semi_honest"}'; END $$;
+COMMENT ON FUNCTION federated.verifies_keys(jsonb) IS
+	'Return whether the Islands of a session with this config must have verified each other''s identity keys';
 
 CREATE OR REPLACE FUNCTION federated.is_distributed(config jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE

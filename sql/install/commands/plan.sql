@@ -54,7 +54,9 @@ BEGIN
 				  FROM (SELECT i.host_id, federated.missing_consent(session, i.id), 1
 						FROM unnest(unready) u (id) JOIN federated.islands i ON i.id = u.id
 						UNION ALL
-						SELECT s.site, s.reason, 2 FROM federated.refusing_sites(session) s) a (name, reason, place)
+						SELECT s.site, s.reason, 2 FROM federated.refusing_sites(session) s
+						UNION ALL
+						SELECT unnest(d.sites), d.reason, 3 FROM federated.declining_sites(session) d) a (name, reason, place)
 				  WHERE a.reason IS NOT NULL ORDER BY a.name, a.place, a.reason) r);
 END
 $$;
@@ -159,7 +161,38 @@ $$;
 COMMENT ON FUNCTION federated.planned_epsilon(federated.sessions, jsonb, bigint) IS
 	'What a private session would spend with so many participants, and in how many rounds; NULL if it is not private';
 
--- A creator can remove this obstacle without changing the request, so the plan reports it beside its costs.
+-- A creator who sets min_participants or recruit_timeout has chosen to wait. So has one who starts before enough
+-- sites have joined.
+CREATE OR REPLACE FUNCTION federated.require_ready_sites(session federated.sessions) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	workload CONSTANT federated.workloads := federated.get_workload(session.workload_id);
+	-- An offline site may be ready when it returns.
+	declining CONSTANT bigint[] := federated.online_islands(workload.id,
+		ARRAY(SELECT d.island_id FROM federated.declining_islands(session) d), federated.island_timeout(), NULL);
+	joined bigint[];
+BEGIN
+	IF declining = '{}' OR federated.given_settings(session, workload) && '{min_participants,recruit_timeout}' THEN
+		RETURN;
+	END IF;
+	joined := ARRAY(SELECT id FROM federated.joined_islands(workload.id) id WHERE federated.accepts_island(session, id));
+	IF federated.can_start_with(session, joined)
+		AND NOT federated.can_start_with(session, federated.ids_except(joined, declining)) THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = 'too few sites are ready for this session',
+			DETAIL = (SELECT string_agg(federated.left_out_text(d.sites, d.reason) || '.', ' ')
+					  FROM federated.declining_sites(session) d),
+			HINT = 'Start the session again when they are ready. To wait for them instead, set recruit_timeout.';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.require_ready_sites(federated.sessions) IS
+	'Refuse (55000) a new session that cannot work without the sites that are not ready';
+
+-- These obstacles can go away without a change of the request, so the plan reports them beside its costs.
 CREATE OR REPLACE FUNCTION federated.start_refusal(session federated.sessions) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -170,6 +203,7 @@ DECLARE
 	detail text;
 	remedy text;
 BEGIN
+	PERFORM federated.require_ready_sites(session);
 	PERFORM federated.check_balance('owner', session.owner_role, balance,
 									federated.session_cost(session.config, session.total_rounds))
 	WHERE federated.round_cost(session.config, 1) > 0;
@@ -180,7 +214,7 @@ EXCEPTION WHEN object_not_in_prerequisite_state OR configuration_limit_exceeded 
 END
 $$;
 COMMENT ON FUNCTION federated.start_refusal(federated.sessions) IS
-	'Return the error with which a valid session could not start now, for too few credits, or NULL';
+	'Return the error with which a valid session could not start now, for too few ready sites or credits, or NULL';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_plan_session(base_workload_id bigint, total_rounds integer DEFAULT 10,
 															  config jsonb DEFAULT '{}')

@@ -130,6 +130,7 @@ BEGIN
 		workload := federated.get_workload(workload.id);
 	END IF;
 	session := federated.planned_session(workload, total_rounds, config);
+	PERFORM federated.require_ready_sites(session);
 	PERFORM federated.check_part(session) WHERE session.config ? 'validation';
 	-- A continuation has the name of its first part.
 	session := federated.create_session(coalesce(session.name, name), session);

@@ -85,8 +85,9 @@ BEGIN
 	END IF;
 	absent := federated.ids_except(
 		ARRAY(SELECT c.island_id FROM federated.consents c WHERE c.workload_id = session.workload_id), ready);
-	absent := ARRAY(SELECT i.id FROM federated.islands i WHERE i.id = ANY (absent)
-					AND CASE WHEN i.group_name IS NULL THEN federated.is_expected_back(session, i) END);
+	absent := federated.without_declining(session, ARRAY(
+		SELECT i.id FROM federated.islands i WHERE i.id = ANY (absent)
+		AND CASE WHEN i.group_name IS NULL THEN federated.is_expected_back(session, i) END));
 	IF absent <> '{}' THEN
 		absent := federated.ids_except(federated.willing_islands(session, ready || absent), ready);
 	END IF;

@@ -102,7 +102,12 @@ DECLARE
 		ARRAY(SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL),
 		federated.ready_participants(session));
 	absent_id bigint;
+	declines jsonb;
 BEGIN
+	IF absent = '{}' THEN
+		RETURN;
+	END IF;
+	declines := (SELECT jsonb_object_agg(d.island_id, d.reason) FROM federated.declining_islands(session) d);
 	FOREACH absent_id IN ARRAY absent LOOP
 		DELETE FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = absent_id;
 	END LOOP;
@@ -112,7 +117,7 @@ BEGIN
 				SELECT c FROM federated.consents c WHERE c.island_id = i.id AND c.workload_id = session.workload_id)),
 				CASE WHEN federated.requires_identity(session) AND NOT federated.has_identity(i.id)
 					 THEN 'has no identity key, which secure aggregation requires in mode active' END,
-				'no longer accepts the workload')
+				declines ->> i.id::text, 'no longer accepts the workload')
 			ELSE federated.absence_reason(session, i.id) END)
 		FROM federated.islands i WHERE i.id = ANY (absent)));
 END

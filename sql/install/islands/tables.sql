@@ -83,6 +83,7 @@ COMMENT ON COLUMN federated.island_processes.gone IS 'Whether its last call anno
 COMMENT ON COLUMN federated.island_processes.stopped_at IS 'Time of the last such announcement. Kept after it returns';
 
 CREATE INDEX ON federated.islands (id) WHERE suspended_at IS NOT NULL;
+CREATE INDEX islands_declining_idx ON federated.islands (id) WHERE capabilities @? '$.data.*.declines';
 
 CREATE TABLE federated.group_sizes (
 	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE,

@@ -22,13 +22,6 @@ $$;
 COMMENT ON FUNCTION federated.with_promised_unit(jsonb, jsonb, federated.workloads) IS
 	'Add the dp_unit of a requested config to a dp_record, or raise an error (22023)';
 
-CREATE OR REPLACE FUNCTION federated.promises_conversations(config jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN config @> '{"dp_record": {"conversations": true}}'; END $$;
-COMMENT ON FUNCTION federated.promises_conversations(jsonb) IS
-	'Return whether a session with this config states its epsilon for one conversation';
-
 CREATE OR REPLACE FUNCTION federated.planned_unit(plan jsonb) RETURNS text
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp

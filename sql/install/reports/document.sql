@@ -154,9 +154,11 @@ AS $$
 					federated.message('outdated', federated.outdated_fed(session, e.island_id)),
 					federated.message('not_agreed', federated.unmet_condition(session, e.island_id)),
 					federated.message('unfit_device', federated.unfit_device(session, e.island_id)),
+					federated.message('not_ready', d.reason),
 					CASE WHEN NOT federated.accepts_island(session, e.island_id) THEN federated.message('no_identity',
 						'has no identity key, which secure aggregation requires in mode active') END)
 		  FROM federated.eligibility(session.workload_id, coalesce(among, federated.unready_islands(session))) e
+		  LEFT JOIN federated.declining_islands(session) d ON d.island_id = e.island_id
 		  UNION ALL
 		  SELECT w.host_id, CASE WHEN i.id IS NULL THEN federated.message('not_registered', 'is not registered')
 					WHEN i.retired_at IS NOT NULL THEN federated.message('retired', 'was retired by its group')

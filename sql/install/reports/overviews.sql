@@ -95,6 +95,7 @@ DECLARE
 	fleets json[];
 	members record;
 	ready bigint;
+	reason text;
 BEGIN
 	IF NOT federated.caller_is('federated_viewer') THEN
 		PERFORM federated.require_role('federated_creator', 'list eligible Islands');
@@ -109,15 +110,16 @@ BEGIN
 			single := single || members.ids;
 			CONTINUE;
 		END IF;
-		ready := cardinality(federated.qualified_islands(workload_id, members.ids));
+		SELECT g.ready, g.reason INTO ready, reason FROM federated.group_readiness(workload_id, members.ids) g;
 		fleets := fleets || json_build_object('host_id', members.group_name, 'eligible', ready > 0, 'reason',
-			CASE ready WHEN 0 THEN 'has no member that is ready' END, 'code', CASE ready WHEN 0 THEN 'empty_group' END,
+			CASE ready WHEN 0 THEN coalesce(reason, 'has no member that is ready') END,
+			'code', CASE WHEN reason IS NOT NULL THEN 'not_ready' WHEN ready = 0 THEN 'empty_group' END,
 			'accepted', true, 'members', members.count, 'ready', ready);
 	END LOOP;
 	RETURN to_json(fleets || ARRAY(
 		SELECT json_build_object('host_id', e.host_id, 'eligible', e.reason IS NULL, 'reason', e.reason, 'code', e.code,
 								 'accepted', federated.consenting_islands(workload_id, ARRAY[e.island_id]) <> '{}')
-		FROM federated.eligibility(workload_id, single) e));
+		FROM federated.shown_eligibility(workload_id, single) e));
 END
 $$;
 COMMENT ON FUNCTION federated.workload_overview(bigint) IS

@@ -75,10 +75,6 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT federated.chosen_notices(session) WHERE federated.chooses_record_privacy(session.config)
 	UNION ALL
-	SELECT n FROM federated.unable_islands_notice(session) n
-	WHERE federated.promises_conversations(session.config) AND NOT federated.chooses_record_privacy(session.config)
-	  AND n IS NOT NULL
-	UNION ALL
 	SELECT unnest(array_remove(ARRAY[
 		CASE WHEN w.training ? 'privacy' THEN federated.share_notice(session, w) END,
 		CASE WHEN (plan -> 'rounds')::integer < session.total_rounds THEN federated.message('fewer_rounds', format(

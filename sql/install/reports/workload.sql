@@ -36,6 +36,40 @@ $$;
 COMMENT ON FUNCTION federated.workload_config(federated.workloads) IS
 	'Return a workload''s config without the defaults of its recipe that sessions replace';
 
+-- Programs wait for federated_eligible_islands() before they verify the keys, so only people are shown this.
+CREATE OR REPLACE FUNCTION federated.shown_eligibility(workload_id bigint, among bigint[])
+RETURNS TABLE (island_id bigint, host_id text, reason text, code text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET jit = off
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT e.island_id, e.host_id, coalesce(e.reason, d.reason),
+		   coalesce(e.code, CASE WHEN d.reason IS NOT NULL THEN 'not_ready' END)
+	FROM federated.eligibility(workload_id, among) e
+	LEFT JOIN federated.workload_declines(federated.get_workload(workload_id)) d ON d.island_id = e.island_id
+	ORDER BY e.host_id COLLATE "C";
+END
+$$;
+COMMENT ON FUNCTION federated.shown_eligibility(bigint, bigint[]) IS
+	'Return the rows of eligibility(). If the workload requires secure aggregation, unverified keys count too';
+
+CREATE OR REPLACE FUNCTION federated.group_readiness(workload_id bigint, members bigint[], OUT ready bigint,
+													 OUT reason text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	-- All members of a site decline together.
+	reason := (SELECT min(d.reason) FROM federated.workload_declines(federated.get_workload(workload_id)) d
+			   WHERE d.island_id = ANY (members));
+	ready := CASE WHEN reason IS NULL THEN cardinality(federated.qualified_islands(workload_id, members)) ELSE 0 END;
+END
+$$;
+COMMENT ON FUNCTION federated.group_readiness(bigint, bigint[]) IS
+	'Count the members of a group that can train a workload now, and say why their site is not ready, if it is not';
+
 CREATE OR REPLACE FUNCTION federated.workload_sites(workload_id bigint)
 RETURNS TABLE (host_id text, state text, reason text, samples bigint, members bigint)
 LANGUAGE plpgsql STABLE
@@ -49,15 +83,15 @@ DECLARE
 BEGIN
 	RETURN QUERY
 	SELECT e.host_id, coalesce(e.code, 'ready'), e.reason, c.num_samples, NULL::bigint
-	FROM federated.eligibility(workload_id, single) e
+	FROM federated.shown_eligibility(workload_id, single) e
 	JOIN federated.consents c ON c.island_id = e.island_id AND c.workload_id = workload_sites.workload_id
 	UNION ALL
-	SELECT g.group_name, CASE WHEN ready > 0 THEN 'ready' ELSE 'offline' END,
-		   format('%s of %s members can train now', ready, g.members), g.samples, g.members
+	SELECT g.group_name, CASE WHEN r.ready > 0 THEN 'ready' WHEN r.reason IS NULL THEN 'offline' ELSE 'not_ready' END,
+		   coalesce(r.reason, format('%s of %s members can train now', r.ready, g.members)), g.samples, g.members
 	FROM (SELECT i.group_name, array_agg(i.id) AS ids, count(*) AS members, sum(c.num_samples)::bigint AS samples
 		  FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
 		  WHERE c.workload_id = workload_sites.workload_id AND i.group_name IS NOT NULL GROUP BY 1) g,
-		cardinality(federated.qualified_islands(workload_id, g.ids)) ready
+		federated.group_readiness(workload_id, g.ids) r
 	UNION ALL
 	SELECT i.host_id, 'removed', r.reason, NULL, NULL
 	FROM federated.removed_sites r JOIN federated.islands i ON i.id = r.island_id

@@ -1,6 +1,6 @@
 -- Secure aggregation: whether Islands have verified each other's identity keys.
 --
--- These reports only serve to warn a session's creator. Each Island enforces its own trust file.
+-- These reports only tell a session whom to leave out (sessions/readiness.sql). Each Island enforces its own trust file.
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_report_trust(keys bytea) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -18,6 +18,13 @@ BEGIN
 			DETAIL = format('The value is %s bytes long, but must be a concatenation of up to 16384 keys of 32 bytes each.', octet_length(keys));
 	END IF;
 	reported := ARRAY(SELECT substr(keys, at, 32) FROM generate_series(1, octet_length(keys), 32) at ORDER BY 1);
+	-- Each workload of a site has its own trust file, and one without keys must not cost it the sessions of another.
+	IF (SELECT count(*) FROM federated.consents c WHERE c.island_id = me.id) > 1 THEN
+		reported := ARRAY(
+			SELECT unnest(reported)
+			UNION SELECT peer.identity_pk FROM federated.island_identities own, federated.island_identities peer
+			WHERE own.island_id = me.id AND peer.identity_pk = ANY (own.trusted_keys) ORDER BY 1);
+	END IF;
 	UPDATE federated.island_identities d SET trusted_keys = reported WHERE d.island_id = me.id AND d.trusted_keys IS DISTINCT FROM reported;
 	-- Added and not replaced, because several processes with different trust files may serve one group.
 	UPDATE federated.island_identities d SET trusted_keys = ARRAY(SELECT DISTINCT unnest(d.trusted_keys || reported) ORDER BY 1)
@@ -26,7 +33,7 @@ END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_report_trust(bytea) IS
 	'Report the identity keys that the calling Island has verified, concatenated. Has no effect until its own key is enrolled.'
-	' A group adds them to the reports of its members';
+	' An Island with several workloads adds them to its last report, and a group to those of its members';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_report_trust(bytea) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.key_readiness(workload_id bigint, among bigint[] DEFAULT NULL)
@@ -52,7 +59,7 @@ AS $$
 DECLARE
 	among bigint[];
 BEGIN
-	IF NOT federated.uses_secagg(session.config) OR session.config ->> 'secagg_mode' = 'semi_honest' THEN
+	IF NOT federated.verifies_keys(session.config) THEN
 		RETURN '{}';
 	END IF;
 	among := CASE WHEN session.started_at IS NULL THEN ARRAY(
@@ -63,7 +70,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.unverified_islands(federated.sessions) IS
-	'Islands that will decline a session, or a planned one, because they have not verified the keys of its other Islands';
+	'List the Islands of a session, or of a planned one, that have not verified the keys of all its other Islands';
 
 CREATE OR REPLACE FUNCTION federated.unverified_notice(session federated.sessions) RETURNS SETOF text
 LANGUAGE plpgsql STABLE
@@ -92,8 +99,7 @@ BEGIN
 	LOOP
 		PERFORM federated.warn(
 			notice,
-			detail => 'These Islands decline their tasks, so a session that needs them fails unless they verify the'
-				' keys first. If it fails, verify the keys and start it again.');
+			detail => 'The session takes only sites that have verified each other''s keys.');
 	END LOOP;
 END
 $$;

@@ -152,15 +152,15 @@ BEGIN
 	-- Devices of one group get the same answer, unless they are listed by name or claim to be a version of fed.
 	alike := ARRAY(SELECT h.island_id FROM federated.heartbeats h
 				   WHERE h.island_id = ANY (alike) AND NOT federated.states_version(h));
-	RETURN ARRAY(
+	RETURN federated.without_declining(session, ARRAY(
 		SELECT unnest(array_agg(i.id)) FROM federated.islands i WHERE i.id = ANY (alike)
 		GROUP BY i.group_name COLLATE "C", listed ? i.host_id HAVING federated.accepts_island(session, min(i.id))
 		UNION ALL
-		SELECT id FROM unnest(federated.ids_except(among, alike)) id WHERE federated.accepts_island(session, id));
+		SELECT id FROM unnest(federated.ids_except(among, alike)) id WHERE federated.accepts_island(session, id)));
 END
 $$;
 COMMENT ON FUNCTION federated.accepted_islands(federated.sessions, bigint[]) IS
-	'List those of some Islands for which accepts_island() holds';
+	'List those of some Islands for which accepts_island() holds, and whose sites are ready';
 
 -- A site states its terms in its data summary, and enforces them itself. The coordinator only avoids asking in vain.
 CREATE OR REPLACE FUNCTION federated.site_terms(workload_id bigint, island_id bigint) RETURNS jsonb

@@ -271,15 +271,17 @@ BEGIN
 		RETURN;
 	END IF;
 	RETURN QUERY
-	SELECT federated.message('unmet_condition', format('%s will not take part, because %s %s',
-		federated.first_names(r.sites), CASE cardinality(r.sites) WHEN 1 THEN 'it' ELSE 'each' END, r.reason), r.sites)
+	SELECT federated.message('not_ready', federated.left_out_text(d.sites, d.reason), d.sites)
+	FROM federated.declining_sites(session) d;
+	RETURN QUERY
+	SELECT federated.message('unmet_condition', federated.left_out_text(r.sites, r.reason), r.sites)
 	FROM (SELECT s.reason, array_agg(s.site ORDER BY s.site COLLATE "C") AS sites
 		  FROM federated.refusing_sites(session) s GROUP BY s.reason) r
 	ORDER BY r.sites[1] COLLATE "C" LIMIT 10;
 END
 $$;
 COMMENT ON FUNCTION federated.refusal_notices(federated.sessions) IS
-	'Name the sites whose conditions a session does not meet, with one notice for each reason';
+	'Name the sites that are not ready for a session, or whose conditions it does not meet. Each reason is one notice';
 
 -- A site that has joined with a built-in recipe can always run DP-SGD. It offers no unit only if the noise would
 -- replace one of its safeguards, and its owner has approved no epsilon for that.

@@ -161,7 +161,8 @@ AS $$
 DECLARE
 	online CONSTANT bigint[] := federated.ids_except(
 		federated.online_islands(workload_id, among, federated.island_timeout(), NULL),
-		federated.awaiting_consent(workload_id));
+		federated.awaiting_consent(workload_id)
+			|| ARRAY(SELECT d.island_id FROM federated.stated_declines(workload_id) d));
 	unjudged CONSTANT bigint[] := federated.ids_except(online, federated.judged_islands(workload_id, online, false));
 	wanted CONSTANT jsonb := (SELECT w.requirements FROM federated.workloads w WHERE w.id = workload_id);
 BEGIN
@@ -171,7 +172,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.qualified_islands(bigint, bigint[]) IS
-	'List those of a workload''s Islands that are online, need no new consent and meet its requirements';
+	'List those of a workload''s Islands that are online, can use their data, need no new consent and meet its'
+	' requirements';
 
 CREATE OR REPLACE FUNCTION federated.eligibility(workload_id bigint, among bigint[] DEFAULT NULL)
 RETURNS TABLE (island_id bigint, host_id text, reason text, code text)
@@ -183,6 +185,8 @@ DECLARE
 	workload CONSTANT federated.workloads := (SELECT w FROM federated.workloads w WHERE w.id = workload_id);
 	since CONSTANT timestamptz := clock_timestamp() - federated.island_timeout();
 	absent CONSTANT bigint[] := federated.absent_processes(workload_id, federated.island_timeout());
+	declines CONSTANT jsonb := (SELECT jsonb_object_agg(d.island_id, d.reason)
+								FROM federated.stated_declines(workload_id) d);
 BEGIN
 	among := coalesce(among, ARRAY(SELECT i.id FROM federated.islands i));
 	RETURN QUERY
@@ -210,6 +214,7 @@ BEGIN
 		WHEN greatest(h.at, b.due_at) < since THEN ARRAY['offline',
 			format('has not connected for %s s', floor(extract(epoch FROM clock_timestamp() - h.at))::bigint)]
 		WHEN i.id = ANY (absent) THEN ARRAY['offline', 'its process for this workload is not running']
+		WHEN declines ? i.id::text THEN ARRAY['not_ready', declines ->> i.id::text]
 		END OFFSET 0) absence (why)
 	ORDER BY i.host_id COLLATE "C";
 END

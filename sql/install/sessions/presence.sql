@@ -185,7 +185,7 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
-	present bigint[] := federated.present_islands(session);
+	present bigint[] := federated.without_declining(session, federated.present_islands(session));
 BEGIN
 	-- An Island without a key may have been invited before the first one with a key joined.
 	IF NOT session.config ? 'secagg_mode' AND federated.requires_identity(session) THEN
@@ -199,7 +199,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.ready_participants(federated.sessions) IS
-	'List the invited Islands that are online, and still accept the workload and the session';
+	'List the invited Islands that are online and ready, and still accept the workload and the session';
 
 CREATE OR REPLACE FUNCTION federated.newcomers(session federated.sessions) RETURNS bigint[]
 LANGUAGE plpgsql STABLE

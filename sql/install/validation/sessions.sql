@@ -9,8 +9,6 @@ DECLARE
 BEGIN
 	IF session.kind <> 'evaluation' AND terms @> '{"validate_only": true}' THEN
 		RETURN 'has joined only to validate';
-	ELSIF federated.promises_conversations(session.config) AND NOT terms @> '{"conversations": true}' THEN
-		RETURN 'protects single rows, not conversations (fed join --resume ISLAND --answer conversation=COLUMN)';
 	ELSIF federated.chooses_record_privacy(session.config) THEN
 		RETURN federated.missing_record_consent(session, island_id, terms);
 	ELSIF NOT federated.validates(session) THEN

@@ -145,7 +145,7 @@ test('a failed session gives its cause once, and its banner can be dismissed', a
   await expect(banner).toBeVisible();
 });
 
-test('an Island that has not verified keys is named before the start, and its refusal afterwards', async ({ page, request }) => {
+test('an Island that has not verified keys is named before the start, and is not counted', async ({ page }) => {
   const trusted = readFileSync(env.trustFile, 'utf8');
   const unverified = () => sql(`SELECT k.host_id FROM federated.workloads w, federated.key_readiness(w.id) k WHERE w.name = '${env.workload}' AND NOT k.keys_verified`);
   const warning = page.getByText(`${env.island} has not verified the other Islands’ keys`);
@@ -162,11 +162,8 @@ test('an Island that has not verified keys is named before the start, and its re
     await expect(warning).toHaveCount(0);
     await want(page, 'Secure aggregation').check();
     await expect(warning).toContainText(`Ask that site to run “fed keys ${env.island}”.`);
-    await submitSession(page);
-    await expect(card(page, env.island)).toContainText('Dropped out');
-    await expect(page.getByText(/the key of another Island has not been verified/)).toBeVisible();
-    await expect(page.getByRole('region', { name: 'Progress' })).toContainText(/fed keys/);
-    await cancelSession(request, openedSession(page));
+    await expect(page.getByText('2 Islands can take part now')).toBeVisible();
+    await expect(page.getByText(/too few sites are ready for this session/i)).toContainText(`${env.island} will not take part`);
   } finally {
     writeFileSync(env.trustFile, trusted);
     await expect.poll(unverified).toBe('');

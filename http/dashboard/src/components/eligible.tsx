@@ -5,11 +5,13 @@ import { readyCount } from '../counts';
 import { plural, someNames } from '../format';
 import { unverifiedWords } from '../secagg-words';
 import type { EligibleIsland, SessionPlan } from '../types';
+import { underPlan } from '../waiting';
 import { MissingIslands } from './missing-islands';
 import { Notice } from './notice';
 
-export function Eligible({ islands, plan }: { islands: EligibleIsland[]; plan: SessionPlan | undefined }) {
+export function Eligible({ islands: all, plan }: { islands: EligibleIsland[]; plan: SessionPlan | undefined }) {
   if (useIsStale()) return null;
+  const islands = underPlan(all, plan);
   const ready = islands.filter((island) => island.eligible);
   const needed = Number(plan?.config.min_participants ?? 0);
   const others = islands.filter((island) => !island.eligible);
@@ -25,7 +27,7 @@ export function Eligible({ islands, plan }: { islands: EligibleIsland[]; plan: S
           <MissingIslands islands={others} />
         </details>
       )}
-      {plan && plan.ready.length < needed && (
+      {plan && !plan.refusal && plan.ready.length < needed && (
         <Notice>
           With these settings, the session requires {plural(needed, 'Island')}, but {plan.ready.length === 0 ? 'none is' : `only ${plan.ready.length} ${plan.ready.length === 1 ? 'is' : 'are'}`} ready. It
           will wait for more.

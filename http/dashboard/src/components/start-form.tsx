@@ -80,8 +80,9 @@ function useSubmit(schema: Schema, form: StartState) {
 function Warnings({ form, planned: { plan }, refused }: Parts & { refused: FieldError | null }) {
   if (refused) return refused.field !== null && form.isOutside(refused.field) ? null : <Notice>{refused.text}</Notice>;
   if (!plan) return null;
-  // Eligible names the Islands with unverified keys.
-  const notices = (plan.notice_details ?? []).filter(({ code }) => code !== 'unverified_keys').map(messageWords);
+  // Eligible names the Islands with unverified keys, and a refusal names those that are not ready.
+  const named = plan.refusal ? ['unverified_keys', 'not_ready'] : ['unverified_keys'];
+  const notices = (plan.notice_details ?? []).filter(({ code }) => !named.includes(code ?? '')).map(messageWords);
   return (
     <>
       {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} />)}
