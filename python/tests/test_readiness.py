@@ -12,6 +12,7 @@ from support.waiting import has_ended, status_of
 
 from federated import FederatedError
 from federated._site import declines
+from federated._site.site import open_site
 from federated._site.status import Readiness
 from federated._util import program
 
@@ -102,15 +103,28 @@ def test_any_failed_reading_counts_and_only_its_code_is_sent(sites):
     wait_for_code(sites, name, None)
 
 
+def test_a_change_that_only_a_session_finds_is_declined_and_reported(sites):
+    clinic, name = sites.owner, "surprised"
+    sites.program = "import federated._site.runner as r; r.CheckedTasks.check_data = lambda *_: None\n" + sites.program
+    patients(join(sites, name), 200, labeled=20)
+    run = sites.start(1)
+    sites.until(lambda: status_of(run) == "failed")
+    wait_for_code(sites, name, "data")
+    events = list(open_site(name).journal.events())
+    assert [one for one in events if one["event"] == "data"][-1]["declined"]
+    assert "sending" not in {one["event"] for one in events}
+    assert "its owner must review it" in json.dumps(run.document["participants"])
+
+
 def test_a_site_that_declines_tries_again_although_no_file_changes(tmp_path, monkeypatch):
     watch = declines.DataWatch(settings_with(file=str(file := patients(tmp_path / "rows.csv", 10))))
-    assert not watch.is_due(declines=True)
+    assert not watch.is_due(declines=True) and not watch.has_news()
     monkeypatch.setattr(declines, "RETRY_SECONDS", 0)
     assert watch.is_due(declines=True) and not watch.is_due(declines=False)
     # A file that is still being written is not read.
     for rows in (20, 30):
         patients(file, rows)
-        assert not watch.is_due(declines=False)
+        assert not watch.is_due(declines=False) and watch.has_news()
     assert watch.is_due(declines=False)
 
 

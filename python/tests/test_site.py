@@ -20,7 +20,6 @@ import pytest
 from sites import saved_site, snapshot
 from support.coordinator import token
 from support.site import FED, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
-from support.waiting import status_of
 
 import federated
 from federated import FederatedError
@@ -78,16 +77,11 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
 
     # An export loses most diagnoses, the next one fails, and the third is complete.
     patients(clinic.file, 200, labeled=20)
-    sent, run = len(clinic.events("sending")), clinic.session()
-    clinic.until(lambda: status_of(run) == "failed")
     clinic.expect(third, f'needs new consent for "{name}": 180 of 200 rows are left out, compared with 0%', current)
     assert clinic.log.read_text().count("declines its tasks: 180 of 200 rows") == 1
-    assert len(clinic.events("sending")) == sent and clinic.events("data")[-1]["declined"]
     clinic.file.unlink()
-    run = clinic.session()
-    clinic.until(lambda: status_of(run) == "failed")
     clinic.expect(third, "and is running.", "Problem: tasks are declined: there is no file", current)
-    assert "could not be evaluated" in (status := clinic.fed("status")) and "automatically" not in status
+    assert "automatically" not in clinic.fed("status")
     patients(clinic.file, 200)
     assert f"Version {third} on your " in (status := clinic.fed("status")) and "Problem" not in status
     fourth = clinic.train(make_current="always")

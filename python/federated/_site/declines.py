@@ -76,6 +76,10 @@ class DataWatch:
             return Decline.CONVERSATIONS
         return None
 
+    def has_news(self) -> bool:
+        """Return whether the files have changed since the last reading or the last poll."""
+        return not self.stamps() == self.read_stamps == self.polled_stamps
+
     def is_due(self, declines: bool) -> bool:
         """Return whether to read again. Call this once in each poll: a changed file must rest from one to the next."""
         before, self.polled_stamps = self.polled_stamps, self.stamps()

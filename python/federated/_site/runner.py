@@ -42,8 +42,8 @@ from .validation import evaluations_this_year
 
 # Seconds between two checks of the workload. After a task they are more frequent, because a result is likely.
 POLL_SECONDS = 15.0
-# The same while the data cannot be used. An owner who has corrected them may ask for a session at once.
-DECLINING_POLL_SECONDS = 2.0
+# Seconds between two looks at the files of a site that declines. A session may start right after their correction.
+WATCH_SECONDS = 1.0
 # Seconds that a tenant's cancelled task may still run before the site restarts to get rid of it.
 CANCEL_SECONDS = 15.0
 
@@ -197,6 +197,9 @@ class Lateness:
 class CheckedTasks(Conversation):
     """Hands the worker only tasks that the site's consent covers, and follows the current version in between."""
 
+    # Whether the site's last report said that it is not ready.
+    is_declining = False
+
     def __init__(self, data: SiteData) -> None:
         self.data, self.site = data, (site := data.site)
         files = {"state_dir": site.folder.fed_state, "trust": site.folder.trust}
@@ -288,11 +291,13 @@ class CheckedTasks(Conversation):
             if time.monotonic() >= self.poll_at:
                 self.poll()
                 self.polled_at = now = time.monotonic()
-                interval = min(POLL_SECONDS, DECLINING_POLL_SECONDS) if self.declines_all else POLL_SECONDS
-                self.poll_at = now + min(max(1, now - self.last_task_at), interval)
+                self.poll_at = now + min(max(1, now - self.last_task_at), POLL_SECONDS)
+            timeout = max(0, self.poll_at - time.monotonic())
             try:
-                task = self.waiting.get(timeout=max(0, self.poll_at - time.monotonic()))
+                task = self.waiting.get(timeout=min(timeout, WATCH_SECONDS) if self.is_declining else timeout)
             except queue.Empty:
+                if self.is_declining and self.watch.has_news():
+                    self.poll_at = 0.0
                 continue
             finally:
                 self.save_lateness()
@@ -345,10 +350,6 @@ class CheckedTasks(Conversation):
             site.save(replace(site.settings, workload_id=workload["id"]))
         return workload
 
-    @property
-    def declines_all(self) -> bool:
-        return self.decline_code() in (Decline.FILE, Decline.DATA)
-
     def decline_code(self) -> Decline | None:
         return self.watch.code(list(self.data.readiness.values()))
 
@@ -366,6 +367,7 @@ class CheckedTasks(Conversation):
         """Send the site's summary at the start, and again when its evaluations, test or readiness have changed."""
         used = max((evaluations_this_year(one.member.folder) for one in self.data.members.values()), default=0)
         code = self.decline_code()
+        self.is_declining = code is not None
         # The stored code is read back, because a restore or another workload's process can bring back an old one.
         stated = stated_decline(coordinator, self.site.host_id, self.site.settings.workload)
         if (used, self.test_size) != self.last_report or code != stated:
