@@ -121,7 +121,7 @@ class Site:
         base = str(parent.version if parent else 1)
         run = self.coordinator.creator.start(self.name, base_version=base, **{"rounds": 1} | fixed | config)
         missing = (run.document.get("recruiting") or {}).get("missing", [])
-        if refusals := [one["reason"] for one in missing if one["code"] == "not_agreed"]:
+        if refusals := [one["reason"] for one in missing if one["code"] in ("not_agreed", "not_ready")]:
             # The session would wait for an Island that agrees.
             run.cancel()
         self.until(lambda: sql("SELECT finished_at FROM federated.sessions WHERE id = %s", run.id))

@@ -104,7 +104,7 @@ def test_any_failed_reading_counts_and_only_its_code_is_sent(sites):
 
 
 def test_a_change_that_only_a_session_finds_is_declined_and_reported(sites):
-    clinic, name = sites.owner, "surprised"
+    name = "surprised"
     sites.program = "import federated._site.runner as r; r.CheckedTasks.check_data = lambda *_: None\n" + sites.program
     patients(join(sites, name), 200, labeled=20)
     run = sites.start(1)
