@@ -4,7 +4,7 @@ import { cancelSession, startSession, waitForStatus } from '../support/api';
 import { env, holdRound, sql } from '../support/env';
 import { become, expect, openAs, test } from '../support/fixtures';
 import { expectGoodLooks } from '../support/looks';
-import { card, describeSession, events, openedSession, phase, result, secagg, sessionPath, showRoutineEvents, submitSession, want } from '../support/page';
+import { describeSession, events, phase, result, secagg, sessionPath, showRoutineEvents, submitSession, want } from '../support/page';
 import { addUnattended, MASKED, SEMI_HONEST, tryAgain, UNATTENDED, waitForStage } from '../support/secagg';
 
 test('a session from the form to its end: what the coordinator learns, and every attempt with its hashes', async ({ page }) => {
