@@ -103,6 +103,21 @@ def test_any_failed_reading_counts_and_only_its_code_is_sent(sites):
     wait_for_code(sites, name, None)
 
 
+def test_the_code_of_a_site_holds_for_its_tenants(sites):
+    clinic, (header, *rows) = sites.owner, sites.owner.file.read_text().splitlines()
+    text = "\n".join([f"shop,{header}", *(f"{number % 2},{row}" for number, row in enumerate(rows))])
+    clinic.file.write_text(text)
+    sites.join("chain", "--by=shop", max_islands=2)
+    clinic.file.unlink()
+    wait_for_code(sites, "chain", "file")
+    assert re.search("chain not_ready [0-9]+ has lost", fed(clinic, "workload", "show", sites.workload))
+    with pytest.raises(FederatedError, match=r"(?s)too few sites are ready.*chain will not take part"):
+        clinic.creator.start(sites.workload, 1)
+    clinic.file.write_text(text)
+    wait_for_code(sites, "chain", None)
+    assert len(participants_of(sites)) == 2
+
+
 def test_a_change_that_only_a_session_finds_is_declined_and_reported(sites):
     name = "surprised"
     sites.program = "import federated._site.runner as r; r.CheckedTasks.check_data = lambda *_: None\n" + sites.program
