@@ -32,6 +32,7 @@ from federated._use.exports.formats import unpack, write_merged
 from federated._use.training_file import write_training
 from federated._workload.training import DESCRIPTORS, descriptor_of
 from federated.recipes import recipe_class, recipe_of
+from federated.recipes.context import rebind
 
 PINS = Path(__file__).with_name("revision_pins")
 CASES = {
@@ -175,6 +176,9 @@ def describe_revision(name, revision, has_base, folder):
     if descriptor_of(training).is_closed:
         return describe_closed(training, file, folder)
     recipe, unsalted = recipe_of(training, "salt"), recipe_of(training)
+    for one in (recipe, unsalted):
+        # The split is pinned by what show() returns, and redaction is a site's choice, not a part of a revision.
+        rebind(one, drops_rare_words=False)
     data = dataset.load(recipe, file, {})[1]
     defaults = ("options", "config", "private_options", "private_training", "max_grad_norm", "anneals")
     return {

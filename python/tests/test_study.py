@@ -23,6 +23,7 @@ from sklearn.metrics import log_loss, roc_auc_score
 from support.coordinator import TREE
 from support.waiting import until
 
+import federated
 from federated._client.versions import Version
 from federated._commands import run, simulate
 from federated._evaluate import losses
@@ -266,6 +267,21 @@ def test_texts_without_a_comparison_train_on_all_rows(capsys):
     assert check_result() == {} and said.count(": 30 examples") == 2
     assert "too few rows for a verdict" in said and re.search(r"AUC is \S+ .* on \d held-out rows", said)
     assert fed("ask simulation/ cough") == 0
+
+
+@pytest.mark.parametrize("option", ["", "--redact no"])
+def test_simulated_sites_redact_texts_as_real_ones_do(option, capsys):
+    from test_rare_words import has_name
+    from test_text import notes
+
+    rows = [(f"{text} name{number}", label) for number, (text, label) in enumerate(notes(0, 80))]
+    pd.DataFrame(rows, columns=["text", "label"]).to_csv("notes.csv", index=False)
+    assert fed(f"simulate notes.csv --sites 2 --target label --rounds 1 --compare no {option}") == 0
+    said, net = capsys.readouterr().out, federated.load("simulation").net
+    named = sum(has_name(net, row) for row in rows)
+    assert (
+        (named > 50 and "redact rare" not in said and option in said) if option else named < 5 and "redact rare" in said
+    )
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="sites are forks only on Linux")

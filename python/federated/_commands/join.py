@@ -94,7 +94,7 @@ def make_parser() -> Parser:
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")
     add("--resume", metavar="ISLAND", help="restart an Island that has joined, optionally with a new FILE or options")
     add("--address", metavar="ADDRESS", help="with --resume: the coordinator's new address")
-    add = parser.add_argument_group("For conversations").add_argument
+    add = parser.add_argument_group("For conversations (--redact also for the recipe text)").add_argument
     choice: dict[str, Any] = {"choices": ("yes", "no"), "metavar": "yes|no"}
     add("--redact", **choice, nargs="?", const="yes", help="keep identifiers and rare phrases out (default: yes)")
     add_mask_lists(add)

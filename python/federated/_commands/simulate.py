@@ -79,7 +79,7 @@ def parser() -> Parser:
     add_config(cli, "session config")
     for name in CELL_BOUNDS:
         add(name, metavar="N", type=join.row_count, help="regression: the sites' bound, as for fed join (default: 3)")
-    add("--redact", choices=("yes", "no"), metavar="yes|no", help="chat: whether the sites redact (default: yes)")
+    add("--redact", choices=("yes", "no"), metavar="yes|no", help="chat, text: whether sites redact (default: yes)")
     join.add_mask_lists(add)
     workload.add_recipe_options(cli)
     drafting.add_options(cli)
@@ -163,7 +163,9 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
 
 
 def check_redaction(cli: Parser, args: argparse.Namespace) -> None:
-    if (given := given_options(args, "--redact", *MASK_LISTS)) and not args.descriptor.generates_text:
+    if args.redact and not args.descriptor.can_redact:
+        cli.error(f'--redact needs the recipe "chat" or "text", but the recipe is "{args.recipe}"')
+    if (given := given_options(args, *MASK_LISTS)) and not args.descriptor.generates_text:
         name = given[0].replace("--mask-", "--redact-")
         cli.error(f'{name} needs the recipe "chat", but the recipe is "{args.recipe}"')
     if args.redact == "no" and args.options.get("redact"):
@@ -378,7 +380,7 @@ def redacts(args: argparse.Namespace, config: dict[str, Any]) -> bool:
     if args.redact or args.options.get("redact"):
         return bool(args.redact != "no")
     has_record_noise = args.epsilon or (config.get("dp_mode") == "record" and config.keys() & NOISE_KEYS)
-    return args.descriptor.generates_text and not has_record_noise
+    return args.descriptor.can_redact and not has_record_noise
 
 
 def confirm_redaction(args: argparse.Namespace, study: Study) -> None:
@@ -440,6 +442,8 @@ def prepare_study(
     if args.descriptor.generates_text:
         confirm_redaction(args, study)
         say(*study.first_example())
+    elif context.drops_rare_words:
+        say("  The sites redact rare words, as real ones do. The baselines learn them, as --redact no would.")
     if tests:
         study.add_tests(tests)
     return study
@@ -455,6 +459,7 @@ def site_context(
     return SiteContext(
         masks=settings.masks,
         redacts=settings.redacts,
+        drops_rare_words=settings.drops_rare_words,
         freed_fields=frozenset(freed_fields(args, sites, settings)),
         small_cells=(per_class, per_term),
         mask_patterns=args.mask_pattern or (),
@@ -477,8 +482,8 @@ def start_sites(args: argparse.Namespace, study: Study, consortium: Consortium) 
         # Creating the workload has left a model on the device.
         free_memory()
     options = [*site_options(args), *(f"--answer={fields.PREFIX}{path}=no" for path in sorted(context.freed_fields))]
-    if args.descriptor.generates_text:
-        options.append(f"--redact={'yes' if context.redacts else 'no'}")
+    if args.descriptor.can_redact:
+        options.append(f"--redact={'yes' if context.redacts or context.drops_rare_words else 'no'}")
     consortium.join(study.join_arguments(options), run)
 
 

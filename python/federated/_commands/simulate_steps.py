@@ -45,7 +45,8 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
         create += ["--ignore", args.by] if args.by and not args.descriptor.is_classifier and not args.like else []
     create += ["--option", f"schema=@{out / SCHEMA}"] if args.drafted_schema else []
     creation = command_line("fed", "workload", "create", WORKLOAD, *create)
-    joining = site_options(args) + (repeated(args, "--redact", "--answer") if args.descriptor.generates_text else [])
+    joining = site_options(args) + repeated(args, "--redact")
+    joining += repeated(args, "--answer") if args.descriptor.generates_text else []
     questions = {Input.ROWS: "--file NEW.csv", Input.IMAGES: "FOLDER"}
     if args.declares:
         questions[Input.CONVERSATIONS] = "--file NEW.csv"

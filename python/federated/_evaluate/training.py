@@ -49,6 +49,7 @@ class LocalTask:
     folder: Path
     trains = True
     _has_term = False
+    _stays_at_site = True
     correction: Arrays = field(default_factory=dict)
 
     def __getattr__(self, name: str) -> Any:

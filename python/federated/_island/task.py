@@ -51,6 +51,9 @@ class Task:
         document: The complete task, as the coordinator sent it.
     """
 
+    # Without this attribute, a hyperparameter of the same name would let a session turn off redaction.
+    _stays_at_site = False
+
     def __init__(
         self, files: Mapping[str, str], model: Model, received: Arrays, data: Any, report: Callable[..., None]
     ) -> None:

@@ -19,7 +19,7 @@ from .settings import Settings
 from .site import Site
 
 # The options that change the examples without needing a new consent.
-EXAMPLE_OPTIONS = ("answers", "system", "masks", "redacts", "mask_patterns", "keep", "freed_fields")
+EXAMPLE_OPTIONS = ("answers", "system", "masks", "redact", "redacts", "mask_patterns", "keep", "freed_fields")
 
 
 def resumable(train: Train, settings: Settings, folder: Folder, reading: Reading, files: Mapping[str, str]) -> Train:

@@ -20,6 +20,7 @@ def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContex
         split_salt=settings.split_salt,
         masks=settings.masks,
         redacts=settings.redacts,
+        drops_rare_words=settings.drops_rare_words,
         has_always_redacted=settings.has_always_redacted,
         learns_expected_words=settings.learns_expected_words and not settings.is_always_noisy,
         freed_fields=frozenset(settings.freed_fields),

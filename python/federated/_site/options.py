@@ -100,7 +100,9 @@ def check_record_noise(settings: Settings) -> None:
 
 
 def check_conversations(settings: Settings, options: Mapping[str, Any]) -> None:
-    given = [name for name in ("--redact", "--mask", "--system", "--mask-pattern", "--keep") if options.get(name)]
+    if options.get("--redact") and not settings.spec.descriptor.can_redact:
+        raise FederatedError(f'--redact needs the recipe "chat" or "text", but the recipe is "{settings.spec.recipe}"')
+    given = [name for name in ("--mask", "--system", "--mask-pattern", "--keep") if options.get(name)]
     if options.get("--redact-tuning") is not None:
         given.append("--redact-tuning")
     for name in given:

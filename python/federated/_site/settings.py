@@ -217,7 +217,18 @@ class Settings(Baseline):
         return self.spec.descriptor.generates_text or bool(self.decisions)
 
     @property
+    def could_drop_rare_words(self) -> bool:
+        """Return whether the site trains a text classifier in sessions without record-level noise."""
+        return self.spec.descriptor.classifies_texts and not self.is_always_noisy and not self.validate_only
+
+    @property
+    def drops_rare_words(self) -> bool:
+        """Return whether a text classifier redacts. It does so unasked, and has none of a chat model's other terms."""
+        return self.could_drop_rare_words and self.redact is not False
+
+    @property
     def redacts(self) -> bool:
+        """Return whether a chat model redacts."""
         return self.spec.descriptor.generates_text and bool(self.redact or self.spec.options.get("redact"))
 
     @property

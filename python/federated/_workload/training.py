@@ -95,6 +95,14 @@ class Descriptor:
         return self.input is Input.CONVERSATIONS
 
     @property
+    def classifies_texts(self) -> bool:
+        return self.input is Input.TEXTS
+
+    @property
+    def can_redact(self) -> bool:
+        return self.generates_text or self.classifies_texts
+
+    @property
     def uses_ngrams(self) -> bool:
         return self.input is Input.TEXTS and self.has_no_base
 

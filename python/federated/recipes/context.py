@@ -28,6 +28,8 @@ class SiteContext:
     # Protecting
     masks: bool = False
     redacts: bool = False
+    # Whether a text classifier's updates leave out the words that fewer than five persons have.
+    drops_rare_words: bool = True
     # False if the site may have trained without the rule of rare phrases, so that a model can have those from it.
     has_always_redacted: bool = True
     # Whether redaction also teaches frequent and copied words that the model nearly knows.

@@ -23,6 +23,7 @@ from .._workload.declaration import Declaration
 from .._workload.training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
 from . import recipe_class, recipe_of
+from .context import rebind
 
 MAX_EXAMPLES, MAX_FILE_BYTES = 10_000, 20_000_000
 # The answers are sent to the coordinator with the workload's definition, and each site stores them.
@@ -62,6 +63,7 @@ class PublicExamples:
         options = {name: one for name, one in training["options"].items() if name not in SITE_OPTIONS}
         self.file, self.spec = file, TrainingSpec.parse(training)
         self.recipe: Any = recipe_of({**training, "options": options, "privacy": None}, split_salt="")
+        rebind(self.recipe, drops_rare_words=False)
         try:
             self.sheet = self.recipe.read_data(file, answers)
             if (task := self.recipe._spec.declaration) and not task.kind:

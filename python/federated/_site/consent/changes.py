@@ -130,6 +130,8 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
         added.append(f"strings that it has {'redacted' if saved.redacts else 'masked'} so far")
     elif saved.redacts and not now.redacts:
         added.append("rare phrases")
+    elif saved.drops_rare_words and now.redact is False:
+        added.append("rare words")
     if saved.redacts and (freed := [path for path in now.freed_fields if path not in saved.freed_fields]):
         added.append(f"the rare values of {' and '.join(freed)}")
     if now.redacts and now.learns_expected_words and not saved.learns_expected_words:

@@ -48,6 +48,7 @@ class DryRunTask:
     total_rounds: int = 0
     logged: dict[str, float] = field(default_factory=dict)
     _progress_label = "timing a step"
+    _stays_at_site = True
 
     def __getattr__(self, name: str) -> Any:
         try:

@@ -288,6 +288,10 @@ def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
         yield f"Models can memorise. The noise limits what anybody can learn about one {unit_word(settings)}."
     else:
         yield "Models can memorise: anyone who has the model may be able to extract training examples from it."
+    if settings.drops_rare_words:
+        yield "A session with record-level noise does not redact, and chooses its epsilon unless --max-epsilon caps it."
+    elif settings.could_drop_rare_words:
+        yield f"{WARNING}without redaction, anyone who has the model can ask it for the label of a name in your texts."
 
 
 def guarantees(recipe: Recipe, sent: Sent) -> Iterator[str]:

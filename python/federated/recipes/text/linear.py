@@ -18,7 +18,8 @@ from ..clipping import ROWS_AT_ONCE
 from ..loop import batches
 from ..recipe import Examples
 from ..warm_start import WarmStartTask, warm_start
-from .ngrams import BUCKETS, hashed_ngrams
+from .ngrams import BUCKETS, hashed_ngrams, words_of
+from .rare_words import Vocabulary
 from .texts import TextRecipe
 
 # Plain gradient descent on vectors of length 1 needs large steps. This makes the usual learning rates give them.
@@ -121,13 +122,18 @@ class NgramClassifier(TextRecipe):
 
     def notes(self, examples: Examples) -> Iterator[str]:
         yield "The model reads the whole of each text, as counts of words and word pairs."
-        if not self._spec.privacy:
-            yield (
-                "Hashing does not hide words. Anyone who has an update or the model can test whether a word,"
-                " such as a name, is likely to occur, and with which label."
-            )
 
-    def vector(self, text: str) -> tuple[Array, Array]:
+    def _redacted(self, text: str, vocabulary: Vocabulary) -> tuple[Array, Array]:
+        # No text could express this, because a rare pair is left out while both of its words stay.
+        return hashed_ngrams(text, vocabulary)
+
+    def _shown(self, text: str, vocabulary: Vocabulary) -> str:
+        return " ".join(word for word in words_of(text) if word in vocabulary)
+
+    def vector(self, text: str | tuple[Array, Array]) -> tuple[Array, Array]:
+        """Return the vector of a text. A redacted text already is one."""
+        if isinstance(text, tuple):
+            return text
         if text not in self.vectors:
             self.vectors[text] = hashed_ngrams(text)
         return self.vectors[text]

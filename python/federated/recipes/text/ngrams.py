@@ -9,7 +9,9 @@ import re
 import unicodedata
 import zlib
 from collections import Counter
+from collections.abc import Container
 from itertools import pairwise
+from typing import Any
 
 import numpy as np
 
@@ -25,12 +27,26 @@ TOKEN = re.compile(f"[{UNSPACED}]|[^{SEPARATORS}{UNSPACED}]+")
 FULL_WEIGHT_BYTES = 8
 
 
-def hashed_ngrams(text: str) -> tuple[Array, Array]:
-    """Return the indexes and values of a sparse vector of length 1, which is empty for a text without words."""
-    text = re.sub("\xad\n?", "", text)
-    words = [word.encode() for word in TOKEN.findall(unicodedata.normalize("NFKC", text).casefold())]
+def normalized(text: str) -> str:
+    return unicodedata.normalize("NFKC", re.sub("\xad\n?", "", text))
+
+
+def words_of(text: str) -> list[str]:
+    return TOKEN.findall(normalized(text).casefold())
+
+
+def hashed_ngrams(text: str, vocabulary: Container[Any] | None = None) -> tuple[Array, Array]:
+    """Return the indexes and values of a sparse vector of length 1, which is empty for a text without words.
+
+    With a `vocabulary`, the vector has only the words and the pairs of words that it contains.
+    """
+    words = words_of(text)
+    pairs = list(pairwise(words))
+    if vocabulary is not None:
+        words, pairs = [word for word in words if word in vocabulary], [pair for pair in pairs if pair in vocabulary]
     vector = np.zeros(BUCKETS)
-    for order, counts in enumerate((Counter(words), Counter(map(b" ".join, pairwise(words)))), 1):
+    for order, ngrams in enumerate((words, map(" ".join, pairs)), 1):
+        counts = Counter(map(str.encode, ngrams))
         hashes, lengths = (np.fromiter(map(function, counts), np.int64) for function in (zlib.crc32, len))
         weights = (1 + np.log(list(counts.values()))) * np.minimum(1, lengths / (order * FULL_WEIGHT_BYTES)) / order
         # With random signs, collisions cancel on average.

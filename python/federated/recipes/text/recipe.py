@@ -19,6 +19,7 @@ from ..classifier.public_head import PublicHead, PublicPlainHead
 from ..lora import resolve_targets
 from ..recipe import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
+from .rare_words import Vocabulary
 from .texts import MAX_LENGTH, TextRecipe, length_note
 
 # DP-SGD from a public start takes this learning rate, and this share of the usual clip norm: its errors are smaller.
@@ -154,6 +155,9 @@ class TextClassifier(TextRecipe, Classifier):
     def notes(self, examples: Examples) -> Iterator[str]:
         texts = [text for text, _ in (*examples.trained, *examples.held_out)]
         yield length_note(self.tokenizer, texts, self.tokenizer.model_max_length)
+
+    def _redacted(self, text: str, vocabulary: Vocabulary) -> str:
+        return vocabulary.redacted(text)
 
     def encode(self, inputs: Sequence[str]) -> Mapping[str, Tensor]:
         tokens = self.tokenizer(list(inputs), truncation=True, padding=True, return_tensors="pt")

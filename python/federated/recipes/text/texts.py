@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
+from ..._island.task import Task
 from ..._protect.detectors.identifiers import Detector
 from ..._read import Sheet
 from ..._read.file_sheet import FileSheet
@@ -22,17 +24,31 @@ from ...errors import FederatedError
 from ..classifier.base import BaseClassifier, Example
 from ..classifier.sample import LabelDraft, draft_labels
 from ..loop import batches
+from ..persons import person_numbers
 from ..recipe import Examples
+from .rare_words import Vocabulary
 
 COLUMNS = (*TEXT_COLUMNS, *LABEL_COLUMNS)
 MAX_LENGTH = 256
+# On Banking77, leaving out 4% of the words costs one point of accuracy, and 22% cost up to twenty.
+COSTLY_SHARE = 0.1
 LAYOUT = "Put the text files in a subfolder for each label, or give a table with the columns path and label"
+
+
+class RedactedTexts(NamedTuple):
+    """Holds a site's training texts and their persons, and the model's input for each text without its rare words."""
+
+    texts: list[str]
+    persons: list[int]
+    vocabulary: Vocabulary
+    inputs: dict[str, Any]
 
 
 class TextRecipe(BaseClassifier):
     """Reads the examples of a text classifier, with or without a base."""
 
     columns = COLUMNS
+    _last_redaction: RedactedTexts | None = None
 
     @abstractmethod
     def retain(self, texts: Collection[str]) -> None:
@@ -40,7 +56,38 @@ class TextRecipe(BaseClassifier):
 
     @abstractmethod
     def notes(self, examples: Examples) -> Iterator[str]:
-        """Say how much of the texts the model reads, and what its updates reveal."""
+        """Say how much of the texts the model reads."""
+
+    @abstractmethod
+    def _redacted(self, text: str, vocabulary: Vocabulary) -> Any:
+        """Return the input that takes a text's place in training."""
+
+    @property
+    def _drops_rare_words(self) -> bool:
+        # A custom recipe may have other examples, or train on them in its own way.
+        return self._site_context.drops_rare_words and self.is_built_in
+
+    def _redaction(self, data: Examples) -> RedactedTexts:
+        """Count the persons in these very examples, which can be a fold or another part of the site's rows."""
+        texts, persons = [text for text, _ in data.trained], person_numbers(data.groups, len(data)).tolist()
+        found = self._last_redaction
+        if found is None or (found.texts, found.persons) != (texts, persons):
+            vocabulary = Vocabulary(texts, persons)
+            inputs = {text: self._redacted(text, vocabulary) for text in texts}
+            found = self._last_redaction = RedactedTexts(texts, persons, vocabulary, inputs)
+        return found
+
+    def train(self, net: Any, task: Task) -> None:
+        """Train without rare words. DP-SGD does not call this method, and evaluation reads whole texts."""
+        if not self._drops_rare_words or getattr(task, "_stays_at_site", False):
+            return super().train(net, task)
+        data = task.data
+        inputs = self._redaction(data).inputs
+        task.data = replace(data, trained=[(inputs[text], label) for text, label in data.trained])
+        try:
+            super().train(net, task)
+        finally:
+            task.data = data
 
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         return read_labelled(path, self.columns, answers, self.cache_file)
@@ -50,8 +97,13 @@ class TextRecipe(BaseClassifier):
         found, left_out = self.labelled(sheet, texts)
         sheet.warn(conflict_warning(found, self._is_multi_label))
         examples = self.hold_out(sheet, found, left_out | empty)
-        self.retain({text for text, _ in found.values()})
+        inputs, self._last_redaction = {text for text, _ in found.values()}, None
         examples.notes = list(filter(None, self.notes(examples)))
+        if self._drops_rare_words and not self.privacy:
+            redaction = self._redaction(examples)
+            inputs.update(one for one in redaction.inputs.values() if isinstance(one, str))
+            state_price(redaction.vocabulary.rare_share, sheet, examples)
+        self.retain(inputs)
         return examples
 
     def _answer_texts(self, example: Example) -> list[str]:
@@ -60,9 +112,22 @@ class TextRecipe(BaseClassifier):
     def _identifiers(self, example: Example, detector: Detector) -> dict[str, str]:
         return {example[0][start:end]: kind for start, end, kind in detector.spans(example[0], "")}
 
+    def _shown(self, text: str, vocabulary: Vocabulary) -> str:
+        return vocabulary.redacted(text)
+
     def show(self, example: Any) -> str:
-        text = example[0] if len(example[0]) <= 400 else f"{example[0][:400]} …"
+        text = self._shown(example[0], self._last_redaction.vocabulary) if self._last_redaction else example[0]
+        text = text if len(text) <= 400 else f"{text[:400]} …"
         return f"{text}  →  {self.label(example)}"
+
+
+def state_price(rare_share: float, sheet: Sheet, examples: Examples) -> None:
+    """Say what redaction does. A high price is a warning, which also reaches a site that has joined before."""
+    fact = f"leaves out {rare_share:.0%} of your words, such as names, because fewer than five persons have them"
+    if rare_share > COSTLY_SHARE:
+        sheet.warn(f"redaction {fact}. That can cost much accuracy. To learn all words, add --redact no.")
+    else:
+        examples.notes = [*examples.notes, f"Redaction {fact}. That costs some accuracy; --redact no learns them."]
 
 
 def read_labelled(path: Path, wanted: Sequence[str], answers: Mapping[str, str], cache: Path | None = None) -> Sheet:
