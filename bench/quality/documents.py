@@ -16,7 +16,7 @@ from quality.datasets import thirds, train_and_test
 from quality.federation import examples_of
 from quality.privacy import train_privately
 from quality.tables import Scores
-from quality.text import ROUNDS, published, recipe_for
+from quality.text import ROUNDS, published, recipe_for, without_redaction
 
 Sites = Mapping[str, pd.DataFrame]
 POOLED, PARTIAL, START = "pooled, TF-IDF", "federated, seven labels a site", "encoder, first round"
@@ -61,11 +61,14 @@ def measure_documents(folder: Path, seed: int) -> Scores:
     recipe = recipe_of(training)
     skipped = random.permutation(labels)[:9].reshape(3, 3)
     encoder = recipe_for(tuple(labels), multi_label=True)
+    partly_labelled = {name: rows.drop(columns=own) for (name, rows), own in zip(sites.items(), skipped)}
     private, net, *_ = train_privately(sites, ROUNDS, {}, recipe="text", epsilon=8, **training["options"])
     return {
         "federated": federated(recipe, sites),
         POOLED: tf_idf(pooled, test, labels),
-        PARTIAL: federated(recipe, {name: rows.drop(columns=own) for (name, rows), own in zip(sites.items(), skipped)}),
+        PARTIAL: federated(recipe, partly_labelled),
+        "federated, no redaction": federated(without_redaction(recipe), sites),
+        f"{PARTIAL}, no redaction": federated(without_redaction(recipe), partly_labelled),
         "federated, epsilon 8": model_scores(private, net, test),
         "encoder": federated(encoder, sites),
         START: federated(encoder, sites, rounds=1, publish="last"),

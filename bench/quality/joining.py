@@ -18,7 +18,7 @@ from federated.recipes import Examples, recipe_of
 from quality import datasets
 from quality.federation import PROMISED, examples_of
 from quality.tables import Scores, drafted
-from quality.text import recipe_for
+from quality.text import recipe_for, without_redaction
 
 ROUNDS = 10
 # The number of seeds, in full and with --quick.
@@ -75,7 +75,7 @@ def measure_joining(name: str, folder: Path, seed: int) -> Scores:
     if name == "heart":
         recipe = recipe_of(drafted(split))
     else:
-        recipe = recipe_for(tuple(sorted(set(split.test[split.target]))))
+        recipe = without_redaction(recipe_for(tuple(sorted(set(split.test[split.target])))))
         files = {site: rows.sample(BANKING_ROWS, random_state=random) for site, rows in files.items()}
     sites = {site: examples_of(recipe.training, rows, site) for site, rows in files.items()}
     torch.manual_seed(seed)

@@ -20,7 +20,7 @@ from quality.options import common_parser, start_run
 from quality.privacy import train_privately
 from quality.public_starts import SEEDS, public_tickets
 from quality.stored import log, store
-from quality.text import ENCODER, ROUNDS, recipe_for
+from quality.text import ENCODER, ROUNDS, recipe_for, without_redaction
 
 EPSILONS = (1, 8)
 NONE, REAL = "none", "two queries of each intent"
@@ -58,7 +58,7 @@ class Benchmark:
 
     def without_noise(self, file: Path | None) -> dict[str, float]:
         public = PublicExamples(self.plain.training, file, {}) if file else None
-        recipe: Any = recipe_of({**self.plain.training, "public_examples": public and public.description})
+        recipe: Any = without_redaction(recipe_of({**self.plain.training, "public_examples": public and public.description}))
         recipe.embeddings, net = self.plain.embeddings, recipe.build()
         if public:
             public.train(net)

@@ -7,6 +7,8 @@ from typing import Any
 import federated
 import torch
 from federated.recipes import Examples, describe, new_training, recipe_of
+from federated.recipes.context import rebind
+from federated.recipes.recipe import copy_of
 from sklearn.linear_model import LogisticRegression
 from transformers import AutoModel, AutoTokenizer
 
@@ -16,12 +18,20 @@ from quality.tables import Scores
 
 ENCODER = "sentence-transformers/all-MiniLM-L6-v2"
 ROUNDS = 10
+# The rows of a small site, at which many more words are rare.
+SMALL = 300
 
 
 @cache
 def recipe_for(labels: tuple[str, ...], **options: Any) -> Any:
     """One for all sessions, which then share its embeddings."""
     return recipe_of({**new_training("text", labels=list(labels), **options), "base": describe(ENCODER)})
+
+
+def without_redaction(recipe: Any) -> Any:
+    own = copy_of(recipe)
+    rebind(own, drops_rare_words=False)
+    return own
 
 
 @cache
@@ -71,7 +81,13 @@ def measure_text(split: Split, seed: int, is_quick: bool) -> Scores:
         ways["federated, server momentum (no statistics)"] = {"algorithm": "fed_avgm"}
     scores = {name: federated_scores(recipe, sites, test, seed, **config) for name, config in ways.items()}
     if not is_quick:
-        scores["federated, no base"] = federated_scores(recipe_of(new_training("text", labels=recipe.class_names)), sites, test, seed)
+        linear = recipe_of(new_training("text", labels=recipe.class_names))
+        scores["federated, no base"] = federated_scores(linear, sites, test, seed)
+        small = {name: examples_of(linear.training, rows.sample(SMALL, random_state=seed), name) for name, rows in split.sites.items()}
+        for name, own in {"federated": recipe, "federated, no base": linear}.items():
+            scores[f"{name}, no redaction"] = federated_scores(without_redaction(own), sites, test, seed)
+            scores[f"{name}, small sites"] = federated_scores(own, small, test, seed)
+            scores[f"{name}, small sites, no redaction"] = federated_scores(without_redaction(own), small, test, seed)
     return scores if is_quick else {**scores, **baselines(split, recipe.folder)}
 
 

@@ -24,7 +24,7 @@ from quality import datasets
 from quality.federation import PROMISED, examples_of
 from quality.joining import BANKING_ROWS, ROUNDS
 from quality.tables import Scores, drafted
-from quality.text import recipe_for
+from quality.text import recipe_for, without_redaction
 
 FOLDS = 5
 SEEDS = {"heart": 10, "concrete": 100, "banking77": 3}
@@ -122,7 +122,7 @@ def banking77(data: Path, seed: int, folder: Path) -> Scores:
     """Compare at three small sites, which do gain from joining."""
     random = np.random.default_rng(seed)
     split = datasets.banking77(data, random)
-    study = Study(recipe_for(tuple(sorted(set(split.test[split.target])))), PROMISED, seed, folder)
+    study = Study(without_redaction(recipe_for(tuple(sorted(set(split.test[split.target]))))), PROMISED, seed, folder)
     files = {site: rows.sample(BANKING_ROWS, random_state=random) for site, rows in split.sites.items()}
     sites = {site: study.fold_trainers(site, examples_of(study.recipe.training, rows, site)) for site, rows in files.items()}
     joint = [study.fed_avg(trainers)[-1] for trainers in zip(*sites.values())]
