@@ -25,11 +25,13 @@ static const char trust_usage[] =
 "usage: fed island trust FILE HOST KEY [--json]\n"
 "       fed island trust FILE --list [--json]\n"
 "       fed island trust FILE --remove HOST [--json]\n"
+"       fed island trust FILE --group HOST,... [--json]\n"
 "  Manages the identity keys of other Islands that you have verified yourself.\n"
 "  FILE                  the trust file, for fed island run --trust\n"
 "  HOST KEY              trust this public key, which fed island keygen printed on HOST\n"
 "  --list                list the trusted keys with their fingerprints\n"
 "  --remove HOST         stop trusting this Island\n"
+"  --group HOST,...      take part in sessions of exactly these Islands, although they exclude trusted ones\n"
 FED_JSON_USAGE;
 
 int
@@ -75,14 +77,37 @@ show(void *arg, const char *name, const uint8_t public_key[FED_KEY_BYTES])
 	return putchar('\n') != EOF;
 }
 
+static bool
+change_trust(FedTrust *trust, const char *removed, const char *group, const char *const *arguments, FedError *err)
+{
+	if (removed != NULL)
+		return fed_trust_remove(trust, removed, err);
+	if (group != NULL)
+		return fed_trust_add_group(trust, group, err);
+	return fed_trust_add(trust, arguments[1], arguments[2], err);
+}
+
+static void
+log_change(const char *removed, const char *group, const char *const *arguments)
+{
+	if (removed != NULL)
+		fed_log_event("untrusted", json_pack("{s:s}", "host_id", removed), "Island \"%s\" is no longer trusted", removed);
+	else if (group != NULL)
+		fed_log_event("trusted", json_pack("{s:s}", "group", group), "the group %s is now confirmed", group);
+	else
+		fed_log_event("trusted", json_pack("{s:s}", "host_id", arguments[1]), "Island \"%s\" is now trusted", arguments[1]);
+}
+
 int
 fed_cmd_island_trust(int argc, char **argv)
 {
 	FedCommon	common = {0};
 	bool		list = false;
 	const char *removed = NULL;
+	const char *group = NULL;
 	const FedOption options[] = {
-		{"--list", NULL, &list, NULL, NULL}, {"--remove", &removed, NULL, NULL, NULL}, {NULL, NULL, NULL, NULL, NULL}
+		{"--list", NULL, &list, NULL, NULL}, {"--remove", &removed, NULL, NULL, NULL}, {"--group", &group, NULL, NULL, NULL},
+		{NULL, NULL, NULL, NULL, NULL}
 	};
 	const char *arguments[3];
 	FedError	err = {0};
@@ -91,25 +116,18 @@ fed_cmd_island_trust(int argc, char **argv)
 	bool		ok;
 
 	found = fed_options_parse_up_to(argc, argv, trust_usage, options, &common, arguments, 3);
-	if (list + (removed != NULL) + (found > 1) > 1)
-		return fed_usage_error(trust_usage, "only one of HOST KEY, --list and --remove can be given");
-	if (found < (list || removed != NULL ? 1 : 3))
+	if (list + (removed != NULL) + (group != NULL) + (found > 1) > 1)
+		return fed_usage_error(trust_usage, "only one of HOST KEY, --list, --remove and --group can be given");
+	if (found < (list || removed != NULL || group != NULL ? 1 : 3))
 		return fed_usage_error(trust_usage, "an argument is missing");
 	fed_log_configure(false, common.json);
 	trust = fed_trust_load(arguments[0], !list, &err);
 	if (list)
 		ok = trust != NULL && fed_trust_each(trust, show, &common.json);
 	else
-		ok = trust != NULL &&
-			(removed != NULL ? fed_trust_remove(trust, removed, &err)
-			 : fed_trust_add(trust, arguments[1], arguments[2], &err)) && fed_trust_save(trust, arguments[0], &err);
+		ok = trust != NULL && change_trust(trust, removed, group, arguments, &err) && fed_trust_save(trust, arguments[0], &err);
 	fed_trust_free(trust);
 	if (ok && !list && common.json)
-	{
-		const char *host_id = removed != NULL ? removed : arguments[1];
-
-		fed_log_event(removed != NULL ? "untrusted" : "trusted", json_pack("{s:s}", "host_id", host_id),
-					  "Island \"%s\" is %s trusted", host_id, removed != NULL ? "no longer" : "now");
-	}
+		log_change(removed, group, arguments);
 	return ok ? FED_EXIT_OK : fed_fail(arguments[0], &err);
 }

@@ -106,7 +106,7 @@ train(void *arg, const FedTask *task, const char *document, FedOutcome *out, Fed
 		fed_model(training->island->t, task->version_id, &training->manifest, err) && fed_training_run(training, document, err) &&
 		(task->evaluate_only || make_delta(masked, err));
 
-	*out = (FedOutcome) {masked->delta, training->result.num_samples, training->result.metrics};
+	*out = (FedOutcome) {masked->delta, training->result.num_samples, training->result.metrics, training->result.rows};
 	if (!ok)
 		fed_kept_abandon(&training->files.state);
 	return ok;

@@ -4,7 +4,7 @@
  *
  * Each check has its number, and refuses with it (refuse.h). None of them sends
  * or writes anything. C2 is plan.h, C13 is in member_upload.c, C19 in state.h
- * and revealed.h; the others are here, in the order in which an attempt meets
+ * and revealed.h, and C5 also in sum_history.h; the others are here, in the order in which an attempt meets
  * them.
  */
 #ifndef FED_MASKS_CHECKS_H
@@ -52,6 +52,9 @@ extern bool fed_check_plain_update(const char *dir, const uint8_t base[FED_SHA25
 
 /* C6: what the policy says of cohort, weights, metrics and the round's clip norm. */
 extern bool fed_check_policy(const FedPlan *plan, const FedNoiseTerms *terms, const FedPolicy *policy, FedError *err);
+
+/* C6: the session excludes a site whose key is trusted, and the owner has not confirmed the remaining group. */
+extern bool fed_check_group(const FedAttemptInfo *info, const FedTrust *trust, FedError *err);
 
 /* C6: what the policy says of any task, after all that was spent before; the task's numbers are the text's by C2. */
 extern bool fed_check_allowed(const FedTask *task, const FedJournal *journal, const FedPolicy *policy, FedError *err);

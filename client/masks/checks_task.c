@@ -229,6 +229,23 @@ fed_check_policy(const FedPlan *plan, const FedNoiseTerms *terms, const FedPolic
 		fed_refuse(err, 6, "the session discloses more about metrics than the policy's \"secagg_metrics\" allows");
 }
 
+bool
+fed_check_group(const FedAttemptInfo *info, const FedTrust *trust, FedError *err)
+{
+	if (info->group == NULL || fed_trust_has_group(trust, info->group))
+		return true;
+	for (size_t i = 0; i < json_array_size(info->excluded_keys); i++)
+	{
+		const char *hex = json_string_value(json_array_get(info->excluded_keys, i));
+		uint8_t		key[FED_KEY_BYTES];
+
+		if (hex != NULL && fed_hex_decode(hex, key, sizeof(key)) && fed_trust_has(trust, key))
+			return fed_refuse(err, 6, "the session excludes a verified site; include it, or confirm the group with"
+							  " \"fed keys ISLAND --group %.300s\" (or \"fed island trust\")", info->group);
+	}
+	return true;
+}
+
 /* What a policy says, under the check's number; what is no refusal stays what it is. */
 static bool
 refuse_as_policy(const FedError *why, FedError *err)

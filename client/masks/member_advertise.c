@@ -42,7 +42,7 @@ check_all(FedMemberStep *step, FedSecaggParams *params, FedNoiseTerms *terms, Fe
 						 info->clip, params, err) ||
 		!fed_plan_noise_terms(&plan->privacy, info->clip, terms, err) || !fed_check_params(plan, info, params, err) ||
 		!fed_check_allowed(task, m->journal, m->policy, err) || !fed_check_policy(plan, terms, m->policy, err) ||
-		!check_model(step, params, terms, err) ||
+		!fed_check_group(info, m->trust, err) || !check_model(step, params, terms, err) ||
 		!fed_check_not_revealed(m->root, params, task->session_id, m->policy, err))
 		return false;
 	return step->state.progress != FED_PROGRESS_REVEALED ||
@@ -50,12 +50,15 @@ check_all(FedMemberStep *step, FedSecaggParams *params, FedNoiseTerms *terms, Fe
 		fed_refuse(err, 5, "this Island has already revealed shares for this round or model in this session");
 }
 
+/* A pid stays the same from session to session, so that the other Islands recognise the members of an earlier sum. */
 static bool
-own_pid(const FedMember *m, uint8_t pid[FED_PID_BYTES], FedSecaggError *why)
+own_pid(const FedMember *m, uint8_t pid[FED_PID_BYTES], FedError *err)
 {
-	if (m->identity == NULL)
-		return fed_pid_fresh(pid, why);
-	memcpy(pid, m->identity->pid, FED_PID_BYTES);
+	uint8_t		digest[FED_SHA256_BYTES];
+
+	if (m->identity == NULL && !fed_sha256(m->host_id, strlen(m->host_id), digest))
+		return fed_digest_error(err);
+	memcpy(pid, m->identity == NULL ? digest : m->identity->pid, FED_PID_BYTES);
 	return true;
 }
 
@@ -65,7 +68,9 @@ make_adv(const FedMember *m, const FedSecrets *secrets, const uint8_t *c0, uint8
 	FedSecaggError why;
 	FedSecaggAdv adv;
 
-	if (!own_pid(m, adv.pid, &why) || !fed_x25519_public(secrets->c_sk, adv.c_pk, &why) ||
+	if (!own_pid(m, adv.pid, err))
+		return false;
+	if (!fed_x25519_public(secrets->c_sk, adv.c_pk, &why) ||
 		!fed_x25519_public(secrets->m_sk, adv.m_pk, &why) || !fed_secagg_commit(c0, adv.pid, secrets->b, adv.commit, &why))
 		return fed_core_failed(err, &why);
 	fed_adv_pack(&adv, out);

@@ -10,6 +10,7 @@
 #include "common/log.h"
 #include "masks/member_step.h"
 #include "masks/refuse.h"
+#include "masks/sum_history.h"
 
 /* The hash of the sets that this Island saw. */
 static bool
@@ -40,7 +41,7 @@ send_agree(FedMemberStep *step, const uint8_t sets[FED_SHA256_BYTES], FedError *
 		fed_send_agree(step->m->t, &step->id, signature, &reply, err) && fed_member_taken("the signature", &reply, err);
 }
 
-/* C14 and C15; what is signed is then the state's. */
+/* C14, C15 and C5; what is signed is then the state's. */
 static bool
 agree_on(FedMemberStep *step, const FedAgreements *given, FedError *err)
 {
@@ -49,7 +50,7 @@ agree_on(FedMemberStep *step, const FedAgreements *given, FedError *err)
 	FedSecaggSet u3;
 
 	if (!need_masked(state, 14, err) || !fed_check_sets(14, state, given, &u3, err) || !fed_check_signed(state, &u3, err) ||
-		!hash_sets(state, &u3, sets, err))
+		!fed_sum_history_check(step, &u3, err) || !hash_sets(state, &u3, sets, err))
 		return false;
 	if (state->mode != FED_SECAGG_ACTIVE || step->m->identity == NULL)
 		return fed_refuse(err, 14, "the coordinator asked for a signature, but this session does not use signatures");
@@ -138,7 +139,8 @@ send_reveal(FedMemberStep *step, const uint8_t sets[FED_SHA256_BYTES], FedError 
 	FedState   *state = &step->state;
 	FedReply	reply;
 
-	if (!fed_revealed_add(step->m->root, state, sets, err) || !fed_secrets_erase(step->dir, err) ||
+	if (!fed_sum_history_add(step, &state->u3, err) || !fed_revealed_add(step->m->root, state, sets, err) ||
+		!fed_secrets_erase(step->dir, err) ||
 		!fed_member_note(step, "reveal", state->reveal, state->reveal_len, err) ||
 		!fed_send_reveal(step->m->t, &step->id, state->reveal, state->reveal_len, &reply, err))
 		return false;
@@ -164,6 +166,7 @@ check_all(const FedMemberStep *step, const FedAgreements *given, FedSecaggSet *u
 
 	return need_masked(state, 16, err) && fed_check_sets(16, state, given, u3, err) && hash_sets(state, u3, sets, err) &&
 		fed_check_reveal(m->root, state, sets, u3, m->policy, err) && fed_check_signed(state, u3, err) &&
+		fed_sum_history_check(step, u3, err) &&
 		(state->mode != FED_SECAGG_ACTIVE || fed_check_signatures(state, given, sets, u3, m->identity, m->trust, err));
 }
 

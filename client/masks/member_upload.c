@@ -12,6 +12,7 @@
 #include "masks/masked_update.h"
 #include "masks/member_step.h"
 #include "masks/refuse.h"
+#include "masks/sum_history.h"
 #include "round/journal.h"
 
 /* The envelope that an owner of U2 sent here, or NULL. */
@@ -144,11 +145,31 @@ check_terms(const FedMemberStep *step, const FedPlainUpdate *plain, FedError *er
 		fed_refuse(err, 13, "the clip norm or noise level has changed since this round's update was quantized");
 }
 
+/*
+ * The coordinator pools nothing from scrambled sums, as when an Island has sent none. c_sk is never shared, and
+ * gives the same words if the update is masked again.
+ */
 static bool
-mask(FedMemberStep *step, const FedPlainUpdate *plain, FedError *err)
+hide_exposed_counts(const FedMemberStep *step, const FedSecrets *secrets, FedPlainUpdate *plain, FedError *err)
+{
+	uint32_t	n = step->plan.sum_words;
+	bool		exposes;
+
+	if (!fed_sum_history_exposes_counts(step, &step->state.u2, &exposes, err))
+		return false;
+	if (!exposes || n == 0 || n > plain->aux_len)
+		return true;
+	fed_log_info("%s round %u: withholding the evaluation's counts, because this model was evaluated with other Islands",
+				 step->task->session, step->id.round);
+	return fed_sums_scramble(secrets->c_sk, plain->aux + plain->aux_len - n, n, err);
+}
+
+static bool
+mask(FedMemberStep *step, FedPlainUpdate *plain, FedError *err)
 {
 	FedSecrets	secrets;
 	bool		ok = check_terms(step, plain, err) && fed_secrets_load(step->dir, &secrets, err) &&
+		hide_exposed_counts(step, &secrets, plain, err) &&
 		(step->state.progress < FED_PROGRESS_MASKED ? mask_first(step, plain, &secrets, err)
 		 : mask_again(step, plain, &secrets, err));
 
@@ -158,7 +179,7 @@ mask(FedMemberStep *step, const FedPlainUpdate *plain, FedError *err)
 
 /* What was masked, ready to be sent. */
 static bool
-make_ready(FedMemberStep *step, const FedPlainUpdate *plain, FedMaskedUpdate *out, FedError *err)
+make_ready(FedMemberStep *step, FedPlainUpdate *plain, FedMaskedUpdate *out, FedError *err)
 {
 	bool		evaluation = step->task->evaluate_only;
 
@@ -269,12 +290,13 @@ send_masked(FedMemberStep *step, const FedPlainUpdate *plain, const FedMaskedUpd
 }
 
 static bool
-mask_and_send(FedMemberStep *step, const FedPlainUpdate *plain, FedError *err)
+mask_and_send(FedMemberStep *step, FedPlainUpdate *plain, FedError *err)
 {
 	FedMaskedUpdate masked;
 	bool		ok;
 
-	if (!make_ready(step, plain, &masked, err))
+	/* U3 may still be smaller than U2, but only now can the Island decline, which tells the session's creator why. */
+	if (!fed_sum_history_check(step, &step->state.u2, err) || !make_ready(step, plain, &masked, err))
 		return false;
 	ok = send_masked(step, plain, &masked, err);
 	fed_masked_update_close(&masked);

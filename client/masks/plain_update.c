@@ -270,9 +270,9 @@ save_record(const char *dir, const Making *making, const uint8_t *base, const ui
 		json_array_append_new(list, json_integer(aux[i]));
 	fed_hex_encode(base, FED_SHA256_BYTES, base_hex);
 	fed_hex_encode(digest, FED_SHA256_BYTES, digest_hex);
-	record = json_pack("{s:s, s:s, s:b, s:I, s:I, s:s, s:o}", "base", base_hex, "digest", digest_hex, "evaluation", evaluation,
+	record = json_pack("{s:s, s:s, s:b, s:I, s:I, s:s, s:o, s:s*}", "base", base_hex, "digest", digest_hex, "evaluation", evaluation,
 					   "statistics", (json_int_t) (evaluation ? 0 : making->plan->n_statistics), "num_samples",
-					   (json_int_t) outcome->num_samples, "metrics", metrics, "aux", list);
+					   (json_int_t) outcome->num_samples, "metrics", metrics, "aux", list, "rows", outcome->rows);
 	text = record == NULL || !put_terms(record, &making->noisy.terms) ? NULL : json_dumps(record, JSON_INDENT(1));
 	ok = ((path != NULL && text != NULL) || fed_error_memory(err)) && fed_alive("kept.json", err) &&
 		fed_write_file(path, text, strlen(text), err) && fed_alive("kept.json", err);
@@ -412,6 +412,18 @@ fed_plain_update_terms(const char *dir, const uint8_t base[FED_SHA256_BYTES], Fe
 
 	json_decref(record);
 	return ok;
+}
+
+FedUpdateSource
+fed_plain_update_source(const char *dir, const uint8_t base[FED_SHA256_BYTES])
+{
+	json_t	   *record = load_record(dir, base);
+	FedUpdateSource source = {0};
+
+	(void) fed_json_int(record, "num_samples", &source.num_samples);
+	fed_json_copy(record, "rows", source.rows, sizeof(source.rows));
+	json_decref(record);
+	return source;
 }
 
 bool

@@ -29,7 +29,15 @@ typedef struct FedOutcome
 	const char *delta_path;		/* float32 values as on the wire; NULL: an evaluation */
 	int64_t		num_samples;
 	const char *metrics;		/* JSON {"evaluation": …, "training": …} of what may leave */
+	const char *rows;			/* the digest of the rows in hexadecimal, which never leaves; NULL or "": unknown */
 } FedOutcome;
+
+/* The data behind an update. */
+typedef struct FedUpdateSource
+{
+	int64_t		num_samples;	/* 0: unknown */
+	char		rows[FED_SHA256_HEX + 1];	/* "": unknown */
+} FedUpdateSource;
 
 /*
  * Quantises an outcome and keeps it, for this base; by the terms if the plan has
@@ -41,6 +49,9 @@ extern bool fed_plain_update_make(const char *dir, const FedPlan *plan, const Fe
 
 /* The terms of what is kept for this base, without a look at the integers; false, without an error, if nothing is. */
 extern bool fed_plain_update_terms(const char *dir, const uint8_t base[FED_SHA256_BYTES], FedNoiseTerms *out);
+
+/* Returns the source of the update that is kept for this base. Without such an update, both fields are unknown. */
+extern FedUpdateSource fed_plain_update_source(const char *dir, const uint8_t base[FED_SHA256_BYTES]);
 
 /* What is kept for this base; false, without an error, if nothing is, or it is damaged. */
 extern bool fed_plain_update_load(const char *dir, const uint8_t base[FED_SHA256_BYTES], const FedStep *alive, FedPlainUpdate *out);

@@ -6,6 +6,12 @@
 
 #include <math.h>
 #include <stdlib.h>
+#include <string.h>
+
+#include <openssl/crypto.h>
+
+#include "common/slices.h"
+#include "core/digest.h"
 
 /* The signed digits of 128 Islands add up within 32 bits, so no carry is lost. */
 #define DIGIT_BITS 24
@@ -39,4 +45,26 @@ fed_sums_encode(json_t *sums, uint32_t *words, uint32_t n, FedError *err)
 			return fed_error_set(err, FED_ERR_TRAINER, "\"sums\" in FED_RESULT has a slot or a value that is out of range");
 	}
 	return true;
+}
+
+bool
+fed_sums_scramble(const uint8_t secret[FED_KEY_BYTES], uint32_t *words, uint32_t n, FedError *err)
+{
+	struct
+	{
+		char		label[16];
+		uint8_t		secret[FED_KEY_BYTES];
+		uint32_t	index;
+	}			input = {.label = "FSA1 scramble"};
+	uint8_t		digest[FED_SHA256_BYTES] = {0};
+	bool		ok = true;
+
+	memcpy(input.secret, secret, FED_KEY_BYTES);
+	for (; ok && input.index < n; input.index++)
+	{
+		ok = fed_sha256(&input, sizeof(input), digest);
+		memcpy(&words[input.index], digest, sizeof(*words));
+	}
+	OPENSSL_cleanse(&input, sizeof(input));
+	return ok || fed_digest_error(err);
 }

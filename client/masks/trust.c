@@ -4,6 +4,7 @@
  */
 #include "masks/trust.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -14,6 +15,9 @@
 #include "core/digest.h"
 
 #define MAX_TRUST 1048576
+#define GROUP_PREFIX "group "
+#define MAX_GROUP_BYTES 65536
+#define HOST_ID_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
 struct FedTrust
 {
@@ -133,6 +137,64 @@ fed_trust_has(const FedTrust *trust, const uint8_t public_key[FED_KEY_BYTES])
 
 	fed_hex_encode(public_key, FED_KEY_BYTES, hex);
 	return trust != NULL && name_of(trust, hex) != NULL;
+}
+
+static int
+compare_names(const void *a, const void *b)
+{
+	return strcmp(*(char *const *) a, *(char *const *) b);
+}
+
+/* Appends the distinct names in bytewise order. list is overwritten, and names has room for all of them. */
+static void
+append_sorted(char *out, char *list, char **names)
+{
+	size_t		n = 0;
+	char	   *rest;
+
+	for (char *name = strtok_r(list, ",", &rest); name != NULL; name = strtok_r(NULL, ",", &rest))
+		names[n++] = name;
+	qsort(names, n, sizeof(*names), compare_names);
+	for (size_t i = 0; i < n; i++)
+	{
+		if (i == 0 || strcmp(names[i], names[i - 1]) != 0)
+			strcat(strcat(out, i == 0 ? "" : ","), names[i]);
+	}
+}
+
+bool
+fed_trust_add_group(FedTrust *trust, const char *names, FedError *err)
+{
+	size_t		len = strlen(names);
+	char		entry[MAX_GROUP_BYTES + sizeof(GROUP_PREFIX)] = GROUP_PREFIX;
+	uint8_t		digest[FED_SHA256_BYTES];
+	char		hex[FED_SHA256_HEX + 1];
+	char	   *list;
+	char	  **sorted;
+	bool		ok;
+
+	if (len > MAX_GROUP_BYTES || strspn(names, HOST_ID_CHARACTERS ",") != len || strspn(names, ",") == len)
+		return fed_error_set(err, FED_ERR_USAGE, "a group must be names of Islands separated by commas, but is \"%.200s\"", names);
+	list = strdup(names);
+	sorted = calloc(len, sizeof(*sorted));
+	ok = (list != NULL && sorted != NULL) || fed_error_memory(err);
+	if (ok)
+		append_sorted(entry, list, sorted);
+	free(sorted);
+	free(list);
+	if (!ok || !(fed_sha256(entry, strlen(entry), digest) || fed_digest_error(err)))
+		return false;
+	fed_hex_encode(digest, sizeof(digest), hex);
+	return fed_trust_add(trust, entry, hex, err);
+}
+
+bool
+fed_trust_has_group(const FedTrust *trust, const char *names)
+{
+	char		entry[MAX_GROUP_BYTES + sizeof(GROUP_PREFIX)];
+
+	return trust != NULL && snprintf(entry, sizeof(entry), GROUP_PREFIX "%s", names) < (int) sizeof(entry) &&
+		json_object_get(trust->keys, entry) != NULL;
 }
 
 bool

@@ -29,7 +29,8 @@ static void
 warn_of_unknown_keys(const json_t *result)
 {
 	static const char *const known[] = {
-		"num_samples", "update", "evaluation", "training", "sums", "scores", "record_privacy", "fed_holds", "batch_size"
+		"num_samples", "update", "evaluation", "training", "sums", "scores", "record_privacy", "fed_holds", "batch_size",
+		"rows_digest"
 	};
 	const char *key;
 	json_t	   *value;
@@ -134,6 +135,22 @@ is_written(const char *path, const char *variable, FedError *err)
 	return fed_error_reason(err, "the trainer exited without writing its result");
 }
 
+static bool
+read_rows(const json_t *result, char hex[FED_SHA256_HEX + 1], FedError *err)
+{
+	const json_t *given = json_object_get(result, "rows_digest");
+	uint8_t		digest[FED_SHA256_BYTES];
+
+	if (given == NULL)
+		return true;
+	if (json_string_length(given) == 0)
+		return fed_error_set(err, FED_ERR_TRAINER, "\"rows_digest\" in FED_RESULT must be a string that is not empty");
+	if (!fed_sha256(json_string_value(given), json_string_length(given), digest))
+		return fed_digest_error(err);
+	fed_hex_encode(digest, sizeof(digest), hex);
+	return true;
+}
+
 bool
 fed_result_read(const char *path, FedResult *out, FedError *err)
 {
@@ -156,7 +173,7 @@ fed_result_read(const char *path, FedResult *out, FedError *err)
 		ok = fed_error_set(err, FED_ERR_TRAINER, "\"num_samples\" in FED_RESULT must be a positive integer");
 	if (ok)
 		warn_of_unknown_keys(result);
-	ok = ok && read_update_kind(result, &out->is_delta, err) &&
+	ok = ok && read_update_kind(result, &out->is_delta, err) && read_rows(result, out->rows, err) &&
 		((out->message = message_of(result, samples)) != NULL || fed_error_memory(err));
 	if (ok)
 		out->record_privacy = json_incref(json_object_get(result, "record_privacy"));

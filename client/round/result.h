@@ -22,6 +22,7 @@ typedef struct FedResult
 	int64_t		num_samples;	/* these two are set only by fed_result_release; -1 if withheld */
 	char	   *metrics;		/* JSON text */
 	double		batch_size;		/* the samples of one step, for the policy; 0 if not reported */
+	char		rows[FED_SHA256_HEX + 1];	/* the SHA-256 of "rows_digest", which is never sent; "" if not reported */
 	bool		is_delta;		/* FED_UPDATE holds the delta, not the weights */
 	json_t	   *record_privacy; /* the mechanism that the trainer says it applied, or NULL */
 	FedResting *resting;		/* not the result's own; NULL: every tensor is trained */

@@ -101,6 +101,20 @@ parse_numbers(const json_t *secagg, FedAttemptInfo *out, FedError *err)
 		fed_error_set(err, FED_ERR_PROTOCOL, "the task's secure aggregation parameter \"clip\" is missing");
 }
 
+static bool
+parse_exclusion(const json_t *secagg, FedAttemptInfo *out, FedError *err)
+{
+	const json_t *exclusion = json_object_get(secagg, "exclusion");
+	const char *group = fed_json_text(exclusion, "group");
+
+	if (!json_is_object(exclusion))
+		return true;
+	if (group == NULL || !json_is_array(json_object_get(exclusion, "keys")))
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"exclusion\" is missing \"group\" or \"keys\"");
+	out->excluded_keys = json_incref(json_object_get(exclusion, "keys"));
+	return (out->group = strdup(group)) != NULL || fed_error_memory(err);
+}
+
 FedAttemptInfo *
 fed_attempt_info_parse(const json_t *secagg, FedError *err)
 {
@@ -116,6 +130,7 @@ fed_attempt_info_parse(const json_t *secagg, FedError *err)
 	fed_json_copy(secagg, "weights", info->weights, sizeof(info->weights));
 	fed_json_copy(secagg, "metrics", info->metrics, sizeof(info->metrics));
 	if (parse_due(secagg, &info->due, err) && parse_numbers(secagg, info, err) && parse_vectors(secagg, info, err) &&
+		parse_exclusion(secagg, info, err) &&
 		decode_text(fed_json_text(secagg, "task_text"), &info->task_text, &info->task_text_len, err))
 		return info;
 	fed_attempt_info_free(info);
@@ -128,5 +143,7 @@ fed_attempt_info_free(FedAttemptInfo *info)
 	if (info == NULL)
 		return;
 	free(info->task_text);
+	free(info->group);
+	json_decref(info->excluded_keys);
 	free(info);
 }

@@ -54,6 +54,10 @@ typedef struct FedAttemptInfo
 	double		clip;
 	int64_t		noise_var;
 	int64_t		aux_noise_var;
+
+	/* Both are NULL unless the session excludes sites. Only the coordinator knows this, so it cannot be verified. */
+	char	   *group;			/* the names of the session's sites, sorted and separated by commas */
+	json_t	   *excluded_keys;	/* an array of identity keys in hexadecimal */
 } FedAttemptInfo;
 
 /* Reads the member. NULL, and err filled (FED_ERR_PROTOCOL), if a part is missing or of a wrong type. */

@@ -256,7 +256,8 @@ make_host(Server *server, int number)
 		abort();
 	strcat(strcpy(host->delta_path, host->root), "/delta");
 	snprintf(path, sizeof(path), "%s/identity", host->root);
-	host->member = (FedMember) {.t = &host->t, .host_id = "island", .root = host->root};
+	/* Without an identity, the pid comes from the name, so each Island needs its own. */
+	host->member = (FedMember) {.t = &host->t, .host_id = strrchr(host->root, '/') + 1, .root = host->root};
 	if (server->active && !fed_identity_create(path, &host->identity, NULL))
 		abort();
 	if (server->active)

@@ -52,6 +52,8 @@ def test_terms_masks_and_lost_sites(sites):  # noqa: F811
     auc = sum(len(own) * roc_auc_score(own.died, own.risk) for _, own in rows.groupby(level=0)) / len(rows)
     assert f"within sites {auc:.3f}, and observed/expected 1.000" in within["summary"]
 
+    for name in names[1:]:
+        owner.fed("keys", name, "--group", ",".join(names[1:]))
     run, summary = fit(names[1:], secure_aggregation=True)
     assert "adjusted" not in summary and "fewer than four sites" in summary["notes"][0]
     assert "only the pooled fit was made, because fewer than four" in run.document["reason"]

@@ -29,7 +29,8 @@ MODES: dict[str, dict[str, Any]] = {
     "plain": {},
     "noise": {"dp_sigma": 0.01},
     "masks": {"secure_aggregation": True},
-    "both": {"dp_sigma": 0.01, "secure_aggregation": True},
+    # With less noise, the Islands would decline to sum version 1 again with other weights.
+    "both": {"dp_sigma": 0.1, "secure_aggregation": True},
 }
 COLUMNS = {"age": {"range": [0, 100]}, "dose": {"range": [0, 100]}, "ill": {"values": ["yes", "no"]}}
 OPTIONS: dict[str, dict[str, Any]] = {

@@ -50,6 +50,8 @@ def test_terms_hold_with_and_without_secure_aggregation(sites):
         contents = journalled(name, run)
         assert contents.keys() >= {"weights", "samples", "metrics"} and set(contents.values()) == {"masked"}
 
+    for name in (control, masked, hidden):
+        sites.owner.fed("keys", name, "--group", f"{control},{masked},{hidden}")
     run = sites.train(3, islands=[control, masked, hidden], secure_aggregation=True, secagg_weights="hidden", **RECORD)
     assert not sites.received(run) and journalled(hidden, run) == dict.fromkeys(WITHIN_EPSILON, "masked")
 

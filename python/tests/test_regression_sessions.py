@@ -161,13 +161,14 @@ def test_a_fit_goes_on_without_a_lost_site(study):
 def test_secure_aggregation_is_exact_and_unmasks_no_sum_without_a_lost_site(study, fed, cluster):
     for name in SITES:
         fed("keys", name, "--words", fed("keys", name).splitlines()[1])
-    run = study.start(secure_aggregation=True, secagg_range=1e-6, make_current="never")
-    assert_pooled(summary_of(run), pooled("cox", patients()))
+    # This comes first, because the sites would decline the smaller sum themselves after a complete fit.
     run = study.start(secure_aggregation=True, seed=13)
     assert run.status == "failed" and "round 3 was not unmasked" in run.document["reason"]
     with cluster.connect() as admin:
         query = "SELECT state FROM federated.secagg_attempts WHERE session_id = %s AND round_no = 3"
         assert admin.execute(query, [run.id]).fetchall() == [("aborted",)]
+    run = study.start(secure_aggregation=True, secagg_range=1e-6, make_current="never")
+    assert_pooled(summary_of(run), pooled("cox", patients()))
 
 
 @pytest.mark.parametrize("family", ["linear", "logistic"])

@@ -142,7 +142,7 @@ sub start
 		secure_aggregation => \1, secagg_sample_cap => SAMPLE_CAP, secagg_range => 1,
 		hyperparameters => { warmup => 0.25 },
 		$config{secagg_metrics} ? () : (secagg_metric_bounds => { evaluation => { loss => 10 } }), contribution => \0, min_updates => 3,
-		keep_versions => 'all', %config);
+		keep_versions => 'all', make_current => 'always', %config);
 }
 
 sub state

@@ -176,20 +176,16 @@ static void
 fresh_ones_differ(void **state)
 {
 	uint8_t		secrets[64][FED_KEY_BYTES];
-	uint8_t		pids[64][FED_PID_BYTES];
 
 	(void) state;
 	for (size_t i = 0; i < LENGTH(secrets); i++)
 	{
 		assert_true(fed_secret_fresh(secrets[i], NULL));
-		assert_true(fed_pid_fresh(pids[i], NULL));
 		for (size_t j = 0; j < i; j++)
 		{
 			/* half of each, so that a part that is not drawn is seen */
 			for (size_t part = 0; part < FED_KEY_BYTES; part += 16)
 				assert_memory_not_equal(secrets[i] + part, secrets[j] + part, 16);
-			for (size_t part = 0; part < FED_PID_BYTES; part += 8)
-				assert_memory_not_equal(pids[i] + part, pids[j] + part, 8);
 		}
 	}
 }

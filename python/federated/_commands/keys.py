@@ -18,8 +18,19 @@ def command(arguments: list[str]) -> int:
         "Shows an eight-word fingerprint of the sites' keys for secure aggregation."
         " Compare it with the other sites by telephone. If all sites see the same words, no key has been replaced.",
     )
-    parser.add_argument("--words", help="the words that another site has read out; skips the question")
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument("--words", help="the words that another site has read out; skips the question")
+    choice.add_argument(
+        "--group",
+        metavar="SITE,...",
+        help="take part in sessions of exactly these sites. Ask the excluded sites first: such a sum tells about them",
+    )
     args = parser.parse_args(arguments)
+    if args.group is not None:
+        names = sorted({name.strip() for name in args.group.split(",")} - {""})
+        keys.confirm_group(site := open_site(args.island), names)
+        print_wrapped(f"{site.name} now takes part in sessions of exactly {', '.join(names)}; no restart is needed.")
+        return 0
     if args.words is not None and (count := len(args.words.split())) != 8:
         raise FederatedError(f"--words needs all eight words, but got {count}")
     site = open_site(args.island)

@@ -87,6 +87,8 @@ class Worker:
         self.evaluate = with_count(evaluate)
         self.data = data
         self.samples = count(data, name) if is_number(data) else model.samples or count(data, name)
+        # Identifies the rows of the next task for fed, which otherwise assumes that they never change.
+        self.rows_digest: str | None = None
         self.has_worked = False
         # Whether the Island stays if its first task fails on a full disk, so that the task can be offered again.
         self.outlasts_full_disk = False
@@ -166,6 +168,8 @@ class Worker:
             result["scores"] = task._scores
         if self.model.batch_size:
             result["batch_size"] = self.model.batch_size
+        if self.rows_digest:
+            result["rows_digest"] = self.rows_digest
         result["num_samples"] = self.model.used or self.samples
         Path(files["FED_RESULT"]).write_text(json.dumps(result | task._confirmed))
 

@@ -514,7 +514,7 @@ class SiteData:
         score = partial(self.score, worker, data, turn)
         worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(evaluate, score)
         worker.data = turn.examples()
-        worker.samples = len(worker.data)
+        worker.samples, worker.rows_digest = len(worker.data), turn.rows_digest()
         return True
 
     def score(self, worker: Worker, data: MemberData, turn: Turn, rival: int) -> dict[str, float] | None:

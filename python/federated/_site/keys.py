@@ -95,6 +95,18 @@ def word(number: int) -> str:
 def trust(site: Site, keys: Iterable[str]) -> None:
     for key in unverified(site, keys):
         program.run("island", "trust", str(site.folder.trust), f"site-{key[:16]}", key)
+    report_trust(site)
+
+
+def confirm_group(site: Site, names: list[str]) -> None:
+    """Let the site take part in sessions of exactly these sites, although they exclude verified ones."""
+    if site.host_id not in names:
+        raise FederatedError(f"--group must list all sites of the session, but {','.join(names)} lacks {site.host_id}")
+    program.run("island", "trust", str(site.folder.trust), "--group", ",".join(names))
+    report_trust(site)
+
+
+def report_trust(site: Site) -> None:
     # The Island reports them too, but later: a session that starts at once would warn of unverified keys.
     with contextlib.suppress(FederatedError, OSError):
         site.connection.open().call("report_trust", keys=f"\\x{''.join(read_json(site.folder.trust).values())}")

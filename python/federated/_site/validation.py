@@ -116,6 +116,17 @@ class Turn:
             raise Declined("data")
         return data
 
+    def rows_digest(self) -> str | None:
+        """Identify the rows for fed's history of masked sums, or return None if the recipe cannot tell them apart.
+
+        The digest covers only the persons behind the examples, so that neither a change elsewhere in the file nor
+        the coordinator's choice of a fold makes the same rows look new.
+        """
+        groups = self.reading.examples.groups if self.trains else self.reading.evaluated.held_out_groups
+        if not len(groups) or not self.document["config"].get("secure_aggregation"):
+            return None
+        return hashlib.sha256("\n".join(sorted(map(str, groups))).encode()).hexdigest()
+
     def evaluation(self, evaluate: Evaluate, score: Score = lambda _: None) -> Evaluate | None:
         """Return the task's evaluation function. A fold's rows stay unseen until its training has ended."""
 

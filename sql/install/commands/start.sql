@@ -83,6 +83,7 @@ BEGIN
 	PERFORM federated.announce_missing_islands(session);
 	PERFORM federated.warn(n ->> 'text', hint => (n ->> 'hint') || '.') FROM federated.consent_notice(session) n;
 	PERFORM federated.warn(n ->> 'text', hint => (n ->> 'hint') || '.') FROM federated.deadline_notice(session) n;
+	PERFORM federated.warn(n ->> 'text', hint => (n ->> 'hint') || '.') FROM federated.exclusion_notice(session) n;
 	IF federated.joining_sites(session) <> '{}' THEN
 		PERFORM federated.warn(
 			n ->> 'text', as_notice => true,

@@ -217,16 +217,15 @@ DECLARE
 		|| jsonb_build_object('base_version', coalesce(start_version, 1)::text, 'keep_versions', 'last') || given;
 	original CONSTANT jsonb := sessions[1].config || jsonb_build_object('islands', sites.original,
 		'rounds', planned_rounds, 'base_version', (federated.get_version(version.source_id)).version::text);
-	needed CONSTANT integer := CASE WHEN federated.uses_secagg(config) THEN 4 ELSE 2 END;
 	run jsonb;
 	earlier record;
 BEGIN
 	IF sites.chosen = '{}' THEN
 		PERFORM federated.refuse_validation('no site can take part, because these have left: ' || sites.departed);
-	ELSIF folds IS NULL AND cardinality(sites.chosen) < needed THEN
+	ELSIF folds IS NULL AND cardinality(sites.chosen) < 2 THEN
 		PERFORM federated.refuse_validation(format(
-			'leaving a site out%s needs %s sites, but there are %s; cross-validate on folds instead',
-			CASE WHEN needed > 2 THEN ' with secure aggregation' END, needed, cardinality(sites.chosen)));
+			'leaving a site out needs 2 sites, but there are %s; cross-validate on folds instead',
+			cardinality(sites.chosen)));
 	END IF;
 	rounds := coalesce(rounds, planned_rounds);
 	SELECT jsonb_strip_nulls(jsonb_build_object('version', version.version, 'departed', left(sites.departed, 1000),
@@ -243,6 +242,10 @@ BEGIN
 	WHERE CASE WHEN e.is_finished THEN NOT again AND (e.has_islands OR sites.chosen = sites.original)
 			   ELSE e.has_islands END
 	ORDER BY e.is_finished, e.ordinality LIMIT 1;
+	IF folds IS NULL AND federated.uses_secagg(config) AND earlier.is_finished IS NOT TRUE THEN
+		PERFORM federated.refuse_validation('leaving a site out would undo secure aggregation, because the difference'
+			' of two sums is that site''s update; cross-validate on folds instead');
+	END IF;
 	run := coalesce((earlier.parts[1].config -> 'validation') - '{fold,left_out}'::text[], run);
 	RETURN run || jsonb_build_object('finished', earlier.is_finished IS TRUE, 'steps', CASE WHEN earlier.is_finished
 		THEN '{}'

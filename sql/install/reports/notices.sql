@@ -112,6 +112,7 @@ BEGIN
 		UNION ALL SELECT federated.price_notices(session)
 		UNION ALL SELECT federated.awaited_notice(session)
 		UNION ALL SELECT federated.refusal_notices(session)
+		UNION ALL SELECT federated.exclusion_notice(session)
 		UNION ALL SELECT federated.consent_notice(session);
 		-- After the first round, left_out() names the actual stragglers. A fleet is too large to scan for each watcher.
 		IF session.id IS NULL OR session.current_round <= 1 AND NOT federated.is_intermittent(session.config) THEN

@@ -326,10 +326,12 @@ SET search_path = pg_catalog, pg_temp SET extra_float_digits = 1
 AS $$
 DECLARE
 	config CONSTANT jsonb := session.config;
+	due CONSTANT text := federated.due_call(attempt, island_id, task_state);
 BEGIN
 	RETURN json_build_object(
 		'attempt', attempt.attempt, 'round', attempt.round_no, 'state', attempt.state,
-		'due', federated.due_call(attempt, island_id, task_state), 'mode', attempt.mode,
+		'due', due, 'mode', attempt.mode,
+		'exclusion', CASE WHEN due = 'advertise' THEN federated.exclusion_document(session, island_id) END,
 		'weights', config -> 'secagg_weights', 'metrics', config -> 'secagg_metrics',
 		'max_attempts', config -> 'secagg_max_attempts', 'min_updates', config -> 'min_updates',
 		'task_text', (SELECT translate(encode(k.task_text, 'base64'), E'\n', '') FROM federated.secagg_tasks k WHERE k.session_id = session.id),

@@ -212,9 +212,3 @@ fed_pid_of_identity(const uint8_t identity_pk[FED_KEY_BYTES],
 	memcpy(pid, digest, FED_PID_BYTES);
 	return true;
 }
-
-bool
-fed_pid_fresh(uint8_t pid[FED_PID_BYTES], FedSecaggError *err)
-{
-	return fresh(pid, FED_PID_BYTES, err);
-}
