@@ -19,7 +19,7 @@ def test_terms_masks_and_lost_sites(sites):  # noqa: F811
     rows.age *= 1000
     for number, name in enumerate(names):
         owner.file = owner.folder / f"{name}.csv"
-        rows.loc[number][5:].to_csv(owner.file, index=False)
+        rows.loc[number][40:].to_csv(owner.file, index=False)
         sites.join(name, "--min-class-rows=1", *["--require=secure-aggregation"] * (number == 3))
         rows.loc[number].to_csv(owner.file, index=False)
     for name in names:

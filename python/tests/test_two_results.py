@@ -1,6 +1,8 @@
-"""Two results of a site never reveal one person, and a version is never tested on rows that it was trained on."""
+"""Two results never reveal one person or site, and a version is never tested on rows that it was trained on."""
 
+import random
 import shutil
+from itertools import combinations
 from pathlib import Path
 
 import chat_bases
@@ -10,7 +12,9 @@ import test_text
 from conftest import Desk
 from sites import saved_site
 from support.site import clinic, sites  # noqa: F401 - fixtures
+from support.waiting import status_of
 from support.wards import COLUMNS, LABELS, SPY, Ward
+from test_masked_sums import OTHER_ISLANDS, finish, resume, take_offline
 from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 
 from federated import FederatedError
@@ -82,6 +86,38 @@ def test_a_year_of_weekly_changes(sites, tmp_path):
             getattr(ward, change)()
     ward.add(70)
     assert set().union(*site.train()) == {row.serial for row in ward.rows}
+
+
+def test_two_masked_sums_of_the_same_rows_have_the_same_sites(sites, tmp_path):
+    wards = {f"sum-{seed}": Ward(tmp_path / str(seed), "table", seed, 60, has_ids=True) for seed in range(4)}
+    sites.workload, sites.program = "two-masked-sums", SPY + sites.program
+    sites.owner.creator.create(sites.workload, "table", **COLUMNS, group="patient_id")
+    for name, ward in wards.items():
+        sites.owner.file = ward.file
+        sites.join(name)
+    for name in wards:
+        sites.owner.fed("keys", name, "--words", sites.owner.fed("keys", name).splitlines()[1])
+    draw, sums, refusals = random.Random(0), [], 0
+    # One further person waits, so that file has the same rows as before.
+    for number, change in enumerate(draw.sample(["add", "add", "remove", "correct"], 4) * 2):
+        for ward in wards.values():
+            getattr(ward, change)()
+            ward.write()
+        absent = draw.sample(sorted(wards), number % 2)
+        for name in absent:
+            take_offline(sites, name)
+        present = wards.keys() - set(absent)
+        run = finish(sites, len(present), base_version="1", make_current="never", seed=number)
+        if status_of(run) == "completed":
+            sums.append({name: wards[name].used(folder_of(name).path, run.id)[0] for name in present})
+        else:
+            assert OTHER_ISLANDS in run.document["reason"]
+            refusals += 1
+        for name in absent:
+            resume(sites, name)
+    assert refusals and len({frozenset(one) for one in sums}) > 1
+    for one, other in combinations(sums, 2):
+        assert one.keys() == other.keys() or all(one[name] != other[name] for name in one.keys() & other.keys())
 
 
 class IdleSite:

@@ -114,7 +114,7 @@ class Reading:
 
     @property
     def holds_out_rows(self) -> bool:
-        """Whether the recipe evaluates on held-out rows, even if all of them wait at present."""
+        """Return whether the recipe evaluates on held-out rows, even if all of them wait at present."""
         return len((self.whole or self).examples.held_out) > 0
 
     @property

@@ -19,8 +19,10 @@ import json, federated._site.data as d, pathlib
 begin = d.SiteData.begin_turn
 def spying(self, worker, task):
     if has_begun := begin(self, worker, task):
-        show = lambda one: repr(one.original) if hasattr(one, "original") else (
-            one[0].name if hasattr(one[0], "name") else self.recipe.show(one))
+        def show(one):
+            if hasattr(one, "original"):
+                return repr(one.original)
+            return self.recipe.show(one) if isinstance(one[0], list) else getattr(one[0], "name", one[0])
         sides = [[show(one) for one in side] for side in (worker.data.trained, worker.data.held_out)]
         with open(self.site.folder.path / "spied", "a") as file:
             print(json.dumps([task["FED_SESSION"], *sides]), file=file)
