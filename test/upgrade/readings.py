@@ -9,7 +9,7 @@ from trial import Trial
 
 # No command lists a site's rows, so this watches the documented methods of its recipe.
 WATCH = """
-import json, sys
+import copy, json, sys
 from federated.recipes import Recipe
 
 def report(**facts):
@@ -18,7 +18,10 @@ def report(**facts):
 def watched_attribute(recipe, name):
     def examples(sheet):
         split = found(sheet)
-        report(trained=sorted(map(recipe.show, split.trained)), held_out=sorted(map(recipe.show, split.held_out)))
+        # A text classifier would show its rows without their rare words, and so could not tell them apart.
+        whole = copy.copy(recipe)
+        whole._last_redaction = None
+        report(trained=sorted(map(whole.show, split.trained)), held_out=sorted(map(whole.show, split.held_out)))
         return split
 
     def hold_out(sheet, examples, left_out):
