@@ -5,6 +5,7 @@ use warnings;
 use FederatedTest;
 use PostgreSQL::Test::Utils;
 use Test::More;
+use Time::HiRes qw(usleep);
 
 my $fed = FederatedTest->new('sums', islands => 0, parameters => 10);
 my $node = $fed->node;
@@ -39,7 +40,7 @@ sub run
 	my $pid = fork // die "fork: $!";
 	if ($pid == 0)
 	{
-		@ENV{qw(PGHOST PGPORT PGUSER PGDATABASE)} = ($node->host, $node->port, "island_$island", 'postgres');
+		local @ENV{qw(PGHOST PGPORT PGUSER PGDATABASE)} = ($node->host, $node->port, "island_$island", 'postgres');
 		open STDERR, '>>', "$base/$island.log";
 		open STDOUT, '>&', \*STDERR;
 		exec 'fed', 'island', 'run', '--host-id', "island-$island", '--train', "/usr/bin/python3 -S $base/trainer.py $base",
@@ -52,7 +53,8 @@ sub run
 
 sub stop
 {
-	for my $island (@_)
+	my @islands = @_;
+	for my $island (@islands)
 	{
 		kill 'TERM', $pids{$island};
 		waitpid delete $pids{$island}, 0;
@@ -88,8 +90,9 @@ sub refusals_to_sign { return scalar grep { slurp_file("$base/$_.log") =~ /round
 
 sub set_rows
 {
+	my ($digest) = @_;
 	unlink "$base/rows";
-	append_to_file("$base/rows", $_[0]);
+	append_to_file("$base/rows", $digest);
 	return;
 }
 
@@ -138,7 +141,7 @@ $fed->wait_for("count(*) = 3 FROM federated.updates u JOIN federated.rounds r ON
 	. " WHERE r.session_id = '$session' AND u.state = 'accepted'");
 unlink "$base/hold-4";
 my $deadline = time() + $PostgreSQL::Test::Utils::timeout_default;
-select(undef, undef, undef, 0.05) while refusals_to_sign() < 2 && time() < $deadline;
+usleep(50_000) while refusals_to_sign() < 2 && time() < $deadline;
 # Three shares are enough, so one Island may not have been asked to unmask the earlier sum.
 cmp_ok(refusals_to_sign(), '>=', 2, 'the others refuse to sign the smaller sum');
 is($fed->sql("SELECT state FROM federated.secagg_progress WHERE session_id = '$session'"), 'agree', 'so nobody is asked for shares');
