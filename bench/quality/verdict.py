@@ -109,7 +109,7 @@ def simulate(recipe: Any, config: Config, tables: Sequence[Array], folder: Path)
     for number, rows in enumerate(tables):
         name, count = f"site-{number}", round(TEST_SHARE * len(rows))
         test, kept = encoded(recipe, rows[:count]), encoded(recipe, rows[count:])
-        sites[name] = split_rows(kept, row_hashes(kept.matrix, name), {}, False)
+        sites[name] = split_rows(kept, np.arange(len(kept)), row_hashes(kept.matrix, name), {}, False)
         tests[name] = Examples(test[:0], test, {}, (), [], [(name, row) for row in range(count)])
     baselines = Baselines(recipe, BaselinePlan(ROUNDS, config), folder)
     comparison = ModelComparison(sites, tests)
