@@ -42,7 +42,12 @@ class Arm(NamedTuple):
 
 # Without redaction, the gains are far above the differences between twins, so one run is enough.
 CONTROL = Arm("control", "not redacted", False, 2, runs=1)
-TEXT_ARMS = (CONTROL, Arm("redacted", "redacted", True, 2), Arm("long", "redacted, five epochs", True, 5))
+TEXT_ARMS = (
+    CONTROL,
+    Arm("redacted", "redacted", True, 2),
+    Arm("long", "redacted, five epochs", True, 5),
+    Arm("sessions", "redacted, three sessions of five epochs", True, 5, sessions=3),
+)
 JSON_ARMS = (CONTROL, Arm("sessions", "redacted, three sessions", True, 2, sessions=3))
 
 
