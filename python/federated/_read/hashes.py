@@ -1,4 +1,4 @@
-"""Hashes arrays of 64-bit integers."""
+"""Computes with arrays of hashes."""
 
 from __future__ import annotations
 
@@ -14,3 +14,12 @@ def mixed(values: Array) -> Array:
         values ^= values >> np.uint64(shift)
         values *= np.uint64(factor)
     return values
+
+
+def surplus(values: Array, others: Array) -> Array:
+    """Return a mask of the values that remain when each of the others has cancelled one that equals it."""
+    order, others = np.argsort(values, kind="stable"), np.sort(others, kind="stable")
+    ordered, remains = values[order], np.empty(len(values), bool)
+    repeats = np.arange(len(values)) - np.searchsorted(ordered, ordered)
+    remains[order] = repeats >= np.searchsorted(others, ordered, "right") - np.searchsorted(others, ordered)
+    return remains

@@ -18,6 +18,7 @@ from typing import Any
 import numpy as np
 
 from .._read.cells import Array
+from .._read.hashes import surplus
 from .._read.losses import Kind, Loss
 from .._read.sheet import ALSO_TRAINED, BAD_ANSWER, MIN_DOUBTED_VALUES, ONLY_NOTES, values_key
 from .._read.summary import by_cause
@@ -123,17 +124,16 @@ def count_new(folder: Folder, reading: Reading) -> int:
 
 def find_new(fingerprints: Array, known: Array) -> Array:
     """Return a mask of the rows that are not among the sorted `known` ones. Of equal rows, the last ones are new."""
-    order = np.argsort(fingerprints, kind="stable")
-    ordered = fingerprints[order]
+    ordered = np.sort(fingerprints)
 
     def occurrences(values: Array, among: Array) -> Array:
         return np.searchsorted(among, values, "right") - np.searchsorted(among, values)
 
-    is_new, repeats = np.ones(len(order), bool), occurrences(known, known)
+    repeats = occurrences(known, known)
     # If most rows have equals and some were deleted, a new row cannot be told from the one that it replaces.
     if 2 * (repeats > 1).sum() <= len(known) or (repeats - occurrences(known, ordered) < 2).all():
-        is_new[order] = np.arange(len(order)) - np.searchsorted(ordered, ordered) >= occurrences(ordered, known)
-    return is_new
+        return surplus(fingerprints, known)
+    return np.ones(len(fingerprints), bool)
 
 
 def g_statistic(lost: int, rows: int, lost_before: int, rows_before: int) -> float:

@@ -14,7 +14,7 @@ from pathlib import Path
 import numpy as np
 
 from ..._read.cells import Array
-from ..._read.hashes import mixed
+from ..._read.hashes import mixed, surplus
 from ..._util.files import replacing
 from ...errors import FederatedError
 from ..folder import Folder
@@ -123,12 +123,3 @@ class RowHistory:
             with replacing(self.file(own), 0o600, is_durable=True) as new, new.open("wb") as stream:
                 np.savez(stream, allow_pickle=False, **content)
         return arrays
-
-
-def surplus(values: Array, others: Array) -> Array:
-    """Return a mask of the values that remain when each of the others has cancelled one that equals it."""
-    order, others = np.argsort(values, kind="stable"), np.sort(others, kind="stable")
-    ordered, remains = values[order], np.empty(len(values), bool)
-    repeats = np.arange(len(values)) - np.searchsorted(ordered, ordered)
-    remains[order] = repeats >= np.searchsorted(others, ordered, "right") - np.searchsorted(others, ordered)
-    return remains

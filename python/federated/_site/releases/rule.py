@@ -13,8 +13,8 @@ from typing import NamedTuple
 import numpy as np
 
 from ..._read.cells import Array
-from ..._read.hashes import mixed
-from .history import Releases, surplus
+from ..._read.hashes import mixed, surplus
+from .history import Releases
 
 MIN_PERSONS = 5
 # Most releases differ from a large file in so many rows that a sample shows it, at a fraction of the cost.
