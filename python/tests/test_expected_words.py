@@ -1,4 +1,4 @@
-"""Checks the words that redaction teaches only if the model nearly knows them, and the consent that this needs."""
+"""Checks the words that redaction teaches only if the base nearly knows them, and the consent that this needs."""
 
 import math
 import re
@@ -19,13 +19,17 @@ from federated._bases.loss_mask import IGNORED, Tokens
 from federated._compute.losses import label_and_continuation_losses
 from federated._evaluate.scores import recipe_scores
 from federated._protect.free_text import limit
+from federated._read.example import Example
 from federated._site.consent.changes import sharing_changes
+from federated._site.consent.dry_run import DryRunTask
 from federated._site.consent.offers import open_terms
 from federated._site.context import context_of
 from federated._site.joining.request import Approver, Request
 from federated._site.joining.terms import following_workload, terms_of
 from federated._site.site import Site
+from federated.recipes import Examples
 from federated.recipes.context import rebind
+from federated.recipes.loop import train_round
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -97,34 +101,87 @@ def test_without_consent_no_word_is_limited(chat):
     assert not limited_words(chat, example) and "rash" not in seen and "today" not in learned
 
 
-@pytest.mark.parametrize("is_packed", [False, True])
-def test_a_limited_word_beyond_the_limit_teaches_only_that_the_answer_continues(chat, monkeypatch, is_packed):
+def wordy_rows(chat, question="a rash {}"):
+    """Return stored conversations of two turns, whose answers have many limited words."""
     random, words = Random(0), ["it", "left", "today", "rash"]
-    rows = [exchange(f"a rash {n}", " ".join(random.choices(words, k=3))) * 2 for n in range(4)]
-    talks = chat._redrawn([one for one in examples_of(chat, USUAL + rows).trained if len(one) == 4])
-    net, scored = chat.build(), []
-    if is_packed:
-        chat._try_packing(net)
-    assert bool(chat._runner.max_packed_length) == is_packed
-    logits, labels = chat.logits_and_labels(net, talks)
+    rows = [exchange(question.format(n), " ".join(random.choices(words, k=3))) * 2 for n in range(4)]
+    return [one for one in examples_of(chat, USUAL + rows).trained if len(one) == 4]
+
+
+def scored_words(chat, talks):
+    """Return the limited word of each scored token, or None."""
+    scored = []
     for number, talk in enumerate(talks):
         ((_, own),), (limited,) = chat.sequences(talk), talk.limited
         word_at = {at: (number, word) for word in limited for at in word}
         scored += [word_at.get(at) for at, label in enumerate(own) if label >= 0]
-    nats = torch.nn.functional.cross_entropy(logits, labels, reduction="none")
-    costs = {word: nats[[word == one for one in scored]].sum().item() for word in filter(None, scored)}
-    # The untrained model expects no word, so the limit moves to the middle of their costs.
+    return scored
+
+
+def word_costs(chat, net, talks, scored):
+    nats = torch.nn.functional.cross_entropy(*chat.logits_and_labels(net, talks), reduction="none")
+    return {word: nats[[word == one for one in scored]].sum().item() for word in filter(None, scored)}
+
+
+def task_of(rows, **config):
+    config = {"local_epochs": 1, "batch_size": 2, "learning_rate": 0.01, "seed": 0, **config}
+    return DryRunTask(Examples(rows, [], {}), config)
+
+
+def trained_on(chat, talks):
+    """Return a model that has learned all words of these draws, as other sites or a secret's luck could teach them."""
+    net, plain = chat.build(), [replace(talk, limited=()) for talk in talks]
+    optimizer = torch.optim.Adam([one for one in net.parameters() if one.requires_grad], 0.02)
+    for _ in range(30):
+        optimizer.zero_grad()
+        chat.example_losses(net, plain).sum().backward()
+        optimizer.step()
+    return net
+
+
+@pytest.mark.parametrize("is_packed", [False, True])
+def test_a_word_that_the_base_does_not_expect_teaches_only_that_the_answer_continues(chat, monkeypatch, is_packed):
+    unjudged = chat._redrawn(rows := wordy_rows(chat))
+    scored = scored_words(chat, unjudged)
+    costs, net = word_costs(chat, chat.build(), unjudged, scored), trained_on(chat, unjudged)
+    # The random base expects no word, so the limit moves to the middle of their costs.
     monkeypatch.setattr(limit, "MAX_NATS", middle := sum(costs.values()) / len(costs))
-    is_taught = [word is None or costs[word] <= middle for word in scored]
-    assert {costs[word] <= middle for word in costs} == {False, True}
+    barred, now = [word for word in costs if costs[word] > middle], word_costs(chat, net, unjudged, scored)
+    assert 0 < len(barred) < len(costs) and any(now[word] < middle for word in barred)
+    if not is_packed:
+        monkeypatch.setattr(chat, "_try_packing", lambda _: None)
+
+    chat._prepare_steps(net, task_of(rows))
+
+    assert bool(chat._runner.max_packed_length) == is_packed
+    talks, trained = chat._redrawn(rows), [one for one in net.parameters() if one.requires_grad]
     total = chat.example_losses(net, talks) @ torch.tensor([float(chat.example_weight(talk)) for talk in talks])
-    trained = [one for one in net.parameters() if one.requires_grad]
-    excess = sum(max(0, cost - middle) for cost in costs.values())
-    torch.testing.assert_close(total, nats.sum() - excess)
-    firsts = [scored.index(word) for word, cost in costs.items() if cost > middle]
+    logits, labels = chat.logits_and_labels(net, talks)
+    nats = torch.nn.functional.cross_entropy(logits, labels, reduction="none")
+    torch.testing.assert_close(total, nats.sum() - sum(max(0, now[word] - middle) for word in barred))
     stops = sorted({chat.tokenizer.convert_tokens_to_ids("<|end|>"), chat.tokenizer.eos_token_id} - {None})
-    expected = nats[is_taught].sum() - (1 - logits[firsts].softmax(1)[:, stops].sum(1)).log().sum()
+    stopping = logits[[scored.index(word) for word in barred]].softmax(1)[:, stops].sum(1)
+    expected = nats[[word not in barred for word in scored]].sum() - (1 - stopping).log().sum()
     torch.testing.assert_close(torch.autograd.grad(total, trained), torch.autograd.grad(expected, trained))
+
+
+def test_the_base_judges_only_a_rounds_rows_and_each_once(chat, monkeypatch):
+    monkeypatch.setattr(limit, "MAX_NATS", math.inf)
+    net, rows, passes = chat.build(), wordy_rows(chat, "Zorla Quinx has a rash {}"), []
+    net.get_input_embeddings().register_forward_hook(lambda *_: passes.append(None))
+
+    train_round(chat, net, task_of(rows, local_steps=1))
+    assert sum(not any(talk.limited) for talk in chat._redrawn(rows)) == 2 < len(rows)
+
+    train_round(chat, net, task_of(rows))
+    passes.clear()
+    chat._prepare_steps(net, task_of(rows))
+    (before,) = chat._redrawn(rows[:1])
+    # A placeholder shifts the words, and the verdicts follow them.
+    chat._redactor.hide(["Zorla Quinx"])
+    draws = chat._redrawn(rows)
+    assert len(draws[0].tokens[0].ids) != len(before.tokens[0].ids)
+    assert not passes and not any(any(talk.limited) for talk in draws)
 
 
 def test_a_model_learns_how_often_answers_continue_but_not_with_which_unexpected_word():
@@ -137,7 +194,7 @@ def test_a_model_learns_how_often_answers_continue_but_not_with_which_unexpected
         optimizer.zero_grad()
         losses, continuations = label_and_continuation_losses(logits.expand(4, -1), labels, [end])
         words = [range(at, at + 1) for at in (2, 3, 4)]
-        limit.within_limit(losses, [sequence], [words], continuations).sum().backward()
+        limit.within_limit(losses, [sequence], Example(0, [], limited=[words]), continuations).sum().backward()
         optimizer.step()
     probabilities = logits.softmax(0).tolist()
     assert probabilities[end] == pytest.approx(0.25, abs=0.01)

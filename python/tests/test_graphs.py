@@ -58,7 +58,8 @@ def limited_talks(recipe, rows, seed=0):
         messages = talk("Where is it? " * random.randint(1, 5), "Yes it left today. " * random.randint(1, 2))
         (tokens,) = recipe.sequences(messages)
         end = len(tokens.ids) - 1
-        examples.append(Example(line, messages, limited=[[range(end - 6, end - 4), range(end - 2, end - 1)]]))
+        limited = [[range(end - 6, end - 4), range(end - 2, end - 1)]]
+        examples.append(Example(line, messages, limited=limited, bars_limited=line % 2 == 1))
     return examples
 
 
@@ -298,7 +299,7 @@ def test_each_token_attends_to_exactly_its_own_row(seed):
     texts = [random.choices(range(1, 3), k=random.randint(1, 40)) for _ in range(random.randint(1, 30))]
     rows = [ScoredRow.of(ids, range(len(ids))) for ids in texts]
     labels = [0] * sum(map(len, texts))
-    layout = TreeLayout(TokenBatch(rows, labels, labels))
+    layout = TreeLayout(TokenBatch(rows, labels, labels, []))
     shape = layout.shape()
     inputs = shape.split(torch.from_numpy(layout.vector(shape)))
     # This is how FlashAttention reads the offsets: the last query of a segment sees all of its keys.
@@ -314,7 +315,7 @@ def test_each_token_attends_to_exactly_its_own_row(seed):
 
 def test_lengths_are_rounded_up_by_at_most_an_eighth():
     def length(tokens):
-        return TreeLayout(TokenBatch([ScoredRow.of([1] * tokens, [tokens - 1])], [1], [-1])).shape().length
+        return TreeLayout(TokenBatch([ScoredRow.of([1] * tokens, [tokens - 1])], [1], [-1], [])).shape().length
 
     lengths = {tokens: length(tokens) for tokens in range(1, 4097, 13)}
     assert all(tokens < own <= tokens + max(64, tokens / 8) for tokens, own in lengths.items())

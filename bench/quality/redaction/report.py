@@ -45,7 +45,6 @@ CONTROL = Arm("control", "not redacted", False, 2, runs=1)
 TEXT_ARMS = (
     CONTROL,
     Arm("redacted", "redacted", True, 2),
-    Arm("long", "redacted, five epochs", True, 5),
     Arm("sessions", "redacted, three sessions of five epochs", True, 5, sessions=3),
 )
 JSON_ARMS = (CONTROL, Arm("sessions", "redacted, three sessions", True, 2, sessions=3))

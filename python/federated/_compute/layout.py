@@ -25,11 +25,12 @@ MIN_SEGMENTS, FILLER_SEGMENTS = 16, 2
 
 
 class TokenBatch(NamedTuple):
-    """Holds the rows of a micro-batch. Each scored position has a label, and the index at which its word begins."""
+    """Holds the rows of a micro-batch. Each scored position has a label, and the arguments of `capped()`."""
 
     rows: Sequence[ScoredRow]
     labels: Sequence[int]
     firsts: Sequence[int]
+    barred: Sequence[bool]
 
 
 class StepInputs[T](NamedTuple):
@@ -39,6 +40,7 @@ class StepInputs[T](NamedTuple):
     scored: T
     labels: T
     firsts: T
+    barred: T
     weights: T
     # The index of each key in the sequence.
     keys: T
@@ -57,7 +59,7 @@ class StepShape(NamedTuple):
         return self.length == other.length and all(own >= its for own, its in zip(self, other, strict=True))
 
     def split(self, inputs: Tensor) -> StepInputs[Tensor]:
-        return StepInputs(*inputs.split([self.length] * 2 + [self.scored] * 4 + [self.keys] + [self.segments + 1] * 2))
+        return StepInputs(*inputs.split([self.length] * 2 + [self.scored] * 5 + [self.keys] + [self.segments + 1] * 2))
 
 
 def round_up(number: int, multiple: int) -> int:
@@ -102,6 +104,7 @@ class TreeLayout:
             scored=spread(packed.needed, shape.scored, shape.length),
             labels=padded_to(batch.labels, shape.scored, 0),
             firsts=padded_to(batch.firsts, shape.scored, UNCAPPED),
+            barred=padded_to(batch.barred, shape.scored, False),
             weights=padded_to([1] * len(batch.labels), shape.scored, 0),
             keys=spread(keys, shape.keys, shape.length),
             query_offsets=padded_to([*self.bounds, shape.length - 1], shape.segments + 1, shape.length),
@@ -119,4 +122,4 @@ def spread(indexes: Sequence[int] | Array, size: int, length: int) -> Array:
 
 def blank_vector(shape: StepShape) -> Array:
     """Return inputs that have nothing but filler tokens."""
-    return TreeLayout(TokenBatch([], [], [])).vector(shape)
+    return TreeLayout(TokenBatch([], [], [], [])).vector(shape)

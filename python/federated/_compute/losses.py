@@ -29,12 +29,14 @@ def label_and_continuation_losses(logits: Tensor, labels: Tensor, stop_ids: Sequ
     return -log_probabilities[:, 0], -torch.log(-torch.expm1(stopping))
 
 
-def capped(losses: Tensor, firsts: Tensor, nats: float, continuation_losses: Tensor | None = None) -> Tensor:
+def capped(
+    losses: Tensor, firsts: Tensor, is_barred: Tensor | bool, nats: float, continuation_losses: Tensor | None = None
+) -> Tensor:
     """Return the losses with each word capped at `nats`. `firsts` has the index at which each token's word begins.
 
-    A word above the cap has no gradient of its own. Its first token gets that of `continuation_losses`, which is the
-    same for every word. Without that gradient, only the end of an answer would get a loss after a sentence. Further
-    sentences would become ever less expected, and the model would stop after the first.
+    A word that is barred or above the cap has no gradient of its own. Its first token gets that of
+    `continuation_losses`, which is the same for every word. Without that gradient, only the end of an answer would get
+    a loss after a sentence, and the model would learn to stop after the first.
     """
     values, indexes = losses.detach(), torch.arange(len(losses), device=losses.device)
     words = torch.where(firsts == UNCAPPED, indexes, firsts)
@@ -43,12 +45,12 @@ def capped(losses: Tensor, firsts: Tensor, nats: float, continuation_losses: Ten
     if continuation_losses is not None:
         # This adds a gradient and no value, so the loss means the same in training and in an evaluation.
         scaled = scaled + (continuation_losses - continuation_losses.detach()) * (firsts == indexes)
-    return torch.where((firsts != UNCAPPED) & (costs > nats), scaled, losses)
+    return torch.where((firsts != UNCAPPED) & ((costs > nats) | is_barred), scaled, losses)
 
 
-def capped_losses(logits: Tensor, labels: Tensor, firsts: Tensor, cap: LossCap) -> Tensor:
+def capped_losses(logits: Tensor, labels: Tensor, firsts: Tensor, barred: Tensor, cap: LossCap) -> Tensor:
     losses, continuations = label_and_continuation_losses(logits, labels, cap.stop_ids)
-    return capped(losses, firsts, cap.nats, continuations)
+    return capped(losses, firsts, barred.bool(), cap.nats, continuations)
 
 
 def losses_and_hits(logits: Tensor, labels: Tensor) -> tuple[Tensor, Tensor]:

@@ -77,7 +77,8 @@ class TrainingStep:
         inputs = shape.split(vector)
 
         def token_losses() -> Tensor:
-            return capped_losses(fixed_logits(net, inputs), inputs.labels, inputs.firsts, self.cap) * inputs.weights
+            logits = fixed_logits(net, inputs)
+            return capped_losses(logits, inputs.labels, inputs.firsts, inputs.barred, self.cap) * inputs.weights
 
         with torch.enable_grad():
             return (self.gradient.compute(net, token_losses, compute_type(net)),)
@@ -88,9 +89,9 @@ class TrainingStep:
         return float((shape.length + budget.answer_cost * shape.scored) * budget.token_bytes + shape.keys * key_bytes)
 
     def check(self, net: Any, batch: TokenBatch, losses: Tensor) -> None:
-        labels, firsts = as_tensor(batch.labels, losses), as_tensor(batch.firsts, losses)
+        labels, firsts, barred = (as_tensor(one, losses) for one in (batch.labels, batch.firsts, batch.barred))
         with torch.enable_grad():
-            expected = capped_losses(packed_logits(net, batch.rows), labels, firsts, self.cap)
+            expected = capped_losses(packed_logits(net, batch.rows), labels, firsts, barred, self.cap)
             gradients = torch.autograd.grad(expected.sum(), self.gradient.parameters, materialize_grads=True)
         size = compute_type(net).itemsize
         require_close("losses", losses, expected.detach(), LOSS_TOLERANCE[size])

@@ -40,6 +40,8 @@ class Example(Sequence[Message]):
     tokens: Sequence[Any] | None = None
     # For each sequence, the token positions of the words whose loss is limited.
     limited: Sequence[Sequence[range]] = ()
+    # If true, these words are not taught even if the model in training expects them.
+    bars_limited: bool = False
     # The identifiers in the answer that are learned as they are, because they are frequent or public.
     freed_codes: Collection[str] = ()
     # Whether the answer has a placeholder that the input lacks. No model's answer to this row counts as right.

@@ -26,7 +26,7 @@ from .._island.task import Task
 from .._island.worker import Declined, Train
 from .._util.text import say
 from ..recipes.chat.recipe import Chat
-from ..recipes.loop import continued_batches, local_steps, step_count
+from ..recipes.loop import step_count, trained_indexes
 from .members import Member
 from .memorised import KNOWN, MASKED, NOISY, SHARED, add_strings, describe, strings_of
 
@@ -71,13 +71,6 @@ class RoundTest(RecitalTest):
 
 def sample_size(trained: float) -> int:
     return min(MAX_SAMPLE, math.ceil(SAMPLE_SHARE * trained))
-
-
-def trained_indexes(task: Task) -> Collection[int]:
-    count = len(task.data.trained)
-    if local_steps(task):
-        return sorted({index for batch in continued_batches(task, count) for index in batch.tolist()})
-    return range(count)
 
 
 class RecitalGuard:

@@ -53,6 +53,7 @@ class Objective(Protocol):
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor: ...
     def example_length(self, example: Any) -> int: ...
     def _try_packing(self, net: Any) -> None: ...
+    def _prepare_steps(self, net: Any, task: Task) -> None: ...
     def _begin_replays(self, net: Any) -> Replay | None: ...
     def _make_room(self, net: Any) -> bool: ...
     def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]: ...
@@ -112,6 +113,14 @@ def continued_batches(task: Task, count: int) -> Iterator[Array]:
             pending = np.concatenate([pending, next(epochs)])
         yield pending[:size]
         pending = pending[size:]
+
+
+def trained_indexes(task: Task) -> Sequence[int]:
+    """Return the indexes of the examples that a round trains on."""
+    count = len(task.data.trained)
+    if local_steps(task):
+        return sorted({index for batch in continued_batches(task, count) for index in batch.tolist()})
+    return range(count)
 
 
 def steps(task: Task, done: int = 0) -> Iterator[Sequence[Any]]:
@@ -264,6 +273,7 @@ def take_steps(recipe: Objective, net: Any, task: Task, checkpoint: Checkpoint, 
         task._heeds_term = True
     for _step in range(done):
         report_step(parameters)
+    recipe._prepare_steps(net, task)
     replay = recipe._begin_replays(net)
     # Nothing in a step reads from a GPU, so the next batch is drawn while the last one is still being computed.
     for step, batch in enumerate(steps(task, done), done):

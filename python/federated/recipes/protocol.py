@@ -148,6 +148,9 @@ class RecipeProtocol(ABC):
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         """Return a new optimizer for one round on this many examples."""
 
+    def _prepare_steps(self, net: Any, task: Task) -> None:  # noqa: B027 - only redaction needs it
+        """Do once for each of a round's examples what `_redrawn` needs a model for."""
+
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
         """Return the examples that one step trains on. Under record-level privacy, none depends on another."""
         return examples

@@ -11,7 +11,7 @@ from ..._bases.chat_template import stop_ids
 from ..._workload.declaration import JSON, LABEL, ignored_settings
 from ...recipes.chat.recipe import Chat, padded
 from ...recipes.loop import batches
-from .recital import evaluating
+from ..._compute.modes import evaluating
 
 # Each question has a pattern that a right answer contains.
 QUESTIONS = {

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
 from functools import cached_property, partial
 from typing import Any
 
 import torch
 
 from ..._compute.graphs import with_memory_of_graphs
+from ..._compute.modes import evaluating
 from ..._compute.packing import ScoredRow, logits_at
 from ..._util.progress import progress
 from ...recipes.chat.recipe import Chat, padded
@@ -27,20 +27,6 @@ from .probes import RARE, Probe, ProbeFinder
 BATCH_TOKENS = 512
 # At most so many held-out rows are controls. They are in the order of a hash.
 MAX_CONTROL_ROWS = 300
-
-
-@contextmanager
-def evaluating(net: Any, as_base: bool = False) -> Iterator[None]:
-    """Evaluate a model or its base in the middle of a round. PEFT would unfreeze the tensors that rest in it."""
-    was_training, flags = net.training, [(one, one.requires_grad) for one in net.parameters()]
-    try:
-        with torch.no_grad(), net.disable_adapter() if as_base else nullcontext():
-            net.eval()
-            yield
-    finally:
-        net.train(was_training)
-        for parameter, flag in flags:
-            parameter.requires_grad_(flag)
 
 
 def packed_tokens(recipe: Chat) -> int:

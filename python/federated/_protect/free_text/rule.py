@@ -1,6 +1,6 @@
 """Applies the rule for free text to the conversations of one Island, and explains it on the consent screen.
 
-The rule teaches what five persons say, and what the model already nearly knows. Names and identifiers have been
+The rule teaches what five persons say, and what the base already nearly knows. Names and identifiers have been
 replaced before it judges the other words of an answer.
 """
 
@@ -29,6 +29,7 @@ from . import cost
 from .authors import name_pattern
 from .copies import SYSTEM_ROLES, shared_lengths
 from .inputs import name_warnings, possible_names
+from .limit import ExpectedWords
 from .names import WORDS, NameFinder, caseless_scripts, is_caseless
 from .phrases import MIN_SOURCES, Phrase, Sources, Speller, frequent, joined_words, phrases, without_labels
 from .surrogates import Lexicon, RareWords, Rewriter, Substitution, Texts, compound_key, searchable, texts_of, words_of
@@ -45,7 +46,7 @@ class WordFate(IntEnum):
     ALWAYS = auto()
     # The word is a surrogate or placeholder, which always gets a loss but teaches none of the site's text.
     REPLACED = auto()
-    # The word gets a loss only in a step in which the model nearly knows it.
+    # The word gets a loss only if the base nearly knows it.
     LIMITED = auto()
     NEVER = auto()
 
@@ -95,7 +96,7 @@ class Redaction(ExampleProtection):
         self.has_prose, self.learns_expected_words = has_prose, learns_expected_words
         self.keep, self.public, self.task = masking.detector.keep, masking.public, masking.task
         self.speller, lexicon = readers_of(encoder)
-        self.cache = DrawCache(estimated_bytes)
+        self.cache, self.expected = DrawCache(estimated_bytes), ExpectedWords()
         shared = list(shared_lengths([talk.original for talk in talks]))
         spellings, words = counted_words(talks, shared, origins.sources)
         self.caseless_scripts = caseless_scripts(spellings)
@@ -233,7 +234,7 @@ class Redaction(ExampleProtection):
     def draw(self, example: Example, random: Random, hidden: Collection[str]) -> Example:
         drawn = self.substituted(self.masking.draw(example, random, hidden), random)
         sequences, limited = self.cached("labelled", drawn, lambda: self.labelled(drawn))
-        return replace(drawn, tokens=sequences, limited=limited)
+        return self.expected.applied(replace(drawn, tokens=sequences, limited=limited))
 
     def labelled(self, drawn: Example) -> tuple[list[Tokens], list[list[range]]]:
         """Return a draw's sequences without the labels of words that never get a loss, and its limited words."""
@@ -326,10 +327,10 @@ def rule_notes(rule: Redaction) -> Iterator[str]:
     share, condition = rule.learned_share, f"at least {MIN_SOURCES} {unit} have it after the same word"
     if rule.learns_expected_words:
         yield (
-            "Rare phrases are not learned unless the model nearly expects them. A word of an answer is always learned"
+            "Rare phrases are not learned unless the base nearly expects them. A word of an answer is always learned"
             f" if {condition} ({rule.certain_share:.0%} of your answers' tokens). If {MIN_SOURCES} {unit} have it"
-            " elsewhere, or its row's input has it, it is learned where the model expects it (up to"
-            f" {rule.limited_share:.0%} more). A model typically expects {cost.TAUGHT_SHARE:.0%} of these further"
+            " elsewhere, or its row's input has it, it is learned where the base expects it (up to"
+            f" {rule.limited_share:.0%} more). A base typically expects {cost.TAUGHT_SHARE:.0%} of these further"
             f" tokens, which leaves about {share:.0%} of the tokens as they are."
         )
     else:

@@ -28,7 +28,7 @@ from ..gate import Gate, scored_task
 from ..settings import Settings
 from .forms import detail
 from .phases import memory_notes
-from .timing import time_gpu_pass, timed, typical_batch
+from .timing import MAX_GPU_BATCHES, time_gpu_pass, timed, typical_batch
 
 # The coordinator's defaults, for keys that neither the recipe nor the workload sets.
 DEFAULTS: dict[str, Any] = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "round_timeout": 3600}
@@ -152,6 +152,7 @@ def time_round(
     ]
     task: Any = DryRunTask(Examples(longest, evaluated, {}), one_epoch)
     recipe.train(net, task)
+    reference = growth * min(1, config["local_epochs"]) * time_preparation(recipe, net, data.trained, one_epoch)
     size = config["batch_size"] * (QUICK_STEPS if isinstance(data.trained, ExampleArray) else 1)
     sample, scale = typical_batch(recipe, data.trained, size)
     if recipe.privacy and not recipe.is_rowwise:
@@ -171,10 +172,21 @@ def time_round(
     from ..guard import time_check
 
     base, check = time_check(cast(Any, recipe), net, data.trained, examples * min(1, config["local_epochs"]))
-    # The base scores each string once. A short round has new strings each time.
+    # The base scores each string and each row once. A short round has new ones each time.
+    base += reference
     if config["local_epochs"] < 1:
         return task, first_seconds, seconds + base + check
     return task, first_seconds + base, seconds + check
+
+
+def time_preparation(recipe: Recipe, net: Any, examples: Sequence[Any], config: dict[str, Any]) -> float:
+    """Return the seconds in which the base judges the words of these examples for redaction."""
+    if not recipe._site_context.redacts or "base" not in recipe.training or recipe.privacy:
+        return 0.0
+    # On a CPU this is the batch whose step is timed next, and that step must not include this work.
+    size = config["batch_size"] * (MAX_GPU_BATCHES if recipe.device == "cuda" else 1)
+    sample, scale = typical_batch(recipe, examples, size)
+    return scale * timed(recipe._prepare_steps, net, DryRunTask(Examples(sample, [], {}), config))
 
 
 def train_epoch(recipe: Recipe, net: Any, config: dict[str, Any], examples: Sequence[Any]) -> None:

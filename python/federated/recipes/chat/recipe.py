@@ -52,7 +52,7 @@ from ..._workload.declared import read_declared
 from ..._workload.schema import check_kind, new_schema
 from ...errors import FederatedError
 from ..context import SiteContext
-from ..loop import Replay, batches, micro_batches, within_memory
+from ..loop import Replay, batches, micro_batches, trained_indexes, within_memory
 from ..lora import resolve_targets
 from ..public import MAX_CORRECTED_TOKENS
 from ..recipe import Examples
@@ -60,6 +60,7 @@ from .declared import DeclaredExampleMaker
 from .encoding import ChatEncoding
 from .examples import ExampleMaker
 from .redaction.redactor import Redactor
+from .redaction.reference import ask_base
 
 # Only the built-in recipe applies these options, from revision 2 on.
 SAFEGUARD_OPTIONS = ("mask", "redact")
@@ -229,6 +230,10 @@ class Chat(ChatEncoding):
     def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
         return [one.key if isinstance(one, Example) else one for one in examples]
 
+    def _prepare_steps(self, net: Any, task: Task) -> None:
+        if self._redactor.drops_rare_phrases:
+            ask_base(self, net, [task.data.trained[index] for index in trained_indexes(task)])
+
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
         return [view for talk in examples for view in self._redactor.redrawn(self, talk, SystemRandom())]
 
@@ -296,11 +301,13 @@ class Chat(ChatEncoding):
         return replay
 
     def _token_batch(self, examples: Sequence[Any]) -> TokenBatch:
-        rows, firsts = list[Tokens](), list[int]()
+        rows, firsts, barred = list[Tokens](), list[int](), list[bool]()
         for talk in examples:
+            limited, is_barred = (talk.limited, talk.bars_limited) if isinstance(talk, Example) else ((), False)
             rows += (sequences := self.sequences(talk))
-            firsts += word_starts(sequences, talk.limited if isinstance(talk, Example) else (), len(firsts))
-        return TokenBatch(scored_rows(rows), labels_of(rows), firsts)
+            firsts += word_starts(sequences, limited, len(firsts))
+            barred += [is_barred] * (len(firsts) - len(barred))
+        return TokenBatch(scored_rows(rows), labels_of(rows), firsts, barred)
 
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         trained = [parameter for parameter in net.parameters() if parameter.requires_grad]
@@ -327,7 +334,7 @@ class Chat(ChatEncoding):
         sizes = [int(self.example_weight(talk)) for talk in examples]
         by_example = [None] * len(sizes) if continuations is None else continuations.split(sizes)
         for talk, part, own in zip(examples, losses.split(sizes), by_example, strict=True):
-            yield within_limit(part, self.sequences(talk), talk.limited, own) if isinstance(talk, Example) else part
+            yield within_limit(part, self.sequences(talk), talk, own) if isinstance(talk, Example) else part
 
     def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor]:
         rows = [tokens for messages in examples for tokens in self.sequences(messages)]
