@@ -11,12 +11,14 @@ import test_image
 import test_text
 from conftest import Desk
 from sites import saved_site
+from support.coordinator import token
 from support.site import clinic, sites  # noqa: F401 - fixtures
 from support.waiting import status_of
 from support.wards import COLUMNS, LABELS, SPY, Ward
 from test_masked_sums import OTHER_ISLANDS, finish, resume, take_offline
 from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 
+import federated
 from federated import FederatedError
 from federated._site.data import SiteData
 from federated._site.site import folder_of
@@ -269,6 +271,30 @@ def test_a_waiting_row_does_not_make_a_phrase_frequent(tmp_path, monkeypatch):
     assert taught(more) == before
     shutil.rmtree(site.folder.fingerprints)
     assert {line: view for line, view in taught(more).items() if line in before} != before
+
+
+def test_a_regressions_missing_cells_never_differ_by_one_person(clinic, monkeypatch):
+    def sent_with(*persons):
+        """Agree to a file in which these persons have rows without a serial number."""
+        rows = [f"P{n},{n},{LABELS[n % 2]}" for n in range(60)] + [f"{person},,{LABELS[0]}" for person in persons]
+        (file := clinic.folder / f"rows-{len(persons)}.csv").write_text("\n".join(["patient_id,serial,label", *rows]))
+        is_joined = folder_of(clinic.name).settings.exists()
+        target = ["--resume", clinic.name] if is_joined else [clinic.api.url, "--code-file", code]
+        clinic.fed("join", *target, file, "--yes", "--accept-changes" if is_joined else "--share=cohort")
+        return clinic.events("agreed")[-1]["told"].get("missing")
+
+    monkeypatch.setattr("federated._site.runner.run", lambda data: None)
+    clinic.creator.create(workload := f"{clinic.name[:25]}-fit", "regression", **COLUMNS, group="patient_id")
+    admin = federated.connect(url=clinic.api.url, token=token(clinic.cluster, "root", "admin"))
+    (code := clinic.folder / "code").write_text(admin.invite(workload, clinic.name))
+
+    assert sent_with(*"ab") == {"serial": 2}
+    assert sent_with(*"abc") is None
+    assert sent_with(*"abcccccc") is None
+    assert sent_with(*"abcdefg") == {"serial": 7}
+    # This file is far from the last one, but close to the first.
+    assert sent_with("a") is None
+    assert sent_with(*"ab") == {"serial": 2}
 
 
 def test_record_level_noise_needs_no_waiting(tmp_path):

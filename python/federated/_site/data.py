@@ -33,6 +33,7 @@ from .._util.text import one_line, say
 from ..errors import FederatedError
 from ..recipes import recipe_in
 from ..recipes.context import rebind
+from ..recipes.protocol import ExactFit
 from . import checkpoints, dataset, guesses, new_rows, testset
 from .budget import accounts, readiness
 from .consent import units
@@ -42,7 +43,7 @@ from .doubts import InDoubt, refuse_doubtful
 from .gate import Gate, scored_task
 from .members import Member
 from .memorised import MASKED, strings_of
-from .releases import readings
+from .releases import incomplete, readings
 from .releases.history import RowHistory
 from .score_sums import MIN_PERSONS, published_paths, score_sums
 from .settings import Settings
@@ -264,7 +265,12 @@ class SiteData:
 
     def summary(self, seconds: float, seconds_a_test_row: float) -> dict[str, Any]:
         own = [data.reading for data in self.members.values()]
-        return dataset.summary_of(own, self.recipe, seconds) | self.test_size(seconds_a_test_row)
+        summary = dataset.summary_of(own, self.recipe, seconds) | self.test_size(seconds_a_test_row)
+        if isinstance(self.recipe, ExactFit):
+            members = self.members.values()
+            if not all(incomplete.may_send(data.reading, data.recipe, data.member.folder) for data in members):
+                summary.pop("missing", None)
+        return summary
 
     def task_test(self, data: MemberData) -> TaskTest:
         from .task_test import TaskTest
@@ -328,11 +334,13 @@ class SiteData:
         """Store the rows behind the summary's counts, and those of a member that has trained without fingerprints."""
         if self.site.settings.is_always_noisy:
             return
-        has_counts = not self.gate.contents.keys().isdisjoint({"labels", "missing"} & self.site.settings.summary.keys())
+        counts = {"labels", "missing"} & self.site.settings.summary.keys() & self.gate.contents.keys()
         for data in self.members.values():
             has_trained = not data.member.folder.fingerprints.exists() and data.member.journal.updates_sent() > 0
-            if has_counts or has_trained:
+            if counts or has_trained:
                 data.remember(has_trained)
+            if "missing" in counts and isinstance(data.recipe, ExactFit):
+                incomplete.record(data.reading, data.recipe, data.member.folder)
 
     def journal(self, session_id: str | None, members: Iterable[MemberData]) -> None:
         """Journal the members' data once for a start or a session. Readings in between get no line."""

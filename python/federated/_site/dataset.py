@@ -128,6 +128,11 @@ class Reading:
         """The share of missing cells in each column that is used."""
         return {name: float(self.sheet.cells(name).formats().map(is_missing, bool).mean()) for name in self.columns}
 
+    def missing_cells(self, recipe: Recipe) -> Counter[str]:
+        """Count the missing cells of the whole file, because an exact fit has left out its incomplete rows."""
+        shares = {name: self.missing.get(self.sheet.found.get(name, ""), 0) for name in recipe.columns}
+        return Counter({name: round(share * self.sheet.row_count) for name, share in shares.items()})
+
     def labels(self, recipe: Recipe) -> dict[str, int]:
         labels = recipe._count_labels(self.examples.trained) + recipe._count_labels(self.examples.held_out)
         return dict(sorted(labels.items()))
@@ -169,10 +174,8 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
         if recipe._has_sums and isinstance(recipe, TableRecipe):
             for examples in (reading.examples.trained, reading.examples.held_out):
                 missing.update(recipe._count_missing(examples))
-        # An exact fit has left out its incomplete rows, so only the file has their cells.
-        for name in recipe.columns if isinstance(recipe, ExactFit) else ():
-            share = reading.missing.get(reading.sheet.found.get(name, ""), 0)
-            missing += Counter({name: round(share * reading.sheet.row_count)})
+        if isinstance(recipe, ExactFit):
+            missing += reading.missing_cells(recipe)
     summary: dict[str, Any] = {**counts, "seconds_a_round": round(seconds)}
     summary |= {"labels": dict(sorted(labels.items()))} if labels else {}
     summary |= {"sum_slots": slot_count(len(recipe.class_names), recipe._is_multi_label)} if recipe._has_sums else {}
