@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
@@ -31,8 +31,12 @@ class Completion(str):
         has_looped: Whether it was stopped because it repeats itself. It keeps the repetitions up to that point.
         probability: The product of its tokens' probabilities, including the end token's, before any penalty. It is
             0 for an unfinished text, which has no end token, and None for a classifier's label.
+        reasoning: What the model wrote before it answered. It is no part of the text.
+        tool_calls: The calls that the model made, as dicts with `name` and `arguments`. They are no part of the text.
     """
 
+    reasoning: str = ""
+    tool_calls: Sequence[dict[str, Any]] = ()
     cut_after: int | None = None
     has_looped: bool = False
     probability: float | None = None

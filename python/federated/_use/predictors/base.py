@@ -48,6 +48,9 @@ class Prediction:
     violates_schema: bool = False
     has_absent_value: bool = False
     positions: list[dict[str, Any]] | None = None
+    # The parts of a generated answer besides its text. A call has a `name` and `arguments`.
+    reasoning: str = ""
+    tool_calls: Sequence[dict[str, Any]] = ()
 
 
 def refused(reason: str) -> Prediction:

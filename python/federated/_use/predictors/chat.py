@@ -219,9 +219,15 @@ class ChatPredictor:
         """Leave out the probability of free text, which falls with its length and has many right wordings."""
         is_value = self._kind in (JSON, LABEL) if self._kind else holds_structure(answer)
         probability = answer.probability if is_value else None
-        text, note, has_looped = str(answer), cut_note(answer, option), self._has_loop(answer)
         return Prediction(
-            text, text, note=note, probability=probability, has_looped=has_looped, cut_after=answer.cut_after
+            str(answer),
+            str(answer),
+            note=cut_note(answer, option),
+            probability=probability,
+            has_looped=self._has_loop(answer),
+            cut_after=answer.cut_after,
+            reasoning=answer.reasoning,
+            tool_calls=answer.tool_calls,
         )
 
     def _has_loop(self, answer: Completion) -> bool:
