@@ -61,7 +61,7 @@ FAMILIES = {
         {**QWEN_3_5, **EXPERTS, "shared_expert_intermediate_size": 16},
         {"vision_config": QWEN_VISION},
     ),
-    "Mistral Nemo": Family("MistralForCausalLM", "mistral"),
+    "Mistral Nemo": Family("MistralForCausalLM", "mistral_nemo"),
     "Mixtral": Family("MixtralForCausalLM", "mistral", LOCAL_EXPERTS),
     "Ministral 3": Family(
         "Mistral3ForConditionalGeneration",

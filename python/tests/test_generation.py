@@ -254,7 +254,11 @@ def test_a_text_can_loop_but_json_cannot(text, is_loop):
 
 def test_the_text_of_the_next_turn_ends_an_answer_and_its_probability():
     draft = followed("ab\n### and more", end="###")
-    assert (draft.has_ended, draft.log_probability, draft.ending.text_before(draft.tokens)) == (True, -6, "ab\n")
+    assert (draft.has_ended, draft.log_probability, draft.ending.text_before(draft.ending.decode(draft.tokens))) == (
+        True,
+        -6,
+        "ab\n",
+    )
 
 
 @pytest.mark.skipif("FEDERATED_DATA" not in os.environ, reason="needs FEDERATED_DATA")

@@ -35,8 +35,9 @@ from table_models import ROW, saved_model
 import federated
 from federated._bases.loading import has_native_bf16
 from federated._commands import model_serve, run
+from federated._compute.generation.drafts import Ending
 from federated._compute.generation.engine import GenerationEngine
-from federated._model_server import app, chat_backend, guard, models
+from federated._model_server import app, guard, models
 from federated._model_server.queries import MAX_BODY_BYTES, MAX_ROWS
 from federated._site.model.install import ModelFile, install, refresh
 from federated._site.model.loading import local_model
@@ -442,7 +443,7 @@ def test_a_stream_begins_before_the_answer_is_finished(task_server):
 
 @pytest.mark.parametrize(("text", "settled"), [("a \n##", "a"), ("Zo\ufffd", "Zo"), ("a#b ", "a#b")])
 def test_a_stream_holds_back_what_can_still_change(text, settled):
-    assert chat_backend.settled_text(text, "### user:") == settled
+    assert Ending(None, [], "### user:").settled(text) == settled
 
 
 def test_answers_are_checked_against_the_schema_and_the_input(task, tmp_path, serve, monkeypatch):

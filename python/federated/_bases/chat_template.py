@@ -31,6 +31,11 @@ def reasoning_end(prompt: str) -> str:
     return f"{match[2]}</{match[1]}>{match[2] * 2}" if match else ""
 
 
+def last_tag(prompt: str) -> str:
+    """Return a prompt from its last tag on, such as "<|start|>assistant" or "<think>"."""
+    return prompt[max(prompt.rfind("<"), prompt.rfind("["), 0) :]
+
+
 def answer_suffix(tokenizer: Any) -> str:
     """Return the text that the template writes after the last answer."""
     return render(tokenizer, EXCHANGE, False).rpartition(ANSWER)[2]
@@ -58,15 +63,20 @@ def takes_system(tokenizer: Any) -> bool:
         return False
 
 
-def rendered_call(tokenizer: Any, **fields: Any) -> str:
+def rendered_call(tokenizer: Any, call_id: str = "call12345", **fields: Any) -> str:
     """Render a question and a tool call whose message has these fields, or return "" if the call does not appear."""
-    call = {"id": "call12345", "type": "function", "function": {"name": ANSWER, "arguments": {}}}
+    call = {"id": call_id, "type": "function", "function": {"name": ANSWER, "arguments": {}}}
     for function in (call, {**call, "function": {"name": ANSWER, "arguments": "{}"}}):
         message = {"role": "assistant", "content": "", "tool_calls": [function], **fields}
         with suppress(Exception):
             if ANSWER in (text := render(tokenizer, [EXCHANGE[0], message], False)):
                 return text
     return ""
+
+
+def needs_call_ids(tokenizer: Any) -> bool:
+    """Return whether the template rejects a tool call because of its ID."""
+    return bool(rendered_call(tokenizer)) and not rendered_call(tokenizer, "1")
 
 
 def reasoning_block(tokenizer: Any) -> str:

@@ -8,21 +8,25 @@ the later prompt begins with the earlier prompt and answer, token for token.
 from __future__ import annotations
 
 import json
-import re
 from array import array
-from collections.abc import Callable, Iterator
-from itertools import groupby
+from collections.abc import Callable, Hashable, Iterator
+from functools import cached_property
+from itertools import count, groupby
 from typing import Any, NamedTuple
 
-from .._read.conversations.messages import Message, learned
+from .._read.conversations.messages import REASONING_FIELDS, Message, learned, split_reasoning
 from ..errors import FederatedError
 from . import chat_template
-from .chat_template import ANSWER, EXCHANGE, OTHER, QUESTION
+from .chat_template import ANSWER, EXCHANGE, OTHER, QUESTION, last_tag
+from .control_tokens import BREAK, ControlTokens
+from .parts import MarkedConversation, shape_of
 
 IGNORED = -100
-# Templates read an answer's reasoning from one of these fields.
-REASONING_FIELDS = ("reasoning_content", "reasoning", "thinking")
-INLINE_REASONING = re.compile(r"\s*<think>(.*?)</think>\s*(.*)", re.DOTALL)
+# A base whose template has no place for reasoning learns to write this before its answer.
+THINK_BLOCK = f"<think>\n{OTHER}\n</think>\n\n"
+# The verdicts on so many shapes of conversations are kept.
+MAX_SHAPES = 4096
+CALL_ID_LENGTH = 9
 
 
 class Unlearnable(FederatedError):
@@ -50,10 +54,11 @@ class Encoder:
         self.end = chat_template.end_token(tokenizer)
         self.stop_ids = chat_template.stop_ids(tokenizer, tokenizer.eos_token_id)
         self.takes_system = chat_template.takes_system(tokenizer)
-        self.knows_reasoning = "<think>" in str(tokenizer.chat_template) or "</think>" in str(tokenizer.chat_template)
+        self.controls, self.needs_call_ids = ControlTokens(tokenizer), chat_template.needs_call_ids(tokenizer)
+        self.dropped_parts: dict[Hashable, str | None] = {}
         special = [token.content for token in tokenizer.added_tokens_decoder.values() if token.special]
         self.control_tokens = [token for token in {*special, self.end} - {"<think>", "</think>"} if token]
-        self.anchors = {anchor: self.ids(anchor) for anchor in ("\n", "|", "0", "a")}
+        self.anchors = {anchor: self.tokenized(anchor) for anchor in ("\n", "|", "0", "a")}
 
     def verify(self) -> None:
         """Raises Unlearnable unless the loss covers exactly the answers of a sample conversation, and their ends."""
@@ -78,7 +83,8 @@ class Encoder:
     ) -> list[Tokens]:
         """Return the sequences in which all answers are learned. `prompt` overrides the tokens that ask for one."""
         if messages[0]["role"] == "text":
-            ids, end = self.tokenizer(messages[0]["content"])["input_ids"], self.tokenizer.eos_token_id
+            ids = self.tokenizer(messages[0]["content"], split_special_tokens=True)["input_ids"]
+            end = self.tokenizer.eos_token_id
             ids += [] if end is None or ids[-1:] == [end] else [end]
             return [Tokens.of(ids, ids)]
         found: list[Tokens] = []
@@ -89,49 +95,88 @@ class Encoder:
             is_continued = found and asked[: len(found[-1].ids)] == found[-1].ids
             labels = list(found.pop().labels) if is_continued else []
             found.append(Tokens.of([*asked, *answer], labels + [IGNORED] * (len(asked) - len(labels)) + answer))
+        if found and (part := self.dropped_part(messages)):
+            raise Unlearnable(f"the base model's chat template drops {part}")
         return found
+
+    def dropped_part(self, messages: list[Message]) -> str | None:
+        """Name a part of a conversation that no sequence has."""
+        if (shape := shape_of(messages)) not in self.dropped_parts:
+            marked = MarkedConversation(messages)
+            talks = {index: marked.messages[: index + 1] for index in learned(messages)}
+            prompts = {index: self.text(talk[:-1], True) for index, talk in talks.items()}
+            completions = {index: self.completion(talk, prompts[index]) for index, talk in talks.items()}
+            if len(self.dropped_parts) >= MAX_SHAPES:
+                self.dropped_parts.clear()
+            self.dropped_parts[shape] = marked.dropped("".join(prompts.values()), completions)
+        return self.dropped_parts[shape]
 
     def prompt(self, messages: list[Message]) -> list[int]:
         return self.ids(self.text(messages, True))
 
     def ids(self, text: str) -> list[int]:
-        return list(self.tokenizer(text, add_special_tokens=False)["input_ids"])
+        """Return the tokens of a template's text, in training and in answering. What a user has written stays text."""
+        first, _, rest = text.partition(BREAK)
+        return self.tokenized(first) + (self.continuation(rest) if rest else [])
 
     def continuation(self, text: str) -> list[int]:
-        """The tokens of a text in the middle of a sequence. At the start, SentencePiece would add a space."""
+        """Return the tokens of such a text in the middle of a sequence."""
+        return [token for piece in text.split(BREAK) for token in self.anchored(piece)]
+
+    def anchored(self, piece: str) -> list[int]:
+        """At the start of a text, SentencePiece would add a space."""
         for anchor, before in self.anchors.items():
-            whole = self.ids(anchor + text)
+            whole = self.tokenized(anchor + piece)
             if before and whole[: len(before)] == before:
                 return whole[len(before) :]
-        return self.ids(text)
+        return self.tokenized(piece)
+
+    def tokenized(self, piece: str) -> list[int]:
+        return list(self.tokenizer(piece, add_special_tokens=False)["input_ids"])
 
     def completion(self, messages: list[Message], prompt: str = "") -> str:
         """Return the last message as the model writes it, up to its end token. `prompt` saves rendering that again."""
         *context, answer = messages
-        reasoning, content = self.split_reasoning(answer)
+        reasoning, content = split_reasoning(answer)
         if not content.strip() and not answer.get("tool_calls"):
             raise Unlearnable("no answer, only reasoning")
-        if token := next((token for token in self.control_tokens if token in content), None):
-            raise Unlearnable(f'an answer contains "{token}", which is a special token of the base model')
-        if context[-1]["role"] == "tool" and OTHER not in self.text(
-            [*context[:-1], {**context[-1], "content": OTHER}], True
-        ):
-            raise Unlearnable("the base model's chat template drops tool results")
-        prompt, whole = prompt or self.text(context, True), self.text(messages, False)
-        if whole.startswith(prompt):
-            text = whole[len(prompt) :]
-        else:
-            text = self.after_header(context, prompt, whole, bool(answer.get("tool_calls")))
-            if end := chat_template.reasoning_end(prompt):
-                text = (reasoning if self.keeps_reasoning else "") + end + text
-        if self.keeps_reasoning and reasoning not in text:
-            text = chat_template.reasoning_block(self.tokenizer).replace(OTHER, reasoning) + text
+        prompt = prompt or self.text(context, True)
+        text = self.written(context, answer, prompt)
+        if reasoning and self.keeps_reasoning and text == self.written(context, without_reasoning(answer), prompt):
+            text = self.reasoning_block.replace(OTHER, self.controls.escaped(reasoning)) + text
         text = self.ended(text, bool(answer.get("tool_calls")))
-        if any(call["function"]["name"] not in text for call in answer.get("tool_calls") or ()):
-            raise Unlearnable("the base model's chat template does not support tool calls")
-        if content.strip() not in text:
+        if not answer.get("tool_calls") and self.controls.escaped(content.strip()) not in text:
             raise Unlearnable("the base model's chat template changes or drops the text of an answer")
         return text
+
+    def written(self, context: list[Message], answer: Message, prompt: str) -> str:
+        """Return the template's text from the end of the prompt on."""
+        whole = self.text([*context, answer], False)
+        if whole.startswith(prompt):
+            return whole[len(prompt) :]
+        if text := self.written_alone(context, answer, prompt, whole):
+            return text
+        text = self.after_header(context, prompt, whole, bool(answer.get("tool_calls")))
+        opening, _, closing = self.reasoning_block.partition(OTHER)
+        if end := chat_template.reasoning_end(prompt) or (closing if opening and prompt.endswith(opening) else ""):
+            return (self.controls.escaped(split_reasoning(answer)[0]) if self.keeps_reasoning else "") + end + text
+        return text
+
+    def written_alone(self, context: list[Message], answer: Message, prompt: str, whole: str) -> str:
+        """Return the answer as it follows a single question, if it only makes the template rewrite earlier turns."""
+        if not any(part.get("tool_calls") for part in context):
+            return ""
+        question = {**EXCHANGE[0], "tools": context[0].get("tools")}
+        asked, answered = self.text([question], True), self.text([question, answer], False)
+        text = answered.removeprefix(asked)
+        is_alike = answered.startswith(asked) and whole.endswith(text) and last_tag(prompt) == last_tag(asked)
+        return text if is_alike else ""
+
+    @cached_property
+    def reasoning_block(self) -> str:
+        """The marks around OTHER with which reasoning precedes an answer, where the template does not write it."""
+        block = chat_template.reasoning_block(self.tokenizer)
+        return block if OTHER in block else THINK_BLOCK
 
     def after_header(self, context: list[Message], prompt: str, whole: str, is_call: bool) -> str:
         """The last answer and what follows it, where a finished conversation does not begin with its prompt."""
@@ -166,11 +211,14 @@ class Encoder:
         return self.rendered([with_json_arguments(part) for part in messages], is_prompt)
 
     def rendered(self, messages: list[Message], is_prompt: bool) -> str:
-        prepared = [self.prepared(part) for part in messages]
+        prepared = [self.controls.escaped(self.prepared(part)) for part in messages]
+        if self.needs_call_ids:
+            prepared = with_call_ids(prepared)
         if not self.takes_system:
             prepared = without_system(prepared)
         try:
-            return chat_template.render(self.tokenizer, prepared, is_prompt, tools=messages[0].get("tools"))
+            tools = self.controls.escaped(messages[0].get("tools"))
+            return chat_template.render(self.tokenizer, prepared, is_prompt, tools=tools)
         except Exception as error:
             # A template is a program, and fails on unexpected messages with any exception.
             raise Unlearnable(f"the base model's chat template rejects the conversation: {error}") from None
@@ -182,18 +230,34 @@ class Encoder:
         if part["role"] == "developer":
             found["role"] = "system"
         if part["role"] == "assistant":
-            reasoning, found["content"] = self.split_reasoning(part)
-            found = {name: value for name, value in found.items() if name not in REASONING_FIELDS}
+            reasoning, found = split_reasoning(part)[0], without_reasoning(found)
             if reasoning and self.keeps_reasoning:
                 found.update(dict.fromkeys(REASONING_FIELDS, reasoning))
         return found
 
-    def split_reasoning(self, answer: Message) -> tuple[str, str]:
-        """The reasoning and the rest of an answer. For a base that does not reason, <think> is ordinary text."""
-        content = answer.get("content") or ""
-        if self.knows_reasoning and (inline := INLINE_REASONING.fullmatch(content)):
-            return inline[1].strip(), inline[2]
-        return next((str(answer[name]).strip() for name in REASONING_FIELDS if answer.get(name)), ""), content
+
+def without_reasoning(answer: Message) -> Message:
+    fields = {name: value for name, value in answer.items() if name not in REASONING_FIELDS}
+    return {**fields, "content": split_reasoning(answer)[1]}
+
+
+def with_call_ids(messages: list[Message]) -> list[Message]:
+    """Number the tool calls and their results, unless each has an ID of the length on which Mistral insists."""
+    given = [call.get("id") for part in messages for call in part.get("tool_calls") or ()]
+    given += [part.get("tool_call_id") for part in messages if part["role"] == "tool"]
+    if all(len(str(one or "")) == CALL_ID_LENGTH for one in given):
+        return messages
+    found, waiting, numbers = [], list[tuple[Any, str]](), count(1)
+    for part in messages:
+        if calls := part.get("tool_calls"):
+            waiting = [(call.get("id"), f"call{next(numbers):05}") for call in calls]
+            part = {**part, "tool_calls": [{**call, "id": new} for call, (_, new) in zip(calls, waiting, strict=True)]}
+        elif part["role"] == "tool" and waiting:
+            # A result without a known ID belongs to the earliest call that has none yet.
+            index = next((at for at, (old, _) in enumerate(waiting) if old == part.get("tool_call_id")), 0)
+            part = {**part, "tool_call_id": waiting.pop(index)[1]}
+        found.append(part)
+    return found
 
 
 def with_json_arguments(part: Message) -> Message:

@@ -18,13 +18,25 @@ from .answer_files import Columns, cell_for
 
 def columns_of(file: AnsweredFile, has_fixed_names: bool, has_positions: bool = False) -> Columns:
     """Return the added columns: for a program with fixed names, and otherwise with the name of each model."""
-    columns = answer_columns(file, has_fixed_names)
+    # Programs read the documented columns from the end.
+    columns = part_columns(file, has_fixed_names) | answer_columns(file, has_fixed_names)
     if allows_more_columns(file.predictor, has_fixed_names):
         for title, cells in review_columns(file, has_fixed_names).items():
             columns[free_title(title, file)] = cells
     for name, own in file.predictions.items() if has_positions else ():
         title = "positions" if has_fixed_names else f"positions ({name})"
         columns[free_title(title, file)] = {line: one.positions for line, one in own.items()}
+    return columns
+
+
+def part_columns(file: AnsweredFile, has_fixed_names: bool) -> Columns:
+    """Return the reasoning and the tool calls of generated answers, for a model that has any."""
+    predictor, columns = file.predictor, Columns()
+    if isinstance(predictor, ChatPredictor):
+        for name, own in file.predictions.items():
+            for part in predictor._further_parts(own.values(), file.sheet.columns):
+                title = free_title(part if has_fixed_names else f"{part} ({name})", file)
+                columns[title] = {line: one.part(part) for line, one in own.items()}
     return columns
 
 

@@ -105,7 +105,10 @@ def show_answer(
         details["probability"] = answer.probability
     if args.positions:
         details["positions"] = answer.positions
+    details |= {part: answer.part(part) for part in predictor._further_parts([answer], ())}
     print_answer(args, name, answer.value, **details)
+    if answer.tool_calls and not args.json:
+        print(json.dumps(answer.tool_calls, ensure_ascii=False))
     if args.positions and not args.json:
         print(json.dumps(answer.positions, ensure_ascii=False))
     if answer.note:

@@ -87,7 +87,7 @@ class ChatBackend(Backend):
         return slot
 
     def stream(self, query: Query, draft: AnswerDraft) -> None:
-        if query.on_text and (text := settled_text(self.answerer.completion(draft), draft.ending.text)):
+        if query.on_text and (text := self.answerer.settled_text(draft)):
             query.on_text(text)
 
     def has_room(self) -> bool:
@@ -136,9 +136,3 @@ class ChatBackend(Backend):
     def results(self, predictions: Sequence[Prediction], options: Mapping[str, Any]) -> list[dict[str, Any]]:
         probability = options.get("probability") or self.predictor._has_probabilities(predictions)
         return list(result_for(None, self.predictor._columns(predictions, probability, options.get("positions"))))
-
-
-def settled_text(text: str, stop_text: str) -> str:
-    """Remove the end that later tokens can still change: white space, part of a character, or part of the stop text."""
-    begun = next((count for count in range(len(stop_text), 0, -1) if text.endswith(stop_text[:count])), 0)
-    return text[: len(text) - begun].rstrip("\ufffd").rstrip()

@@ -23,8 +23,23 @@ def usage_of(slot: Slot) -> dict[str, int]:
 
 def ending_of(slot: Slot) -> dict[str, Any]:
     """Return the fields of a finished choice."""
-    reason = "length" if slot.result.cut_after else "stop"
+    reason = "length" if slot.result.cut_after else "tool_calls" if slot.result.tool_calls else "stop"
     return {"finish_reason": reason, "probability": slot.result.probability, "note": slot.result.note}
+
+
+def further_parts(slot: Slot) -> dict[str, Any]:
+    """Return the fields of a message besides its text. Only a stream needs the index of a call."""
+    calls = [
+        {
+            "index": index,
+            "id": f"call_{secrets.token_hex(12)}",
+            "type": "function",
+            "function": {"name": call["name"], "arguments": json_text(call["arguments"])},
+        }
+        for index, call in enumerate(slot.result.tool_calls)
+    ]
+    parts = {"reasoning_content": slot.result.reasoning, "tool_calls": calls}
+    return {name: value for name, value in parts.items() if value}
 
 
 class CompletionWriter:
@@ -35,7 +50,7 @@ class CompletionWriter:
         self.sent: str | None = None
 
     def whole(self, slot: Slot) -> dict[str, Any]:
-        message = {"role": "assistant", "content": slot.result.text, "refusal": None}
+        message = {"role": "assistant", "content": slot.result.text, "refusal": None, **further_parts(slot)}
         choice = {"index": 0, "message": message, "logprobs": None, **ending_of(slot)}
         return {**self.head, "object": "chat.completion", "choices": [choice], "usage": usage_of(slot)}
 
@@ -43,7 +58,7 @@ class CompletionWriter:
         more = {"usage": usage} if self.streams_usage else {}
         return server_event({**self.head, "object": "chat.completion.chunk", "choices": choices, **more})
 
-    def delta(self, delta: dict[str, str], **ending: Any) -> str:
+    def delta(self, delta: dict[str, Any], **ending: Any) -> str:
         return self.chunk([{"index": 0, "delta": delta, "logprobs": None, "finish_reason": None, **ending}])
 
     def progress(self, text: str) -> Iterator[str]:
@@ -61,6 +76,8 @@ class CompletionWriter:
             # A batch that has run out of memory starts again, and may then round differently.
             yield server_event(error_document(HttpError(500, "the answer changed while it was streamed; ask again")))
             return
+        if parts := further_parts(slot):
+            yield self.delta(parts)
         yield self.delta({}, **ending_of(slot))
         if self.streams_usage:
             yield self.chunk([], usage_of(slot))

@@ -14,8 +14,7 @@ from functools import cache
 from random import Random
 from typing import Any
 
-from .._bases.loss_mask import REASONING_FIELDS
-from .._read.conversations.messages import Message
+from .._read.conversations.messages import REASONING_FIELDS, Message
 from .._read.example import Example
 from .._read.markup import without_markup
 from .._read.parsing.lists import parsed

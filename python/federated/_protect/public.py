@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from .._bases.loss_mask import REASONING_FIELDS
-from .._read.conversations.messages import Message
+from .._read.conversations.messages import REASONING_FIELDS, Message
 
 
 class PublicAnswers:

@@ -7,9 +7,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
-from .._bases.chat_template import ANSWER, EXCHANGE, render, stop_ids
+from .._bases.chat_template import ANSWER, EXCHANGE, end_token, stop_ids
 from .._bases.fallback import on_device, with_cpu_fallback
 from .._bases.loading import answers_in_float32
+from .._bases.loss_mask import Encoder
+from .._bases.responses import Response, ResponseReader
 from .._compute.generation.drafts import AnswerDraft, Ending
 from .._util.progress import progress
 from .._workload.declaration import Declaration, ignored_settings
@@ -42,14 +44,21 @@ class Completion(str):
     probability: float | None = None
 
 
+class PromptTokens(list[int]):
+    """Holds a prompt's tokens with its tools, whose schemas give the arguments of a call their types."""
+
+    tools: Any = None
+
+
 class Answerer:
     """A transformers model with its tokenizer."""
 
-    def __init__(self, net: Any, tokenizer: Any, task: Declaration | None = None) -> None:
+    def __init__(self, net: Any, tokenizer: Any, task: Declaration | None = None, has_reasoning: bool = False) -> None:
         import torch
 
         self.torch = torch
         self.tokenizer, self.keeps_space = tokenizer, task is not None
+        self.has_reasoning = has_reasoning
         if net.can_generate():
             for name in ignored_settings(task):
                 setattr(net.generation_config, name, None)
@@ -92,16 +101,18 @@ class Answerer:
             return math.inf
         return getattr(self.net.config.get_text_config(), "max_position_embeddings", None) or math.inf
 
-    def encode(self, question: Any) -> list[int]:
+    def encode(self, question: Any) -> PromptTokens:
         if self.chats:
-            ids = self.tokenizer(self.prompt(question), add_special_tokens=False)["input_ids"]
+            ids = PromptTokens(self.encoder.ids(self.prompt(question)))
+            ids.tools = None if isinstance(question, str) else question[0].get("tools")
         else:
-            ids = self.tokenizer(question, truncation=not self.net.can_generate())["input_ids"]
+            options = {"split_special_tokens": True} if self.net.can_generate() else {"truncation": True}
+            ids = PromptTokens(self.tokenizer(question, **options)["input_ids"])
         if len(ids) >= self.context_length:
             raise FederatedError(
                 f"the prompt is {len(ids)} tokens long, but the model's context length is {self.context_length}"
             )
-        return list(ids)
+        return ids
 
     def label(self, ids: list[int]) -> str:
         with self.torch.no_grad():
@@ -111,15 +122,16 @@ class Answerer:
 
     def prompt(self, question: str | list[dict[str, Any]]) -> str:
         """Render a question as training does."""
-        if isinstance(question, str):
-            return render(self.tokenizer, [{"role": "user", "content": question}], True)
-        return str(self.encoder.text(question, True))
+        messages = [{"role": "user", "content": question}] if isinstance(question, str) else question
+        return self.encoder.text(messages, True)
 
     @cached_property
-    def encoder(self) -> Any:
-        from .._bases.loss_mask import Encoder
+    def encoder(self) -> Encoder:
+        return Encoder(self.tokenizer, self.has_reasoning)
 
-        return Encoder(self.tokenizer, keeps_reasoning=False)
+    @cached_property
+    def reader(self) -> ResponseReader:
+        return ResponseReader(self.tokenizer)
 
     @cached_property
     def engine(self) -> GenerationEngine:
@@ -130,25 +142,45 @@ class Answerer:
     @cached_property
     def ending(self) -> Ending:
         own = self.net.generation_config.eos_token_id
-        if self.chats:
-            return Ending(self.tokenizer, stop_ids(self.tokenizer, own), stop_text(self.tokenizer))
-        return Ending(self.tokenizer, [own] if isinstance(own, int) else list(own or ()))
+        if not self.chats:
+            return Ending(self.tokenizer, [own] if isinstance(own, int) else list(own or ()))
+        # Where a token ends the turn, its name is ordinary text.
+        text = "" if end_token(self.tokenizer) else stop_text(self.tokenizer)
+        tokens = stop_ids(self.tokenizer, own) + ([] if self.keeps_space else self.reader.call_ends)
+        return Ending(self.tokenizer, list(dict.fromkeys(tokens)), text)
 
     def completion(self, draft: AnswerDraft) -> Completion:
-        text = self.ending.text_before(draft.tokens)
-        if self.keeps_space:
-            before, after = self.template_space
-            answer = Completion(text.removeprefix(before).removesuffix(after))
-        else:
-            answer = Completion(text.strip())
+        parts = self.parts_of(draft.prompt, draft.tokens)
+        answer = Completion(self.trimmed(parts.text))
+        answer.reasoning, answer.tool_calls = parts.reasoning, parts.tool_calls
         answer.cut_after = None if draft.has_ended else len(draft.tokens)
         answer.has_looped = draft.has_looped
         answer.probability = math.exp(draft.log_probability) if draft.has_ended else 0.0
         return answer
 
+    def parts_of(self, prompt: list[int], tokens: list[int], is_finished: bool = True) -> Response:
+        """Read generated tokens. The text still has the white space that the template puts around it."""
+        tokens = self.ending.tokens_before(tokens)
+        if not self.chats:
+            return Response(self.ending.decode(tokens))
+        read = self.reader.read if is_finished else self.reader.read_unfinished
+        # A declared task's answer is a value, whatever it looks like.
+        parts = read(prompt, tokens, getattr(prompt, "tools", None), has_calls=not self.keeps_space)
+        return parts._replace(text=self.ending.text_before(parts.text))
+
+    def settled_text(self, draft: AnswerDraft) -> str:
+        """Return the beginning of an unfinished answer's text, which later tokens cannot change."""
+        return self.ending.settled(self.trimmed(self.parts_of(draft.prompt, draft.tokens, is_finished=False).text))
+
+    def trimmed(self, text: str) -> str:
+        if not self.keeps_space:
+            return text.strip()
+        before, after = self.template_space
+        return text.removeprefix(before).removesuffix(after)
+
     @cached_property
     def template_space(self) -> tuple[str, str]:
         """The white space that the chat template puts before and after an answer."""
-        text = self.ending.text_before(self.encoder.continuation(self.encoder.completion(list(EXCHANGE))))
-        before, _, after = text.partition(ANSWER)
+        question, tokens = list(EXCHANGE[:1]), self.encoder.continuation(self.encoder.completion(list(EXCHANGE)))
+        before, _, after = self.parts_of(self.encoder.prompt(question), tokens).text.partition(ANSWER)
         return before if before.isspace() else "", after if after.isspace() else ""

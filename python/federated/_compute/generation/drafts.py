@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import Any
 
 from ..._read.loops import is_loop
@@ -23,11 +24,16 @@ class Ending:
     def is_reached(self, ids: list[int]) -> bool:
         return ids[-1] in self.tokens or (bool(self.text) and self.text in self.decode(ids))
 
-    def text_before(self, ids: list[int]) -> str:
-        """Decode an answer without its end."""
-        length = next((at for at, token in enumerate(ids, 1) if token in self.tokens), None)
-        text = self.decode(ids[:length])
+    def tokens_before(self, ids: list[int]) -> list[int]:
+        return list(takewhile(lambda token: token not in self.tokens, ids))
+
+    def text_before(self, text: str) -> str:
         return text.partition(self.text)[0] if self.text else text
+
+    def settled(self, text: str) -> str:
+        """Remove the end that later tokens can change: white space, part of a character, or part of the stop text."""
+        begun = next((count for count in range(len(self.text), 0, -1) if text.endswith(self.text[:count])), 0)
+        return text[: len(text) - begun].rstrip("\ufffd").rstrip()
 
 
 @dataclass

@@ -15,8 +15,7 @@ from itertools import count
 from random import Random
 from typing import Any
 
-from ..._bases.loss_mask import REASONING_FIELDS
-from ..._read.conversations.messages import Message
+from ..._read.conversations.messages import REASONING_FIELDS, Message
 from ..._read.example import Example
 from ..detectors.birth_dates import FULL_DATES
 from ..detectors.identifiers import blanked, occurrences, without_escapes

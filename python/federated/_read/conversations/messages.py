@@ -23,6 +23,9 @@ SYNONYMS = {
 }
 ROLE_FIELDS = ("role", "from", "speaker", "author", "sender")
 CONTENT_FIELDS = ("content", "value", "text", "parts", "message", "utterance", "body")
+# Templates read an answer's reasoning from one of these fields.
+REASONING_FIELDS = ("reasoning_content", "reasoning", "thinking")
+INLINE_REASONING = re.compile(r"\s*<think>(.*?)</think>\s*(.*)", re.DOTALL)
 # With 0 or false, an answer is context for later ones and is not learned.
 WEIGHT_FIELDS = ("weight", "loss", "train", "training")
 WEIGHTS = {"1": True, "true": True, "0": False, "false": False, "1.0": True, "0.0": False}
@@ -143,6 +146,14 @@ def tool_call(call: Any) -> Any:
     arguments = parsed(function.get("arguments") or function.get("parameters") or {})
     own = {"id": call["id"]} if call.get("id") else {}
     return {**own, "type": "function", "function": {"name": function["name"], "arguments": arguments}}
+
+
+def split_reasoning(answer: Message) -> tuple[str, str]:
+    """Return an answer's reasoning and its text. The reasoning is a field, or a <think> block that begins the text."""
+    parts, content = [str(answer.get(name) or "").strip() for name in REASONING_FIELDS], answer.get("content") or ""
+    if inline := INLINE_REASONING.fullmatch(content):
+        parts, content = [*parts, inline[1].strip()], inline[2]
+    return "\n\n".join(dict.fromkeys(filter(None, parts))), content
 
 
 def weight_of(part: Message) -> bool | None:

@@ -7,6 +7,7 @@ from typing import Any
 
 from ..._evaluate.scoring.answer_scores import answer_measures, majority, references_of
 from ..._evaluate.scoring.measures import Figure, figures_of
+from ..._read.conversations.messages import split_reasoning
 from ..._read.conversations.prompts import prompt_of
 from ..._read.split import Examples
 from ..._use.answerer import Answerer
@@ -15,6 +16,8 @@ from ..._workload.declaration import LABEL
 
 # A model answers at most so many prompts, and generates at most so many tokens for all of them.
 MAX_EXAMPLES, MAX_TOKENS = 50, 8192
+# The marks around an answer's reasoning take at most so many tokens.
+REASONING_MARKS = 16
 
 
 class AnswerSample:
@@ -24,13 +27,15 @@ class AnswerSample:
         self.schema: str = task.schema if task else ""
         self.answerer = Answerer(net, recipe.tokenizer, task)
         # Against redacted answers, a model that writes only placeholders would be right.
-        talks = (getattr(talk, "original", talk) for talk in examples.held_out)
+        talks = [getattr(talk, "original", talk) for talk in examples.held_out]
         prompts = {at: prompt for at, talk in enumerate(talks) if (prompt := prompt_of(talk))}
         self.references, self.max_new_tokens = references_of(prompts, self.kind), 0
         self.prompts: dict[int, list[int]] = {}
         for at in random.Random(0).sample(list(self.references), min(MAX_EXAMPLES, len(self.references))):
             # An answer may be half as long again as the longest reference.
             longest = max(len(recipe.encoder.ids(text)) for text in self.references[at])
+            if recipe.given.get("reasoning"):
+                longest += len(recipe.encoder.ids(split_reasoning(talks[at][-1])[0])) + REASONING_MARKS
             limit = min(MAX_TOKENS, max(self.max_new_tokens, longest + longest // 2 + 4))
             if (len(self.prompts) + 1) * limit > MAX_TOKENS:
                 break

@@ -52,6 +52,10 @@ class Prediction:
     reasoning: str = ""
     tool_calls: Sequence[dict[str, Any]] = ()
 
+    def part(self, name: str) -> Any:
+        """Return `reasoning` or `tool_calls` as a result has it."""
+        return self.reasoning if name == "reasoning" else list(self.tool_calls)
+
 
 def refused(reason: str) -> Prediction:
     return Prediction(None, reason, note=reason)

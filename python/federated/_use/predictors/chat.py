@@ -89,13 +89,15 @@ def answer_all(
     name: str = "",
 ) -> Answers:
     """Answer each distinct question once. A partial file keeps the answers and shows progress, under `name`."""
-    result, lines_of = Answers(), dict[tuple[int, ...], list[int]]()
+    result, lines_of, encoded = Answers(), dict[tuple[int, ...], list[int]](), dict[int, list[int]]()
     for line, question in questions.items():
         try:
-            lines_of.setdefault(tuple(answerer.encode(question)), []).append(line)
+            ids = answerer.encode(question)
         except FederatedError as error:
             result.refused[line] = str(error)
-    encoded = {lines[0]: list(ids) for ids, lines in lines_of.items()}
+            continue
+        (lines := lines_of.setdefault(tuple(ids), [])).append(line)
+        encoded[lines[0]] = ids
     if partial_file:
         answers = partial_file.answer(answerer, name, encoded, max_new_tokens, stops_loops)
     else:
@@ -117,8 +119,9 @@ class ChatPredictor:
     def __init__(
         self, training: Mapping[str, Any], net: Any, tokenizer: Any, reader: PromptReader | None = None
     ) -> None:
-        task = TrainingSpec.parse(training).declaration
-        self._answerer = Answerer(net, tokenizer, task)
+        task = (spec := TrainingSpec.parse(training)).declaration
+        self._has_reasoning = spec.options.get("reasoning") is True
+        self._answerer = Answerer(net, tokenizer, task, self._has_reasoning)
         self._reader = reader or PromptReader(task)
         self.net, self.tokenizer = self._answerer.net, tokenizer
         self._kind = task.kind if task else None
@@ -152,7 +155,8 @@ class ChatPredictor:
             schema, or why it is None. If the workload records that its answers are JSON or labels, they always have a
             `probability`, or a `model_probability` if the target has that name. It is 0 if the input lacks a verbatim
             value. For a DataFrame the result is a DataFrame with the same index, whose columns never depend on the
-            rows. Otherwise it is a list of dicts.
+            rows. Otherwise it is a list of dicts. A model that reasons or calls tools adds `reasoning` or
+            `tool_calls`, which is a list of dicts with `name` and `arguments`. Neither is part of the answer.
         """
         if max_new_tokens is not None and (not isinstance(max_new_tokens, int) or max_new_tokens < 1):
             raise FederatedError(f"max_new_tokens must be an integer of at least 1, but is {max_new_tokens!r:.40}")
@@ -173,9 +177,12 @@ class ChatPredictor:
         predictions = self._checked(predictions, questions.inputs)
         # Programs assign a DataFrame's columns by position, so its answers must not decide on them.
         probability = probability or self._has_probabilities(() if is_frame else predictions.values())
-        return result_for(rows, self._columns(predictions.values(), probability, positions))
+        columns = self._columns(predictions.values(), probability, positions, rows.columns if is_frame else ())
+        return result_for(rows, columns)
 
-    def _columns(self, predictions: Collection[Prediction], probability: bool, positions: bool) -> dict[str, list[Any]]:
+    def _columns(
+        self, predictions: Collection[Prediction], probability: bool, positions: bool, inputs: Collection[str] = ()
+    ) -> dict[str, list[Any]]:
         columns = {self.target: [one.value for one in predictions], "note": [one.note for one in predictions]}
         if probability:
             title = "model_probability" if self.target == "probability" else "probability"
@@ -183,7 +190,17 @@ class ChatPredictor:
         if positions:
             title = "model_positions" if self.target == "positions" else "positions"
             columns[title] = [one.positions for one in predictions]
+        for name in self._further_parts(predictions, inputs):
+            columns[f"model_{name}" if self.target == name else name] = [one.part(name) for one in predictions]
         return columns
+
+    def _further_parts(self, predictions: Collection[Prediction], inputs: Collection[str]) -> list[str]:
+        """Name the parts besides the text that need a column. The workload and the input's columns foretell them."""
+        is_expected = {
+            "reasoning": self._has_reasoning,
+            "tool_calls": "tools" in inputs and not self._reader.task,
+        }
+        return [name for name, is_sure in is_expected.items() if is_sure or any(one.part(name) for one in predictions)]
 
     def _questions(self, rows: Any, answers: Mapping[str, str]) -> Questions:
         if isinstance(rows, Mapping) or (isinstance(rows, str) and not exists(rows)):

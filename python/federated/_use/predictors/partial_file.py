@@ -69,7 +69,15 @@ class PartialFile:
     def append(self, key: str, answer: Completion) -> None:
         if self.file is None:
             return
-        entry = [key, answer, answer.probability, answer.cut_after, answer.has_looped]
+        entry = [
+            key,
+            answer,
+            answer.probability,
+            answer.cut_after,
+            answer.has_looped,
+            answer.reasoning,
+            answer.tool_calls,
+        ]
         try:
             # The line break comes first, because a killed command may have left half a line.
             self.file.write(f"\n{json.dumps(entry)}".encode())
@@ -120,9 +128,10 @@ def parse_answers(content: bytes) -> dict[str, Completion]:
     for line in content.splitlines():
         # A line that was cut off lacks its closing bracket.
         with suppress(ValueError, TypeError):
-            key, text, probability, cut_after, has_looped = json.loads(line)
+            key, text, probability, cut_after, has_looped, reasoning, tool_calls = json.loads(line)
             answer = answers[key] = Completion(text)
             answer.probability, answer.cut_after, answer.has_looped = probability, cut_after, has_looped
+            answer.reasoning, answer.tool_calls = reasoning, tool_calls
     return answers
 
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from ..._bases.control_tokens import unescaped
 from ..._read import Question, Row, Sheet
 from ..._read.column_names import hints_of
 from ..._read.conversations.id_columns import candidates, columns_of
@@ -141,7 +142,7 @@ class DeclaredExampleMaker(ExampleMaker):
             )
         sheet.warn(loop_warning(self.recipe, self.task, rows))
         indented = next((one.messages for one in rows.values() if one[-1]["content"].startswith(("  ", "\t"))), None)
-        if indented and indented[-1]["content"].rstrip() not in self.recipe.encoder.completion(indented):
+        if indented and indented[-1]["content"].rstrip() not in unescaped(self.recipe.encoder.completion(indented)):
             sheet.warn("the base's chat template removes the indentation of an answer's first line.")
 
     def length_advice(self) -> str:

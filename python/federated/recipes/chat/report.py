@@ -19,6 +19,7 @@ from ..._read.conversations.messages import (
     has_messages,
     has_system,
     learned,
+    split_reasoning,
 )
 from ..._read.parsing.lists import parsed
 from ..._read.sheet import WARNING
@@ -64,12 +65,8 @@ def remarks_on(messages: list[Message], encoder: Encoder) -> Iterator[str]:
         yield (
             "Conversations whose system message is prepended to the question, because the base model has no system role"
         )
-    for index in answers:
-        reasoning = encoder.split_reasoning(messages[index])[0]
-        if reasoning and not encoder.keeps_reasoning:
-            yield 'Conversations whose reasoning is ignored, because the workload\'s "reasoning" option is off'
-        elif reasoning and reasoning not in encoder.completion(messages[: index + 1]):
-            yield "Conversations whose reasoning is ignored, because the base model's chat template drops it"
+    if not encoder.keeps_reasoning and any(split_reasoning(messages[index])[0] for index in answers):
+        yield 'Conversations whose reasoning is ignored, because the workload\'s "reasoning" option is off'
 
 
 def message_fields(sheet: Sheet, talks: list[list[Message]], encoder: Encoder) -> dict[str, bool]:
