@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import math
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import chain, compress
@@ -14,7 +16,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from .cells import Array, Cells, Factors, Row
+from .cells import Array, Cells, Factors, Pairs, Row, Struct
 
 DATE_AND_TIME = r"^([0-9A-Za-z./-]{6,11})(?:T|,? )\d\d?:\d\d.*"
 ROWS_AT_ONCE = 10_000
@@ -43,13 +45,13 @@ class ArrowTable:
         if name not in self.known:
             is_present = self.columns.schema.get_field_index(name) >= 0
             column = self.columns[name] if is_present else pa.chunked_array([pa.nulls(len(self.lines))])
-            self.known[name] = Cells(column.to_pylist()) if pa.types.is_nested(column.type) else ArrowCells(column)
+            self.known[name] = Cells(values_of(column)) if pa.types.is_nested(column.type) else ArrowCells(column)
         return self.known[name]
 
     def rows(self, count: int | None = None) -> Iterator[Row]:
         """Yield the first rows, or all of them, as Python objects."""
         batches = self.columns.slice(0, count).to_batches(ROWS_AT_ONCE)
-        for index, values in enumerate(chain.from_iterable(batch.to_pylist() for batch in batches)):
+        for index, values in enumerate(chain.from_iterable(map(records_of, batches))):
             values.update((name, cells[index]) for name, cells in self.objects.items())
             values.update((name, labels.get(values[name], values[name])) for name, labels in self.labels.items())
             yield Row(int(self.lines[index]), values)
@@ -63,6 +65,61 @@ class ArrowTable:
     def filtered(self, is_kept: Array) -> ArrowTable:
         objects = {name: list(compress(cells, is_kept)) for name, cells in self.objects.items()}
         return ArrowTable(self.columns.filter(is_kept), self.lines[is_kept], objects, self.labels)
+
+
+def records_of(batch: pa.RecordBatch) -> Iterator[dict[str, Any]]:
+    names = batch.column_names
+    return (dict(zip(names, cells, strict=True)) for cells in zip(*map(values_of, batch.columns), strict=True))
+
+
+def has_json(kind: pa.DataType) -> bool:
+    """Return whether a type is Parquet's JSON, or contains it at any depth."""
+    return "extension<arrow.json>" in str(kind)
+
+
+def has_objects(kind: pa.DataType) -> bool:
+    return has_json(kind) or bool(re.search("map<|struct<", str(kind)))
+
+
+def values_of(column: pa.Array | pa.ChunkedArray, is_exact: bool = False) -> list[Any]:
+    """Return a column's cells as JSON Lines would have them.
+
+    A struct has the fields of all rows, so its null fields count as absent. With `is_exact`, structs and maps stay as
+    they are stored, in marked classes, because a declared task's schema decides which of their nulls are real.
+    """
+    cells: list[Any] = column.to_pylist()
+    if not has_objects(column.type):
+        return cells
+    convert = converter(column.type, is_exact)
+    return [convert(cell) for cell in cells]
+
+
+def converter(kind: pa.DataType, is_exact: bool) -> Callable[[Any], Any]:
+    """Return the function that converts one value. Inspecting the type for each value would be several times slower."""
+    if not has_objects(kind):
+        return lambda value: value
+    if isinstance(kind, pa.JsonType):
+        return json_value
+    if isinstance(kind, pa.BaseExtensionType):
+        return converter(kind.storage_type, is_exact)
+    if pa.types.is_struct(kind):
+        fields = {one.name: converter(one.type, is_exact) for one in kind}
+        if is_exact:
+            return lambda value: value and Struct({key: fields[key](item) for key, item in value.items()})
+        return lambda value: value and {key: fields[key](item) for key, item in value.items() if item is not None}
+    convert = converter(kind.item_type if pa.types.is_map(kind) else kind.value_type, is_exact)
+    if not pa.types.is_map(kind):
+        return lambda items: items and [convert(item) for item in items]
+    if is_exact:
+        return lambda pairs: None if pairs is None else Pairs((key, convert(item)) for key, item in pairs)
+    return lambda pairs: None if pairs is None else {str(key): convert(item) for key, item in pairs}
+
+
+def json_value(text: str | None) -> Any:
+    """Parse a value of the type JSON. No writer has to validate it, so an invalid one stays a text."""
+    with suppress(ValueError, RecursionError):
+        return text and json.loads(text)
+    return text
 
 
 def table_of_texts(rows: Sequence[Row], names: Sequence[str]) -> ArrowTable:

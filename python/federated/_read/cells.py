@@ -37,6 +37,14 @@ class Factors:
         return int(np.argmax(self.codes == index))
 
 
+class Pairs(list[Any]):
+    """Holds the keys and values of a Parquet map, which pyarrow returns as a list."""
+
+
+class Struct(dict[str, Any]):
+    """Holds a Parquet struct. It has the keys of all rows, so a null may stand for an absent key."""
+
+
 class Cells:
     """A column of Python objects. `ArrowCells` does the same for large tables, without an object for each cell."""
 

@@ -14,6 +14,8 @@ from uuid import UUID
 
 import numpy as np
 
+from .cells import Pairs as Pairs
+from .cells import Struct as Struct
 from .parsing.python_notation import python_value
 from .sheet import Percent, text_of_cell
 from .white_space import as_written
@@ -25,14 +27,8 @@ WIDENED_LENGTH = 13
 FLOAT32_MAX_EXACT = 2**24
 # The most characters of a cell or a message that a chat model is given. That is about 250,000 tokens.
 MAX_CELL_LENGTH = 1_000_000
-
-
-class Pairs(list[Any]):
-    """Holds the keys and values of a Parquet map, which pyarrow returns as a list."""
-
-
-class Struct(dict[str, Any]):
-    """Holds a Parquet struct. It has the keys of all rows, so a null may stand for an absent key."""
+# Under this prefix, a row has the form of a cell that a declared task's split hashes, if the task reads another.
+KEY_PREFIX = "\0key "
 
 
 class UuidBytes(bytes):

@@ -14,7 +14,7 @@ from .._read.parsing.lists import parsed
 from .._read.reader import read
 from .._read.sheet import FILE_ANSWERS, Question, Row, Sheet
 from .._read.summary import lines_of
-from .._read.values import MAX_CELL_LENGTH, NULLS, cell_text, decoded
+from .._read.values import KEY_PREFIX, MAX_CELL_LENGTH, NULLS, cell_text, decoded
 from .._read.white_space import as_written, untrimmed
 from .._util.text import short_list
 from ..errors import FederatedError
@@ -24,8 +24,6 @@ from .schema import parsed_schema
 
 # These keys of --answer have another meaning.
 RESERVED = (*FILE_ANSWERS, "conversation", "person", "author", "role")
-# Under this prefix, a row has the fields of an object that the split's key parses differently. See key_text().
-KEY_PREFIX = "\0key "
 
 
 def read_declared(path: Path, names: Iterable[str], answers: Mapping[str, str]) -> Sheet:

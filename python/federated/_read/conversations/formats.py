@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime, time
 from statistics import fmean
 from typing import Any
 
@@ -13,6 +15,7 @@ from ..example import Example
 from ..parsing.dates import first_part
 from ..parsing.lists import parsed
 from ..sheet import ONLY_NOTES, plain_name
+from ..values import normalised
 from . import missing_ids
 from .cleaning import OVERSIZED, Cleaner, is_event
 from .decisions import decide, decide_whether, standing_decision
@@ -171,7 +174,7 @@ def reader(sheet: Sheet) -> Reader:
         messages = [part for part in messages if part["role"] != "system" or not is_empty(part["content"])]
         if messages and not is_empty(listed := parsed(row.get(tools))):
             messages[0] = {**messages[0], "tools": tool_list(listed)}
-        return messages
+        return [with_plain_tools(part) for part in messages]
 
     return whole
 
@@ -312,6 +315,24 @@ def tool_list(listed: Any) -> list[Any]:
     return [
         {"type": "function", "function": tool} if isinstance(tool, dict) and "name" in tool else tool for tool in tools
     ]
+
+
+def with_plain_tools(part: Message) -> Message:
+    """Spell the values in a message's tools and calls in one way, whichever types its file has given them."""
+    with suppress(RecursionError):
+        return {**part, **{name: plain_json(part[name]) for name in ("tools", "tool_calls") if name in part}}
+    return part
+
+
+def plain_json(value: Any) -> Any:
+    """Undo Arrow's inference of types. It makes 3.0 of 3 if another row has a fraction, and a timestamp of a date."""
+    if isinstance(value, dict):
+        return {key: plain_json(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [plain_json(item) for item in value]
+    if isinstance(value, datetime) and value.tzinfo is None and value.time() == time():
+        return value.date().isoformat()
+    return value if isinstance(value, str) else normalised(value)
 
 
 def has_whole_rows(sheet: Sheet) -> bool:

@@ -19,9 +19,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ...errors import FederatedError
-from ..arrow import ArrowTable
+from ..arrow import ArrowTable, has_json, has_objects, values_of
 from ..sheet import Sheet, text_of_cell
-from ..values import Pairs, Struct, UuidBytes, WallClock
+from ..values import KEY_PREFIX, UuidBytes, WallClock
 from ..white_space import INDENTATION, trimmed
 from .archives import PARQUET, SAS, SAS_TRANSPORT, SPSS, STATA
 from .header import add_columns
@@ -71,8 +71,14 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
     for name, raw, column, bad in zip(sheet.columns, table.columns, columns, impossible, strict=True):
         if bad is not None:
             stored.objects[name] = np.where(bad.to_numpy(), IMPOSSIBLE, np.array(column.to_pylist(), object)).tolist()
-        elif keeps_space and (getattr(raw.type, "tz", None) or re.search("map<|struct<", str(raw.type))):
-            stored.objects[name] = exact_cells(raw, column)
+        elif has_json(raw.type) or (keeps_space and has_objects(raw.type)):
+            stored.objects[name] = values_of(raw, is_exact=keeps_space)
+            if keeps_space and has_json(raw.type):
+                # A declared task's split hashes a cell as its file spells it.
+                stored.objects[KEY_PREFIX + name] = raw.to_pylist()
+            continue
+        elif keeps_space and getattr(raw.type, "tz", None):
+            stored.objects[name] = wall_clocks(raw, column)
         elif keeps_space and getattr(raw.type, "extension_name", None) == "arrow.uuid":
             stored.objects[name] = [cell and UuidBytes(cell) for cell in column.to_pylist()]
         if pa.types.is_dictionary(raw.type) and raw.num_chunks:
@@ -86,28 +92,14 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
     return sheet
 
 
-def exact_cells(raw: pa.ChunkedArray, column: pa.ChunkedArray) -> list[Any]:
-    """Return the cells of a normalized column in subclasses that remember a time zone, a map or a struct."""
-    if not pa.types.is_timestamp(raw.type):
-        return [with_maps(cell, column.type) for cell in column.to_pylist()]
+def wall_clocks(raw: pa.ChunkedArray, column: pa.ChunkedArray) -> list[Any]:
+    """Return the timestamps of a normalized column in a subclass that remembers their time zone."""
     cells = [local and WallClock.combine(local.date(), local.time()) for local in column.to_pylist()]
     moments = raw.cast(pa.timestamp("us", raw.type.tz), safe=False).cast(pa.timestamp("us")).to_pylist()
     for cell, utc in zip(cells, moments, strict=True):
         if cell:
             cell.aware = datetime.combine(cell.date(), cell.time(), timezone(cell - utc))
     return cells
-
-
-def with_maps(value: Any, kind: pa.DataType) -> Any:
-    if isinstance(kind, pa.BaseExtensionType):
-        kind = kind.storage_type
-    if isinstance(value, dict) and pa.types.is_struct(kind):
-        return Struct({field.name: with_maps(value[field.name], field.type) for field in kind})
-    if not isinstance(value, list):
-        return value
-    if pa.types.is_map(kind):
-        return Pairs((key, with_maps(item, kind.item_type)) for key, item in value)
-    return [with_maps(item, kind.value_type) for item in value]
 
 
 def impossible_dates(column: pa.ChunkedArray) -> pa.ChunkedArray | None:

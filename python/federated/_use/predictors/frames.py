@@ -29,8 +29,8 @@ def records_of(frame: Any) -> list[dict[Any, Any]]:
     records: list[dict[Any, Any]] = frame.astype(object).where(frame.notna(), None).to_dict("records")
     for name, column in frame.items():
         kind = getattr(column.dtype, "pyarrow_dtype", None)
-        if "map<" in str(kind):
-            for record, cell in zip(records, cells_with_maps(column, kind), strict=True):
+        if "map<" in str(kind) or "arrow.json" in str(kind):
+            for record, cell in zip(records, arrow_cells(column), strict=True):
                 record[name] = cell
         elif getattr(kind, "extension_name", None) == "arrow.uuid":
             for record in records:
@@ -41,12 +41,12 @@ def records_of(frame: Any) -> list[dict[Any, Any]]:
     return records
 
 
-def cells_with_maps(column: Any, kind: Any) -> list[Any]:
+def arrow_cells(column: Any) -> list[Any]:
     import pyarrow
 
-    from ..._read.formats.typed_files import with_maps
+    from ..._read.arrow import values_of
 
-    return [with_maps(cell, kind) for cell in pyarrow.array(column).to_pylist()]
+    return values_of(pyarrow.array(column), is_exact=True)
 
 
 def is_map(value: Any) -> bool:

@@ -19,11 +19,11 @@ from ..._read.example import Example
 from ..._read.person_columns import drafted_group_note, person_column
 from ..._read.sheet import WARNING
 from ..._read.summary import by_cause
-from ..._read.values import cell_text
+from ..._read.values import KEY_PREFIX, cell_text
 from ..._util.text import shell_words, short_list
 from ..._workload.answer_kinds import drafted_kind, kind_description
 from ..._workload.declaration import JSON, LABEL, Declaration, input_names
-from ..._workload.declared import KEY_PREFIX, key_text, read_declared, unnest
+from ..._workload.declared import key_text, read_declared, unnest
 from ..._workload.schema import schema_caveats, stored_text
 from ..._workload.schema.rows import VIOLATION
 from ...errors import FederatedError
