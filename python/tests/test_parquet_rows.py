@@ -195,3 +195,22 @@ def test_a_schema_keeps_the_nulls_that_it_requires(base, tmp_path, depth):
     found = taught(recipe, file)
     assert found == taught(recipe, write_lines(tmp_path / "rows.jsonl", rows))
     assert '{"order": {"n": 0, "note": null}}' in recipe.tokenizer.decode(found[0][1][0][0])
+
+
+@pytest.mark.parametrize("suffix", ["jsonl", "parquet"])
+def test_a_text_part_is_read_or_reported(base, tmp_path, suffix):
+    def row(number, key):
+        parts = [{"type": "text", "text": "Is it "}, {"type": "text", key: f"parcel {number}?"}]
+        return {"messages": [{"role": "user", "content": parts}, {"role": "assistant", "content": [{"text": "Yes."}]}]}
+
+    rows = [row(number, key) for number, key in enumerate(["words", *["text", "content", "value"] * 4])]
+    file = tmp_path / f"rows.{suffix}"
+    if suffix == "jsonl":
+        write_lines(file, rows)
+    else:
+        parquet.write_table(pa.Table.from_pylist(rows), file)
+    _, data = dataset.load(recipe_on(base), file, {})
+    assert {one[0]["content"] for one in (*data.trained, *data.held_out)} == {
+        f"Is it parcel {n}?" for n in range(1, 13)
+    }
+    assert list(data.left_out) == [1] and "unreadable text" in data.left_out[1]

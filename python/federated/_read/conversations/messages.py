@@ -26,6 +26,8 @@ CONTENT_FIELDS = ("content", "value", "text", "parts", "message", "utterance", "
 # Templates read an answer's reasoning from one of these fields.
 REASONING_FIELDS = ("reasoning_content", "reasoning", "thinking")
 INLINE_REASONING = re.compile(r"\s*<think>(.*?)</think>\s*(.*)", re.DOTALL)
+# The fields that can have the text of one part of a message.
+TEXT_FIELDS = ("text", "content", "value")
 # With 0 or false, an answer is context for later ones and is not learned.
 WEIGHT_FIELDS = ("weight", "loss", "train", "training")
 WEIGHTS = {"1": True, "true": True, "0": False, "false": False, "1.0": True, "0.0": False}
@@ -124,17 +126,22 @@ def content_of(content: Any) -> Any:
         return text_of(content)
     if any(part_type(part) != "text" for part in parts):
         return parts
-    return "".join(text_of(part.get("text", part.get("content"))) for part in parts)
+    return "".join(text_of(part.get(first_field(part, TEXT_FIELDS) or "")) for part in parts)
 
 
 def part_type(part: Any) -> str | None:
-    """Of a part of a message's content, as OpenAI, Anthropic and Google write it. None for other JSON."""
+    """Return the type of a part of a message, as OpenAI, Anthropic and Google write it, or None for other JSON."""
     if not isinstance(part, dict):
         return None
     fields = [name for name, value in part.items() if value is not None]
     kind = str(part.get("type") or next(iter(fields), ""))
     if kind in ("text", "input_text", "output_text"):
-        return "text" if "type" in fields or len(fields) == 1 else None
+        if "type" not in fields and len(fields) > 1:
+            return None
+        # A part whose text has an unknown key, or is an object, must not pass for an empty one.
+        text = part.get(first_field(part, TEXT_FIELDS) or "")
+        is_readable = fields == ["type"] if text is None else not isinstance(text, (dict, list))
+        return "text" if is_readable else "unreadable text"
     return kind if OTHER_PARTS.fullmatch(kind) else None
 
 
