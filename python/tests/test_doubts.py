@@ -208,11 +208,9 @@ def test_predict_judges_each_row_alone(model):
     predict, rows = federated.load(model).predict, [*patients(40, POUNDS), *patients(50, 10), *patients(5)]
     found = predict(rows)
     assert list(found) == [pytest.approx(predict([row])[0]) for row in rows]
-    assert all("but the workload expects about 78 kg" in row["note"] for row in found[:40])
-    assert all("outside the range" in row["note"] for row in found[40:90]) and not any(
-        row["note"] for row in found[90:]
-    )
-    assert not predict(rows[:1], answers={"values:weight": "right"})[0]["note"]
+    assert all("outside the range" in row["note"] for row in found[40:90])
+    # Pounds are far from the mean, but within the declared range.
+    assert not any(row["note"] for row in found[:40] + found[90:])
 
 
 def test_an_export_is_asked_whatever_its_name(model, capsys):

@@ -96,5 +96,5 @@ def failure_notes(models: Iterable[Mapping[int, Prediction]]) -> list[str]:
 def caveat_notes(predictor: Predictor, predictions: Mapping[int, Prediction]) -> list[str]:
     if not (count := sum(one.value is not None and bool(one.note) for one in predictions.values())):
         return []
-    cells = "missing, clamped or unusual cells" if predictor._schema.clamps else "unusual cells"
+    cells = "missing or clamped cells" if predictor._schema.clamps else "unusual cells"
     return [f'{count:,} of {len(predictions):,} rows have {cells}; see the column "note".']

@@ -20,7 +20,7 @@ from ..._read.sheet import MAP, PERCENT, VALUES
 from ..._util.tables import Table
 from ...errors import FederatedError, ModelError
 from ...recipes import schema_of
-from ...recipes.table.cells import ABSENT, remark_on, usual_range
+from ...recipes.table.cells import ABSENT
 from ...recipes.table.encoded import Cell
 from ...recipes.table.formula import Formula
 from ...recipes.table.schema import Schema
@@ -147,15 +147,13 @@ class Predictor(BasePredictor):
         cells, formula = self._schema.read(sheet, with_target=False), self._formula
         outputs = formula(np.stack([column.numbers() for column in cells.by_column.values()], 1)).tolist()
         result = {row.line: Prediction(None, reason, note=reason) for row, reason in sheet.rejected}
-        columns = self._schema.input_columns
-        ranges = [usual_range(sheet, column) for column in columns]
         for line, output, *inputs in zip(sheet.lines.tolist(), outputs, *cells.by_column.values(), strict=True):
             if problem := self._schema.prediction_problem(inputs):
                 result[line] = Prediction(None, problem, note=problem)
             else:
                 result[line] = self._decide(output, threshold, cells.decimal)
                 caveats = [text for text, column, value in formula.caveats if value in (None, inputs[column].number)]
-                remarks = filter(None, map(remark_on, inputs, columns, ranges, strict=True))
+                remarks = [cell.remark for cell in inputs if cell.remark]
                 result[line].note = "; ".join([*remarks, *caveats])
         return dict(sorted(result.items()))
 

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 
@@ -35,8 +35,6 @@ INSPECTED_ROWS = 10_000
 UNIT_DISTANCE, UNIT_FACTOR = 2, 1.5
 # If a few huge values make a column's mean, all values of a sound site can lie several times below it.
 HEAVY_TAIL_FACTOR = 10
-# A single value is unusual at this many standard deviations, but only if one is less than this share of the mean.
-SINGLE_DISTANCE, NARROW_SPREAD = 3, 0.5
 # A column of codes may well have more rare values than common ones, which alone are classes.
 NEARLY_ALL = 0.9
 # The answer of a site that does not record a column at all.
@@ -386,38 +384,6 @@ def differs_by_factor(scaled: float, column: Column, factor: float = UNIT_FACTOR
     """Return whether a unit could explain a value's distance from the mean. None explains a year or a latitude."""
     smaller, larger = sorted(abs(column.unscaled(value)) for value in (scaled, column.mean))
     return bool(larger > factor * smaller)
-
-
-class UsualRange(NamedTuple):
-    """Holds the bounds beyond which a single value looks like a multiple of the expected ones."""
-
-    low: float
-    high: float
-    complaint: str
-
-
-def usual_range(sheet: Sheet, column: Column) -> UsualRange | None:
-    """Return the range by which a prediction judges each row alone, or None if one value says nothing of its unit."""
-    if sheet.are_values_confirmed(column.name) or not column.has_moments or column.is_logarithmic:
-        return None
-    mean, sd = column.unscaled(column.mean), column.deviation
-    if sd >= NARROW_SPREAD * mean:
-        return None
-    low, high = (
-        min(mean - SINGLE_DISTANCE * sd, mean / UNIT_FACTOR),
-        max(mean + SINGLE_DISTANCE * sd, mean * UNIT_FACTOR),
-    )
-    # The margin keeps rounding errors from deciding about a value on a bound.
-    margin = 1e-6 * sd
-    complaint = f"but the workload expects about {column.shown(mean)} {column.unit}".rstrip()
-    return UsualRange(low - margin, high + margin, complaint)
-
-
-def remark_on(cell: Cell, column: Column, usual: UsualRange | None) -> str:
-    """Return a prediction's note on one cell, which is empty for an ordinary one."""
-    if cell.remark or usual is None or usual.low <= column.unscaled(cell.number) <= usual.high:
-        return cell.remark
-    return f"{column.name} is {column.shown(column.rounded(cell.number))}, {usual.complaint}"
 
 
 def is_crowded(scaled: Array, column: Column) -> bool:

@@ -19,7 +19,6 @@ from ...._read.parsing.classes import SYNONYMS, TRUTH
 from ...._read.parsing.dates import day_number
 from ...._read.parsing.mapping import site_mapping
 from ...._read.sheet import PERCENT, text_of_cell, yes_or_no
-from ....recipes.table.cells import usual_range
 from ....recipes.table.columns import Column
 from ....recipes.table.schema import Schema
 from .syntax import case, checked, literal, number, truncated
@@ -176,10 +175,6 @@ class NumberInput(SqlInput):
         self.is_missing = f"{self.name} IS NULL"
         self.decimal = self.answers.get("decimal", ".")
         factor = 100 if yes_or_no(self.answers, PERCENT + self.column.name) else 1
-        self.unusual: list[Remark] = []
-        if usual := usual_range(self.sheet, self.column):
-            condition = f"{self.name} NOT BETWEEN {number(usual.low / factor)} AND {number(usual.high / factor)}"
-            self.unusual.append((condition, self.message(usual.complaint)))
         self.low, self.high = self.column.low / factor, self.column.high / factor
         self.sheet.found[PERCENT + self.column.name] = self.sheet.found[self.column.name]
         self.accepted = [bound / factor for bound in self.schema.accepted_range(self.column)]
@@ -233,7 +228,7 @@ class NumberInput(SqlInput):
 
     def remarks(self) -> list[Remark]:
         limit = (f"{self.text} ~ '^ *[<>]'", self.message("which is read as the limit itself"))
-        return [*self.gaps(), self.outside(self.low, self.high), limit, *self.unusual]
+        return [*self.gaps(), self.outside(self.low, self.high), limit]
 
     def clamped(self) -> str:
         """Return a finite number, also in a row that is refused."""
