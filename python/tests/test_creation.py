@@ -7,7 +7,7 @@ import subprocess
 import old_revisions
 import pytest
 
-from federated import FederatedError
+from federated import FederatedError, load
 from federated import _commands as commands
 from federated._util import program
 from federated._version import REQUIRES_FED
@@ -94,3 +94,11 @@ def test_a_closed_workload_answers_and_exports_but_does_not_train(server, tmp_pa
     assert commands.run(["model", "export", "closed", str(tmp_path / "model.sql"), "--as", "sql", *where]) == 0
     capfd.readouterr()
     assert commands.run(["ask", str(tmp_path / "model"), *ask]) == 0 and capfd.readouterr().out == answers
+
+
+def test_the_file_of_the_first_version_can_be_asked(server, tmp_path):
+    version = server.create("first file", "table", **TABLE)
+    file = version.save(tmp_path / "first.safetensors")
+    (rows := tmp_path / "rows.csv").write_text("x\n0.25\n")
+    assert commands.run(["ask", str(file), "--file", str(rows)]) == 0
+    assert load(file).predict(rows) == load(version.save(tmp_path / "folder")).predict(rows)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from .._bases.contents import weights_of
 from .._bases.memory import free_memory
 from .._bases.vocabulary import require_tokenizer
-from .._use.origins import origin_of
+from .._use.origins import PREFIX, origin_of
 from .._util.text import one_line, say, shell_words
 from .._util.values import plain
 from .._workload.training import TrainingSpec, descriptor_named
@@ -129,7 +130,7 @@ def define_workload(
 
 
 def publish_workload(
-    coordinator: Coordinator, workload: NewWorkload, publish: Callable[[str, Any], Version]
+    coordinator: Coordinator, workload: NewWorkload, publish: Callable[[str, Any, Mapping[str, str]], Version]
 ) -> Version:
     """Build the first model, upload it with `publish`, and store the definition with the facts about that version."""
     from ..recipes import creation
@@ -138,7 +139,9 @@ def publish_workload(
     training = creation.with_weight_size(workload.recipe.training, net)
     if examples:
         examples.train(net)
-    version = publish(workload.name, net)
+    # The coordinator exports an upload unchanged, so this file must name its recipe itself, for fed ask and load().
+    definition = {key: value for key, value in training.items() if key not in creation.ADVISORY_KEYS}
+    version = publish(workload.name, net, {PREFIX + "training": json.dumps(plain(definition))})
     if "base" in training:
         # An upload of the base may follow.
         del net

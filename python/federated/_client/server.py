@@ -14,7 +14,7 @@ from typing import Any, SupportsIndex
 from safetensors import safe_open
 
 from .._island.models import Model, adapt
-from .._use.origins import origin_of
+from .._use.origins import add_metadata, origin_of
 from .._util.tables import Table
 from .._util.text import say
 from .._util.values import checked_config, plain, whole
@@ -156,6 +156,9 @@ class Server:
             workload: The name of the workload.
             model: A PyTorch module, PEFT model, Hugging Face Trainer or dict of numpy arrays.
         """
+        return self._publish(workload, model, {})
+
+    def _publish(self, workload: str, model: Any, metadata: Mapping[str, str]) -> Version:
         if not isinstance(workload, str):
             raise FederatedError(f"the workload argument must be a name (a string), but got {workload!r:.80}")
         adapted = adapt(model)
@@ -163,6 +166,8 @@ class Server:
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder, "model.safetensors")
             trained = adapted.save(path)
+            if metadata:
+                add_metadata(path, metadata)
             options = [] if trained is None else ["--trainable", expression(trained, path)]
             self._fed("model", "import", workload, str(path), "--create", *options)
         return self.version(workload)
@@ -226,7 +231,7 @@ class Server:
         if upload_base and draft.base is None:
             raise FederatedError(NO_BASE)
         new = define_workload(self._way, workload, draft, partial(public.read_unattended, answers=answers or {}))
-        version = publish_workload(self._way, new, self.publish)
+        version = publish_workload(self._way, new, self._publish)
         if upload_base:
             self.upload_base(workload)
         elif upload_base is None and draft.base is not None:

@@ -372,7 +372,7 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
     # Nothing leaves this machine, so the public examples need no confirmation.
     new = define_workload(server._way, args.name, draft, partial(public_examples.described, args))
     args.public = new.public_examples
-    return publish_workload(server._way, new, server.publish)
+    return publish_workload(server._way, new, server._publish)
 
 
 def redacts(args: argparse.Namespace, config: dict[str, Any]) -> bool:

@@ -162,7 +162,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     if (accepted := accepted_workload(server, args, recipe_args, config)) is None:
         print_wrapped("No workload was created.")
         return None
-    version = publish_workload(server._way, accepted, server.publish)
+    version = publish_workload(server._way, accepted, server._publish)
     number = server._workload(args.name)
     if args.epsilon and not accepted.recipe.training["options"].get("group"):
         print_wrapped(

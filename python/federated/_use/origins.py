@@ -33,15 +33,18 @@ def files_of(path: Path) -> Iterator[Path]:
     return path.glob("*.safetensors") if path.is_dir() else iter([path])
 
 
+def metadata_of(file: Path) -> dict[str, str]:
+    try:
+        with safe_open(file, "np") as weights:
+            return weights.metadata() or {}
+    except SafetensorError as error:
+        raise FederatedError(f'"{file}" is not a safetensors file: {error}') from None
+
+
 def origin_of(path: Path, facts: Sequence[str] = FACTS) -> dict[str, str]:
     """Return the workload, version and digest that a file or folder records, or {} if it records none."""
     for file in files_of(path):
-        try:
-            with safe_open(file, "np") as weights:
-                metadata = weights.metadata() or {}
-        except SafetensorError as error:
-            raise FederatedError(f'"{file}" is not a safetensors file: {error}') from None
-        if PREFIX + "digest" in metadata:
+        if PREFIX + "digest" in (metadata := metadata_of(file)):
             return {name: metadata.get(PREFIX + name, "") for name in facts}
     return {}
 

@@ -13,7 +13,7 @@ from typing import Any
 from safetensors import SafetensorError, safe_open
 
 from ..._bases.contents import json_object
-from ..._use.origins import PREFIX, origin_of
+from ..._use.origins import PREFIX, metadata_of, origin_of
 from ..._use.predictors import loading
 from ..._use.predictors.chat import ChatPredictor
 from ..._use.predictors.prompts import PromptReader
@@ -131,11 +131,11 @@ def saved_model(path: Path) -> Path | None:
 
 
 def training_in(file: Path) -> dict[str, Any]:
-    """Return the training settings that the coordinator has written into a downloaded file."""
-    if origin_of(file):
-        with safe_open(file, "np") as weights, contextlib.suppress(KeyError, TypeError, ValueError):
-            if descriptor_of(training := dict(json.loads(weights.metadata()[PREFIX + "training"]))).trainer:
-                return training
+    """Return the training settings that a downloaded file has from the coordinator, or from the workload's creator."""
+    metadata = metadata_of(file)
+    with contextlib.suppress(KeyError, TypeError, ValueError):
+        if descriptor_of(training := dict(json.loads(metadata[PREFIX + "training"]))).trainer:
+            return training
     raise FederatedError(
         f'"{file}" has weights, but does not name a built-in recipe; export the model with'
         " fed model export WORKLOAD DIR --as merged"
