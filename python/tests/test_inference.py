@@ -179,7 +179,7 @@ def test_a_terminal_is_offered_the_schema(creator, base, tmp_path, monkeypatch):
     monkeypatch.setattr(drafting, "edit", lambda path: path.write_text(path.read_text().replace('"double"', '"twin"')))
     assert schema_after("y\n")["properties"]["bed"]["enum"] == ["double", "single"]
     assert schema_after("e\ny\n")["properties"]["bed"]["enum"] == ["twin", "single"]
-    assert schema_after("w\ny\n") is None and schema_after("w\nu\ny\n")
+    assert schema_after("w\n") is None
 
 
 @pytest.mark.parametrize(
@@ -189,13 +189,13 @@ def test_a_terminal_is_offered_the_schema(creator, base, tmp_path, monkeypatch):
         ([json.dumps({"room": 1, key: 1}) for key in "abcde"], "often lacks a key of the answer (5 of 20 times)"),
     ],
 )
-def test_yes_takes_no_schema_that_does_not_fit_its_sample(creator, base, tmp_path, answers, warning):
+def test_yes_also_takes_a_schema_that_has_a_warning(creator, base, tmp_path, answers, warning):
     rows = pd.read_csv(file := sample(tmp_path, "request", "booking", rows=20))
     rows.loc[: len(answers) - 1, "booking"] = answers
     rows.to_csv(file, index=False)
     words = creator.words("unfit", "--like", file, "--target=booking", "--base", base)
     assert warning in " ".join(in_this_process(*words, width=200, height=50, typed="y\n"))
-    assert "schema" not in creator.training("unfit")["options"]
+    assert "schema" in creator.training("unfit")["options"]
 
 
 def test_a_regression_whose_event_is_unknown_needs_an_answer(creator, tmp_path):

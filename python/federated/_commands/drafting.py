@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 VISIBLE = (
     "Invited sites will see this description, including its ranges, means and class names, but not the sample file."
 )
+SCHEMA_QUESTION = "Create the workload? [y]es, [e]dit the schema, [w]ithout the schema, [n]o: "
 NO_YES = "--yes cannot be used with --draft, which creates no workload"
 
 
@@ -243,34 +244,31 @@ def with_task(args: argparse.Namespace, options: Mapping[str, Any]) -> Drafted |
 
 
 def with_reviewed_schema(args: argparse.Namespace, options: Mapping[str, Any], offer: SchemaOffer) -> Drafted | None:
-    """Let the user accept, edit or drop the drafted schema. "Yes" takes it only if it fits its sample."""
-    text = compact_schema(offer.schema)
-    completed = drafted_task(args, {**options, "schema": offer.schema} if offer.fits_sample else options)
+    """Let the user accept, edit or drop the drafted schema. Return None if the user declines."""
+    text, completed = compact_schema(offer.schema), None
+    try:
+        completed = drafted_task(args, {**options, "schema": offer.schema})
+    except FederatedError as error:
+        # A schema that rejects every row can still be edited.
+        print_wrapped(f"fed: {error}", file=sys.stderr)
     print_wrapped(f"Schema, drafted from {args.like}:")
     print(text, end="")
     say(*(one_line(f"  {note}") for note in offer.notes))
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "schema.json")
         path.write_text(text, "utf-8")
-        while (answer := ask_about_schema("schema" in completed.options)) not in ("y", "n"):
+        while (answer := prompt(SCHEMA_QUESTION).strip().lower()[:1]) != "n":
             try:
+                if answer == "y":
+                    return completed or drafted_task(args, {**options, "schema": offer.schema})
+                if answer == "w":
+                    return drafted_task(args, options)
                 if answer == "e":
                     edit(path)
-                if answer in ("e", "u"):
                     completed = drafted_task(args, {**options, "schema": edited_json(path, "schema is")})
-                elif answer == "w":
-                    completed = drafted_task(args, options)
             except FederatedError as error:
                 print_wrapped(f"fed: {error}", "Nothing has changed.", file=sys.stderr)
-    return completed if answer == "y" else None
-
-
-def ask_about_schema(is_used: bool) -> str:
-    if is_used:
-        question = "Create the workload? [y]es, [e]dit the schema, [w]ithout the schema, [n]o: "
-    else:
-        question = "Create the workload? [y]es, without the schema; [u]se the schema; [e]dit it; [n]o: "
-    return prompt(question).strip().lower()[:1]
+    return None
 
 
 def compact_schema(schema: Mapping[str, Any]) -> str:
