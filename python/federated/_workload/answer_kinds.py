@@ -38,7 +38,7 @@ NUMBER = re.compile(r"-?(0|[1-9]\d*)(\.\d+)?")
 
 def drafted_kind(sample: Sheet, task: Declaration, group: str | None = None) -> Declaration:
     """Return the task with the kind of answer that a sample has. `group` names the column that identifies persons."""
-    written, _ = declared_cells(sample, replace(task, kind=TEXT, schema=""), needs_target=True)
+    written, _ = declared_cells(sample, replace(task, kind=TEXT), needs_target=True)
     lines = {line for line, cells in written.items() if not has_half_pair(cells[task.target])}
     return with_kind(sample, task, lines, sample.matches(group)[0] if group else None)
 

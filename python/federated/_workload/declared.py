@@ -20,6 +20,7 @@ from .._util.text import short_list
 from ..errors import FederatedError
 from .declaration import JSON, Declaration
 from .field_paths import path_of, walk
+from .message_cells import unwrapped, wrapped_cell
 from .schema import parsed_schema
 
 # These keys of --answer have another meaning.
@@ -79,7 +80,7 @@ def key_text(cell: Any) -> str:
 
 
 def find_columns(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[list[str], str | None]:
-    """Return the file's names for the inputs and for the answer."""
+    """Return the file's names for the inputs and for the answer, and give those columns the cells that are read."""
     unnest(sheet, [sheet.answers.get(answer_key(name), name) for name in task.columns], task.kind is not None)
     found = {name: sheet.find(answer_key(name), name) for name in task.columns}
     if missing := [name for name in (task.columns if needs_target else task.inputs) if found[name] is None]:
@@ -95,7 +96,19 @@ def find_columns(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple[l
                 f'the column "{column}" stands for more than one of {", ".join(task.columns)};'
                 " give each its own with --answer NAME=COLUMN"
             )
+    unwrap_messages(sheet, [*inputs, target], task)
     return inputs, target
+
+
+def unwrap_messages(sheet: Sheet, columns: Sequence[str | None], task: Declaration) -> None:
+    """Replace each cell that is one message by its text. The split still hashes the cell as the file has it."""
+    names, rows = {column: name for name, column in zip(task.columns, columns, strict=True) if column}, []
+    for line, row in sheet.rows:
+        for column in () if oversized_cell(row, names) else names.keys() & row.keys():
+            if (text := unwrapped(row[column], names[column], task)) is not row[column]:
+                row = {**row, column: text, KEY_PREFIX + column: key_cell(row, column)}
+        rows.append(Row(line, row))
+    sheet.rows = rows
 
 
 def columns_found(sheet: Sheet, task: Declaration) -> list[str]:
@@ -148,7 +161,7 @@ def declared_cells(sheet: Sheet, task: Declaration, needs_target: bool) -> tuple
     inputs, target = find_columns(sheet, task, needs_target)
     found, report, gaps = {}, Report(), dict[str, list[int]]()
     for line, row in sheet.rows:
-        if reason := oversized_cell(row, [*inputs, target]):
+        if reason := oversized_cell(row, [*inputs, target]) or wrapped_cell(row, [*inputs, target], task):
             report.left_out[line] = reason
             continue
         *texts, answer = cells = written_cells(row, [*inputs, target], task)

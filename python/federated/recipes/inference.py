@@ -17,6 +17,7 @@ from .._read.parsing.numbers import is_number
 from .._read.sheet import FILE_ANSWERS
 from .._read.values import Pairs, cell_text, decoded
 from .._workload.declared import unnest
+from .._workload.message_cells import messages_in
 from ..errors import FederatedError
 from .drafts import DraftSample
 from .table.draft import Wishes, column_of, draft, read_sample
@@ -108,7 +109,9 @@ class SampleColumns:
         return [name for name, texts in self.inputs.items() if 2 * sum(map(test, texts)) > len(texts)]
 
     def generated_answers(self) -> str | None:
-        """Return "JSON" or "free text" if the target has what only a language model can write."""
+        """Return "messages", "JSON" or "free text" if the target has what only a language model can write."""
+        if 2 * sum(bool(messages_in(cell)) for cell in self.cells) > len(self.cells):
+            return "messages"
         if 2 * sum(isinstance(cell, (dict, list, Pairs)) for cell in self.cells) > len(self.cells):
             return "JSON"
         texts = {cell_text(cell) for cell in self.cells if not is_number(cell)}

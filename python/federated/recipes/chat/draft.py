@@ -24,6 +24,7 @@ from ..._util.text import shell_words, short_list
 from ..._workload.answer_kinds import drafted_kind, kind_description
 from ..._workload.declaration import JSON, LABEL, Declaration, input_names
 from ..._workload.declared import key_text, read_declared, unnest
+from ..._workload.message_cells import CONVERSATION_ADVICE, NEEDS_TEXT
 from ..._workload.schema import schema_caveats, stored_text
 from ..._workload.schema.rows import VIOLATION
 from ...errors import FederatedError
@@ -105,6 +106,7 @@ def read_task(
         except Unlearnable as reason:
             left_out[line] = str(reason)
     causes = by_cause([*left_out.items(), *((row.line, reason) for row, reason in sheet.rejected)])[:5]
+    causes = [f"{cause}. {CONVERSATION_ADVICE}" if cause.endswith(NEEDS_TEXT) else cause for cause in causes]
     if not lengths:
         print_violations(sheet)
         raise FederatedError(f'no row of "{sample}" can be used: {causes[0]}')
