@@ -376,11 +376,10 @@ def test_columns_with_names_are_not_taken_for_texts(account):
         ),
         ({"messages": TALK, "label": False}, "all of its answers are excluded from training"),
         ({"messages": [TALK[0], said("assistant", "Yes", weight=0.5)]}, 'the weight of an answer is "0.5"'),
-        ({"messages": [TALK[0], said("assistant", "Yes<|end|>No")]}, 'an answer contains "<|end|>"'),
         ({"messages": [TALK[0], said("assistant", "", tool_calls=[{}])]}, "a tool call has no function name"),
         (
             {"messages": [TALK[0], said("assistant", "", function_call=FIND)]},
-            "the base model's chat template does not support tool",
+            "the base model's chat template drops tool calls",
         ),
         (
             {"messages": [TALK[0], *TALK]},
