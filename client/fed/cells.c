@@ -114,14 +114,23 @@ fed_cell_verdict(const json_t *row, const char *key, bool is_brief, char *out)
 	fed_cell_value(json_object_get(row, key), "label", is_brief, out);
 }
 
-/* A list shows one metric for all versions of a workload, whichever one has decided each verdict. */
+/*
+ * A list shows one metric for all versions of a workload, whichever one has decided each verdict. The sites' score
+ * comes before it, because a loss does not tell whether any answer is right.
+ */
 void
 fed_cell_figure(const json_t *row, const char *key, bool is_brief, char *out)
 {
 	const json_t *judgement = json_object_get(row, "judgement");
 	const json_t *tracked = json_object_get(judgement, "tracked");
+	const char *score = fed_json_text(json_object_get(judgement, "score"), "short");
+	const char *metric = fed_json_text(tracked, "short");
 
-	if (json_is_object(tracked))
+	if (score != NULL && metric != NULL && !is_brief)
+		snprintf(out, FED_CELL_SIZE, "%s, %s", score, metric);
+	else if (score != NULL)
+		snprintf(out, FED_CELL_SIZE, "%s", score);
+	else if (json_is_object(tracked))
 		fed_cell_value(tracked, "short", is_brief, out);
 	else if (json_is_object(judgement))
 		fed_cell_value(json_object_get(judgement, "figure"), "short", is_brief, out);

@@ -108,6 +108,9 @@ print_current_version(const json_t *current)
 	line[0] = '\0';
 	append_sentence(line, text_of(judgement, "headline"));
 	append_sentence(line, text_of(json_object_get(judgement, "figure"), "text"));
+	/* If the score gives the verdict, it is the figure. */
+	if (strcmp(text_of(judgement, "test"), "score") != 0)
+		append_sentence(line, text_of(json_object_get(judgement, "score"), "text"));
 	append_sentence(line, text_of(json_object_get(judgement, "caveat"), "text"));
 	print_field("Verdict", line);
 }

@@ -157,8 +157,9 @@ const FedDisclosure fed_disclosures[] = {
 		IN_TESTS, "the scores of generated answers",
 		.note = "The result and the current version each answer up to 200 of your held-out and test rows, unredacted."
 		" You send only sums: of rows, of exact answers or ROUGE-L, of wins and losses between the two, of the errors"
-		" in each field of the schema, and of the squares by person that an interval needs. With fewer than ten"
-		" persons, you send none. Without secure aggregation, you omit a field that fewer than five persons have.",
+		" in each field that the workload names and in all others together, and of the squares by person that an"
+		" interval needs. With fewer than ten persons, you send none. Without secure aggregation, you omit a field that"
+		" fewer than five persons have.",
 		.share = "counts",
 	},
 	{

@@ -26,9 +26,10 @@ from federated._site.model.keeping import VersionTrial
 from federated._site.releases.history import RowHistory
 from federated._site.settings import SHARES
 from federated._site.site import folder_of, open_site
-from federated._site.task_test import HeldOutRow, TaskTest, rows_of
+from federated._site.task_test import counted_fields, rows_of
 from federated._site.tenants.data import TenantData
 from federated._site.validation import Turn
+from federated._workload.declaration import JSON, Declaration
 from federated.recipes import recipe_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -192,16 +193,27 @@ def test_sums_name_only_published_paths():
 
 @pytest.mark.parametrize(("persons", "is_hidden"), [(0, True), (4, True), (5, False)])
 def test_a_field_has_counts_only_if_five_persons_have_it(persons, is_hidden):
-    test = TaskTest.__new__(TaskTest)
-    test.task = SimpleNamespace(schema=json.dumps(SCHEMA))
-    test.rows = [HeldOutRow({}, line // 3) for line in range(30)]
-    answers = [{"a": "Yes", "b": "No"} if row.person < persons else {"a": "Yes"} for row in test.rows]
-    holders = test.path_persons({line: json.dumps(answer) for line, answer in enumerate(answers, 1)})
+    task = Declaration(("text",), "out", kind=JSON, schema=json.dumps(SCHEMA))
+    owners = [line // 3 for line in range(30)]
+    answers = [(one, json.dumps({"a": "Yes", "b": "No"} if one < persons else {"a": "Yes"})) for one in owners]
     counts = dict.fromkeys(score_sums.OUTCOMES, 6)
-    scores = score_sums.RowScores([1.0] * 30, [row.person for row in test.rows], {"a": counts, "b": counts}, holders)
+    scores = score_sums.RowScores([1.0] * 30, owners, *counted_fields(task, {"a": counts, "b": counts}, answers))
     plain, masked = (score_sums.score_sums(scores, scores, ["a", "b"], is_masked) for is_masked in (False, True))
     assert plain.items() <= masked.items()
     assert masked.keys() - plain.keys() == (set(map(str, range(110, 115))) if is_hidden else set())
+
+
+@pytest.mark.parametrize(("persons", "others"), [(4, [0, 0, 6, 0, 0]), (5, [2, 4, 6, 8, 10])])
+def test_without_a_schema_the_public_keys_have_counts_and_all_other_keys_share_theirs(persons, others):
+    task = Declaration(("text",), "out", kind=JSON, keys=("intent", "guests"))
+    assert score_sums.offer_of(task)["paths"] == ["intent", "guests"]
+    answer = {"intent": "book", "guests": [{"name": "Ada", "age": 3}]}
+    answers = [(one, json.dumps(answer | {"guests2": 1} if one < persons else answer)) for one in range(10)]
+    paths = ("intent", "guests[].name", "guests[].age", "guests2", "Okafor")
+    outcomes = {path: dict(zip(score_sums.OUTCOMES, range(1, 6), strict=True)) for path in paths}
+    scores = score_sums.RowScores([0.0] * 10, range(10), *counted_fields(task, outcomes, answers))
+    sums = score_sums.score_sums(scores, scores, task.keys, is_masked=False)
+    assert [sums.get(str(slot), 0) for slot in range(105, 121)] == [1, 2, 3, 4, 5, 2, 4, 6, 8, 10, *others, 0]
 
 
 def test_at_most_200_rows_are_answered_and_every_person_gets_a_turn():

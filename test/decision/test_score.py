@@ -1,9 +1,11 @@
 """These tests play sessions of a declared task whose sites send a score, with and without masks."""
 
+import contextlib
 import json
 import os
 import random
 import subprocess
+import termios
 import unittest
 
 import numpy
@@ -148,6 +150,45 @@ class ScoreTest(unittest.TestCase):
         self.call("delete_session", self.session)
         self.assertEqual(self.call("statement", version)["judgement"]["score"], judgement["score"])
 
+    def shown(self, *command):
+        """Return what fed prints on a wide terminal. In a pipe, a list has no verdicts."""
+        screen, terminal = os.openpty()
+        termios.tcsetwinsize(terminal, (24, 200))
+        output = b""
+        with subprocess.Popen(["fed", *command], env={**os.environ, "PGUSER": "owner"}, stdout=terminal):
+            os.close(terminal)
+            # Linux reports the end of a terminal's output as an error.
+            with contextlib.suppress(OSError):
+                while part := os.read(screen, 4096):
+                    output += part
+        os.close(screen)
+        return " ".join(output.decode().split())
+
+    def test_a_score_without_a_verdict_is_shown_beside_that_of_the_loss(self):
+        self.state(*[offer(["intent"])] * 3)
+        for site in self.sites:
+            site.fields = [(20, 0, 0, 0, 0), (4, 30, 2, 6, 0)]
+        score = self.run_session([[(person, 0, 0) for person in range(20)]] * 3, FALLING)["judgement"]["score"]
+        self.assertEqual([one["path"] for one in score["paths"]], ["other fields", "intent"])
+        self.assertEqual((score["field_precision"], score["field_recall"]), (24 / 32, 24 / 60))
+        self.assertIn("may need more training", score["note"])
+        self.assertNotIn("--test", score["note"])
+        self.assertIn("exact match 0.000, loss 0.900", self.shown("model", "list", self.name))
+        self.assertIn("Exact match stayed at 0.000 on 60 test rows", self.shown("workload", "show", self.name))
+
+    def test_more_rows_are_advised_only_if_they_are_lacking(self):
+        for rows, persons, is_advised in [
+            ([UNCLEAR] * 3, 21, True),
+            ([rows_of(0, 0, 20)] * 3, 20, False),
+            ([rows_of(51, 50, 99)] * 3, 200, False),
+            ([BETTER, None, None], 12, False),
+            ([BETTER, None, None], 9, True),
+        ]:
+            with self.subTest(persons):
+                self.state(offer(), *[offer(test_persons=persons)] * 2)
+                score = self.run_session(rows, FALLING, make_current="never")["judgement"]["score"]
+                self.assertEqual("--test FILE" in score["note"], is_advised, score["note"])
+
     def test_masks_change_no_figure(self):
         rows = [BETTER, UNCLEAR, BETTER]
         plain, masked = (self.run_session(rows, RISING, make_current="never", **config)["judgement"]["score"]
@@ -261,5 +302,5 @@ The worst fields of version 2, 2 of 3:
                  right     missing  invented  wrong  not in input
   guests[].name  36 of 54  9        0         6      3
   date           60 of 60  0        3         0      -
-Version 2 won 30 of the rows and lost 6.
+Field precision is 0.911, and field recall is 0.872. Version 2 won 30 of the rows and lost 6.
 """

@@ -30,6 +30,7 @@ export interface TrackedFigure {
 // The sites' score of a version's answers, worded by the coordinator.
 export interface Score {
   decides: boolean;
+  short: string;
   tables: { title: string; header: string[]; rows: string[][] }[];
   note: string;
 }

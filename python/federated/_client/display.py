@@ -130,7 +130,7 @@ class Judgement(dict[str, Any]):
     """A verdict that fits a table's cell when it is printed."""
 
     def __str__(self) -> str:
-        figure = self.get("tracked") or self.get("figure")
+        figure = self.get("score") or self.get("tracked") or self.get("figure")
         return one_line(f"{self['label']}, {figure['short']}" if figure else self["label"])
 
 

@@ -14,6 +14,7 @@ from typing import Any
 import numpy as np
 
 from .._workload.declaration import JSON, LABEL, Declaration
+from .._workload.field_paths import path_of
 from .._workload.schema import parsed_schema
 
 # An Island answers at most so many rows. fed's gate withholds the scores of fewer persons.
@@ -29,6 +30,8 @@ WINS, LOSSES, SCORING_ISLANDS = 64, 65, 76
 # Each published path has a count for each outcome.
 OUTCOMES = ("right", "missing", "invented", "wrong", "not_in_input")
 FIRST_PATH_SLOT, MAX_PATHS, MAX_PATH_LENGTH = 105, 64, 200
+# The fields that have no published path are counted together, as if this path followed the last one.
+OTHER_FIELDS = ""
 # A task with this many slots has room for scores.
 SLOT_COUNT = FIRST_PATH_SLOT + len(OUTCOMES) * MAX_PATHS
 DECOY_RANGE = 10**9
@@ -36,7 +39,7 @@ DECOY_RANGE = 10**9
 
 @dataclass(frozen=True)
 class RowScores:
-    """Holds one version's score on each row, the number of each row's person, and its fields' outcomes by path."""
+    """Holds one version's score on each row, the number of each row's person, and the outcomes by counted path."""
 
     values: Sequence[float]
     persons: Sequence[int]
@@ -50,9 +53,19 @@ def metric_of(task: Declaration) -> str:
 
 
 def published_paths(task: Declaration) -> list[str]:
-    """Return the paths that the workload's schema names. Any other key comes from the rows, and may be a value."""
-    paths = parsed_schema(task.schema).value_paths if task.schema and task.kind == JSON else []
-    return [path for path in paths if len(path) <= MAX_PATH_LENGTH][:MAX_PATHS]
+    """Return the paths of the workload's schema, or else its keys. Any other key may be a value of the rows."""
+    if task.kind != JSON:
+        return []
+    paths = parsed_schema(task.schema).value_paths if task.schema else [path_of([key]) for key in task.keys]
+    return [path for path in paths if len(path) <= MAX_PATH_LENGTH][: MAX_PATHS - 1]
+
+
+def counted_path(path: str, published: Sequence[str], has_schema: bool) -> str:
+    """Return the path under which a field is counted. Without a schema, a key stands for all the fields within it."""
+    if path in published:
+        return path
+    enclosing = (key for key in published if not has_schema and path.startswith((f"{key}.", f"{key}[")))
+    return next(enclosing, OTHER_FIELDS)
 
 
 def offer_of(task: Declaration) -> dict[str, Any]:
@@ -66,12 +79,14 @@ def score_sums(result: RowScores, rival: RowScores, paths: Sequence[str], is_mas
     sums = {slot: float(np.sum(rows**i * own_totals**j * other_totals**k)) for slot, (i, j, k) in MOMENT_SLOTS.items()}
     sums |= {WINS: int(np.sum(own > other)), LOSSES: int(np.sum(own < other)), SCORING_ISLANDS: 1}
     counts = Counter[int]()
-    for path in result.paths.keys() & paths:
+    for index, path in enumerate([*paths, OTHER_FIELDS]):
+        outcomes = result.paths.get(path, {})
         # A path that nobody has is omitted too. Otherwise an omission would reveal that somebody has it.
         if not is_masked and result.path_persons.get(path, 0) < MIN_PATH_PERSONS:
-            continue
-        first = FIRST_PATH_SLOT + len(OUTCOMES) * paths.index(path)
-        counts.update({first + place: result.paths[path][name] for place, name in enumerate(OUTCOMES)})
+            # Invented fields are nobody's, and these have no name. Without them, precision would be too high.
+            outcomes = {"invented": outcomes.get("invented", 0)} if path == OTHER_FIELDS else {}
+        first = FIRST_PATH_SLOT + len(OUTCOMES) * index
+        counts.update({first + place: outcomes.get(name, 0) for place, name in enumerate(OUTCOMES)})
     return {str(slot): total for slot, total in {**sums, **+counts}.items()}
 
 

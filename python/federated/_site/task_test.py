@@ -8,8 +8,8 @@ import json
 import math
 import time
 import unicodedata
-from collections import Counter
-from collections.abc import Callable, Container, Hashable, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Container, Hashable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -30,12 +30,12 @@ from .._use.predictors.prompts import with_system
 from .._use.scorecards.answer_scorecard import AnswerScorecard
 from .._util.progress import progress
 from .._version import VERSION
-from .._workload.declaration import JSON, LABEL
+from .._workload.declaration import JSON, LABEL, Declaration
 from .._workload.field_paths import path_of
 from . import base_losses
 from .consent.changes import definition
 from .folder import read_json
-from .score_sums import MAX_ROWS, RowScores
+from .score_sums import MAX_ROWS, OUTCOMES, RowScores, counted_path, published_paths
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -68,6 +68,20 @@ def rows_of(examples: Examples) -> list[HeldOutRow]:
 def initial(text: str) -> str:
     """Return the first visible character, without case or accents."""
     return unicodedata.normalize("NFD", text.strip().casefold())[:1]
+
+
+def counted_fields(
+    task: Declaration, outcomes: Mapping[str, Mapping[str, int]], answers: Iterable[tuple[Hashable, str]]
+) -> tuple[dict[str, dict[str, int]], dict[str, int]]:
+    """Add up the outcomes by counted path, and count the persons whose expected answers have each of these paths."""
+    published, schema = published_paths(task), task.schema
+    totals, holders = defaultdict[str, Counter[str]](Counter), defaultdict[str, set[Hashable]](set)
+    for path, counts in outcomes.items():
+        totals[counted_path(path, published, bool(schema))].update({name: counts[name] for name in OUTCOMES})
+    for person, text in answers:
+        for steps, _ in fields_in(expected_value(text, JSON, schema)):
+            holders[counted_path(path_of(steps), published, bool(schema))].add(person)
+    return {path: dict(own) for path, own in totals.items()}, {path: len(own) for path, own in holders.items()}
 
 
 class TaskTest:
@@ -122,16 +136,8 @@ class TaskTest:
         persons = [numbers.setdefault(self.rows[line - 1].person, len(numbers)) for line in card.references]
         if task.kind != JSON:
             return RowScores(values, persons, {}, {})
-        return RowScores(values, persons, card.scores["model"].get("paths", {}), self.path_persons(card.expected))
-
-    def path_persons(self, expected: Mapping[int, str]) -> dict[str, int]:
-        """Count the persons who have each path, from the expected answers by line. An invented field is nobody's."""
-        pairs = {
-            (path_of(steps), self.rows[line - 1].person)
-            for line, text in expected.items()
-            for steps, _ in fields_in(expected_value(text, JSON, self.task.schema))
-        }
-        return dict(Counter(path for path, _ in pairs))
+        answers = [(self.rows[line - 1].person, text) for line, text in card.expected.items()]
+        return RowScores(values, persons, *counted_fields(task, card.scores["model"].get("paths", {}), answers))
 
     def sheet(self, lines: Container[int] | None = None) -> Sheet:
         rows = [Row(line, dict(row.cells)) for line, row in enumerate(self.rows, 1)]

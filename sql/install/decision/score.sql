@@ -195,7 +195,11 @@ BEGIN
 	derived := derived || jsonb_build_object(
 		'version', (federated.get_version(round.base_version_id)).version, 'compared_version', rival,
 		'participants', (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id),
-		'paths', federated.field_errors(sums, paths),
+		'small_sites', (SELECT nullif(count(*), 0) FROM federated.participants p
+						WHERE p.session_id = session.id AND federated.has_few_persons(session.workload_id, p.island_id)),
+		-- The fields that the workload does not name are counted together, after its last path.
+		'paths', federated.field_errors(sums, CASE WHEN paths IS NOT NULL THEN paths || CASE paths
+			WHEN '{}' THEN 'all fields' ELSE 'other fields' END END),
 		'hidden_paths', CASE WHEN NOT federated.masks_round(session, 'evaluate')
 							 THEN federated.hidden_paths(scored.parts, paths) END);
 	obstacle := federated.score_obstacle(session, round, derived, scored.parts);

@@ -7,12 +7,17 @@ CREATE OR REPLACE FUNCTION federated.score_slots() RETURNS integer
 LANGUAGE sql IMMUTABLE
 RETURN 105 + 5 * 64;
 COMMENT ON FUNCTION federated.score_slots() IS
-	'Return the length of sums that have a score: five counts for each of up to 64 paths';
+	'Return the length of sums that have a score: five counts for each of up to 63 paths, and for all other fields';
 
 CREATE OR REPLACE FUNCTION federated.fewest_site_persons() RETURNS integer
 LANGUAGE sql IMMUTABLE
 RETURN 10;
 COMMENT ON FUNCTION federated.fewest_site_persons() IS 'Return the fewest persons about whom an Island sends a score';
+
+CREATE OR REPLACE FUNCTION federated.most_site_rows() RETURNS integer
+LANGUAGE sql IMMUTABLE
+RETURN 200;
+COMMENT ON FUNCTION federated.most_site_rows() IS 'Return the most rows that an Island scores';
 
 CREATE OR REPLACE FUNCTION federated.score_metric(workload_id bigint) RETURNS text
 LANGUAGE plpgsql STABLE
@@ -145,7 +150,7 @@ DECLARE
 	t CONSTANT record := federated.score_totals(sums);
 	slack CONSTANT numeric := 1e-6;
 	fewest CONSTANT bigint := islands * federated.fewest_site_persons();
-	most CONSTANT bigint := islands * 200;
+	most CONSTANT bigint := islands * federated.most_site_rows();
 	problem text;
 BEGIN
 	IF t.islands <> islands THEN

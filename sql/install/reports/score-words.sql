@@ -62,8 +62,10 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	RETURN jsonb_build_object(
-		'title', format('The worst fields of version %s, %s of %s:', score -> 'version', jsonb_array_length(worst),
-						jsonb_array_length(score -> 'paths')),
+		'title', CASE jsonb_array_length(score -> 'paths')
+			WHEN 1 THEN format('The fields of version %s:', score -> 'version')
+			ELSE format('The worst fields of version %s, %s of %s:', score -> 'version', jsonb_array_length(worst),
+						jsonb_array_length(score -> 'paths')) END,
 		'header', (ARRAY['', 'right', 'missing', 'invented', 'wrong', 'not in input'])[:columns],
 		'rows', (SELECT jsonb_agg((ARRAY[
 				federated.counted_path(score, f ->> 'path'),
@@ -104,35 +106,75 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.hidden_text(jsonb) IS 'Name the paths of a score that sites hide; NULL if there are none';
 
+CREATE OR REPLACE FUNCTION federated.field_figures(score jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_strip_nulls(jsonb_build_object(
+		'field_precision', (sum(p."right") / nullif(sum(p.given), 0))::float8,
+		'field_recall', (sum(p."right") / nullif(sum(p.expected), 0))::float8))
+	FROM jsonb_to_recordset(score -> 'paths') p ("right" numeric, given numeric, expected numeric)
+$$;
+COMMENT ON FUNCTION federated.field_figures(jsonb) IS
+	'Return the precision and the recall of the fields that a score has counted, as far as they are defined';
+
+CREATE OR REPLACE FUNCTION federated.score_advice(score jsonb) RETURNS text
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	sites CONSTANT integer := score -> 'sites';
+	-- A site that has dropped out, or has not agreed to send scores, does not lack rows.
+	lacks_rows CONSTANT boolean := CASE score ->> 'obstacle'
+		WHEN 'few_sites' THEN 2 * (sites + (score -> 'small_sites')::integer) > (score -> 'participants')::integer
+		WHEN 'few_persons' THEN true
+		WHEN 'unclear' THEN (score -> 'rows')::integer < federated.most_site_rows() * sites END;
+BEGIN
+	IF score #> '{figure,value}' = '0' THEN
+		RETURN format('No answer of version %s is right, so it may need more training.', score -> 'version');
+	END IF;
+	-- More rows cannot tell apart two versions that score the same.
+	RETURN CASE WHEN lacks_rows AND score #> '{difference,value}' <> '0'
+				THEN 'Sites can add rows with fed join --test FILE.' END;
+END
+$$;
+COMMENT ON FUNCTION federated.score_advice(jsonb) IS 'Name the remedy for a score that says little; NULL if there is none';
+
 CREATE OR REPLACE FUNCTION federated.score_note(score jsonb) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN concat(
+		'Field ' || nullif(concat_ws(', and field ',
+			'precision is ' || round((score -> 'field_precision')::numeric, 3),
+			'recall is ' || round((score -> 'field_recall')::numeric, 3)), '')
+			|| CASE WHEN score ? 'hidden_paths' THEN ', without the hidden fields. ' ELSE '. ' END,
 		format('Version %s won %s of the rows and lost %s.', score -> 'version',
 			   federated.count_text(score -> 'wins'), federated.count_text(score -> 'losses')),
 		CASE WHEN score #> '{interval,level}' > '0.95' THEN format(
 			' Allowing for the choice among rounds, the difference is %s.',
 			federated.interval_text(score -> 'interval')) END,
 		' The score gives no verdict, because ' || federated.shortfall_text(score ->> 'obstacle') || '.',
-		CASE WHEN score ->> 'obstacle' IN ('few_sites', 'few_persons', 'unclear')
-			 THEN ' Sites can add rows with fed join --test FILE.' END,
+		' ' || federated.score_advice(score),
 		' ' || federated.hidden_text(score));
 END
 $$;
-COMMENT ON FUNCTION federated.score_note(jsonb) IS 'State the wins and losses of a score, why it does not decide, and which fields are hidden';
+COMMENT ON FUNCTION federated.score_note(jsonb) IS
+	'State the figures of a score''s fields, its wins and losses, why it does not decide, and which fields are hidden';
 
 CREATE OR REPLACE FUNCTION federated.shown_score(score jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE STRICT
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	score := score || federated.field_figures(score);
 	RETURN score || jsonb_build_object('note', federated.score_note(score),
+		'short', federated.main_score(score) -> 'short', 'text', federated.main_score(score) -> 'text',
 		'tables', array_remove(ARRAY[federated.score_table(score), federated.field_table(score)], NULL));
 END
 $$;
-COMMENT ON FUNCTION federated.shown_score(jsonb) IS 'Add its tables and its note to a score';
+COMMENT ON FUNCTION federated.shown_score(jsonb) IS 'Add its words, its tables and the figures of its fields to a score';
 
 CREATE OR REPLACE FUNCTION federated.main_score(score jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE

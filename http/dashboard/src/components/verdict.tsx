@@ -71,7 +71,7 @@ interface BriefProps {
 
 // A list shows the same metric for all versions of a workload, whichever one decided the verdict.
 export function BriefVerdict({ judgement, inHistory = false, isSuperseded = false }: BriefProps) {
-  const { label, figure, tracked, creator_test, test_verdict } = judgement;
+  const { label, figure, tracked, score, creator_test, test_verdict } = judgement;
   const tone = toneOf(judgement, isSuperseded);
   const words = inHistory && tracked ? trackedWords(tracked) : (tracked ?? figure)?.short;
   const test = creator_test && <span class="metric">{creator_test.short}</span>;
@@ -82,6 +82,7 @@ export function BriefVerdict({ judgement, inHistory = false, isSuperseded = fals
         {label}
       </span>
       {test_verdict && test}
+      {score && score.short !== words && <span class="metric">{score.short}</span>}
       {words && <span class="metric">{words}</span>}
       {inHistory && !test_verdict && test}
     </>
