@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from ..._read.conversations.prompts import Prompt
+from ..._read.conversations.prompts import Prompt, ToolCalls
 from ..._util.statistics import Array
 from ..._workload.declaration import JSON, LABEL, TEXT
 from ..._workload.schema import parsed_schema
@@ -24,6 +24,15 @@ from .texts import chrf, composed, f1, is_same_text, rouge_l, word_f1
 
 # An answer or None, and all references for its input. A row that cannot be read has neither.
 type Case = tuple[str | None, Sequence[str]]
+
+
+def scored_answer(text: str | None, calls: Sequence[Mapping[str, Any]], references: Iterable[str]) -> str | None:
+    """Return the part of an answer that is scored. A call earns nothing if a text is expected, and vice versa."""
+    if text is None:
+        return None
+    if not any(isinstance(one, ToolCalls) == bool(calls) for one in references):
+        return ""
+    return ToolCalls.of(calls) if calls else text
 
 
 def expected_value(text: str, kind: str | None, schema: str = "") -> Any:

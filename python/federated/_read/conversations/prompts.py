@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import takewhile
 from typing import Any, NamedTuple
@@ -12,6 +12,7 @@ from ..._util.notes import NoteCode, coded, has_code
 from .. import Question, Row, Sheet
 from ..questions import TITLES, question_column
 from ..sheet import plain_name
+from ..values import json_text
 from .formats import (
     ANSWERS,
     QUESTIONS,
@@ -30,6 +31,16 @@ NO_ANSWER = "\0answer"
 NO_QUESTION = "no question"
 # Such a column often has what a model should write.
 OUTPUT_NAME = re.compile(r"\b(note|report|summary|abstract|translation|target|ref|reference|section text)s?$")
+
+
+class ToolCalls(str):
+    """Holds the tool calls of an answer as a JSON list, so that they are scored like any other JSON."""
+
+    @classmethod
+    def of(cls, calls: Iterable[Mapping[str, Any]]) -> ToolCalls:
+        """Write each call's name and arguments. The calls of one answer run in parallel, so they are sorted."""
+        texts = (json_text({"name": one["name"], "arguments": one["arguments"]}, ("name",)) for one in calls)
+        return cls(f"[{', '.join(sorted(texts))}]")
 
 
 class Prompt(NamedTuple):
@@ -87,7 +98,12 @@ def prompt_of(talk: Sequence[Any]) -> Prompt | None:
     if not all(isinstance(part, dict) for part in talk):
         return None
     end = max((index + 1 for index, part in enumerate(talk) if part["role"] in ("user", "tool")), default=0)
-    texts = [
-        text_of(one["content"]) for one in talk[end:] if one["role"] == "assistant" and not is_empty(one["content"])
-    ]
-    return Prompt(list(talk[:end]), "\n".join(texts) or None) if end else None
+    answers = [one for one in talk[end:] if one["role"] == "assistant"]
+    return Prompt(list(talk[:end]), expected_of(answers)) if end else None
+
+
+def expected_of(answers: Sequence[Message]) -> str | None:
+    """Return the tool calls of the answers, or else their text. A text beside calls only announces them."""
+    if calls := [call["function"] for one in answers for call in one.get("tool_calls") or () if call]:
+        return ToolCalls.of(calls)
+    return "\n".join(text_of(one["content"]) for one in answers if not is_empty(one["content"])) or None

@@ -5,10 +5,9 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from ..._evaluate.scoring.answer_scores import answer_measures, majority, references_of
+from ..._evaluate.scoring.answer_scores import answer_measures, majority, references_of, scored_answer
 from ..._evaluate.scoring.measures import Figure, figures_of
-from ..._read.conversations.messages import split_reasoning
-from ..._read.conversations.prompts import prompt_of
+from ..._read.conversations.prompts import ToolCalls, prompt_of
 from ..._read.split import Examples
 from ..._use.answerer import Answerer
 from ..._util.statistics.means import numbered
@@ -16,8 +15,6 @@ from ..._workload.declaration import LABEL
 
 # A model answers at most so many prompts, and generates at most so many tokens for all of them.
 MAX_EXAMPLES, MAX_TOKENS = 50, 8192
-# The marks around an answer's reasoning take at most so many tokens.
-REASONING_MARKS = 16
 
 
 class AnswerSample:
@@ -34,8 +31,9 @@ class AnswerSample:
         for at in random.Random(0).sample(list(self.references), min(MAX_EXAMPLES, len(self.references))):
             # An answer may be half as long again as the longest reference.
             longest = max(len(recipe.encoder.ids(text)) for text in self.references[at])
-            if recipe.given.get("reasoning"):
-                longest += len(recipe.encoder.ids(split_reasoning(talks[at][-1])[0])) + REASONING_MARKS
+            if isinstance(self.references[at][0], ToolCalls) or recipe.given.get("reasoning"):
+                # The model also writes its reasoning, and a template's notation of a call can be longer than its JSON.
+                longest = max([longest, *recipe._answer_lengths(talks[at])[-1:]])
             limit = min(MAX_TOKENS, max(self.max_new_tokens, longest + longest // 2 + 4))
             if (len(self.prompts) + 1) * limit > MAX_TOKENS:
                 break
@@ -54,5 +52,6 @@ class AnswerSample:
     def figures(self) -> dict[str, Figure]:
         """Score the weights that the model has now."""
         answers = dict(self.answerer.answers(self.prompts, self.max_new_tokens))
-        cases = [(answers[at], self.references[at]) for at in self.prompts]
+        pairs = ((answers[at], self.references[at]) for at in self.prompts)
+        cases = [(scored_answer(answer, answer.tool_calls, texts), texts) for answer, texts in pairs]
         return figures_of(answer_measures(cases, self.groups, self.kind, self.schema))

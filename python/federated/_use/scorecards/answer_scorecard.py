@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from ..._evaluate.scoring.answer_scores import (
@@ -15,6 +16,7 @@ from ..._evaluate.scoring.answer_scores import (
     is_exact,
     majority,
     references_of,
+    scored_answer,
     scores_line,
 )
 from ..._evaluate.scoring.field_errors import ExpectedFields, confused_labels, confusion_notes, field_table
@@ -24,7 +26,7 @@ from ..._evaluate.scoring.next_step import Evidence, ScoredAnswer
 from ..._evaluate.scoring.thresholds import threshold_scores, threshold_table
 from ..._read import Sheet
 from ..._read.conversations.messages import text_of
-from ..._read.conversations.prompts import Prompt
+from ..._read.conversations.prompts import Prompt, ToolCalls
 from ..._util.statistics import Array
 from ..._util.terminal import DEFAULT_SIZE
 from ..._util.text import fitted
@@ -79,6 +81,9 @@ class AnswerScorecard(Scorecard):
     def score(self, sheet: Sheet, models: ByModel) -> None:
         if not self.expected:
             return
+        models = {name: self.as_scored(own) for name, own in models.items()}
+        if any(isinstance(text, ToolCalls) for text in self.expected.values()):
+            sheet.notes.append("Tool calls are scored as JSON, by their names and arguments.")
         for name, own in models.items():
             self.score_rows(sheet, name, own)
         self.leave_out(sheet, dict.fromkeys(self.without_answer, "no expected answer"))
@@ -101,9 +106,19 @@ class AnswerScorecard(Scorecard):
     def interim_notes(self, sheet: Sheet, name: str, predictions: Mapping[int, Prediction]) -> list[str]:
         if not self.expected:
             return []
+        predictions = self.as_scored(predictions)
         cases = [(predictions.get(line, MISSING).value, texts) for line, texts in self.references.items()]
         figures = figures_of(answer_measures(cases, self.groups_of(sheet, self.references), self.kind, self.schema))
         return [f"Scores of {name}, with 95% intervals. The comparison follows.", *figure_table({name: figures})]
+
+    def as_scored(self, predictions: Mapping[int, Prediction]) -> dict[int, Prediction]:
+        """Return the predictions with their tool calls as the value, wherever calls are expected."""
+        scored = dict(predictions)
+        for line, expected in self.expected.items():
+            if expected and (one := predictions.get(line)):
+                references = self.references.get(line, [expected])
+                scored[line] = replace(one, value=scored_answer(one.value, one.tool_calls, references))
+        return scored
 
     @property
     def asked(self) -> str:
