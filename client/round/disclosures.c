@@ -159,7 +159,8 @@ const FedDisclosure fed_disclosures[] = {
 		" You send only sums: of rows, of exact answers or ROUGE-L, of wins and losses between the two, of the errors"
 		" in each field that the workload names and in all others together, and of the squares by person that an"
 		" interval needs. With fewer than ten persons, you send none. Without secure aggregation, you omit a field that"
-		" fewer than five persons have.",
+		" fewer than five persons have. Without a declared task, the last answers of conversations are scored, with"
+		" sums for each kind of answer that five persons have.",
 		.share = "counts",
 	},
 	{

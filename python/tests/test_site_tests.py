@@ -179,6 +179,7 @@ def test_a_masked_island_without_scores_hides_those_of_the_others(tmp_path):
     turn = turn_for(tmp_path, settings, None, config={"secagg_metrics": "masked"})
     turn.add_scores(task := SimpleNamespace(_sums={"100": 1}, _scores=None), score=None)
     hidden = {*score_sums.MOMENT_SLOTS, score_sums.WINS, score_sums.LOSSES, *range(105, score_sums.SLOT_COUNT)}
+    hidden |= {21, 31, 32, *range(40, 44), *range(50, 55)}
     assert task._sums.keys() == {"100", *map(str, hidden)} and len(set(task._sums.values())) > 300
     # Sums of ROUGE-L have fractional parts.
     assert sum(task._sums[str(slot)] % 1 > 0 for slot in score_sums.MOMENT_SLOTS) > 8

@@ -3,12 +3,14 @@
 from collections import defaultdict
 
 SCORE_SLOTS = 425
+KIND_SLOTS = {"json": range(110, 122), "label": range(122, 134), "tool_call": range(134, 146),
+              "text": (21, 31, 32, 40, 41, 42, 43, 50, 51, 52, 53, 54)}
 TASK = {"options": {"inputs": ["text"], "target": "fields"}, "answer": {"kind": "json"}}
 
 
-def offer(paths=(), **figures):
+def offer(paths=(), metric="exact_match", **figures):
     """Return the summary of a site that has agreed to send scores."""
-    terms = {"share": ["counts"], "pairs": True, "scores": {"metric": "exact_match", "paths": list(paths)}}
+    terms = {"share": ["counts"], "pairs": True, "scores": {"metric": metric, "paths": list(paths)}}
     return {"terms": terms, **figures}
 
 
@@ -33,3 +35,12 @@ def score_sums(rows, fields=()):
     for place, counts in enumerate(fields):
         sums.update(enumerate(counts, 105 + 5 * place))
     return dict(sums)
+
+
+def sums_by_kind(kinds):
+    """Add up the rows of each kind of answer, and all of them. No person has two kinds."""
+    sums = score_sums([((kind, person), *scores) for kind, rows in kinds.items() for person, *scores in rows])
+    for kind, rows in kinds.items():
+        own = score_sums(rows)
+        sums |= {slot: own[common] for slot, common in zip(KIND_SLOTS[kind], [*range(60, 66), *range(70, 76)])}
+    return sums

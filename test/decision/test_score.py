@@ -1,4 +1,4 @@
-"""These tests play sessions of a declared task whose sites send a score, with and without masks."""
+"""These tests play sessions of a chat model whose sites send a score, with and without masks."""
 
 import contextlib
 import json
@@ -11,7 +11,7 @@ import unittest
 import numpy
 from psycopg import errors
 
-from answers import SCORE_SLOTS, TASK, offer, rows_of, score_sums
+from answers import SCORE_SLOTS, TASK, offer, rows_of, score_sums, sums_by_kind
 from coordinator import shared_coordinator, weights
 from federation import Player, safetensors
 
@@ -31,7 +31,7 @@ class Site(Player):
 
     def sums(self, task):
         if task["score_against"] and self.rows:
-            return score_sums(self.rows, self.fields)
+            return sums_by_kind(self.rows) if isinstance(self.rows, dict) else score_sums(self.rows, self.fields)
         if task["secagg"]:
             rng = random.Random(self.number)
             return {100: 1} | {slot: rng.randrange(10**9) for slot in [*range(60, 66), *range(70, 76), 105, 111]}
@@ -70,12 +70,15 @@ class ScoreTest(unittest.TestCase):
         cls.sites = [cls.coordinator.players[number] for number in SITES]
 
     def setUp(self):
+        self.create(CHAT, offer(PATHS))
+
+    def create(self, training, summary):
         self.coordinator.workloads += 1
         self.name = f"task-{self.coordinator.workloads}"
         self.workload = self.call("create_workload", self.name)
         self.call("import_model", self.workload, safetensors(weights(1)))
-        self.call("set_training", self.workload, CHAT)
-        self.state(*[offer(PATHS)] * 3)
+        self.call("set_training", self.workload, training)
+        self.state(*[summary] * 3)
         for site in self.sites:
             site.samples, site.fields = 100, FIELDS
             site.call("federated_accept_workload", self.workload, site.samples)
@@ -188,6 +191,36 @@ class ScoreTest(unittest.TestCase):
                 self.state(offer(), *[offer(test_persons=persons)] * 2)
                 score = self.run_session(rows, FALLING, make_current="never")["judgement"]["score"]
                 self.assertEqual("--test FILE" in score["note"], is_advised, score["note"])
+
+    def use_conversations(self):
+        self.create({key: value for key, value in CHAT.items() if key not in TASK}, offer(metric="by_kind"))
+
+    def test_conversations_are_decided_by_answers_that_are_right_or_wrong(self):
+        gain, loss = rows_of(30, 0), rows_of(0, 6)
+        for kinds, metric, obstacle in [
+            ({"label": gain}, "accuracy", None),
+            ({"json": gain, "tool_call": UNCLEAR}, "exact_match", None),
+            ({"json": gain, "text": rows_of(0, 0, 29)}, "mean_score", None),
+            ({"json": gain, "text": gain}, "mean_score", "free_text"),
+            ({"text": gain}, "rouge_l", "free_text"),
+            ({"json": gain, "tool_call": loss}, "exact_match", "kinds_disagree"),
+        ]:
+            with self.subTest(list(kinds)):
+                self.use_conversations()
+                outcome = self.run_session([kinds] * 3, RISING)
+                score = outcome["judgement"]["score"]
+                self.assertEqual((score["metric"], score.get("obstacle")), (metric, obstacle))
+                self.assertEqual(outcome["code"], "worse_than_base" if obstacle else "accepted")
+                self.assertEqual([(one["kind"], one["rows"]) for one in score["kinds"]],
+                                 [(kind, 3 * len(rows)) for kind, rows in kinds.items()])
+        self.assertEqual([row[0] for row in score["tables"][0]["rows"]], ["exact match", "JSON (90)", "tool calls (18)"])
+        self.assertIn("one kind of answer has clearly changed the other way", score["note"])
+
+    def test_a_score_with_an_impossible_kind_is_ignored(self):
+        self.use_conversations()
+        rows = [{"json": BETTER}, {"json": BETTER, "label": rows_of(4, 0)}, BETTER]
+        score = self.run_session(rows, FALLING)["judgement"]["score"]
+        self.assertEqual((score["sites"], score["rows"], score["obstacle"]), (1, len(BETTER), "few_sites"))
 
     def test_masks_change_no_figure(self):
         rows = [BETTER, UNCLEAR, BETTER]

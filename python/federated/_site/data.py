@@ -40,7 +40,7 @@ from .consent import units
 from .consent.changes import data_changes, usable
 from .context import context_of, layout_of
 from .doubts import InDoubt, refuse_doubtful
-from .gate import Gate, scored_task
+from .gate import Gate, can_score
 from .members import Member
 from .memorised import MASKED, strings_of
 from .releases import incomplete, readings
@@ -58,7 +58,7 @@ if TYPE_CHECKING:
     from .consent.dry_run import DryRun
     from .guard import RecitalGuard
     from .shared_model import SharedModel
-    from .task_test import TaskTest
+    from .task_test import SiteTest
 
 MAX_WARNINGS = 10
 
@@ -272,14 +272,14 @@ class SiteData:
                 summary.pop("missing", None)
         return summary
 
-    def task_test(self, data: MemberData) -> TaskTest:
-        from .task_test import TaskTest
+    def task_test(self, data: MemberData) -> SiteTest:
+        from .conversation_test import site_test
 
-        return TaskTest(self.site.settings, data.recipe, data.reading.evaluated, data.member.folder.scores)
+        return site_test(self.site.settings, data.recipe, data.reading.evaluated, data.member.folder.scores)
 
     def test_size(self, seconds_a_row: float) -> dict[str, int]:
         """Return how long the members answer at a session's end, one after another, and for how many persons."""
-        if not scored_task(self.site.settings):
+        if not can_score(self.site.settings):
             return {}
         tests = [self.task_test(data) for data in self.members.values()]
         rows = sum(len(test.rows) for test in tests if test.persons >= MIN_PERSONS)
@@ -545,7 +545,7 @@ class SiteData:
             # The other metrics are still sent, so the loss can decide.
             say(one_line(f"Warning: {data.member.host_id} sends no scores against version {rival}: {error}"))
             return None
-        return score_sums(result, other, published_paths(test.task), turn.is_masked)
+        return score_sums(result, other, published_paths(self.site.settings.spec.declaration), turn.is_masked)
 
     def for_each(self, members: list[Member], work: Callable[[MemberData], None]) -> None:
         """Do the local training of some members."""

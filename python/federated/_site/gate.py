@@ -15,7 +15,6 @@ from typing import Any
 from .._client.connections.coordinator import Coordinator
 from .._util import program
 from .._version import VERSION
-from .._workload.declaration import Declaration
 from .._workload.training import RECIPE_CONTENTS
 from ..errors import FederatedError
 from .consent import policy, units
@@ -66,9 +65,9 @@ def has_only_loss_sums(settings: Settings) -> bool:
     return not settings.spec.is_custom and settings.spec.descriptor.generates_text
 
 
-def scored_task(settings: Settings) -> Declaration | None:
-    """Return the task whose generated answers the site can score, if its workload declares one."""
-    return settings.spec.declaration if has_only_loss_sums(settings) else None
+def can_score(settings: Settings) -> bool:
+    """Return whether the site can score generated answers. A custom recipe may prompt its model in any way."""
+    return has_only_loss_sums(settings)
 
 
 def offers_pairs(settings: Settings) -> bool:
@@ -131,7 +130,7 @@ class Gate:
         spec = self.settings.spec
         foreign = set() if spec.is_custom else RECIPE_CONTENTS - set(spec.contents)
         foreign |= set() if spec.is_custom or spec.descriptor.generates_text else {"answer_scores"}
-        foreign |= set() if scored_task(self.settings) else {"task_scores", "test_size"}
+        foreign |= set() if can_score(self.settings) else {"task_scores", "test_size"}
         return {one.name: one for one in self.tables.general if one.is_sent and one.name not in foreign}
 
     @property
@@ -219,8 +218,8 @@ class Gate:
         terms = {"share": self.shared, "sum_slots": slots, "validate_only": self.settings.validate_only}
         if "counts" in self.shared and offers_pairs(self.settings):
             terms["pairs"] = True
-        if self.offers_scores and (task := scored_task(self.settings)):
-            terms["scores"] = offer_of(task)
+        if self.offers_scores:
+            terms["scores"] = offer_of(self.settings.spec.declaration)
         if evaluations_used is not None and "validation" in self.shared:
             # With this, a cross-validation need not stop halfway.
             terms["evaluations_left"] = max(0, self.settings.max_evaluations - evaluations_used)

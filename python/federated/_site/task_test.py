@@ -1,4 +1,4 @@
-"""Lets model versions answer a site's held-out and test rows of a declared task, and scores them as fed ask does."""
+"""Lets model versions answer a site's held-out and test rows, and scores them as fed ask does."""
 
 from __future__ import annotations
 
@@ -8,13 +8,15 @@ import json
 import math
 import time
 import unicodedata
+from abc import ABC, abstractmethod
 from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Hashable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from itertools import islice
 from pathlib import Path
+from statistics import fmean
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
 from safetensors.numpy import load_file
 
 from .._compute.generation.running import batch_limits
@@ -22,7 +24,7 @@ from .._evaluate.scoring.answer_scores import exact_matches, expected_value
 from .._evaluate.scoring.json_values import fields_in
 from .._evaluate.scoring.texts import rouge_l
 from .._read import Row, Sheet
-from .._read.cells import Array
+from .._read.example import Example
 from .._use.exports.adapter_files import is_trained_adapter
 from .._use.predictors.chat import ChatPredictor
 from .._use.predictors.options import PredictOptions
@@ -55,14 +57,19 @@ class HeldOutRow:
     person: Hashable
 
 
-def rows_of(examples: Examples) -> list[HeldOutRow]:
-    """Choose the rows to answer. The persons take turns, so that a few with many rows cannot fill the sample."""
+def in_turns(examples: Examples) -> list[tuple[Example, Hashable]]:
+    """Return the held-out rows with their persons. These take turns, so that a few cannot fill a sample."""
     turns, ranked = Counter[Hashable](), []
     for example, group in zip(examples.held_out, examples.held_out_groups, strict=True):
-        row = HeldOutRow(example.original.cells, example.original.person or group)
-        turns[row.person] += 1
-        ranked.append((turns[row.person], group, row))
-    return [row for _, _, row in sorted(ranked, key=lambda one: one[:2])[:MAX_ROWS]]
+        person = example.original.person or group
+        turns[person] += 1
+        ranked.append((turns[person], group, example.original, person))
+    return [(example, person) for _, _, example, person in sorted(ranked, key=lambda one: one[:2])]
+
+
+def rows_of(examples: Examples) -> list[HeldOutRow]:
+    """Choose the rows of a declared task to answer."""
+    return [HeldOutRow(dict(example.cells), person) for example, person in in_turns(examples)[:MAX_ROWS]]
 
 
 def initial(text: str) -> str:
@@ -71,26 +78,40 @@ def initial(text: str) -> str:
 
 
 def counted_fields(
-    task: Declaration, outcomes: Mapping[str, Mapping[str, int]], answers: Iterable[tuple[Hashable, str]]
+    task: Declaration | None, outcomes: Mapping[str, Mapping[str, int]], answers: Iterable[tuple[Hashable, str]]
 ) -> tuple[dict[str, dict[str, int]], dict[str, int]]:
     """Add up the outcomes by counted path, and count the persons whose expected answers have each of these paths."""
-    published, schema = published_paths(task), task.schema
+    published, schema = published_paths(task), task.schema if task else ""
     totals, holders = defaultdict[str, Counter[str]](Counter), defaultdict[str, set[Hashable]](set)
     for path, counts in outcomes.items():
         totals[counted_path(path, published, bool(schema))].update({name: counts[name] for name in OUTCOMES})
     for person, text in answers:
-        for steps, _ in fields_in(expected_value(text, JSON, schema)):
+        for steps, _ in fields_in(expected_value(text, JSON if task else None, schema)):
             holders[counted_path(path_of(steps), published, bool(schema))].add(person)
     return {path: dict(own) for path, own in totals.items()}, {path: len(own) for path, own in holders.items()}
 
 
-class TaskTest:
+class SiteTest(ABC):
     """Tests versions on the same rows. With a folder it keeps their scores there, but no text."""
 
-    def __init__(self, settings: Settings, recipe: Any, examples: Examples, folder: Path | None = None) -> None:
-        assert settings.spec.declaration, "only a declared task has a score"
-        self.settings, self.task, self.recipe, self.folder = settings, settings.spec.declaration, recipe, folder
-        self.rows, self.options = rows_of(examples), PredictOptions(system=settings.system)
+    def __init__(self, settings: Settings, recipe: Any, rows: Sequence[Any], folder: Path | None) -> None:
+        self.settings, self.recipe, self.rows, self.folder = settings, recipe, rows, folder
+
+    @abstractmethod
+    def answer(self, net: Any, training: Mapping[str, Any], is_trained: bool) -> RowScores:
+        """Let a model answer the rows, and score its answers."""
+
+    @abstractmethod
+    def sizes(self, predictor: ChatPredictor) -> tuple[list[list[int]], list[float]]:
+        """Return the tokens of each prompt, and the likely length of each answer."""
+
+    def timed_part(self, prompt: list[int]) -> list[int]:
+        return prompt
+
+    @property
+    def can_decide(self) -> bool:
+        """Return whether the score can take the place of the loss."""
+        return True
 
     @property
     def persons(self) -> int:
@@ -110,12 +131,44 @@ class TaskTest:
 
     def key(self, weights: Path, training: Mapping[str, Any]) -> str:
         """Identify all that scores depend on. A task's file and a download of one version differ in their metadata."""
-        rows = [(dict(row.cells), row.person) for row in self.rows]
+        rows = [vars(row) for row in self.rows]
         terms = [VERSION, rows, definition(training), definition(self.settings.training), self.settings.system]
         digest = hashlib.sha256(json.dumps(terms, sort_keys=True, default=str).encode())
         for name, values in sorted(load_file(weights).items()):
             digest.update(name.encode() + values.tobytes())
         return digest.hexdigest()
+
+    def forecast(self, net: Any) -> float:
+        """Estimate the seconds in which two versions answer all rows."""
+        predictor = ChatPredictor(self.settings.training, net, self.recipe.tokenizer)
+        answerer, (encoded, lengths) = predictor._answerer, self.sizes(predictor)
+        sample = dict(enumerate(map(self.timed_part, encoded[:TIMED_ROWS])))
+
+        def timed(tokens: int) -> float:
+            start = time.monotonic()
+            list(answerer.answers(sample, tokens))
+            return time.monotonic() - start
+
+        # A model's first batch also tries whether it can be batched.
+        if self.recipe.device == "cuda":
+            # Each version repeats that trial, and captures graphs of its own.
+            warm_up = timed(1 + TIMED_TOKENS)
+        else:
+            warm_up = 0.0
+            list(answerer.answers(dict(islice(sample.items(), 2)), 1))
+        reading = timed(1)
+        step = max(0.0, timed(1 + TIMED_TOKENS) - reading) / TIMED_TOKENS
+        steps = fmean(lengths) * math.ceil(len(encoded) / batch_limits(net)[0])
+        return 2 * float(warm_up + reading * sum(map(len, encoded)) / sum(map(len, sample.values())) + step * steps)
+
+
+class TaskTest(SiteTest):
+    """Tests versions on the rows of a declared task."""
+
+    def __init__(self, settings: Settings, recipe: Any, examples: Examples, folder: Path | None = None) -> None:
+        assert settings.spec.declaration
+        super().__init__(settings, recipe, rows_of(examples), folder)
+        self.task, self.options = settings.spec.declaration, PredictOptions(system=settings.system)
 
     def answer(self, net: Any, training: Mapping[str, Any], is_trained: bool) -> RowScores:
         """Take the rows through the steps of fed ask --compare, in which today's task defines the right answers."""
@@ -154,28 +207,8 @@ class TaskTest:
             if initial(openings[line].value or "") in ("", "`", *map(initial, expected))
         }
 
-    def forecast(self, net: Any) -> float:
-        """Estimate the seconds in which two versions answer all rows, with answers as long as the expected ones."""
-        predictor = ChatPredictor(self.settings.training, net, self.recipe.tokenizer)
-        answerer = predictor._answerer
+    def sizes(self, predictor: ChatPredictor) -> tuple[list[list[int]], list[float]]:
+        """Take the answers to be as long as the expected ones."""
         prompts = predictor._prompts(self.sheet(), self.options)[0].values()
-        encoded = [answerer.encode(with_system(one.messages, self.options.system)) for one in prompts]
-        lengths: Array = np.array([len(self.recipe.encoder.ids(one.expected)) for one in prompts])
-        sample = dict(enumerate(encoded[:TIMED_ROWS]))
-
-        def timed(tokens: int) -> float:
-            start = time.monotonic()
-            list(answerer.answers(sample, tokens))
-            return time.monotonic() - start
-
-        # A model's first batch also tries whether it can be batched.
-        if self.recipe.device == "cuda":
-            # Each version repeats that trial, and captures graphs of its own.
-            warm_up = timed(1 + TIMED_TOKENS)
-        else:
-            warm_up = 0.0
-            list(answerer.answers(dict(enumerate(encoded[:2])), 1))
-        reading = timed(1)
-        step = max(0.0, timed(1 + TIMED_TOKENS) - reading) / TIMED_TOKENS
-        steps = lengths.mean() * math.ceil(len(encoded) / batch_limits(net)[0])
-        return 2 * float(warm_up + reading * sum(map(len, encoded)) / sum(map(len, sample.values())) + step * steps)
+        encoded = [predictor._answerer.encode(with_system(one.messages, self.options.system)) for one in prompts]
+        return encoded, [len(self.recipe.encoder.ids(one.expected)) for one in prompts]

@@ -74,9 +74,12 @@ def kind_of(cells: Sequence[Any]) -> str:
     return LABEL if short_share(texts) >= 0.95 and single_share(texts) <= MAX_SINGLE_SHARE else TEXT
 
 
+def is_short(text: str) -> bool:
+    return len(text) <= MAX_LABEL_LENGTH and len(text.split()) <= MAX_LABEL_WORDS
+
+
 def short_share(texts: Sequence[str]) -> float:
-    short = (len(text) <= MAX_LABEL_LENGTH and len(text.split()) <= MAX_LABEL_WORDS for text in texts)
-    return sum(short) / max(1, len(texts))
+    return sum(map(is_short, texts)) / max(1, len(texts))
 
 
 def single_share(texts: Sequence[str]) -> float:

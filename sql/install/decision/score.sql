@@ -1,4 +1,4 @@
--- The score of a declared task: its figures, and its place in the decision and the judgement.
+-- The score of a chat model: its figures, and its place in the decision and the judgement.
 --
 -- All figures are derived here, once, when the round closes. They equal those of "fed ask" on the union of the sites'
 -- rows (python/federated/_evaluate/scoring/measures.py). A person counts as one observation in every interval.
@@ -132,6 +132,26 @@ $$;
 COMMENT ON FUNCTION federated.score_figures(text, jsonb, bigint) IS
 	'Derive the figures of a score, and test the best of some candidates against its rival';
 
+CREATE OR REPLACE FUNCTION federated.figures_by_kind(sums jsonb, candidates bigint) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	kinds CONSTANT jsonb := (
+		SELECT jsonb_agg((federated.score_figures(k.metric, own) - '{sites,interval}'::text[])
+						 || jsonb_build_object('kind', k.kind) ORDER BY k.place)
+		FROM federated.answer_kinds() k, federated.kind_sums(sums, k.slots) own WHERE own IS NOT NULL);
+	has_text CONSTANT boolean := kinds @> '[{"kind": "text"}]';
+BEGIN
+	-- With any free text, a row's score is no longer 0 or 1, and needs the intervals of ROUGE-L.
+	RETURN federated.score_figures(CASE WHEN has_text THEN 'rouge_l' ELSE 'exact_match' END, sums, candidates)
+		|| jsonb_build_object('kinds', kinds, 'metric', CASE WHEN jsonb_array_length(kinds) = 1 THEN kinds #>> '{0,metric}'
+															 WHEN has_text THEN 'mean_score' ELSE 'exact_match' END);
+END
+$$;
+COMMENT ON FUNCTION federated.figures_by_kind(jsonb, bigint) IS
+	'Derive the figures of a score of conversations, for all rows and for each kind of answer';
+
 CREATE OR REPLACE FUNCTION federated.score_shortfall(persons numeric, sites bigint, participants bigint) RETURNS text
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -151,14 +171,18 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	direction CONSTANT integer := sign((score #> '{difference,value}')::numeric);
+	text_rows CONSTANT numeric := jsonb_path_query_first(score, '$.kinds[*] ? (@.kind == "text").rows');
 	agreeing CONSTANT bigint := (SELECT count(*) FROM unnest(parts) part, federated.score_totals(part) t
 								 WHERE sign(t.a - t.b) = direction);
 BEGIN
 	RETURN coalesce(
 		CASE WHEN (federated.watched_metric(session, round)).metric <> 'loss' THEN 'other_metric' END,
+		-- Nobody has declared that such an answer has one right wording.
+		CASE WHEN 2 * text_rows >= (score -> 'rows')::numeric THEN 'free_text' END,
 		federated.score_shortfall((score -> 'persons')::numeric, (score -> 'sites')::bigint,
 								  (score -> 'participants')::bigint),
 		CASE WHEN score ->> 'change' = 'unclear' THEN 'unclear' END,
+		CASE WHEN score @? '$.kinds[*] ? (@.change != "unclear" && @.change != $.change)' THEN 'kinds_disagree' END,
 		-- One Island could set the sums, which Byzantine-robust aggregation must not allow.
 		CASE WHEN federated.uses_median(session) AND 2 * agreeing <= (score -> 'participants')::bigint
 			 THEN 'sites_disagree' END);
@@ -175,6 +199,7 @@ DECLARE
 	rival CONSTANT integer := federated.score_against(round.id);
 	metric CONSTANT text := federated.score_metric(session.workload_id);
 	scored record;
+	candidates bigint;
 	paths text[];
 	sums jsonb;
 	derived jsonb;
@@ -184,14 +209,19 @@ BEGIN
 		RETURN;
 	END IF;
 	scored := federated.score_parts(session, round);
+	-- On entry, the slots of the kinds cannot be told from those of a declared task's paths.
+	scored.parts := ARRAY(SELECT part FROM unnest(scored.parts) part
+						  WHERE metric <> 'by_kind' OR federated.has_possible_kinds(part));
 	sums := federated.add_sums(scored.parts);
 	IF sums IS NULL THEN
 		RETURN;
 	END IF;
-	paths := federated.score_paths(session.workload_id, scored.islands);
+	paths := CASE metric WHEN 'by_kind' THEN '{}' ELSE federated.score_paths(session.workload_id, scored.islands) END;
 	-- A version before the last one is scored only because the held-out rows have chosen it.
-	derived := federated.score_figures(metric, sums,
-		CASE WHEN round.compares THEN federated.evaluated_rounds(session) ELSE federated.candidate_count(session) END);
+	candidates := CASE WHEN round.compares THEN federated.evaluated_rounds(session)
+					   ELSE federated.candidate_count(session) END;
+	derived := CASE metric WHEN 'by_kind' THEN federated.figures_by_kind(sums, candidates)
+				   ELSE federated.score_figures(metric, sums, candidates) END;
 	derived := derived || jsonb_build_object(
 		'version', (federated.get_version(round.base_version_id)).version, 'compared_version', rival,
 		'participants', (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id),
@@ -323,7 +353,8 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN CASE score ->> 'metric' WHEN 'rouge_l' THEN 'ROUGE-L' ELSE federated.metric_label(score ->> 'metric') END;
+	RETURN CASE score ->> 'metric' WHEN 'rouge_l' THEN 'ROUGE-L' WHEN 'mean_score' THEN 'mean score'
+		ELSE federated.metric_label(score ->> 'metric') END;
 END
 $$;
 COMMENT ON FUNCTION federated.score_label(jsonb) IS 'Name the metric of a score';

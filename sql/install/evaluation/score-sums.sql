@@ -1,6 +1,6 @@
 -- Score sums: checking what the sites send about their test rows, and adding it up.
 --
--- In the final evaluation of a declared task, each site answers its held-out rows with the evaluated version and with
+-- In the final evaluation of a chat model, each site answers its held-out rows with the evaluated version and with
 -- a rival. It sends the totals among its evaluation sums (sums.sql). docs/dev/statistics.md lists the slots.
 
 CREATE OR REPLACE FUNCTION federated.score_slots() RETURNS integer
@@ -24,15 +24,39 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN (SELECT CASE w.training #>> '{answer,kind}' WHEN 'json' THEN 'exact_match' WHEN 'label' THEN 'accuracy'
-					   ELSE 'rouge_l' END
+	RETURN (SELECT CASE WHEN w.training #> '{options,target}' IS NULL THEN 'by_kind'
+						WHEN w.training #>> '{answer,kind}' = 'json' THEN 'exact_match'
+						WHEN w.training #>> '{answer,kind}' = 'label' THEN 'accuracy' ELSE 'rouge_l' END
 			FROM federated.workloads w
-			WHERE w.id = score_metric.workload_id AND w.training @> '{"recipe": "chat"}'
-			  AND w.training -> 'options' ? 'target');
+			WHERE w.id = score_metric.workload_id AND w.training @> '{"recipe": "chat"}');
 END
 $$;
 COMMENT ON FUNCTION federated.score_metric(bigint) IS
-	'Return the metric that scores the answers of a declared task; NULL for any other workload';
+	'Return the metric of a declared task, or "by_kind" for any other chat workload; NULL for other recipes';
+
+-- The slots of a kind stand for 60 to 65 and 70 to 75. ROUGE-L has fractions, which only slots below 100 take.
+CREATE OR REPLACE FUNCTION federated.answer_kinds(OUT place integer, OUT kind text, OUT label text, OUT metric text,
+												  OUT slots integer[]) RETURNS SETOF record
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	VALUES (1, 'json', 'JSON', 'exact_match', ARRAY(SELECT generate_series(110, 121))),
+		   (2, 'label', 'labels', 'accuracy', ARRAY(SELECT generate_series(122, 133))),
+		   (3, 'tool_call', 'tool calls', 'exact_match', ARRAY(SELECT generate_series(134, 145))),
+		   (4, 'text', 'free text', 'rouge_l', '{21,31,32,40,41,42,43,50,51,52,53,54}')
+$$;
+COMMENT ON FUNCTION federated.answer_kinds() IS 'List the kinds by which the answers of conversations are scored';
+
+CREATE OR REPLACE FUNCTION federated.kind_sums(sums jsonb, slots integer[]) RETURNS jsonb
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_object_agg(s.common, federated.slot(sums, s.own))
+	FROM unnest(slots, '{60,61,62,63,64,65,70,71,72,73,74,75}'::integer[]) s (own, common)
+	HAVING bool_or(federated.slot(sums, s.own) <> 0)
+$$;
+COMMENT ON FUNCTION federated.kind_sums(jsonb, integer[]) IS
+	'Return the sums of one kind of answer in the slots of a whole score; NULL if no row has that kind';
 
 CREATE OR REPLACE FUNCTION federated.site_figure(workload_id bigint, island_id bigint, key text) RETURNS numeric
 LANGUAGE plpgsql STABLE
@@ -142,20 +166,16 @@ $$;
 COMMENT ON FUNCTION federated.has_possible_squares(jsonb) IS
 	'Return whether some persons could have the squares and products of a score';
 
-CREATE OR REPLACE FUNCTION federated.score_problem(sums jsonb, islands bigint DEFAULT 1) RETURNS text
+CREATE OR REPLACE FUNCTION federated.totals_problem(sums jsonb, fewest bigint, most numeric) RETURNS text
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	t CONSTANT record := federated.score_totals(sums);
 	slack CONSTANT numeric := 1e-6;
-	fewest CONSTANT bigint := islands * federated.fewest_site_persons();
-	most CONSTANT bigint := islands * federated.most_site_rows();
 	problem text;
 BEGIN
-	IF t.islands <> islands THEN
-		problem := format('slot "76" must be %s', islands);
-	ELSIF EXISTS (SELECT FROM unnest(ARRAY[t.persons, t.w, t.ww, t.wins, t.losses]) n WHERE n < 0 OR n <> trunc(n)) THEN
+	IF EXISTS (SELECT FROM unnest(ARRAY[t.persons, t.w, t.ww, t.wins, t.losses]) n WHERE n < 0 OR n <> trunc(n)) THEN
 		problem := 'its persons, rows, wins and losses must be counts';
 	ELSIF t.persons < fewest OR t.w NOT BETWEEN t.persons AND most THEN
 		problem := format('it must cover at least %s persons and at most %s rows, and each person must have a row',
@@ -167,7 +187,32 @@ BEGIN
 	ELSIF NOT federated.has_possible_squares(sums) THEN
 		problem := 'its squares do not fit its totals';
 	END IF;
-	RETURN 'the score in "sums" is not valid: ' || problem;
+	RETURN problem;
+END
+$$;
+COMMENT ON FUNCTION federated.totals_problem(jsonb, bigint, numeric) IS
+	'Return why a score of at least so many persons and at most so many rows is impossible, or NULL';
+
+CREATE OR REPLACE FUNCTION federated.has_possible_kinds(sums jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT bool_and(federated.totals_problem(own, 5, federated.slot(sums, 71)) IS NULL)
+		AND sum(federated.slot(own, 71)) = federated.slot(sums, 71)
+	FROM federated.answer_kinds() k, federated.kind_sums(sums, k.slots) own WHERE own IS NOT NULL
+$$;
+COMMENT ON FUNCTION federated.has_possible_kinds(jsonb) IS
+	'Return whether the kinds of a score divide its rows, each with possible sums of at least five persons';
+
+CREATE OR REPLACE FUNCTION federated.score_problem(sums jsonb, islands bigint DEFAULT 1) RETURNS text
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN 'the score in "sums" is not valid: ' || CASE
+		WHEN federated.slot(sums, 76) <> islands THEN format('slot "76" must be %s', islands)
+		ELSE federated.totals_problem(sums, islands * federated.fewest_site_persons(),
+									  islands * federated.most_site_rows()) END;
 END
 $$;
 COMMENT ON FUNCTION federated.score_problem(jsonb, bigint) IS
@@ -182,6 +227,7 @@ DECLARE
 	has_classes CONSTANT boolean := federated.slot(sums, 101) > 0;
 BEGIN
 	RETURN sums - '{60,61,62,63,64,65,70,71,72,73,74,75,76}'::text[]
+		- (SELECT k.slots::text[] FROM federated.answer_kinds() k WHERE k.kind = 'text')
 		- ARRAY(SELECT slot::text FROM generate_series(105, federated.score_slots() - 1) slot WHERE NOT has_classes);
 END
 $$;

@@ -117,7 +117,7 @@ DECLARE
 	workload CONSTANT text := federated.workload_argument(result.workload_id);
 	choice CONSTANT text := '--version ' || nullif(result.version, in_use.version);
 	is_tested CONSTANT boolean := result.held_out ? 'creator_test_rows'
-		OR (score -> 'persons')::integer >= federated.fewest_examples();
+		OR (score -> 'persons')::integer >= federated.fewest_examples() AND NOT score @> '{"obstacle": "free_text"}';
 BEGIN
 	IF is_testable AND is_tested IS NOT TRUE THEN
 		RETURN federated.test_step(result, in_use);

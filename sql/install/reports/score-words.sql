@@ -24,6 +24,17 @@ END
 $$;
 COMMENT ON FUNCTION federated.share_text(jsonb) IS 'Format a score or a difference with its interval';
 
+CREATE OR REPLACE FUNCTION federated.score_row(name text, score jsonb) RETURNS text[]
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN ARRAY[name, federated.share_text(score -> 'figure'),
+		round((score #> '{rival_figure,value}')::numeric, 3)::text, federated.share_text(score -> 'difference')];
+END
+$$;
+COMMENT ON FUNCTION federated.score_row(text, jsonb) IS 'Format the figures of a score, or of one of its kinds of answer';
+
 CREATE OR REPLACE FUNCTION federated.score_table(score jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -31,13 +42,20 @@ AS $$
 DECLARE
 	own CONSTANT text := 'version ' || (score ->> 'version');
 	rival CONSTANT text := score ->> 'compared_version';
+	lines jsonb := (
+		SELECT coalesce(jsonb_agg(federated.score_row(format('%s (%s)', k.label, federated.count_text(one -> 'rows')), one)
+								  ORDER BY k.place), '[]')
+		FROM jsonb_array_elements(score -> 'kinds') one JOIN federated.answer_kinds() k ON k.kind = one ->> 'kind');
 BEGIN
+	-- The row of a single kind already has the figures of the whole score.
+	IF jsonb_array_length(lines) <> 1 THEN
+		lines := jsonb_build_array(federated.score_row(federated.score_label(score), score)) || lines;
+	END IF;
 	RETURN jsonb_build_object(
 		'title', format('Scores on %s. A difference is clear if its 95%% interval excludes 0:',
 						federated.scored_rows_text(score)),
 		'header', ARRAY['', own, 'version ' || rival, format('%s minus %s', own, rival)],
-		'rows', jsonb_build_array(ARRAY[federated.score_label(score), federated.share_text(score -> 'figure'),
-			round((score #> '{rival_figure,value}')::numeric, 3)::text, federated.share_text(score -> 'difference')]));
+		'rows', lines);
 END
 $$;
 COMMENT ON FUNCTION federated.score_table(jsonb) IS 'Tabulate the scores of both versions, and their difference';
@@ -86,6 +104,8 @@ AS $$
 BEGIN
 	RETURN CASE code
 		WHEN 'other_metric' THEN 'the session''s config names another metric'
+		WHEN 'free_text' THEN 'free text has many right wordings'
+		WHEN 'kinds_disagree' THEN 'one kind of answer has clearly changed the other way'
 		WHEN 'few_sites' THEN 'it needs more than half of the sites'
 		WHEN 'few_persons' THEN format('it needs at least %s persons', federated.fewest_examples())
 		WHEN 'unclear' THEN 'the difference could be chance'
@@ -146,6 +166,10 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN concat(
+		'The last answer of each conversation is scored: ' || nullif(concat_ws(', and ',
+			CASE WHEN score @? '$.kinds[*] ? (@.kind == "text")' THEN 'free text by ROUGE-L' END,
+			CASE WHEN score @? '$.kinds[*] ? (@.kind != "text")'
+				 THEN 'JSON, labels and tool calls by exact match' END), '') || '. ',
 		'Field ' || nullif(concat_ws(', and field ',
 			'precision is ' || round((score -> 'field_precision')::numeric, 3),
 			'recall is ' || round((score -> 'field_recall')::numeric, 3)), '')
@@ -222,7 +246,8 @@ DECLARE
 	persons numeric;
 	shortfall text;
 BEGIN
-	IF federated.score_metric(workload_id) IS NULL OR NOT federated.allows_sums(session)
+	-- Conversations may all be free text, for which further rows would bring no verdict.
+	IF coalesce(federated.score_metric(workload_id), 'by_kind') = 'by_kind' OR NOT federated.allows_sums(session)
 		OR session.kind <> 'training' THEN
 		RETURN NULL;
 	END IF;
@@ -256,4 +281,4 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.score_notice(federated.sessions) IS
-	'Say in advance that the sites'' score cannot decide about a session''s result; NULL if it can, or none is offered';
+	'Say in advance that the score of a declared task cannot decide about a result; NULL if it can, or none is offered';

@@ -24,7 +24,7 @@ from ...recipes import Examples, Recipe
 from ...recipes.loop import micro_batches
 from ...recipes.memory import build
 from ...recipes.protocol import ExactFit, scaled_config
-from ..gate import Gate, scored_task
+from ..gate import Gate, can_score
 from ..settings import Settings
 from .forms import detail
 from .phases import memory_notes
@@ -121,12 +121,12 @@ def dry_run(
     result = DryRun(seconds, memory, sent, sorted({*task.logged, *evaluated}), first_seconds, notes, correction_seconds)
     if settings and "base" in recipe.training:
         result.notes += memory_notes(recipe, settings, peaks, result.size, idle)
-    if settings and scored_task(settings) and not recipe.privacy and len(data.held_out):
-        from ..task_test import TaskTest
+    if settings and can_score(settings) and not recipe.privacy and len(data.held_out):
+        from ..conversation_test import site_test
 
         # Rows that are too few for a score are timed too, because the file may grow without a new consent.
-        test = TaskTest(settings, recipe, data)
-        result.seconds_a_test_row = model.measure(test.forecast) / len(test.rows)
+        if (test := site_test(settings, recipe, data)).rows:
+            result.seconds_a_test_row = model.measure(test.forecast) / len(test.rows)
     return result
 
 

@@ -211,10 +211,10 @@ def test_cost(settings: Settings, sent: Sent) -> Iterator[str]:
         return
     # Tenants have no common number of persons.
     if (persons := settings.summary.get("test_persons", MIN_PERSONS)) < MIN_PERSONS:
-        yield (
-            f"A score needs held-out rows of {MIN_PERSONS} persons, but you have {persons}."
-            " Add labelled rows with --test FILE."
-        )
+        line = f"A score needs held-out rows of {MIN_PERSONS} persons, but you have {persons}."
+        line += " Add labelled rows with --test FILE."
+        # Without a declared task, the file may be documents, which have no answers to score.
+        yield line if settings.spec.declaration else detail(line)
     else:
         yield detail(
             f"Answering your held-out rows takes {duration(settings.summary['test_seconds'])} in each session."

@@ -11,7 +11,7 @@ from ..._util.text import size_text
 from ..._workload.training import DESCRIPTORS, RECIPE_CONTENTS
 from ...recipes.protocol import ExactFit
 from ..data import SiteData
-from ..gate import Disclosure, Gate, has_only_loss_sums, offers_pairs, scored_task
+from ..gate import Disclosure, Gate, can_score, has_only_loss_sums, offers_pairs
 from ..settings import Settings
 from .forms import closing, detail
 
@@ -26,6 +26,7 @@ LOSS_SUMS_NOTE = (
     " in loss since the session began. With few examples they can reveal a single one's loss, but no text."
 )
 SCORE_SUMS = "sums of right answers, their squares, wins, losses and errors by field"
+KIND_SUMS = "sums of right answers, their squares, wins, losses and errors, by kind of answer"
 PAIRS_NOTE = (
     "It also sends paired sums of the changes in loss since the session began. With few held-out rows or persons, they"
     " can reveal each one's change."
@@ -80,7 +81,7 @@ def details(data: SiteData, found: DryRun, gate: Gate) -> dict[str, str | bool]:
         "answer_scores": any(name in found.metrics for name in ANSWER_SCORES),
         "evaluated": "num_examples" in found.metrics and evaluated,
         "counts": recipe._has_sums or has_only_loss_sums(settings),
-        "task_scores": scored_task(settings) is not None and SCORE_SUMS,
+        "task_scores": can_score(settings) and (SCORE_SUMS if settings.spec.declaration else KIND_SUMS),
         "test_size": "test_seconds" in summary,
         "calibration": calibration_cells(found) > 0,
         "row_counts": "and the number of training examples of each" if settings.tenants else True,

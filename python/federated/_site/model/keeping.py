@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from functools import cached_property, partial
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
@@ -19,16 +19,20 @@ from ..._evaluate.scoring.measures import LABELS, difference, mean_score, share
 from ..._island.models import Model, adapt
 from ..._read.cells import Array
 from ..._util.statistics.means import paired
+from ..._workload.declaration import TEXT
 from ...errors import FederatedError
 from ...recipes.persons import person_numbers
 from .. import service
 from ..consent.changes import definition
 from ..data import SiteData
-from ..gate import has_only_loss_sums, scored_task
+from ..gate import can_score, has_only_loss_sums
 from ..score_sums import MIN_PERSONS, metric_of
 from ..site import Site
 from ..status import DeclinedVersion
 from .splits import has_old_split
+
+if TYPE_CHECKING:
+    from ..task_test import SiteTest
 
 # A loss must rise by more than this share to count as worse.
 NEGLIGIBLE_RISE = 0.02
@@ -76,7 +80,7 @@ class VersionTrial:
                 files = Path(folder, "current.safetensors"), Path(folder, "own.safetensors")
                 for version, file in zip((current, own), files, strict=True):
                     self.site.connection.download(self.coordinator, version, file)
-                reason = self.by_answers(*files) if scored_task(self.site.settings) else self.by_predictions(*files)
+                reason = self.objection(*files)
         except FederatedError, OSError:
             raise
         except Exception as error:
@@ -97,10 +101,20 @@ class VersionTrial:
         self.model.restore(file)
         return self.model.target
 
-    def by_answers(self, *files: Path) -> str | None:
-        test, training = self.data.task_test(self.member), self.site.settings.training
+    def objection(self, new: Path, old: Path) -> str | None:
+        """Describe how the new version is clearly worse. For conversations, an unclear score leaves it to the loss."""
+        if can_score(self.site.settings) and (test := self.data.task_test(self.member)).can_decide:
+            reason = self.by_answers(test, new, old)
+            if reason or self.site.settings.spec.declaration or self.by_answers(test, old, new):
+                return reason
+        return self.by_predictions(new, old)
+
+    def by_answers(self, test: SiteTest, *files: Path) -> str | None:
+        task, training = self.site.settings.spec.declaration, self.site.settings.training
         new, old = (test.scores(file, training, partial(self.net_of, file)) for file in files)
-        return lower_score(metric_of(test.task), np.array(new.values), np.array(old.values), np.array(new.persons))
+        counts = slice(None) if task else np.array(new.kinds) != TEXT
+        columns = (np.array(one)[counts] for one in (new.values, old.values, new.persons))
+        return lower_score(metric_of(task) if task else "exact_match", *columns)
 
     def example_scores(self, net: Any) -> Scores:
         recipe, rows = cast(Any, self.member.recipe), self.examples.held_out
