@@ -189,7 +189,7 @@ def sites():
         # fed join refuses --share with epsilon.
         if not epsilon or consent in ("0.4.0", "0.5.0", "default"):
             yield Case(consent, policy, epsilon, list(RECIPES)[(i + j) % len(RECIPES)], (i + j // 2) % 2 == 0)
-        # Only a declared task has scores, so the rotation would seldom reach them.
+        # Only chat models have scores, so the rotation would seldom reach them.
         if not epsilon and (consent == "all" or policy == "no policy"):
             yield Case(consent, policy, epsilon, "task", tenants=False)
 

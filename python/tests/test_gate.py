@@ -81,7 +81,7 @@ def promised(case):
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"} if case.is_before_share else COHORT),
         (case.recipe != "custom" and (case.recipe not in CHAT or case.is_before_gate), ANSWER_SCORES),
-        (case.recipe != "task" or case.is_before_gate or case.consent in ("narrow", "validate only"), SCORES),
+        (case.recipe not in CHAT or case.is_before_gate or case.consent in ("narrow", "validate only"), SCORES),
         ("counts" not in share or case.policy.startswith("noise") or "dp_sigma" in case.task, SCORES),
         (case.policy in ("hidden", "no metrics", "loss only"), set(TEST_SIZE)),
         (case.consent == "narrow", NOT_AGREED),

@@ -1144,8 +1144,9 @@ sub additions
 		'replaced tokens' => 'SELECT jti, replaced_at FROM federated.tokens WHERE replaced_at IS NOT NULL',
 		'replaced logins' => 'SELECT name, lost_island FROM federated.logins WHERE lost_island IS NOT NULL',
 		'scores of rounds' => 'SELECT round_id, rival_version, score FROM federated.round_scores WHERE score IS NOT NULL',
-		'scores of versions' => "SELECT version_id, judgement -> 'score', may_keep FROM federated.versions
-			WHERE judgement ? 'score'",
+		# A score has had words of its own since 0.13.0.
+		'scores of versions' => "SELECT version_id, (judgement -> 'score') - '{short,text}'::text[], may_keep
+			FROM federated.versions WHERE judgement ? 'score'",
 		'forced moves' => 'SELECT id, workload_id, to_version_id FROM federated.head_moves WHERE is_forced')
 	  if $self->has('0.12.0');
 	my %found = map { $_ => $self->fed->sql("SELECT * FROM ($query{$_}) q ORDER BY q::text") } keys %query;
