@@ -18,6 +18,7 @@ from federated._commands import run
 from federated._compute.generation.engine import GenerationEngine
 from federated._compute.generation.padded import PaddedBatches
 from federated._read.conversations.messages import learned
+from federated._read.conversations.prompts import prompt_of
 from federated._use.answerer import Answerer
 from federated._use.training_file import write_training
 from federated.recipes import new_training
@@ -158,6 +159,7 @@ def test_the_notation_of_reasoning_does_not_matter(name, reasons):
     encoder = encoder_of(name, reasons)
     for talk in learnable(name, reasons).values():
         assert encoder.sequences([*map(inline, talk)]) == encoder.sequences(talk)
+        assert prompt_of([*map(inline, talk)]).expected == talk[-1]["content"]
 
 
 @each_template

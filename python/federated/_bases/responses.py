@@ -7,8 +7,6 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Any, NamedTuple
 
-import regex
-
 from .._read.conversations.messages import Message
 from .call_notations import BARE_JSON, NOTATIONS, UNTYPED
 from .chat_template import ANSWER, OTHER, QUESTION, last_tag
@@ -123,14 +121,21 @@ class ResponseReader:
         if any(mark.startswith(text.lstrip()) for mark in marks):
             return Response("")
         if has_calls and (notation := self.notation_for(tools)):
-            start = notation.get("open_pattern") or regex.escape(str(notation.get("open", "")))
-            if call := regex.search(start, text, regex.DOTALL, partial=True):
-                text = text[: call.start()]
+            text = before_call(text, notation)
         return Response(self.controls.plain(text.removeprefix(self.header)))
 
 
 def sample_question(has_tools: bool) -> Message:
     return {"role": "user", "content": QUESTION, "tools": SAMPLE_TOOLS if has_tools else None}
+
+
+def before_call(text: str, notation: dict[str, Any]) -> str:
+    """Return a text up to where a tool call begins, or may be about to."""
+    import regex
+
+    opening = notation.get("open_pattern") or regex.escape(str(notation.get("open", "")))
+    call = regex.search(opening, text, regex.DOTALL, partial=True)
+    return text[: call.start()] if call else text
 
 
 def parse_calls(text: str, notation: dict[str, Any], tools: Any) -> tuple[str, list[dict[str, Any]]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property, partial
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 from .._bases.chat_template import ANSWER, EXCHANGE, end_token, stop_ids
@@ -160,9 +161,10 @@ class Answerer:
 
     def parts_of(self, prompt: list[int], tokens: list[int], is_finished: bool = True) -> Response:
         """Read generated tokens. The text still has the white space that the template puts around it."""
-        tokens = self.ending.tokens_before(tokens)
         if not self.chats:
             return Response(self.ending.decode(tokens))
+        ends = self.reader.controls.texts.keys() & set(self.ending.tokens)
+        tokens = list(takewhile(lambda token: token not in ends, tokens))
         read = self.reader.read if is_finished else self.reader.read_unfinished
         # A declared task's answer is a value, whatever it looks like.
         parts = read(prompt, tokens, getattr(prompt, "tools", None), has_calls=not self.keeps_space)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from itertools import takewhile
 from typing import Any
 
 from ..._read.loops import is_loop
@@ -23,9 +22,6 @@ class Ending:
 
     def is_reached(self, ids: list[int]) -> bool:
         return ids[-1] in self.tokens or (bool(self.text) and self.text in self.decode(ids))
-
-    def tokens_before(self, ids: list[int]) -> list[int]:
-        return list(takewhile(lambda token: token not in self.tokens, ids))
 
     def text_before(self, text: str) -> str:
         return text.partition(self.text)[0] if self.text else text

@@ -23,7 +23,7 @@ from .formats import (
     role_column,
     with_speakers,
 )
-from .messages import Message, is_empty, text_of
+from .messages import Message, is_empty, split_reasoning, text_of
 from .misreading import ADVICE, has_free_text
 
 # This column stands in where a file has no expected answers.
@@ -103,7 +103,8 @@ def prompt_of(talk: Sequence[Any]) -> Prompt | None:
 
 
 def expected_of(answers: Sequence[Message]) -> str | None:
-    """Return the tool calls of the answers, or else their text. A text beside calls only announces them."""
+    """Return the tool calls of the answers, or else their final text. A text beside calls only announces them."""
     if calls := [call["function"] for one in answers for call in one.get("tool_calls") or () if call]:
         return ToolCalls.of(calls)
-    return "\n".join(text_of(one["content"]) for one in answers if not is_empty(one["content"])) or None
+    texts = (split_reasoning({"content": text_of(one["content"])})[1] for one in answers)
+    return "\n".join(text for text in texts if not is_empty(text)) or None

@@ -195,7 +195,7 @@ class ChatPredictor:
         return columns
 
     def _further_parts(self, predictions: Collection[Prediction], inputs: Collection[str]) -> list[str]:
-        """Name the parts besides the text that need a column. The workload and the input's columns foretell them."""
+        """Name the parts besides the text that need a column. Usually, the answers do not decide that."""
         is_expected = {
             "reasoning": self._has_reasoning,
             "tool_calls": "tools" in inputs and not self._reader.task,
