@@ -1,8 +1,10 @@
 """Checks on generated conversations that each family's template teaches every part, and that answers are read back."""
 
 import copy
+import io
 import json
 import re
+from contextlib import redirect_stdout
 from functools import cache
 from random import Random
 
@@ -209,7 +211,7 @@ def test_a_broken_call_stays_in_the_text(written):
     assert (answer := answerer.completion(draft)) == written and not answer.tool_calls
 
 
-def test_reasoning_and_calls_reach_programs_the_command_and_the_server(tmp_path, monkeypatch, capsys):
+def test_reasoning_and_calls_reach_programs_the_command_and_the_server(tmp_path, monkeypatch):
     def generate(_, drafts):
         for draft in drafts:
             for token in written:
@@ -229,8 +231,10 @@ def test_reasoning_and_calls_reach_programs_the_command_and_the_server(tmp_path,
 
     assert federated.load(model).predict(["Any bolts?"]) == [{**expected, "note": ""}]
 
-    run(["ask", str(model), "Any bolts?", "--json"])
-    assert json.loads(capsys.readouterr().out).items() >= expected.items()
+    # Under capsys, the server's setup of logging would make absl close pytest's own stream.
+    with redirect_stdout(io.StringIO()) as printed:
+        run(["ask", str(model), "Any bolts?", "--json"])
+    assert json.loads(printed.getvalue()).items() >= expected.items()
 
     (file := tmp_path / "questions.csv").write_text("question\nAny bolts?\n")
     run(["ask", str(model), "--file", str(file), "--out", str(out := tmp_path / "answers.csv")])
