@@ -231,8 +231,8 @@ def test_sites_with_three_formats_learn_the_same_json(consortium, monkeypatch):
     if consortium.current_version() != 2:
         bash("fed model rollback orders 2")
     pd.DataFrame(rows[:2]).to_csv("test.csv")
-    # With a limit below the expected length, the advice would depend on where this random model stops.
-    *_, advice, command = bash("fed ask orders --file test.csv --max-new-tokens 64").splitlines()
+    # Without --version, fed would ask the model that one of these sites may have installed, which has no history.
+    *_, advice, command = bash("fed ask orders --version 2 --file test.csv --max-new-tokens 4").splitlines()
     assert re.match(r"Next: Training took \d+ steps", advice), advice
     bash(command)
     assert len(consortium.creator.runs()) == 2
