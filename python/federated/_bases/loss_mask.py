@@ -96,7 +96,7 @@ class Encoder:
             labels = list(found.pop().labels) if is_continued else []
             found.append(Tokens.of([*asked, *answer], labels + [IGNORED] * (len(asked) - len(labels)) + answer))
         if found and (part := self.dropped_part(messages)):
-            raise Unlearnable(f"the base model's chat template drops {part}")
+            raise Unlearnable(f"the base model's chat template drops {part}; the workload needs another base for that")
         return found
 
     def dropped_part(self, messages: list[Message]) -> str | None:
