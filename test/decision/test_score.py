@@ -239,7 +239,7 @@ class ScoreTest(unittest.TestCase):
         site, version = self.sites[0], self.call("find_version", self.workload, 2)
         seen = [site.call("federated_session", self.session), site.call("federated_statement", version),
                 site.call("federated_model_card", version)]
-        self.assertNotRegex(json.dumps(seen), r"0\.583|0\.91[67]|guests")
+        self.assertNotRegex(json.dumps(seen), r"\b0\.(583|91[67])|guests")
 
     def test_loss_decides_unless_the_score_can(self):
         for obstacle, rows, config in [

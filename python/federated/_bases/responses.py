@@ -33,7 +33,7 @@ class Response(NamedTuple):
     tool_calls: Sequence[dict[str, Any]] = ()
 
 
-class Block(NamedTuple):
+class ReasoningBlock(NamedTuple):
     """Holds the marks around an answer's reasoning, and the white space that follows them."""
 
     opening: str
@@ -49,7 +49,7 @@ class ResponseReader:
         self.controls = self.encoder.controls
         self.blocks, self.header = self.reasoning_marks()
 
-    def reasoning_marks(self) -> tuple[list[Block], str]:
+    def reasoning_marks(self) -> tuple[list[ReasoningBlock], str]:
         """Return the ways to write reasoning, and the marks with which the final answer then begins."""
         blocks, header = [], ""
         # With tools, a prompt can leave more of the answer's opening to the model.
@@ -62,7 +62,7 @@ class ResponseReader:
             if found and middle.strip():
                 prompt = self.encoder.text([sample_question(has_tools)], True)
                 opening = opening.strip() or last_tag(prompt).strip()
-                blocks.append(Block(opening, middle.strip(), middle[len(middle.rstrip()) :]))
+                blocks.append(ReasoningBlock(opening, middle.strip(), middle[len(middle.rstrip()) :]))
         return list(dict.fromkeys(blocks)), header
 
     def sample_text(self, answer: Message, has_tools: bool) -> str:
