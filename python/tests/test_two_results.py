@@ -2,6 +2,7 @@
 
 import random
 import shutil
+from contextlib import suppress
 from itertools import combinations
 from pathlib import Path
 
@@ -13,9 +14,9 @@ from conftest import Desk
 from sites import saved_site
 from support.coordinator import token
 from support.site import clinic, sites  # noqa: F401 - fixtures
-from support.waiting import status_of
+from support.waiting import has_ended, status_of
 from support.wards import COLUMNS, LABELS, SPY, Ward
-from test_masked_sums import OTHER_ISLANDS, finish, resume, take_offline
+from test_masked_sums import OTHER_ISLANDS, resume, take_offline
 from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 
 import federated
@@ -90,6 +91,22 @@ def test_a_year_of_weekly_changes(sites, tmp_path):
     assert set().union(*site.train()) == {row.serial for row in ward.rows}
 
 
+def masked_session(sites, count, seed):
+    """Run a session until it ends or a site declines to train, and return it with that site's reason.
+
+    The random split can change only some sites' rows. If a minority declines, the session waits for its deadline.
+    """
+    query = """SELECT min(t.reason) FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id
+               WHERE r.session_id = %s AND r.kind = 'train' AND t.state = 'declined'"""
+    run = sites.start(count, secure_aggregation=True, base_version="1", make_current="never", seed=seed)
+    while not (refusal := sites.owner.sql(query, run.id)) and not has_ended(run):
+        sites.until(lambda: has_ended(run) or sites.owner.sql(query, run.id))
+    # The session may have ended by itself.
+    with suppress(FederatedError):
+        run.cancel()
+    return run, run.document["reason"] if status_of(run) == "failed" else refusal
+
+
 def test_two_masked_sums_of_the_same_rows_have_the_same_sites(sites, tmp_path):
     wards = {f"sum-{seed}": Ward(tmp_path / str(seed), "table", seed, 60, has_ids=True) for seed in range(4)}
     sites.workload, sites.program = "two-masked-sums", SPY + sites.program
@@ -109,12 +126,13 @@ def test_two_masked_sums_of_the_same_rows_have_the_same_sites(sites, tmp_path):
         for name in absent:
             take_offline(sites, name)
         present = wards.keys() - set(absent)
-        run = finish(sites, len(present), base_version="1", make_current="never", seed=number)
-        if status_of(run) == "completed":
-            sums.append({name: wards[name].used(folder_of(name).path, run.id)[0] for name in present})
-        else:
-            assert OTHER_ISLANDS in run.document["reason"]
+        run, refusal = masked_session(sites, len(present), seed=number)
+        if refusal:
+            assert OTHER_ISLANDS in refusal
             refusals += 1
+        else:
+            assert status_of(run) == "completed", run.document["reason"]
+            sums.append({name: wards[name].used(folder_of(name).path, run.id)[0] for name in present})
         for name in absent:
             resume(sites, name)
     assert refusals and len({frozenset(one) for one in sums}) > 1
