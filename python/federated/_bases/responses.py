@@ -13,7 +13,7 @@ from .chat_template import ANSWER, OTHER, QUESTION, last_tag
 from .control_tokens import unescaped
 from .loss_mask import Encoder, Unlearnable
 
-SAMPLE_CALL = {"name": "find", "arguments": {"item": "bolt", "count": 2}}
+SAMPLE_CALL: dict[str, Any] = {"name": "find", "arguments": {"item": "bolt", "count": 2}}
 SAMPLE_TYPES = {
     "item": {"type": "string", "description": "What"},
     "count": {"type": "integer", "description": "How many"},

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -135,7 +135,7 @@ class ConversationTest(SiteTest):
         values, persons = [row_score(*pair) for pair in pairs], numbered([row.person for row in rows]).tolist()
         return RowScores(values, persons, *counted_fields(None, outcomes, expected), [row.kind for row in rows])
 
-    def sizes(self, predictor: ChatPredictor) -> tuple[list[list[int]], list[float]]:
+    def sizes(self, predictor: ChatPredictor) -> tuple[Sequence[list[int]], list[float]]:
         """Take one version's answers to be as long as the expected ones, and the other's to reach their limit."""
         encoded = [predictor._answerer.encode(row.prompt.messages) for row in self.rows]
         limits = (self.limits[row.kind] for row in self.rows)

@@ -102,7 +102,7 @@ class SiteTest(ABC):
         """Let a model answer the rows, and score its answers."""
 
     @abstractmethod
-    def sizes(self, predictor: ChatPredictor) -> tuple[list[list[int]], list[float]]:
+    def sizes(self, predictor: ChatPredictor) -> tuple[Sequence[list[int]], list[float]]:
         """Return the tokens of each prompt, and the likely length of each answer."""
 
     def timed_part(self, prompt: list[int]) -> list[int]:
@@ -207,7 +207,7 @@ class TaskTest(SiteTest):
             if initial(openings[line].value or "") in ("", "`", *map(initial, expected))
         }
 
-    def sizes(self, predictor: ChatPredictor) -> tuple[list[list[int]], list[float]]:
+    def sizes(self, predictor: ChatPredictor) -> tuple[Sequence[list[int]], list[float]]:
         """Take the answers to be as long as the expected ones."""
         prompts = predictor._prompts(self.sheet(), self.options)[0].values()
         encoded = [predictor._answerer.encode(with_system(one.messages, self.options.system)) for one in prompts]
