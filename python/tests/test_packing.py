@@ -168,7 +168,7 @@ def test_a_loss_mask_may_have_gaps_or_be_empty(base):
 
 
 def test_rows_beyond_a_sliding_window_are_padded(tmp_path):
-    recipe, net = built(write_family("Mistral Nemo", tmp_path, sliding_window=60))
+    recipe, net = built(write_family("Mixtral", tmp_path, sliding_window=60))
     shapes = input_shapes(net)
     for talks in (TALKS[:2], TALKS[3:]):
         assert_trains_as(separately(recipe, talks), recipe, net, talks)
