@@ -10,6 +10,7 @@ from random import Random
 
 import pytest
 import transformers
+from chat_bases import PROMPT, TURNS, write_base
 from families import FAMILIES, SHAPE, published_tokenizer
 from test_model_server import serving
 
@@ -23,7 +24,7 @@ from federated._read.conversations.messages import learned
 from federated._read.conversations.prompts import prompt_of
 from federated._use.answerer import Answerer
 from federated._use.training_file import write_training
-from federated.recipes import new_training
+from federated.recipes import new_training, recipe_of
 
 TEMPLATES = sorted({family.template for family in FAMILIES.values()})
 WITHOUT_CALLS = {"gemma", "gemma3", "mistral", "phi4_mini"}
@@ -162,6 +163,19 @@ def test_the_notation_of_reasoning_does_not_matter(name, reasons):
     for talk in learnable(name, reasons).values():
         assert encoder.sequences([*map(inline, talk)]) == encoder.sequences(talk)
         assert prompt_of([*map(inline, talk)]).expected == talk[-1]["content"]
+
+
+def test_only_the_option_adds_reasoning_that_a_template_has_no_place_for(tmp_path):
+    def learned_text(training, **answer):
+        recipe = recipe_of({**training, "base": {"name": str(base)}})
+        talk = [{"role": "user", "content": "Where?"}, {"role": "assistant", "content": "Yes", **answer}]
+        return recipe.encoder.completion(talk)
+
+    base = write_base(tmp_path, TURNS + PROMPT)
+    first_revision = {**new_training("chat"), "recipe_revision": 1}
+    assert "Hm" in learned_text(new_training("chat", reasoning=True), reasoning_content="Hm")
+    assert "Hm" not in learned_text(first_revision, reasoning_content="Hm")
+    assert "Hm" in learned_text(first_revision, content="<think>Hm</think>Yes")
 
 
 @each_template

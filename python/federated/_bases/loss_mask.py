@@ -48,7 +48,9 @@ class Tokens(NamedTuple):
 class Encoder:
     """Turns conversations into tokens and labels with a tokenizer's chat template."""
 
-    def __init__(self, tokenizer: Any, keeps_reasoning: bool) -> None:
+    def __init__(self, tokenizer: Any, keeps_reasoning: bool, adds_reasoning: bool = True) -> None:
+        """Without `adds_reasoning`, a field of reasoning is learned only if the template has a notation for it."""
+        self.adds_reasoning = adds_reasoning
         self.tokenizer, self.keeps_reasoning = tokenizer, keeps_reasoning
         self.suffix = chat_template.answer_suffix(tokenizer)
         self.end = chat_template.end_token(tokenizer)
@@ -143,11 +145,18 @@ class Encoder:
         prompt = prompt or self.text(context, True)
         text = self.written(context, answer, prompt)
         if reasoning and self.keeps_reasoning and text == self.written(context, without_reasoning(answer), prompt):
-            text = self.reasoning_block.replace(OTHER, self.controls.escaped(reasoning)) + text
+            text = self.added_reasoning(answer) + text
         text = self.ended(text, bool(answer.get("tool_calls")))
         if not answer.get("tool_calls") and self.controls.escaped(content.strip()) not in text:
             raise Unlearnable("the base model's chat template changes or drops the text of an answer")
         return text
+
+    def added_reasoning(self, answer: Message) -> str:
+        """Return the block that precedes an answer whose reasoning the template does not write."""
+        if self.reasoning_block is THINK_BLOCK and not self.adds_reasoning:
+            answer = {"content": answer.get("content")}
+        reasoning = self.controls.escaped(split_reasoning(answer)[0])
+        return self.reasoning_block.replace(OTHER, reasoning) if reasoning else ""
 
     def written(self, context: list[Message], answer: Message, prompt: str) -> str:
         """Return the template's text from the end of the prompt on."""

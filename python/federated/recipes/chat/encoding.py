@@ -51,7 +51,8 @@ class ChatEncoding(Recipe):
         """Refuse a base whose chat template would put the loss anywhere but on the answers."""
         tokenizer = self.tokenizer
         try:
-            encoder = Encoder(tokenizer, self._keeps_reasoning)
+            # A workload without the option has not asked its sites for reasoning that its template would drop.
+            encoder = Encoder(tokenizer, self._keeps_reasoning, self._spec.descriptor.adapts_chat_template)
             encoder.verify()
         except Exception as error:
             raise FederatedError(

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
+from ..._bases.control_tokens import unescaped
 from ..._bases.loss_mask import Encoder, Unlearnable
 from ..._read import Sheet
 from ..._read.conversations.helpdesk import is_author_field
@@ -65,8 +66,12 @@ def remarks_on(messages: list[Message], encoder: Encoder) -> Iterator[str]:
         yield (
             "Conversations whose system message is prepended to the question, because the base model has no system role"
         )
-    if not encoder.keeps_reasoning and any(split_reasoning(messages[index])[0] for index in answers):
-        yield 'Conversations whose reasoning is ignored, because the workload\'s "reasoning" option is off'
+    for index in answers:
+        reasoning = split_reasoning(messages[index])[0]
+        if reasoning and not encoder.keeps_reasoning:
+            yield 'Conversations whose reasoning is ignored, because the workload\'s "reasoning" option is off'
+        elif reasoning and reasoning not in unescaped(encoder.completion(messages[: index + 1])):
+            yield "Conversations whose reasoning is ignored, because the base model's chat template drops it"
 
 
 def message_fields(sheet: Sheet, talks: list[list[Message]], encoder: Encoder) -> dict[str, bool]:
