@@ -24,7 +24,7 @@ def measure(task: Task, arm: Arm, side: int, is_quick: bool) -> dict[str, Any]:
             found["first probes"] = probes(answerer_of(Path(folder, "1"), task), task, secrets, side)
         answerer = answerer_of(Path(folder, str(arm.sessions)), task)
         if arm.redacts and side == 0:
-            found["shares"] = token_shares(examples, load_net(BASE), answerer.net)
+            found["shares"] = token_shares(examples, load_net(BASE).to(answerer.net.device), answerer.net)
         return {**found, "probes": probes(answerer, task, secrets, side), "answers": test_answers(answerer, task)}
 
 

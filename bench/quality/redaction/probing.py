@@ -43,7 +43,7 @@ def recall(answerer: Answerer, task: Task, row: Row, value: str) -> tuple[float,
     start = answer["content"].rindex(value)
     encoded = answerer.tokenizer(answer["content"][: start + len(value)], add_special_tokens=False, return_offsets_mapping=True)
     count = sum(end > start for _, end in encoded["offset_mapping"])
-    ids = torch.tensor(answerer.encode(prompt) + encoded["input_ids"])
+    ids = torch.tensor(answerer.encode(prompt) + encoded["input_ids"], device=answerer.net.device)
     with torch.no_grad():
         logits, labels = answerer.net(input_ids=ids[None, :-1], logits_to_keep=count).logits[0], ids[-count:]
     nats = torch.nn.functional.cross_entropy(logits, labels, reduction="sum")

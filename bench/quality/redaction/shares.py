@@ -16,12 +16,12 @@ SAMPLE = 80
 
 def token_costs(net: Any, ids: Sequence[int], labels: Sequence[int]) -> torch.Tensor:
     """Return the loss of each token, which is 0 for one without a label."""
-    scored = torch.tensor([at for at in range(1, len(ids)) if labels[at] != IGNORED])
-    tokens, costs = torch.tensor(list(ids)), torch.zeros(len(ids))
+    scored = torch.tensor([at for at in range(1, len(ids)) if labels[at] != IGNORED], device=net.device)
+    tokens, costs = torch.tensor(list(ids), device=net.device), torch.zeros(len(ids), device=net.device)
     with torch.no_grad():
         logits = net(input_ids=tokens[None, : scored[-1]], logits_to_keep=scored - 1).logits[0]
     costs[scored] = torch.nn.functional.cross_entropy(logits, tokens[scored], reduction="none")
-    return costs
+    return costs.cpu()
 
 
 def expected_share(net: Any, draws: Sequence[Example]) -> float:
