@@ -84,14 +84,15 @@ def place(name: str, revision: str | None) -> Path:
 
 def download(name: str, revision: str | None) -> Path:
     from huggingface_hub import constants, snapshot_download
-    from huggingface_hub.errors import GatedRepoError, HfHubHTTPError, HFValidationError, LocalEntryNotFoundError
+    from huggingface_hub.errors import GatedRepoError
 
     # Behind a mirror this variable can be set to decades, which overflows the timer of the Hub's HTTP client.
     constants.HF_HUB_ETAG_TIMEOUT = min(constants.HF_HUB_ETAG_TIMEOUT, MAX_HUB_TIMEOUT)
     try:
         return Path(snapshot_download(name, revision=revision, **FILES))
-    except (HfHubHTTPError, HFValidationError, LocalEntryNotFoundError, OSError) as error:
-        name, cause = one_line(name), one_line(str(error).partition("\n")[0]).rstrip(".")
+    except Exception as error:
+        # The Hub's client passes on the errors of each library with which it downloads.
+        name, cause = one_line(name), one_line(str(error).partition("\n")[0]).rstrip(".") or type(error).__name__
         if isinstance(error, GatedRepoError) or isinstance(error.__cause__, GatedRepoError):
             raise FederatedError(
                 f'the base model "{name}" is gated. Accept its license on the Hugging Face Hub, then run "hf auth'
