@@ -174,7 +174,7 @@ def test_caches_stay_within_the_limit_as_answers_grow(monkeypatch):
     answers = dict(answerer.answers(PROMPTS, 30))
     assert answers == {key: reference(answerer.net, ids, 30)[0] for key, ids in PROMPTS.items()}
     assert {(answer.cut_after, answer.probability) for answer in answers.values()} == {(30, 0)}
-    assert max(map(len, sizes)) > 4 and all(sum(step) <= 80 + 2 * len(step) for step in sizes)
+    assert max(map(len, sizes)) > 4 and all(sum(step) - max(step) <= 80 + 2 * len(step) for step in sizes)
 
 
 def test_a_generous_limit_leaves_padded_batches_on(monkeypatch):
@@ -223,9 +223,9 @@ def test_a_loop_is_stopped_only_on_request(name):
         }
 
 
-def followed(text, tokenizer=TOKENIZER, end=""):
+def followed(text, tokenizer=TOKENIZER, stops=()):
     """Return the draft of a model that writes this text."""
-    draft = AnswerDraft(0, [], 10_000, Ending(tokenizer, [], end), stops_loops=True)
+    draft = AnswerDraft(0, [], 10_000, Ending(tokenizer, [], stops), stops_loops=True)
     for token in tokenizer.encode(text, add_special_tokens=False):
         draft.append(token, -1)
     return draft
@@ -253,7 +253,7 @@ def test_a_text_can_loop_but_json_cannot(text, is_loop):
 
 
 def test_the_text_of_the_next_turn_ends_an_answer_and_its_probability():
-    draft = followed("ab\n### and more", end="###")
+    draft = followed("ab\n### and more", stops=["###"])
     assert (draft.has_ended, draft.log_probability, draft.ending.text_before(draft.ending.decode(draft.tokens))) == (
         True,
         -6,

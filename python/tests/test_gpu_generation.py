@@ -155,7 +155,7 @@ def test_answers_continue_on_the_cpu_when_the_gpu_is_full(gpu, capsys):
 def test_a_server_admits_a_request_at_the_next_step(fills_up, gpu):
     def ask(text):
         query = Query([text], {"max_new_tokens": 5})
-        backend.add(slot := backend.read_rows(query)[0])
+        backend.add(slot := next(backend.read_rows(query))[0])
         backend.step()
         return slot
 

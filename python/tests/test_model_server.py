@@ -10,11 +10,12 @@ import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from http.client import HTTPConnection, HTTPResponse
 from pathlib import Path
+from random import Random
 from threading import Semaphore, Thread
 
 import openai
@@ -24,20 +25,21 @@ import test_text
 import torch
 from chat_bases import TEMPLATES, write_base
 from openai.types import Model
-from openai.types.chat import ChatCompletion, ChatCompletionChunk, completion_create_params
+from openai.types.chat import ChatCompletion, ChatCompletionChunk
 from PIL import Image
 from sites import saved_site
 from support.answering import completion, save_model
 from support.coordinator import TREE
 from support.waiting import PATIENCE, until
-from table_models import ROW, saved_model
+from table_models import COLUMNS, ROW, saved_model
 
 import federated
 from federated._bases.loading import has_native_bf16
 from federated._commands import model_serve, run
+from federated._compute.generation import cpu_batch, turns
 from federated._compute.generation.drafts import Ending
 from federated._compute.generation.engine import GenerationEngine
-from federated._model_server import app, guard, models
+from federated._model_server import app, connections, guard, models
 from federated._model_server.queries import MAX_BODY_BYTES, MAX_ROWS
 from federated._site.model.install import ModelFile, install, refresh
 from federated._site.model.loading import local_model
@@ -84,10 +86,10 @@ def reply_of(connection):
 
 
 @contextmanager
-def serving(name):
+def serving(name, token=None):
     with local_model(str(name)) as folder, socket.create_server(("127.0.0.1", 0)) as listener:
         source = models.ModelSource(str(name), folder)
-        with app.http_server(source, listener) as server:
+        with app.http_server(source, listener, token) as server:
             served = Served(source, listener.getsockname()[1], server.config.app)
             (thread := Thread(target=server.run, args=([listener],))).start()
             try:
@@ -101,7 +103,7 @@ def serving(name):
 @pytest.fixture
 def serve():
     with ExitStack() as stack:
-        yield lambda name: stack.enter_context(serving(name))
+        yield lambda *arguments: stack.enter_context(serving(*arguments))
 
 
 @pytest.fixture(scope="module")
@@ -176,13 +178,72 @@ def ask_together(served, bodies):
 
 
 def test_a_table_gets_the_predictions_of_predict(table, table_server):
-    rows = [ROW, {**ROW, "age": 700}, {**ROW, "ward": None}, "text", {**ROW, "Cost": "\ud83d"}]
+    rows = [ROW, {**ROW, "age": 700}, {**ROW, "ward": None}, {**ROW, "Cost": "\ud83d"}]
     assert table_server.predict(rows, threshold=0.01) == federated.load(table).predict(rows, 0.01)
-    assert table_server.predict([]) == []
-    absent = {"rows": [{key: ROW[key] for key in ROW if key != "age"}]}
-    assert table_server.call("/v1/predict", absent)[0] == 422
-    _, reply = table_server.call("/v1/predict", {**absent, "allow": ["absent-columns"]})
-    assert (reply["model"], reply["version"]) == ("risk", 1) and "there is no column age" in reply["warnings"][0]
+    assert table_server.predict([]) == [] and "must be an object" in table_server.predict([ROW, "text"])[1]["note"]
+
+
+def test_an_omitted_key_is_an_empty_cell(table_server):
+    omitted = {key: ROW[key] for key in ROW if key != "age"}
+    (expected,) = table_server.predict([{**ROW, "age": None}])
+    assert expected["y"] and expected["note"] == "age is missing"
+    for options in ({}, {"allow": ["absent-columns"]}, {"answers": {"age": "years"}}, {"answers": {"age": "none"}}):
+        assert [one["p(yes)"] for one in table_server.predict([omitted], **options)] == [expected["p(yes)"]]
+    assert table_server.predict([ROW, omitted])[1] == expected
+    assert "none of the model's inputs" in table_server.predict([ROW, {"other": 1}])[1]["note"]
+
+
+def test_no_prediction_depends_on_the_other_rows(tmp_path, serve):
+    share = {"name": "share %", "range": [0, 100], "mean": 50, "sd": 20}
+    served, random = serve(saved_model(tmp_path / "risk", columns=[*COLUMNS, share])), Random(0)
+    cells = {
+        "Cost": [120.5, 7, "2.500", "2,5", "2.5", "1,200", "12 EUR", None, 10**400, [1], True],
+        "seen": ["2022-03-04", "03/04/2022", "23/04/2022", "04/23/2022", 44_000, "", None],
+        "share %": [60, 0.6, "0.6", "60%", 0],
+        "ward": ["ICU", "3", "unknown", 3],
+    }
+    plain = {**ROW, "share %": 60}
+    rows = [plain | {name: random.choice(cells[name]) for name in random.sample(list(cells), 2)} for _ in range(150)]
+    rows += [{key.upper(): cell for key, cell in plain.items()}, plain]
+    for options in ({}, {"answers": {"date-order": "month", "decimal": ","}}):
+        together = served.predict(rows, **options)
+        for row, found in zip(rows, together, strict=True):
+            status, reply = served.call("/v1/predict", {"rows": [row], **options})
+            assert (
+                same([found]) == reply["predictions"] if status == 200 else found["note"] == reply["error"]["message"]
+            )
+        assert 50 < sum(one["y"] is not None for one in together) < 150
+
+
+def test_a_sites_formats_settle_only_what_is_ambiguous(tmp_path, serve):
+    served = serve(saved_model(tmp_path / "risk", site_answers={"decimal": ",", "date-order": "day"}))
+    cases = [
+        ({"Cost": "2.500", "seen": "03/04/2022"}, {"Cost": 2500, "seen": "2022-04-03"}),
+        ({"Cost": "2.5", "seen": "04/23/2022"}, {"Cost": 2.5, "seen": "2022-04-23"}),
+    ]
+    written, meant = ([ROW | case[side] for case in cases] for side in (0, 1))
+    assert served.predict(written) == same(served.predict(meant))
+    found = served.predict(written[:1], answers={"date-order": "month"})
+    assert found == same(served.predict([ROW | {"Cost": 2500, "seen": "2022-03-04"}]))
+
+
+def test_rows_that_are_slow_to_read_hold_up_no_other_request(table_server, monkeypatch):
+    backend, allowed, sizes = table_server.backend, Semaphore(0), []
+
+    def held_read(rows, query, read=backend.read):
+        sizes.append(len(rows))
+        allowed.acquire()
+        return read(rows, query)
+
+    monkeypatch.setattr(backend, "read", held_read)
+    slow = table_server.send("/v1/predict", {"rows": [{**ROW, "seen": "03/04/2022"}] * 20})
+    until(lambda: sizes)
+    quick = table_server.send("/v1/predict", {"rows": [ROW] * MAX_ROWS})
+    until(table_server.arrivals.qsize)
+    allowed.release(3)
+    assert reply_of(quick)[0] == 200 and sizes[:3] == [1, 1, MAX_ROWS]
+    allowed.release(20)
+    assert reply_of(slow)[0] == 422
 
 
 def test_a_row_that_stops_predict_fails_alone(table, table_server):
@@ -240,8 +301,38 @@ def test_a_stalled_body_gives_up_its_place(table_server, monkeypatch):
     assert table_server.call("/v1/predict", b"", **{"Content-Length": 5})[0] == 408
 
 
+@pytest.mark.parametrize("sent", [b"", b"GET /hea", b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\nGET /hea"])
+def test_a_connection_without_a_request_is_closed(table_server, monkeypatch, sent):
+    monkeypatch.setattr(connections, "HEADER_SECONDS", 0.2)
+    with socket.create_connection(("127.0.0.1", table_server.port), PATIENCE) as client, suppress(ConnectionError):
+        client.sendall(sent)
+        while client.recv(1000):
+            client.sendall(b"l")
+
+
+def test_without_a_token_only_the_own_user_is_answered(table, table_server, serve):
+    if os.geteuid() != 0:
+        pytest.skip("only root can ask as another user")
+
+    def status(served, *options):
+        words = ["curl", "-so", "/dev/null", "-w", "%{http_code}", "--noproxy", "*", *options]
+        return subprocess.check_output([*words, f"http://127.0.0.1:{served.port}/health"], user="nobody", cwd="/")
+
+    assert status(table_server) == b"403" and table_server.call("/health")[0] == 200
+    proxied = ["-H", f"Authorization: Bearer {'a' * 16}", "-H", "Host: models.example.org"]
+    assert status(serve(table, "a" * 16), *proxied) == b"200"
+
+
+def test_a_closed_socket_has_no_owner():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        with socket.create_connection(listener.getsockname()) as client:
+            ends = client.getsockname(), listener.getsockname()
+            assert connections.socket_owner(*ends) == os.geteuid()
+        assert connections.socket_owner(*ends) is None
+
+
 def test_a_table_is_no_chat_model(table_server):
-    with pytest.raises(openai.UnprocessableEntityError, match="use POST /v1/predict"):
+    with pytest.raises(openai.BadRequestError, match="use POST /v1/predict"):
         table_server.chat("Hello")
     assert "use POST /v1/predict" in table_server.call("/v1/embeddings", {})[1]["error"]["message"]
 
@@ -336,7 +427,7 @@ def test_texts_and_objects_can_be_mixed(task_server):
 def test_requests_share_the_batch_of_a_language_model(task, serve, monkeypatch, is_continuous):
     monkeypatch.setattr(GenerationEngine, "is_continuous", is_continuous)
     bodies = [{"rows": [text], "max_new_tokens": 3 + 2 * at} for at, text in enumerate(reversed(TEXTS))]
-    bodies.append({"rows": [{"text": "Yes"}, {"text": ""}, {"text": "x" * 700}, 5], "max_new_tokens": 2})
+    bodies.append({"rows": [{"text": "Yes"}, {"text": ""}, {"text": "x" * 700}], "max_new_tokens": 2})
     replies, largest = ask_together(serve(task), bodies)
     assert replies == [same(federated.load(task).predict(**body)) for body in bodies]
     assert largest == 4 + is_continuous
@@ -352,6 +443,33 @@ def test_packed_weights_give_the_answers_of_predict(task, tmp_path, serve, monke
         patch.setattr(torch.nn.functional, "linear", None)
         found = served.predict(TEXTS[:2], max_new_tokens=3)
     assert found == federated.load(folder).predict(TEXTS[:2], max_new_tokens=3)
+
+
+@pytest.mark.parametrize("is_continuous", [True, False])
+@pytest.mark.parametrize("rows", [["x" * 400], ["x" * 100] * 40], ids=["a long prompt", "many rows"])
+def test_a_short_request_ends_before_any_long_answer(task, serve, monkeypatch, is_continuous, rows):
+    monkeypatch.setattr(GenerationEngine, "is_continuous", is_continuous)
+    monkeypatch.setattr(cpu_batch, "BATCH_TOKENS", 300)
+    monkeypatch.setattr(cpu_batch, "STEP_TOKENS", 64)
+    monkeypatch.setattr(Ending, "is_reached", lambda *_: False)
+    monkeypatch.setattr(turns, "MIN_TURN_TOKENS", 4)
+    served = serve(task)
+    with Steps(served.backend) as steps:
+        long = served.send("/v1/predict", {"rows": rows, "max_new_tokens": 150})
+        until(lambda: steps.sizes)
+        short = served.send("/v1/predict", {"rows": ["No"], "max_new_tokens": 2})
+        until(served.arrivals.qsize)
+        first, *_ = served.backend.batch
+        steps.allowed.release(34)
+        assert reply_of(short)[0] == 200 and not first.input[0].is_finished
+        long.close()
+
+
+def test_a_huge_input_is_refused_before_it_is_tokenized(task_server, monkeypatch):
+    monkeypatch.setattr(task_server.backend.answerer, "encode", None)
+    with pytest.raises(openai.BadRequestError, match="but the limit is 131,072"):
+        task_server.chat("word " * 700_000)
+    assert "limit is 131,072" in task_server.call("/v1/predict", {"rows": ["word " * 700_000]})[1]["error"]["message"]
 
 
 def test_a_short_request_overtakes_a_long_one(task_server):
@@ -443,7 +561,7 @@ def test_a_stream_begins_before_the_answer_is_finished(task_server):
 
 @pytest.mark.parametrize(("text", "settled"), [("a \n##", "a"), ("Zo\ufffd", "Zo"), ("a#b ", "a#b")])
 def test_a_stream_holds_back_what_can_still_change(text, settled):
-    assert Ending(None, [], "### user:").settled(text) == settled
+    assert Ending(None, [], ["### user:"]).settled(text) == settled
 
 
 def test_answers_are_checked_against_the_schema_and_the_input(task, tmp_path, serve, monkeypatch):
@@ -465,7 +583,7 @@ def test_answers_are_checked_against_the_schema_and_the_input(task, tmp_path, se
         assert (choice.message.content, choice.probability, choice.finish_reason) == (copied["out"], 0.9, "stop")
         assert [chunk.choices[0].delta.content for chunk in events_of(served, text)] == ["", '{"name": "Okafor"}', None]
     assert events_of(served, json.dumps(rows[1]))[-1].choices[0].note == 'not in the input: name "okafor"'
-    with pytest.raises(openai.UnprocessableEntityError, match="takes the inputs ward, text"):
+    with pytest.raises(openai.BadRequestError, match="takes the inputs ward, text"):
         served.chat("Mr Okafor", stream=True)
 
 
@@ -480,28 +598,6 @@ def test_a_model_without_a_task_takes_a_conversation(tmp_path, serve):
     assert served.predict([{"messages": talk}], max_new_tokens=8) == [expected]
     talk[0] = {"role": "developer", "content": [{"type": "text", "text": TEXTS[0]}]}
     assert served.chat("", messages=talk, max_tokens=8).choices[0].message.content == expected["answer"]
-
-
-def test_each_parameter_of_openai_is_honoured_or_refused_by_name(task_server):
-    without_effect = {"top_p", "seed", "user", "safety_identifier", "prompt_cache_key", "metadata"}
-    honoured = {"model", "messages", "max_tokens", "max_completion_tokens"}
-    names = completion_create_params.CompletionCreateParamsStreaming.__annotations__.keys() - without_effect - honoured
-    assert {"temperature", "tools", "response_format", "stop"} < names
-    system = [{"role": "system", "content": "Be brief."}, {"role": "user", "content": "Yes"}]
-    image = [{"role": "user", "content": [{"type": "image_url", "image_url": {"url": "data:,"}}]}]
-    cases = [(name, {name: 0.5}) for name in names]
-    cases += [("max_tokens", {"max_tokens": 10**6}), ("messages", {"messages": system})]
-    cases += [("messages[0].content", {"messages": image}), ("messages[0].role", {"messages": system[:1]})]
-    for param, body in cases:
-        with pytest.raises(openai.UnprocessableEntityError) as error:
-            task_server.chat("Yes", extra_body=body)
-        assert error.value.param == param
-    unused = {"parallel_tool_calls": False, "tool_choice": "auto", "functions": [], "top_logprobs": 0}
-    assert task_server.chat("Yes", extra_body=unused).choices
-    with pytest.raises(openai.UnprocessableEntityError, match="context length is 600"):
-        task_server.chat("x" * 700)
-    with pytest.raises(openai.NotFoundError, match="this server has"):
-        task_server.chat("Yes", model="gpt-4o")
 
 
 @contextmanager

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import ipaddress
 import socket
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
@@ -19,10 +18,12 @@ from starlette.routing import Route
 
 from .._util.json import parse_json
 from ..errors import FederatedError
+from .chat_request import chat_request
 from .completions import CompletionWriter, server_event
-from .guard import Guard, error_document, error_response, json_response
+from .connections import Connection
+from .guard import CHAT_PATH, Guard, error_document, error_response, json_response
 from .models import ModelSource, ServedModel
-from .parameters import chat_query, predict_query, require_name
+from .parameters import predict_query, require_name
 from .queries import BODY_SECONDS, HttpError, Query, Slot
 from .scheduler import Job, Scheduler
 
@@ -52,7 +53,7 @@ async def read_object(request: Request, limit: int) -> dict[str, Any]:
     except ClientDisconnect:
         raise HttpError(*GONE) from None
     try:
-        document = parse_json(body.decode("utf-8-sig"), "the body")
+        document = await asyncio.to_thread(parse_json, body.decode("utf-8-sig"), "the body")
     except (ValueError, FederatedError) as error:
         raise HttpError(400, f"the body is not valid JSON in UTF-8: {error}") from None
     if not isinstance(document, dict):
@@ -120,16 +121,19 @@ class Routes:
 
     async def chat(self, request: Request) -> Response:
         body = await read_object(request, self.source.current.backend.max_body_bytes)
-        query = chat_query(body, model := self.source.current)
-        updates = self.submit(request, model, query, streams := bool(body.get("stream")))
+        chat = await asyncio.to_thread(chat_request, body, model := self.source.current)
+        streams = bool(body.get("stream"))
+        updates = self.submit(request, model, chat.query, streams and not chat.is_checked_whole)
         # A stream begins only with its first text, so that a refusal still has its own status.
         if isinstance(first := await updates.get(), HttpError):
             raise first
-        if isinstance(first, list) and first[0].result.value is None:
-            raise HttpError(422, first[0].result.note, "messages")
-        writer = CompletionWriter(model, bool((body.get("stream_options") or {}).get("include_usage")))
-        if isinstance(first, list) and not streams:
-            return json_response(writer.whole(first[0]))
+        writer = CompletionWriter(model, chat)
+        if isinstance(first, list):
+            if first[0].result.value is None:
+                raise HttpError(400, first[0].result.note, "messages")
+            reply = writer.whole(first[0])
+            if not streams:
+                return json_response(reply)
         events = stream_events(writer, first, updates)
         return StreamingResponse(events, headers={"Cache-Control": "no-store"}, media_type="text/event-stream")
 
@@ -148,7 +152,7 @@ def application(source: ModelSource, scheduler: Scheduler) -> Starlette:
     own = Routes(source, scheduler)
     routes = [
         Route("/v1/predict", own.predict, methods=["POST"]),
-        Route("/v1/chat/completions", own.chat, methods=["POST"]),
+        Route(CHAT_PATH, own.chat, methods=["POST"]),
         Route("/v1/models", own.models),
         Route("/v1/models/{name:path}", own.model),
         Route("/health", own.health),
@@ -163,10 +167,10 @@ def http_server(
 ) -> Iterator[uvicorn.Server]:
     """Provide a server to run on the listener. After a signal it finishes its requests, and raises the signal again."""
     scheduler = Scheduler()
-    is_local = ipaddress.ip_address(listener.getsockname()[0]).is_loopback
     certificate, key = map(str, tls) if tls else (None, None)
     config = uvicorn.Config(
-        Guard(application(source, scheduler), token, is_local),
+        Guard(application(source, scheduler), token),
+        http=Connection,
         interface="asgi3",
         lifespan="off",
         ws="none",
@@ -180,5 +184,7 @@ def http_server(
     )
     # A response is written in two parts, and the second would wait 40 ms for the acknowledgement of the first.
     listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    # A client that stops reading its reply would otherwise keep its place among the requests.
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(1000 * BODY_SECONDS))
     with scheduler.running(), source.following():
         yield uvicorn.Server(config)

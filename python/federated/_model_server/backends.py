@@ -1,21 +1,28 @@
-"""Adapts the predictors to a server: each query is read alone, and only the model's computation is shared."""
+"""Adapts the predictors to a server: each row is read alone, and only the model's computation is shared."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import json
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from .._read.sheet import WARNING
 from .._use.predictors.base import Prediction, refused, result_for
 from ..errors import FederatedError
-from .queries import MAX_BODY_BYTES, MAX_TOKENS, Query, Slot, internal_error
+from .queries import MAX_BODY_BYTES, MAX_TOKENS, TURN_CHARACTERS, Query, Slot, internal_error
+
+
+def size_of(row: Any) -> int:
+    return len(row if isinstance(row, str) else json.dumps(row, ensure_ascii=False))
 
 
 class Backend:
-    """Answers a table's rows while it reads them, because reading takes nearly all the time."""
+    """Reads the rows of queries into slots, and answers the slots of its batch."""
 
     # The arguments of predict() that a request may have.
-    options: Sequence[str] = ("threshold", "answers", "allow")
+    options: Sequence[str] = ()
+    # A larger row is refused unread, because reading it would hold up all other requests.
+    max_characters = 500_000
     max_body_bytes = MAX_BODY_BYTES
     max_tokens = MAX_TOKENS
     # The most rows of a batch.
@@ -28,35 +35,44 @@ class Backend:
     def check(self, options: Mapping[str, Any]) -> None:
         """Raise if the options do not fit the model."""
 
-    def read_rows(self, query: Query) -> list[Slot]:
-        """Read the rows together, as predict() does. If that fails, read each alone, so that only the bad ones fail."""
-        try:
-            return self.read(query.rows, query)
-        except Exception as error:
-            if len(query.rows) == 1:
-                raise
-            problem = error
-        slots, failures = [], 0
+    def size_problem(self, row: Any) -> str | None:
+        if (size := size_of(row)) > self.max_characters:
+            return f"the input has {size:,} characters, but the limit is {self.max_characters:,}"
+        return None
+
+    def turns(self, query: Query) -> Iterator[list[list[Any]]]:
+        """Yield the rows of each turn of the scheduler, in groups that are read together. By default, none are."""
+        turn: list[list[Any]] = []
+        size = 0
         for row in query.rows:
-            try:
-                slots += self.read([row], query)
-            except Exception as error:
-                reason = error if isinstance(error, FederatedError) else internal_error(error)
-                slots.append(Slot(query, prediction=refused(str(reason))))
-                failures += 1
-        if failures == len(slots):
-            raise problem
-        return slots
+            turn.append([row])
+            size += size_of(row)
+            if len(turn) >= self.max_rows or size >= TURN_CHARACTERS:
+                yield turn
+                turn, size = [], 0
+        yield turn
+
+    def read_rows(self, query: Query) -> Iterator[list[Slot]]:
+        """Yield the slots of each turn. A bad row fails alone, and the query fails only if no row can be read."""
+        errors: list[FederatedError] = []
+        for turn in self.turns(query):
+            slots = []
+            for rows in turn:
+                try:
+                    if len(rows) == 1 and (problem := self.size_problem(rows[0])):
+                        raise FederatedError(problem)
+                    slots += self.read(rows, query)
+                except Exception as error:
+                    errors += [error if isinstance(error, FederatedError) else internal_error(error)] * len(rows)
+                    slots += [Slot(query, prediction=refused(str(errors[-1]))) for _ in rows]
+            if len(errors) == len(query.rows):
+                raise errors[0]
+            yield slots
 
     def read(self, rows: list[Any], query: Query) -> list[Slot]:
-        if rows and not any(isinstance(row, dict) for row in rows):
-            raise FederatedError("a row must be an object, with a value for each column")
-        sheet = self.predictor._sheet(rows, query.options.get("answers", {}), query.options.get("allow", ()))
-        predictions = self.predictor._predictions(sheet, query.options.get("threshold"))
-        query.warnings += plain_warnings(sheet.notes)
-        return [Slot(query, prediction=one) for one in predictions.values()]
+        raise NotImplementedError
 
-    def has_room(self) -> bool:
+    def has_room(self, query: Query) -> bool:
         return len(self.batch) < self.max_rows
 
     def add(self, slot: Slot) -> None:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
-from itertools import islice
 from typing import Any
 
 from .._compute.generation.continuous import ContinuousBatch
 from .._compute.generation.cpu_batch import shared_prefix
-from .._compute.generation.drafts import AnswerDraft
+from .._compute.generation.drafts import AnswerDraft, Choice
+from .._compute.generation.turns import take_turn
 from .._read.formats.decoding import HALF_PAIR, has_half_pair
 from .._use.predictors.base import Prediction, refused, result_for
 from .._use.predictors.chat import KEYWORD, ChatPredictor, Questions
@@ -17,6 +18,9 @@ from .._use.predictors.schema_checks import checked, require_positions
 from ..errors import FederatedError
 from .backends import Backend
 from .queries import MAX_TOKENS, Query, Slot
+
+# Text has about four characters for each token. A prompt with more than so many is not tokenized.
+CHARACTERS_PER_TOKEN = 16
 
 
 class ChatBackend(Backend):
@@ -30,9 +34,10 @@ class ChatBackend(Backend):
         predictor._freeze()
         self.engine = self.answerer.engine
         self.max_tokens = max(MAX_TOKENS, predictor._reader.max_new_tokens)
+        self.max_characters = CHARACTERS_PER_TOKEN * self.max_tokens
         self.max_rows = self.engine.padded.max_rows
         self.continuous = self.continuous_batch() if self.engine.is_continuous else None
-        # The remaining answers of a padded batch, which no row can join.
+        # The rest of a turn of padded batches. New rows join the next one.
         self.padded: Iterator[AnswerDraft] | None = None
 
     def continuous_batch(self) -> ContinuousBatch[Any]:
@@ -55,9 +60,8 @@ class ChatBackend(Backend):
             questions = Questions(dict(enumerate(rows)), {}, {})
         elif any(row == {} for row in rows):
             raise FederatedError("the row is empty")
-        elif {str, dict} <= set(map(type, rows)):
-            # The caller then reads each row alone, and so answers both kinds.
-            raise FederatedError("the rows mix texts and objects")
+        elif not all(isinstance(row, (str, dict)) for row in rows):
+            raise FederatedError("a row must be a text or an object")
         else:
             questions = self.predictor._questions(rows, query.options.get("answers", {}))
         slots = {line: Slot(query, prediction=refused(reason)) for line, reason in questions.reasons.items()}
@@ -79,6 +83,8 @@ class ChatBackend(Backend):
             return Slot(query, prediction=refused(reason))
         slot = Slot(query, prompt_tokens=len(ids))
         draft = self.answerer.draft(id(slot), ids, *self.predictor._limits(query.options.get(KEYWORD)))
+        draft.sampling, draft.top_count = query.decoding.sampling, query.decoding.top_logprobs or 0
+        draft.ending = replace(draft.ending, texts=[*draft.ending.texts, *query.decoding.stops])
         draft.is_cancelled = lambda: query.is_cancelled
         # The check of copied values can change their letters, so such an answer is sent only when it is complete.
         if query.on_text and not (self.predictor._schema and self.predictor._schema.has_copied_values):
@@ -90,8 +96,9 @@ class ChatBackend(Backend):
         if query.on_text and (text := self.answerer.settled_text(draft)):
             query.on_text(text)
 
-    def has_room(self) -> bool:
-        return self.padded is None and super().has_room()
+    def has_room(self, query: Query) -> bool:
+        """Keep the last place for a query that has none yet."""
+        return len(self.batch) + any(slot.query is query for slot in self.batch) < self.max_rows
 
     def add(self, slot: Slot) -> None:
         super().add(slot)
@@ -101,8 +108,10 @@ class ChatBackend(Backend):
     def advance(self) -> list[AnswerDraft]:
         """Work on the batch, and return the drafts that have finished."""
         if self.continuous is None:
-            self.padded = self.padded or self.engine.padded.generate([slot.input[0] for slot in self.batch])
-            return list(islice(self.padded, 1))
+            self.padded = self.padded or take_turn(self.engine.padded, [slot.input[0] for slot in self.batch])
+            if (draft := next(self.padded, None)) is None:
+                self.padded = None
+            return [draft] if draft and draft.is_finished else []
         self.continuous.remove_cancelled()
         try:
             return self.continuous.advance() if self.continuous.rows or self.continuous.waiting else []
@@ -116,6 +125,7 @@ class ChatBackend(Backend):
         for slot in self.batch:
             if draft := drafts.get(id(slot)):
                 slot.prediction, slot.answer_tokens = self.prediction(slot, draft), len(draft.tokens)
+                slot.logprobs = None if slot.query.decoding.top_logprobs is None else self.logprobs(draft)
         self.batch = [slot for slot in self.batch if slot.prediction is None and not slot.query.is_cancelled]
         if not self.batch:
             self.clear()
@@ -132,6 +142,17 @@ class ChatBackend(Backend):
         if slot.query.options.get("probability"):
             prediction.probability = answer.probability
         return checked(prediction, slot.input[1], self.predictor._schema) if self.predictor._schema else prediction
+
+    def logprobs(self, draft: AnswerDraft) -> list[dict[str, Any]]:
+        def entry(choice: Choice) -> dict[str, Any]:
+            # A decoder may drop the space with which a text begins, so the token follows another one.
+            text = decode([anchor, choice.token]).removeprefix(decode([anchor]))
+            content = None if "\ufffd" in text else list(text.encode())
+            return {"token": text, "logprob": choice.log_probability, "bytes": content}
+
+        decode, anchor = self.answerer.tokenizer.decode, self.engine.sample[-1]
+        written = [one for one in draft.choices if one.token not in draft.ending.tokens]
+        return [{**entry(one), "top_logprobs": list(map(entry, one.alternatives))} for one in written]
 
     def results(self, predictions: Sequence[Prediction], options: Mapping[str, Any]) -> list[dict[str, Any]]:
         probability = options.get("probability") or self.predictor._has_probabilities(predictions)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hmac
 import ipaddress
 import json
+import os
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -14,9 +15,10 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ..errors import FederatedError
-from .queries import MAX_REQUESTS, HttpError, internal_error
+from .connections import PEER_USER
+from .queries import MAX_REQUESTS, HttpError, http_error
 
+CHAT_PATH = "/v1/chat/completions"
 ROUTES = "POST /v1/predict, POST /v1/chat/completions, GET /v1/models or GET /health"
 ERROR_HEADERS = {401: {"WWW-Authenticate": "Bearer"}, 429: {"Retry-After": "1"}}
 
@@ -41,10 +43,10 @@ def error_document(error: HttpError) -> dict[str, Any]:
 async def error_response(request: Request, error: Exception) -> Response:
     if isinstance(error, HTTPException):
         error = HttpError(error.status_code, f"{request.method} is not served at this path; use {ROUTES}")
-    elif isinstance(error, FederatedError) and not isinstance(error, HttpError):
-        error = HttpError(422, str(error))
-    known = error if isinstance(error, HttpError) else internal_error(error)
-    return json_response(error_document(known), known.status)
+    known = http_error(error)
+    # OpenAI's specification has only one status for a bad request.
+    status = 400 if known.status == 422 and request.scope["path"] == CHAT_PATH else known.status
+    return json_response(error_document(known), status)
 
 
 def is_loopback(host: str) -> bool:
@@ -56,16 +58,40 @@ def is_loopback(host: str) -> bool:
         return False
 
 
+def require_own_user(scope: Scope) -> None:
+    # Any web page can make the user's browser send requests to loopback, also under the page's own host name.
+    headers = Headers(scope=scope)
+    host, origin = headers.get("host", ""), headers.get("origin")
+    if not is_loopback(host):
+        problem = f'the Host header is "{host:.80}", but must be localhost or a loopback address'
+        raise HttpError(403, f"{problem}; behind a proxy, start the server with --token-file")
+    if origin not in (None, f"{scope['scheme']}://{host}"):
+        raise HttpError(403, f'requests from the web page "{origin:.80}" are not allowed')
+    if scope["state"][PEER_USER]() != os.geteuid():
+        raise HttpError(403, "the server answers only its own user; for other users, start it with --token-file")
+
+
+def require_token(scope: Scope, token: str) -> None:
+    kind, _, given = Headers(scope=scope).get("authorization", "").partition(" ")
+    if kind.lower() != "bearer" or not hmac.compare_digest(given.strip().encode(), token.encode()):
+        raise HttpError(401, 'the token is missing or wrong; send the header "Authorization: Bearer TOKEN"')
+
+
 class Guard:
-    def __init__(self, app: ASGIApp, token: str | None, is_local: bool) -> None:
-        self.app, self.token, self.is_local = app, token, is_local
+    """Answers the clients that have the token. Without one, it answers only the programs of the server's own user."""
+
+    def __init__(self, app: ASGIApp, token: str | None) -> None:
+        self.app, self.token = app, token
         self.open_requests = 0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         # A health check must get through to a busy server.
         weight = int(scope["method"] == "POST")
         try:
-            self.check(Headers(scope=scope), scope["scheme"])
+            if self.token is None:
+                require_own_user(scope)
+            else:
+                require_token(scope, self.token)
             if self.open_requests + weight > MAX_REQUESTS:
                 raise HttpError(429, f"{MAX_REQUESTS} requests are already waiting or running; try again later")
         except HttpError as error:
@@ -76,15 +102,3 @@ class Guard:
             await self.app(scope, receive, send)
         finally:
             self.open_requests -= weight
-
-    def check(self, headers: Headers, scheme: str) -> None:
-        # Any web page can make a browser send requests to loopback, also under the page's own host name.
-        host, origin = headers.get("host", ""), headers.get("origin")
-        if self.is_local and not is_loopback(host):
-            raise HttpError(403, f'the Host header is "{host:.80}", but must be localhost or a loopback address')
-        if self.is_local and origin not in (None, f"{scheme}://{host}"):
-            raise HttpError(403, f'requests from the web page "{origin:.80}" are not allowed')
-        if self.token is not None:
-            kind, _, given = headers.get("authorization", "").partition(" ")
-            if kind.lower() != "bearer" or not hmac.compare_digest(given.strip().encode(), self.token.encode()):
-                raise HttpError(401, 'the token is missing or wrong; send the header "Authorization: Bearer TOKEN"')

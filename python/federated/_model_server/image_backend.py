@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -25,8 +26,12 @@ class UploadedImage(NamedTuple):
 
 class ImageBackend(TextBackend):
     options = ("threshold",)
-    max_body_bytes = MAX_IMAGE_BODY_BYTES
+    max_body_bytes = max_characters = MAX_IMAGE_BODY_BYTES
     max_rows = 8
+
+    def turns(self, query: Query) -> Iterator[list[list[Any]]]:
+        """Read all rows at once. Only a step decodes images, and it has few."""
+        yield [query.rows]
 
     def read(self, rows: list[Any], query: Query) -> list[Slot]:
         unreadable = refused(UNREADABLE)

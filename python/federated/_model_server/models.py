@@ -21,6 +21,7 @@ from .._use.predictors.text import BaseTextPredictor
 from .._util.text import print_wrapped, warn
 from ..errors import FederatedError
 from .backends import Backend, TextBackend
+from .table_backend import TableBackend
 
 POLL_SECONDS = 1.0
 # A version may have failed for a passing reason, such as a lack of memory.
@@ -61,7 +62,7 @@ def backend_of(folder: Path) -> Backend:
 
         return ChatBackend(predictor)
     if isinstance(predictor, Predictor):
-        return Backend(predictor)
+        return TableBackend(predictor)
     if isinstance(predictor, BaseTextPredictor):
         return TextBackend(predictor)
     # This module imports Pillow.

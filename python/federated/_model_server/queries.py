@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 import sys
 import traceback
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
+from .._compute.generation.drafts import Sampling
 from .._use.predictors.base import Prediction
 from .._util.text import print_wrapped
 from ..errors import FederatedError
@@ -21,6 +22,8 @@ MAX_TOKENS = 8192
 # The requests that are being received, wait or run.
 MAX_REQUESTS = 64
 BODY_SECONDS = 30
+# A request gets about so many characters read between two steps of the model, and at least one row.
+TURN_CHARACTERS = 2**16
 
 
 class HttpError(FederatedError):
@@ -31,6 +34,15 @@ class HttpError(FederatedError):
         self.status, self.param = status, param
 
 
+class Decoding(NamedTuple):
+    """Holds what a chat completion can ask of the generation, besides a limit."""
+
+    sampling: Sampling | None = None
+    stops: Sequence[str] = ()
+    # The alternatives to list for each token, or None if no token is listed.
+    top_logprobs: int | None = None
+
+
 @dataclass(eq=False)
 class Query:
     """Holds a request's rows, with the arguments of `predict()` as `options`."""
@@ -39,6 +51,7 @@ class Query:
     options: Mapping[str, Any]
     # Whether each row is a list of messages, which is given to the chat template as it is.
     has_messages: bool = False
+    decoding: Decoding = field(default_factory=Decoding)
     # Gets the beginning of an answer while it is generated.
     on_text: Callable[[str], None] | None = None
     is_cancelled: bool = False
@@ -54,6 +67,8 @@ class Slot:
     prediction: Prediction | None = None
     prompt_tokens: int = 0
     answer_tokens: int = 0
+    # The answer's tokens with their log-probabilities, as OpenAI's clients read them.
+    logprobs: list[dict[str, Any]] | None = None
 
     @property
     def result(self) -> Prediction:
@@ -71,3 +86,9 @@ def internal_error(error: Exception) -> HttpError:
     cause = f"{type(error).__name__} in {Path(frame.filename).name}, line {frame.lineno}"
     print_wrapped(f"fed: a request has failed: {cause}", file=sys.stderr, flush=True)
     return HttpError(500, f"the request has failed: {cause}")
+
+
+def http_error(error: Exception) -> HttpError:
+    if isinstance(error, HttpError):
+        return error
+    return HttpError(422, str(error)) if isinstance(error, FederatedError) else internal_error(error)

@@ -10,9 +10,8 @@ from queue import SimpleQueue
 from threading import Thread
 
 from .._util.progress import hiding_progress
-from ..errors import FederatedError
 from .backends import Backend
-from .queries import HttpError, Query, Slot, internal_error
+from .queries import HttpError, Query, Slot, http_error, internal_error
 
 
 @dataclass(eq=False)
@@ -22,9 +21,15 @@ class Job:
     backend: Backend
     query: Query
     deliver: Callable[[list[Slot] | HttpError], None]
+    # Yields the slots of the next rows. It is None once all have been read.
+    unread: Iterator[list[Slot]] | None = None
     slots: list[Slot] = field(default_factory=list)
     # The slots that have not yet entered a batch.
     waiting: deque[Slot] = field(default_factory=deque)
+
+    @property
+    def is_answered(self) -> bool:
+        return self.unread is None and all(slot.prediction for slot in self.slots)
 
 
 class Scheduler:
@@ -48,47 +53,48 @@ class Scheduler:
                 self.advance()
 
     def take_arrivals(self) -> bool:
-        """Read the queries that have arrived, or wait for one if there is no work. Return whether to go on."""
+        """Take the queries that have arrived, or wait for one if there is no work. Return whether to go on."""
         for _ in range(max(self.arrivals.qsize(), 0 if self.jobs else 1)):
             if (job := self.arrivals.get()) is None:
                 return False
-            if not job.query.is_cancelled:
-                self.start(job)
+            job.unread = job.backend.read_rows(job.query)
+            self.jobs.append(job)
         return True
 
-    def start(self, job: Job) -> None:
-        try:
-            job.slots = job.backend.read_rows(job.query)
-        except FederatedError as error:
-            job.deliver(HttpError(422, str(error)))
-        except Exception as error:
-            job.deliver(internal_error(error))
-        else:
-            job.waiting += (slot for slot in job.slots if slot.prediction is None)
-            if job.waiting:
-                self.jobs.append(job)
-            else:
-                job.deliver(job.slots)
-
     def advance(self) -> None:
+        """Give each job one turn, in which its work is bounded: some rows are read, and the model takes one step."""
         self.jobs = deque(job for job in self.jobs if not job.query.is_cancelled)
+        for job in [job for job in self.jobs if not job.waiting]:
+            self.read(job)
         # After a change of version, the earlier one still finishes its own jobs.
         for backend in dict.fromkeys(job.backend for job in self.jobs):
             self.fill(backend)
-            self.step(backend)
-        for job in [job for job in self.jobs if not job.waiting and all(slot.prediction for slot in job.slots)]:
+            if backend.batch:
+                self.step(backend)
+        for job in [job for job in self.jobs if job.is_answered]:
             self.jobs.remove(job)
             job.deliver(job.slots)
 
+    def read(self, job: Job) -> None:
+        try:
+            slots = next(job.unread) if job.unread else []
+        except Exception as error:
+            self.jobs.remove(job)
+            job.deliver(http_error(error))
+            return
+        job.slots += slots
+        job.waiting += (slot for slot in slots if slot.prediction is None)
+        if len(job.slots) == len(job.query.rows):
+            job.unread = None
+
     def fill(self, backend: Backend) -> None:
         """Take one row from each job in turn, so that a long request does not hold up the short ones."""
-        while backend.has_room():
-            job = next((job for job in self.jobs if job.backend is backend and job.waiting), None)
-            if job is None:
-                return
+        own = [job for job in self.jobs if job.backend is backend]
+        while job := next((job for job in own if job.waiting and backend.has_room(job.query)), None):
             backend.add(job.waiting.popleft())
-            self.jobs.remove(job)
-            self.jobs.append(job)
+            for jobs in (own, self.jobs):
+                jobs.remove(job)
+                jobs.append(job)
 
     def step(self, backend: Backend) -> None:
         try:

@@ -148,11 +148,11 @@ class Answerer:
         # Where a token ends the turn, its name is ordinary text.
         text = "" if end_token(self.tokenizer) else stop_text(self.tokenizer)
         tokens = stop_ids(self.tokenizer, own) + ([] if self.keeps_space else self.reader.call_ends)
-        return Ending(self.tokenizer, list(dict.fromkeys(tokens)), text)
+        return Ending(self.tokenizer, list(dict.fromkeys(tokens)), [text] if text else [])
 
     def completion(self, draft: AnswerDraft) -> Completion:
         parts = self.parts_of(draft.prompt, draft.tokens)
-        answer = Completion(self.trimmed(parts.text))
+        answer = Completion(self.trimmed(draft.ending.text_before(parts.text)))
         answer.reasoning, answer.tool_calls = parts.reasoning, parts.tool_calls
         answer.cut_after = None if draft.has_ended else len(draft.tokens)
         answer.has_looped = draft.has_looped
@@ -167,12 +167,12 @@ class Answerer:
         tokens = list(takewhile(lambda token: token not in ends, tokens))
         read = self.reader.read if is_finished else self.reader.read_unfinished
         # A declared task's answer is a value, whatever it looks like.
-        parts = read(prompt, tokens, getattr(prompt, "tools", None), has_calls=not self.keeps_space)
-        return parts._replace(text=self.ending.text_before(parts.text))
+        return read(prompt, tokens, getattr(prompt, "tools", None), has_calls=not self.keeps_space)
 
     def settled_text(self, draft: AnswerDraft) -> str:
         """Return the beginning of an unfinished answer's text, which later tokens cannot change."""
-        return self.ending.settled(self.trimmed(self.parts_of(draft.prompt, draft.tokens, is_finished=False).text))
+        text = self.parts_of(draft.prompt, draft.tokens, is_finished=False).text
+        return self.trimmed(draft.ending.settled(draft.ending.text_before(text)))
 
     def trimmed(self, text: str) -> str:
         if not self.keeps_space:
@@ -184,5 +184,6 @@ class Answerer:
     def template_space(self) -> tuple[str, str]:
         """The white space that the chat template puts before and after an answer."""
         question, tokens = list(EXCHANGE[:1]), self.encoder.continuation(self.encoder.completion(list(EXCHANGE)))
-        before, _, after = self.parts_of(self.encoder.prompt(question), tokens).text.partition(ANSWER)
+        text = self.ending.text_before(self.parts_of(self.encoder.prompt(question), tokens).text)
+        before, _, after = text.partition(ANSWER)
         return before if before.isspace() else "", after if after.isspace() else ""

@@ -6,6 +6,8 @@
 keep_environment() {
 	local plugins=${top@Q}/test/timing
 	kept=$(find_package_environment)
+	# An application has libraries of its own, and instructor's bounds exclude some of ours.
+	CLIENTS_PYTHON=$(printf '%s\n' instructor langchain-openai openai | find_environment)/bin/python
 	OLLAMA=$(find_program ollama)
 	LLAMA_SERVER=$(find_program llama.cpp llama-server)
 	if [ -z "$OLLAMA" ] || [ -z "$LLAMA_SERVER" ]; then
@@ -13,7 +15,7 @@ keep_environment() {
 	fi
 	# report_skips reads pytest's reasons for skipping, and read_durations its times.
 	export PYTEST_ADDOPTS="-rsfE -o pythonpath=${plugins@Q} -p timed_pytest ${PYTEST_ADDOPTS:-}"
-	export OLLAMA LLAMA_SERVER
+	export CLIENTS_PYTHON OLLAMA LLAMA_SERVER
 	export PYTHONPYCACHEPREFIX=$kept/bytecode FEDERATED_TREE=$top FLWR_TELEMETRY_ENABLED=0
 }
 

@@ -11,9 +11,10 @@ from torch import Tensor
 from transformers import DynamicCache, DynamicLayer, RepetitionPenaltyLogitsProcessor
 
 from ..graphs import MismatchError
+from .choice import append_tokens, with_sampling
 from .drafts import AnswerDraft
 from .padded import padded
-from .running import is_rounding, log_probabilities, running
+from .running import is_rounding, running
 
 # These generation settings are applied here, or have no effect on greedy decoding. Any other one needs generate().
 KNOWN_SETTINGS = {
@@ -23,16 +24,29 @@ KNOWN_SETTINGS = {
 }  # fmt: skip
 
 
+def has_known_settings(net: Any) -> bool:
+    """Tell whether the next token depends only on the tokens so far, and not on where the prompt has ended."""
+    return not net.config.is_encoder_decoder and net.generation_config.to_diff_dict().keys() <= KNOWN_SETTINGS
+
+
 def has_plain_decoding(net: Any) -> bool:
     """Rule out what a short trial cannot see: settings, windows and rotary frequencies that act only on long texts."""
     config = net.config.get_text_config()
     return (
-        not net.config.is_encoder_decoder
+        has_known_settings(net)
         and config._attn_implementation == "sdpa"
-        and net.generation_config.to_diff_dict().keys() <= KNOWN_SETTINGS
         and all(type(layer) is DynamicLayer for layer in DynamicCache(config=config).layers)
         and "longrope" not in str(getattr(config, "rope_parameters", ""))
     )
+
+
+def step_counts(unread: Sequence[int], total: int) -> list[int]:
+    """Give each row one token of a step. The rest goes to the rows that are still being read, the shortest first."""
+    counts, spare = [1] * len(unread), max(0, total - len(unread))
+    for index in sorted(range(len(unread)), key=unread.__getitem__):
+        counts[index] = min(unread[index], 1 + spare)
+        spare -= counts[index] - 1
+    return counts
 
 
 class ContinuousBatch[Cache](ABC):
@@ -83,13 +97,14 @@ class ContinuousBatch[Cache](ABC):
     def clear(self) -> None:
         self.rows, self.waiting = [], deque()
 
-    def extend(self, drafts: Sequence[AnswerDraft], logits: Tensor) -> None:
-        """Append the likeliest token to each draft."""
-        scores = logits
+    def extend(self, read: Sequence[int], logits: Tensor) -> None:
+        """Append a token to each row that has been read to its end. `read` has the tokens in each row's cache."""
+        ready = [index for index, (_, draft) in enumerate(self.rows) if read[index] == draft.length]
+        if not ready:
+            return
+        drafts = [self.rows[index][1] for index in ready]
+        scores = logits = logits if len(ready) == len(self.rows) else logits[ready]
         if (penalty := self.net.generation_config.repetition_penalty) and penalty != 1:
             ids = padded([draft.ids for draft in drafts], logits.device)["input_ids"]
             scores = RepetitionPenaltyLogitsProcessor(float(penalty))(ids, logits.clone())
-        tokens = scores.argmax(1)
-        chosen = log_probabilities(logits, tokens)
-        for draft, token, score in zip(drafts, tokens.tolist(), chosen, strict=True):
-            draft.append(token, score)
+        append_tokens(drafts, logits, with_sampling(drafts, scores).argmax(1))

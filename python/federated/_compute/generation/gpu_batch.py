@@ -8,8 +8,8 @@ from typing import Any
 
 from torch import Tensor
 
-from .continuous import ContinuousBatch
-from .flat_cache import STEP_LENGTHS, Chunk, FlatCache, Region
+from .continuous import ContinuousBatch, step_counts
+from .flat_cache import STEP_LENGTHS, FlatCache, Region
 from .running import batch_limits
 
 # A region has room for so many new tokens, or as many as the row already has. Most answers end well before their limit.
@@ -43,24 +43,16 @@ class GpuBatch(ContinuousBatch[Region]):
         # A row that has filled its region reads its tokens again in a larger one.
         self.waiting.extendleft(draft for region, draft in self.rows if region.length == region.size)
         self.rows = [(region, draft) for region, draft in self.rows if region.length < region.size]
-        unread = sum(draft.length - region.length for region, draft in self.rows)
-        while self.waiting and len(self.rows) < self.max_rows and unread < STEP_LENGTHS[-1]:
+        while self.waiting and len(self.rows) < self.max_rows:
             draft = self.waiting[0]
             room = min(draft.max_new_tokens - len(draft.tokens), max(MIN_ROOM, len(draft.tokens)))
             if (region := self.cache.allocate(draft.length + room, [one for one, _ in self.rows])) is None:
                 return
             insort(self.rows, (region, self.waiting.popleft()), key=lambda row: row[0].start)
-            unread += draft.length
 
     def step(self) -> None:
-        """Give each row one token of the step, and the rest to the rows that are still being read."""
-        chunks, spare = list[Chunk](), STEP_LENGTHS[-1] - len(self.rows)
-        for region, draft in self.rows:
-            chunks.append((region, ids := draft.ids[region.length : region.length + 1 + spare]))
-            spare -= len(ids) - 1
+        counts = step_counts([draft.length - region.length for region, draft in self.rows], STEP_LENGTHS[-1])
+        rows = zip(self.rows, counts, strict=True)
+        chunks = [(region, draft.ids[region.length : region.length + count]) for (region, draft), count in rows]
         logits = self.cache.next_logits(chunks)
-        ready = [index for index, (region, draft) in enumerate(self.rows) if region.length == draft.length]
-        if ready:
-            self.extend(
-                [self.rows[index][1] for index in ready], logits if len(ready) == len(chunks) else logits[ready]
-            )
+        self.extend([region.length for region, _ in self.rows], logits)

@@ -13,8 +13,9 @@ from torch import Tensor
 from ..._bases.fallback import with_cpu_fallback
 from ..._bases.memory import is_out_of_memory
 from ..graphs import with_memory_of_graphs
+from .choice import append_tokens, with_sampling
 from .drafts import AnswerDraft
-from .running import LOCK, batch_limits, is_rounding, log_probabilities, may_regroup, running
+from .running import LOCK, batch_limits, is_rounding, may_regroup, running
 
 # Most answers end within so many tokens, so a first pass reserves no more for each row.
 FIRST_PASS_TOKENS = 256
@@ -46,9 +47,7 @@ class Recorder:
         self.logits = output.logits[:, -1].clone()
 
     def __call__(self, ids: Tensor, scores: Any, **_: Any) -> Tensor:
-        tokens, chosen = ids[:, -1].tolist(), log_probabilities(self.logits, ids[:, -1])
-        for draft, token, score in zip(self.drafts, tokens, chosen, strict=True):
-            draft.append(token, score)
+        append_tokens(self.drafts, self.logits, ids[:, -1])
         return torch.tensor([draft.is_finished for draft in self.drafts], device=ids.device)
 
 
@@ -152,8 +151,9 @@ class PaddedBatches:
                 recorder = Recorder(batch)
                 # An adapter's generate() bypasses its own forward().
                 model = self.net.get_base_model() if hasattr(self.net, "get_base_model") else self.net
+                processors = [lambda _, scores: with_sampling(batch, scores)]
                 with model.register_forward_hook(recorder.keep_logits):
-                    self.net.generate(**options, stopping_criteria=[recorder])
+                    self.net.generate(**options, logits_processor=processors, stopping_criteria=[recorder])
         return batch
 
     def search(self, batch: Sequence[AnswerDraft], options: dict[str, Any]) -> None:
@@ -168,6 +168,5 @@ class PaddedBatches:
             else:
                 inputs = {"input_ids": draft.prompt + tokens[:-1]}
             output = self.net(**{name: torch.tensor([row], device=self.net.device) for name, row in inputs.items()})
-            chosen = log_probabilities(output.logits[0, -len(tokens) :], torch.tensor(tokens, device=self.net.device))
-            for token, score in zip(tokens, chosen, strict=True):
-                draft.append(token, score)
+            for logits, token in zip(output.logits[0, -len(tokens) :], tokens, strict=True):
+                append_tokens([draft], logits[None], torch.tensor([token], device=self.net.device))

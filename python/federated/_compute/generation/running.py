@@ -14,7 +14,7 @@ from ..._bases.loading import device_memory, has_native_bf16
 from ..._bases.widening import HALF_TYPES, WideProducts
 from ..memory import cached_values
 
-# The limits of a batch on a CPU. A single row may have more tokens.
+# The limits of a batch on a CPU. One row may have more tokens.
 BATCH_ROWS, BATCH_TOKENS = 16, 4096
 # Even a large GPU gets no more rows. A padded batch lasts until its last row ends, and the host has work for each.
 GPU_BATCH_ROWS = 128
@@ -61,9 +61,3 @@ def running(net: Any) -> Iterator[None]:
 
 def is_rounding(expected: Tensor, logits: Tensor, dtype: torch.dtype) -> bool:
     return bool((expected - logits).abs().max() <= ROUNDING.get(dtype.itemsize, 0) * expected.abs().max())
-
-
-def log_probabilities(logits: Tensor, tokens: Tensor) -> list[float]:
-    """Return the log-probability of one token for each row of logits."""
-    scores: list[float] = logits.float().log_softmax(-1).gather(1, tokens[:, None])[:, 0].tolist()
-    return scores

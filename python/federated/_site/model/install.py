@@ -19,7 +19,7 @@ from ..._use.exports.formats import FORMS, unpack
 from ..._use.exports.ollama import into_ollama, model_names
 from ..._use.exports.system_message import write_system
 from ..._use.origins import origin_of, refuse_strangers, replace_export, write_origin
-from ..._use.predictors.table import SITE_ANSWERS
+from ..._use.predictors.table import FORMATS, SITE_ANSWERS
 from ..._use.training_file import RECIPE, training_of, write_training
 from ..._use.unmerged import write_unmerged
 from ..._util.markdown import markdown
@@ -165,7 +165,7 @@ def site_answers(training: Mapping[str, Any], settings: Settings) -> dict[str, s
     return {name: found for name in inputs for found in table.matches(name) if found != name} | {
         key: value
         for key, value in settings.answers.items()
-        if key.startswith((MAP, PERCENT, VALUES)) or key in (*inputs, "decimal")
+        if key.startswith((MAP, PERCENT, VALUES)) or key in (*inputs, *FORMATS)
     }
 
 

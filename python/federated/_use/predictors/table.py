@@ -35,6 +35,8 @@ AMBIGUITIES = {
     "date-order": "a date is ambiguous, because it may begin with the day or the month",
     "date-epoch": "a date is a count of days from an unknown epoch",
 }
+# The answers with which a site settles them.
+FORMATS = tuple(AMBIGUITIES)
 # Dates in the other order are stray ones if this many times as many prove the file's order.
 STRAY_RATIO = 5
 
@@ -98,8 +100,11 @@ class Predictor(BasePredictor):
         report: dict[str, Any] = self._recipe.report(self.net, examples)
         return report
 
-    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+    def _check_table_threshold(self, threshold: float | None) -> None:
         self._check_threshold(threshold, f"{self.target} has {self._schema.target_column.allowed}")
+
+    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        self._check_table_threshold(threshold)
         sheet.answers = with_site_answers(sheet, self._site_answers)
         try:
             return self._predict_rows(sheet, threshold)
