@@ -5,6 +5,7 @@ import csv
 import json
 import os
 import re
+import shlex
 import shutil
 import socket
 import subprocess
@@ -653,6 +654,25 @@ def test_sigterm_finishes_an_accepted_request(table):
             (response := HTTPResponse(client)).begin()
             assert json.load(response)["predictions"] == federated.load(table).predict([ROW])
         assert server.wait() == 0
+
+
+def test_the_service_runs_the_same_server(table, tmp_path, monkeypatch, capsys):
+    for program in ("systemctl", "loginctl"):
+        (tmp_path / program).write_text(f'#!/bin/sh\necho "$@" >>{tmp_path}/calls; echo running\n')
+        (tmp_path / program).chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+    shutil.copytree(table, name := "my $model, 100%")
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    assert run(["model", "serve", "./absent", "--port", str(port), "--background"]) == 1
+    assert run(["model", "serve", name, "--port", str(port), "--background"]) == 0
+    (unit,) = (tmp_path / "systemd/user").iterdir()
+    assert f"enable {unit.name}" in (tmp_path / "calls").read_text() and unit.name in capsys.readouterr().out
+    words = shlex.split(re.search("ExecStart=(.*)", unit.read_text())[1].replace("$$", "$").replace("%%", "%"))
+    with command(*words[3:]) as server:
+        assert server.stdout.readline() == f'Serving "{name}", version 1 at http://127.0.0.1:{port}\n'
 
 
 def test_a_network_needs_a_token_and_tls(capsys):

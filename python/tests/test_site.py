@@ -283,7 +283,7 @@ def test_consent_covers_the_connection(joined: Clinic, tmp_path: Path, monkeypat
     for option in ([], ["--background"]):
         assert '(PGOPTIONS: from "-c app.tenant=7" to unset)' in joined.fed(*resume, *option, status=1)
     monkeypatch.setattr(service, "systemctl", lambda *_: True)
-    service.start(joined.site, tmp_path / "unit", "status", "no", "1s")
+    service.start("a site", tmp_path / "unit", "status", "no", "1s")
     (unset,) = [line for line in (tmp_path / "unit").read_text().splitlines() if line.startswith("Unset")]
     assert "PGOPTIONS" in unset and "PGUSER" not in unset
 

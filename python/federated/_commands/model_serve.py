@@ -8,7 +8,8 @@ import re
 import signal
 import socket
 import ssl
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -41,6 +42,7 @@ def parser() -> Parser:
     add("--key-file", type=Path, metavar="FILE", help="private key of --cert-file")
     add("--insecure", action="store_true", help="listen on a network without TLS, as behind a proxy that provides it")
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto, cpu, cuda or mps (default: as for fed join)")
+    add("--background", action="store_true", help="run as a systemd user service, which starts again after a reboot")
     return cli
 
 
@@ -51,6 +53,8 @@ def parse_arguments(arguments: list[str]) -> argparse.Namespace:
         cli.error(f'--listen must be an IP address such as 0.0.0.0, not "{args.listen}"')
     if not re.fullmatch("[0-9]{1,5}", args.port) or int(args.port) > 65535:
         cli.error(f'--port must be an integer between 0 and 65535, not "{args.port}"')
+    if args.background and int(args.port) == 0:
+        cli.error("--background needs a fixed --port, not 0")
     if (args.cert_file is None) != (args.key_file is None):
         cli.error("--cert-file and --key-file must be given together")
     if ipaddress.ip_address(args.listen).is_loopback:
@@ -102,31 +106,66 @@ def command(arguments: list[str]) -> int:
     # Loading a model can take minutes, so all else is checked first.
     token = read_token(args.token_file) if args.token_file else None
     tls = checked_tls(args.cert_file, args.key_file) if args.cert_file else None
-    require_free(args.listen, int(args.port))
     choose_device(args.device)
+    if args.background:
+        install_service(args)
+        return 0
+    require_free(args.listen, int(args.port))
     with ExitStack() as stack, suppress(KeyboardInterrupt), resending_lost(signal.SIGTERM, KeyboardInterrupt):
         stack.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, signal.default_int_handler))
         run(args, token, tls)
     return 0
 
 
+def install_service(args: argparse.Namespace) -> None:
+    """Install one service for each port. It replaces an earlier one there."""
+    from .._site import service
+
+    service.require_systemd("systemd user services are not available here; run the command without --background")
+    unit = service.unit_named(f"federated_model-{int(args.port)}")
+    with required_model(args.model):
+        if not unit.exists():
+            require_free(args.listen, int(args.port))
+    given = {name: getattr(args, name) for name in ("listen", "port", "token_file", "cert_file", "key_file", "device")}
+    options = [f"--{name.replace('_', '-')}={value}" for name, value in given.items() if value is not None]
+    words = ["model", "serve", *options, *(["--insecure"] if args.insecure else []), "--", args.model]
+    if not service.start(f"Model server on port {args.port}", unit, service.command_line(words), "on-failure", "30s"):
+        raise FederatedError("systemd could not start the server; run the command without --background")
+    print_wrapped(
+        f"The server is starting at {url_of(args, int(args.port))} in the background. To see its log, run journalctl"
+        f" --user -u {unit.name}. To stop it, run systemctl --user disable --now {unit.name}"
+    )
+    service.warn_of_logout()
+
+
+def url_of(args: argparse.Namespace, port: int) -> str:
+    return f"{'https' if args.cert_file else 'http'}://{host_and_port(args.listen, port)}"
+
+
+@contextmanager
+def required_model(name: str) -> Iterator[Path]:
+    from .._site.model.loading import local_model, name_clash
+
+    if problem := name_clash(name):
+        warn(problem)
+    with local_model(name) as folder:
+        if folder is None:
+            raise FederatedError(
+                f'there is no model "{name}" here. Name a workload that this machine has joined, or the result'
+                " of fed model export"
+            )
+        yield folder
+
+
 def run(args: argparse.Namespace, token: str | None, tls: tuple[Path, Path] | None) -> None:
     from .._model_server.app import http_server
     from .._model_server.models import ModelSource
-    from .._site.model.loading import local_model, name_clash
 
-    if problem := name_clash(args.model):
-        warn(problem)
-    with local_model(args.model) as folder:
-        if folder is None:
-            raise FederatedError(
-                f'there is no model "{args.model}" here. Name a workload that this machine has joined, or the result'
-                " of fed model export"
-            )
+    with required_model(args.model) as folder:
         source = ModelSource(args.model, folder)
         family = socket.AF_INET6 if ":" in args.listen else socket.AF_INET
         with socket.create_server((args.listen, int(args.port)), family=family) as listener:
-            url = f"{'https' if tls else 'http'}://{host_and_port(args.listen, listener.getsockname()[1])}"
+            url = url_of(args, listener.getsockname()[1])
             print_wrapped(f"Serving {source.current} at {url}", "Ctrl-C stops it.", flush=True)
             with http_server(source, listener, token, tls) as server:
                 server.run([listener])

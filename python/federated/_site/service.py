@@ -1,4 +1,4 @@
-"""Runs a site as a systemd user service, which starts again after a reboot."""
+"""Runs a site or a model's server as a systemd user service, which starts again after a reboot."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Iterable
 from pathlib import Path
 
 from .._util.text import one_line, print_wrapped
@@ -19,7 +20,7 @@ from .folder import write_file
 from .site import Site
 
 UNIT = """[Unit]
-Description=Island {name} of a federation
+Description={description}
 
 [Service]
 ExecStart="{python}" -m federated.commands {command}
@@ -55,10 +56,13 @@ def outlives_logout() -> bool:
     return subprocess.run(shown, capture_output=True).stdout.strip() == b"Linger=yes"
 
 
+def unit_named(name: str) -> Path:
+    return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config", "systemd/user", f"{name}.service")
+
+
 def unit_of(site: Site, prefix: str = "federated") -> Path:
-    folder = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config", "systemd/user")
     # An @ would make the unit an instance of a template.
-    return folder / f"{prefix}-{site.name.replace('@', ':')}.service"
+    return unit_named(f"{prefix}-{site.name.replace('@', ':')}")
 
 
 def resume_command(site: Site) -> str:
@@ -110,7 +114,7 @@ def remove(site: Site) -> bool:
 
 def repeat_leave(site: Site) -> bool:
     """Have systemd repeat fed leave until the coordinator has been notified."""
-    return start(site, unit_of(site, "federated_leave"), f"leave {site.full_name}", "always", "10min")
+    return start(description_of(site), unit_of(site, "federated_leave"), f"leave {site.full_name}", "always", "10min")
 
 
 def stop_repeating_leave(site: Site) -> None:
@@ -122,7 +126,11 @@ def stop_repeating_leave(site: Site) -> None:
         systemctl("stop", "--no-block", unit.name)
 
 
-def start(site: Site, unit: Path, command: str, restart: str, pause: str) -> bool:
+def description_of(site: Site) -> str:
+    return f"Island {site.name} of a federation"
+
+
+def start(description: str, unit: Path, command: str, restart: str, pause: str) -> bool:
     unit.parent.mkdir(parents=True, exist_ok=True)
     kept = " ".join(f'"{key}={escaped(value)}"' for key, value in os.environ.items() if KEPT.fullmatch(key))
     # The variables may hold the password of a database or a proxy.
@@ -131,28 +139,43 @@ def start(site: Site, unit: Path, command: str, restart: str, pause: str) -> boo
     values = {"python": escaped(sys.executable), "environment": kept, "folder": os.getcwd().replace("%", "%%")}
     # systemd's own environment could make a query connect differently than the owner has agreed to.
     values["unset"] = " ".join(name for name in CONNECTION if name not in os.environ)
-    unit.write_text(UNIT.format(name=site.name, command=command, restart=restart, pause=pause, **values))
+    unit.write_text(UNIT.format(description=description, command=command, restart=restart, pause=pause, **values))
     return systemctl("daemon-reload") and systemctl("enable", unit.name) and systemctl("restart", unit.name)
 
 
-def install(site: Site) -> None:
-    workload, resume = site.settings.workload, f"fed join --resume {site.name}"
+def require_systemd(problem: str) -> None:
+    """Raise `problem`, with the usual causes, unless the user's systemd is running."""
     if shutil.which("systemctl") is None or subprocess.run(
         ["systemctl", "--user", "is-system-running"], capture_output=True
     ).stdout.strip() in (b"", b"offline"):
         raise FederatedError(
-            f"{site.name} has joined, but systemd user services are not available here; start it manually with {resume}"
-            "\nThey need a direct login, not su or sudo, and on Debian the package libpam-systemd."
+            f"{problem}\nThey need a direct login, not su or sudo, and on Debian the package libpam-systemd."
         )
+
+
+def warn_of_logout() -> None:
+    if not outlives_logout():
+        print_wrapped(
+            f"It will stop when you log out, unless an administrator runs: loginctl enable-linger {getpass.getuser()}"
+        )
+
+
+def install(site: Site) -> None:
+    workload, resume = site.settings.workload, f"fed join --resume {site.name}"
+    require_systemd(
+        f"{site.name} has joined, but systemd user services are not available here; start it manually with {resume}"
+    )
     unit = unit_of(site)
     reset_back_off(site)
-    if not start(site, unit, f"join --resume {site.name}", "on-failure", "30s"):
+    if not start(description_of(site), unit, f"join --resume {site.name}", "on-failure", "30s"):
         raise FederatedError(f"{site.name} has joined, but systemd could not start it; start it manually with {resume}")
     print_wrapped(
         f'{site.name} is taking part in "{one_line(workload)}" in the background.'
         f" To see its progress, run fed status. To stop it, run systemctl --user disable --now {unit.name}"
     )
-    if not outlives_logout():
-        print_wrapped(
-            f"It will stop when you log out, unless an administrator runs: loginctl enable-linger {getpass.getuser()}"
-        )
+    warn_of_logout()
+
+
+def command_line(words: Iterable[str]) -> str:
+    """Quote the words for ExecStart, where $ begins a variable."""
+    return " ".join(f'"{escaped(word).replace("$", "$$")}"' for word in words)
