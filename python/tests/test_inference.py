@@ -1,12 +1,14 @@
 """Tests what a new workload gets without options: its recipe, base, system message, schema and upload."""
 
 import json
+import re
 import shutil
 from types import SimpleNamespace
 
 import huggingface_hub
 import pandas as pd
 import pytest
+import transformers
 from chat_bases import TEMPLATES, write_base
 from terminal import in_this_process
 
@@ -214,9 +216,16 @@ def test_a_declared_task_is_exported_without_sampling(server, base, tmp_path, fo
     (sampling / "generation_config.json").write_text('{"do_sample": true, "temperature": 0.7, "top_p": 0.8}')
     for name, task in {"declared": {"inputs": ["a"], "target": "b"}, "free": {}}.items():
         version = server.create(f"{name}-{form}", base=str(sampling), **task)
-        assert version.open()[0].generation_config.do_sample == (not task)
+        assert (version.open()[0].generation_config.top_k == 1) == bool(task)
         folder = version.save(tmp_path / name, format=form)
         settings = json.loads((folder / "generation_config.json").read_text())
-        assert (settings["do_sample"], "temperature" in settings) == (not task, not task)
+        assert (settings.get("top_k"), settings.get("temperature")) == ((1, None) if task else (None, 0.7))
+        # transformers refuses to save settings that contradict each other.
+        transformers.GenerationConfig.from_pretrained(folder).save_pretrained(tmp_path / "saved")
+        (command,) = re.findall(r"    vllm serve (.*)", (folder / "README.md").read_text())
+        if form == "peft":
+            assert f"--lora-modules {name}-peft=. " in command and command.endswith("--generation-config .")
+        else:
+            assert command == f". --host 127.0.0.1 --served-model-name {name}-ollama"
         if form == "ollama":
             assert f"PARAMETER temperature {0 if task else 0.7}\n" in (folder / "Modelfile").read_text()

@@ -33,6 +33,7 @@ from .options import Parser, ask_yes_or_no, given_options, warn_ignored
 FORMS = ("ADDRESS FILE [OPTION]...", "--resume ISLAND [FILE] [OPTION]...")
 # All other options apply to the whole site.
 TENANT_OPTIONS = ("--resume", "--tenant", "--dry-run", "--yes", "--accept-changes")
+MODEL_FORMS = ("auto", "merged", "peft")
 
 
 def make_parser() -> Parser:
@@ -64,6 +65,7 @@ def make_parser() -> Parser:
     add("--test", metavar="FILE", help="further labelled rows, which are only evaluated, and never trained on")
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="also train alone, to show whether joining paid")
     add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
+    add("--install", choices=MODEL_FORMS, metavar="auto|merged|peft", help="the form of an installed chat model")
     add("--accept-version", metavar="N", type=version, help="install version N even if it is worse on your rows")
     add("--on-version", metavar="COMMAND", help="shell command to run after each installation and rollback")
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps; mps is untested")

@@ -51,6 +51,7 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
             split_salt=f"{workload}/{host_id}",
             bounds=Bounds(limit),
             tenants=tenancy,
+            install="auto",
             # Tenants get the joint model too, from fed ask without --tenant.
             use="tuned" if cap else "joint",
         )

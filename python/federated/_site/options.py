@@ -102,7 +102,7 @@ def check_record_noise(settings: Settings) -> None:
 def check_conversations(settings: Settings, options: Mapping[str, Any]) -> None:
     if options.get("--redact") and not settings.spec.descriptor.can_redact:
         raise FederatedError(f'--redact needs the recipe "chat" or "text", but the recipe is "{settings.spec.recipe}"')
-    given = [name for name in ("--mask", "--system", "--mask-pattern", "--keep") if options.get(name)]
+    given = [name for name in ("--mask", "--system", "--install", "--mask-pattern", "--keep") if options.get(name)]
     if options.get("--redact-tuning") is not None:
         given.append("--redact-tuning")
     for name in given:
@@ -110,7 +110,7 @@ def check_conversations(settings: Settings, options: Mapping[str, Any]) -> None:
         if not settings.spec.descriptor.generates_text:
             raise FederatedError(f'{shown} needs the recipe "chat", but the recipe is "{settings.spec.recipe}"')
         is_protected = settings.redacts if name == "--redact-tuning" else settings.masks
-        if name != "--system" and not is_protected and not settings.redacts_by_default:
+        if name not in ("--system", "--install") and not is_protected and not settings.redacts_by_default:
             raise FederatedError(f"{shown} needs redaction: add --redact yes")
     if options.get("--system") and (task := settings.spec.declaration) and task.system:
         raise FederatedError(

@@ -133,6 +133,8 @@ class Settings(Baseline):
     validate_only: bool = option("--validate-only", False)
     max_evaluations: int = option("--max-evaluations", 100)
     device: str | None = option("--device")
+    # The form of an installed chat model: "auto", "merged" or "peft". Programs at an earlier site expect the second.
+    install: str = option("--install", "merged")
     # Whether the site installs a merged model although its base is quantized, because its programs may read that.
     merges_4bit: bool = False
     min_class_rows: int = option("--min-class-rows", 3)
@@ -290,7 +292,7 @@ class Settings(Baseline):
     @property
     def keeps_adapter(self) -> bool:
         """Return whether the site answers with the adapter on its quantized base, instead of merging them."""
-        return not self.merges_4bit and can_stay_unmerged(self.training)
+        return not self.merges_4bit and self.install != "peft" and can_stay_unmerged(self.training)
 
     @property
     def small_cells(self) -> tuple[int, int]:

@@ -101,7 +101,9 @@ def exported_settings(settings: Mapping[str, Any], task: Declaration | None) -> 
     if task is None:
         return dict(settings)
     dropped = (*SAMPLING, *ignored_settings(task))
-    return {**{name: value for name, value in settings.items() if name not in dropped}, "do_sample": False}
+    kept = {name: value for name, value in settings.items() if name not in dropped}
+    # vLLM ignores "do_sample", and transformers refuses to save "top_k" without it. Sampled beams would be random.
+    return kept | ({"do_sample": False} if (kept.get("num_beams") or 1) > 1 else {"do_sample": True, "top_k": 1})
 
 
 def input_names(given: Any) -> tuple[str, ...]:

@@ -10,12 +10,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from ..._bases import base_of
+from ..._bases import base_of, fetch
+from ..._bases.contents import weights_of
 from ..._bases.memory import free_memory
 from ..._read import Sheet
 from ..._read.sheet import MAP, PERCENT, VALUES
 from ..._use.exports.cards import card_of
-from ..._use.exports.formats import FORMS, unpack
+from ..._use.exports.formats import FORMS, can_stay_adapter, unpack, write_local_adapter
 from ..._use.exports.ollama import into_ollama, model_names
 from ..._use.exports.system_message import write_system
 from ..._use.origins import origin_of, refuse_strangers, replace_export, write_origin
@@ -41,6 +42,10 @@ NEW = ".new"
 CURRENT = "current"
 # Begins the name of the folder in which fed ask merges a tenant's tuned model.
 TENANT_PREFIX = ".tenant-"
+# Above this size of a base, a new site installs only the adapter. It would otherwise hold three merged copies.
+MAX_MERGED_BYTES = 2 * 10**9
+# The form of an adapter that names the site's copy of its base.
+LOCAL_ADAPTER = "local adapter"
 TUNED_CARD = """# {workload}, version {version}, tuned at one site
 
 This is the joint model after further training on the data of one site.
@@ -92,7 +97,7 @@ def install(
     ours = {folders.get(workload), *earlier_folders(before)} - {None}
     place = next(place for place in places if not place.exists() or place.name in ours or file.is_tuned)
     use = usage(place, workload, training, has_base)
-    is_merged = has_base and form == "merged"
+    is_merged = has_base and (new / "config.json").exists()
     if is_merged and "Classification" not in (new / "config.json").read_text() and shutil.which("ollama"):
         try:
             ollama = {**ollama, workload: into_ollama(new, workload, ollama.get(workload))}
@@ -179,7 +184,18 @@ def write_site_answers(model: Path, settings: Settings) -> None:
 
 
 def form_in_use(settings: Settings | None, training: Mapping[str, Any] | None) -> str:
-    return "unmerged" if settings and replace(settings, training=training or {}).keeps_adapter else "merged"
+    if settings is None:
+        return "merged"
+    settings = replace(settings, training=training or {})
+    if settings.keeps_adapter:
+        return "unmerged"
+    if not settings.spec.descriptor.generates_text or "base" not in settings.training or settings.install == "merged":
+        return "merged"
+    if settings.install == "peft":
+        return LOCAL_ADAPTER
+    is_large = sum(path.stat().st_size for path in weights_of(fetch(settings.training["base"]))) > MAX_MERGED_BYTES
+    # Ollama imports only a merged model.
+    return LOCAL_ADAPTER if is_large and not shutil.which("ollama") else "merged"
 
 
 def usage(place: Path, workload: str, training: Mapping[str, Any] | None, has_base: bool) -> str:
@@ -262,7 +278,10 @@ def write_model(
             write_training(folder, training)
             return False
         folder.mkdir(parents=True)
-        FORMS[form](source, folder, base_model)
+        if form == LOCAL_ADAPTER and can_stay_adapter(source):
+            write_local_adapter(source, folder, base_model)
+        else:
+            FORMS["merged" if form == LOCAL_ADAPTER else form](source, folder, base_model)
         write_training(folder, training)
         write_origin(folder, origin_of(source))
         return True

@@ -13,6 +13,7 @@ from typing import Any
 from ..._bases.fallback import with_cpu_fallback
 from ..._bases.files import fetch
 from ..._bases.loading import choose_device, device, load, load_for_training
+from ..._use.adapters import is_chat_adapter
 from ..._use.exports.formats import open_folder
 from ..._use.exports.system_message import tokenizer_of, write_system
 from ..._util.text import one_line, print_wrapped, warn
@@ -53,7 +54,7 @@ def model_in_use(workload: str) -> Path | None:
             choose_device(site.settings.device, is_default=True)
             if len(sites) > 1:
                 print_wrapped(f"fed: using the model of {site.name}, version {model['version']}", file=sys.stderr)
-            if site.settings.keeps_adapter:
+            if site.settings.keeps_adapter or is_chat_adapter(Path(model["folder"])):
                 site.obtain_base()
             weak = weakness(current_report(model, site.settings) or {}, model.get("previous", {}))
             for problem in filter(None, (staleness(site), weak)):

@@ -15,6 +15,7 @@ from ..._workload.metrics import NON_METRICS
 from ..._workload.schema.stored import indented
 from ..training_file import RECIPE, SCHEMA, declaration_of
 from .formats import CLASSES
+from .vllm import serve_command
 
 # The pipeline tag for each suffix of a model's class name, and for each task type of an adapter.
 PIPELINES = {
@@ -26,6 +27,7 @@ PIPELINES = {
     "TokenClassification": "token-classification",
     "TOKEN_CLS": "token-classification",
 }
+LANGUAGE_MODELS = ("CausalLM", "CAUSAL_LM", "ConditionalGeneration")
 
 
 # The module names of the training libraries whose versions are recorded.
@@ -87,10 +89,15 @@ def schema_section(task: Declaration) -> str:
     return "\n" + "\n\n".join([*parts, code_block(indented(task.schema))])
 
 
+def vllm_section(folder: Path, hub_name: str | None, revision: str | None) -> str:
+    command = serve_command(folder, hub_name, revision)
+    return f"\n## Serve with vLLM\n\nRun this in the model's folder:\n\n{code_block(command)}\n" if command else ""
+
+
 def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
     """Build a card from the coordinator's `text` and provenance (`statement`), which may list training `libraries`."""
     library, kind, name = about_folder(folder)
-    header = {"tags": ["federated-learning"], **about_base(folder, statement.get("base") or {})}
+    header: dict[str, Any] = {"tags": ["federated-learning"], **about_base(folder, statement.get("base") or {})}
     if library:
         header["library_name"] = library
     if kind in PIPELINES:
@@ -109,6 +116,8 @@ def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
             loading += "\n# PEFT keeps the base's settings, but this model was tested without sampling."
             loading += "\nmodel.generation_config.do_sample = False"
         text += f"\n## Load this folder\n\n```python\n{loading}\n```\n"
+    if kind in LANGUAGE_MODELS:
+        text += vllm_section(folder, header.get("base_model"), (statement.get("base") or {}).get("revision"))
     if (folder / RECIPE).exists() and library != "peft":
         rows = "new/" if kind == "ImageClassification" else "new.csv"
         loading = f'import federated\n\nprint(federated.load(".").predict("{rows}"))'

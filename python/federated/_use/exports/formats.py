@@ -24,7 +24,9 @@ from ..._util.progress import progress, tracked
 from ..._util.text import size_text, warn
 from ..._workload.declaration import exported_settings
 from ...errors import FederatedError
-from ..training_file import write_training
+from ..adapters import ADAPTER as ADAPTER
+from ..adapters import is_chat_adapter, is_plain_lora, open_adapter, trusted_config
+from ..training_file import RECIPE, write_training
 from ..unmerged import UNMERGED, open_unmerged
 from .adapter_files import recipe_adapter_config
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
@@ -32,7 +34,7 @@ from .correction import CORRECTION_FILE, NO_ADAPTER, merge_correction, separate_
 from .layout import add_multimodal_names, add_unloaded_tensors, merged_config
 from .ollama import warn_about_family, write_modelfile
 
-ADAPTER, CONFIG = "adapter_config.json", "config.json"
+CONFIG = "config.json"
 # Beside a simulation's chat model, this file describes the base that it was trained from.
 BASE_FILE = "base.json"
 # The base's files that an export includes: the tokenizer, the processors, the generation settings and the license.
@@ -88,6 +90,21 @@ def write_adapter(source: Path, folder: Path, base: Base) -> None:
         add_multimodal_names(base.folder, weights, config)
     (folder / ADAPTER).write_text(json.dumps(config, indent=2))
     copy_companions(base, folder)
+
+
+def write_local_adapter(source: Path, folder: Path, base: Base) -> None:
+    """Write an adapter that names this machine's copy of its base, so that it loads without a network."""
+    write_adapter(source, folder, base)
+    config = json.loads((folder / ADAPTER).read_text())
+    config.update(base_model_name_or_path=str(base.folder.resolve()), revision=None)
+    (folder / ADAPTER).write_text(json.dumps(config, indent=2))
+    (folder / RECIPE).write_text(json.dumps(base.training, indent=2) + "\n")
+
+
+def can_stay_adapter(source: Path) -> bool:
+    """Tell whether a folder from unpack() has nothing but an adapter that `open_adapter()` can load."""
+    is_adapter = (source / ADAPTER).exists() and not (source / CORRECTION_FILE).exists()
+    return is_adapter and is_plain_lora(trusted_config(source))
 
 
 def write_merged(source: Path, folder: Path, base: Base) -> None:
@@ -148,12 +165,14 @@ def open_model(source: Path, base: Base, trained: bool = True) -> tuple[Any, Any
 
 
 def open_folder(folder: Path) -> tuple[Any, Any]:
-    """Load the model and preprocessor from a folder that write_merged() or write_unmerged() wrote."""
+    """Load the model and preprocessor from a folder with a merged model, or with an adapter that names its base."""
     import transformers
 
     quiet()
     if (folder / UNMERGED).exists():
         return open_unmerged(folder)
+    if is_chat_adapter(folder):
+        return open_adapter(folder)
     if not (folder / CONFIG).exists():
         raise FederatedError(f'"{folder}" does not contain a full model; export one with fed model export --as merged')
     (kind, *_) = json.loads((folder / CONFIG).read_text())["architectures"]
@@ -206,21 +225,15 @@ def load_base(adapter: Path, base: Base) -> Any:
 
 def merge(adapter: Path, base: Base) -> Any:
     """Merge the adapter into its base. Add in float32, so that small changes are rounded only once."""
-    config = json.loads((adapter / ADAPTER).read_text())
-    # This config is untrusted: the workload's creator wrote it, and sites merge without being asked.
-    if config.get("megatron_config") or config.get("peft_type") == "XLORA":
-        raise FederatedError(
-            "refusing to load the adapter: its config would make PEFT import a module or load other adapters"
-        )
+    config = trusted_config(adapter)
 
     import peft
 
     net = load_base(adapter, base)
     # A model in bfloat16 keeps some tensors in float32, such as a router's bias and the rotary frequencies.
     usual, dtypes = net.dtype, {name: one.dtype for name, one in (*net.named_parameters(), *net.named_buffers())}
-    # Other methods may change the base, or round their own tensors to its type, while they are loaded.
-    is_plain = config.get("peft_type") == "LORA" and config.get("init_lora_weights", True) in (True, False, "gaussian")
-    is_layerwise = is_plain and not config.get("target_parameters")
+    # Other methods may round their own tensors to the base's type while they are loaded.
+    is_layerwise = is_plain_lora(config)
     net = peft.PeftModel.from_pretrained(net if is_layerwise else net.float(), adapter, torch_device="cpu")
     if not hasattr(net, "merge_and_unload"):
         kind = net.peft_config["default"].peft_type

@@ -140,7 +140,7 @@ def sampling(folder: Path) -> list[str]:
     path = folder / "generation_config.json"
     config = exported_settings(json.loads(path.read_text()) if path.exists() else {}, declaration_of(folder))
     settings = {"repeat_penalty": config.get("repetition_penalty") or 1, "temperature": 0}
-    if config.get("do_sample"):
+    if config.get("do_sample") and config.get("top_k") != 1:
         defaults = {"temperature": 1, "top_k": 50, "top_p": 1}
         settings |= {name: value if config.get(name) is None else config[name] for name, value in defaults.items()}
     return [f"PARAMETER {name} {value}" for name, value in settings.items()]

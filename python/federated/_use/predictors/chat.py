@@ -21,6 +21,7 @@ from ..._workload.declaration import JSON, LABEL, TEXT
 from ..._workload.schema import parsed_schema
 from ..._workload.training import TrainingSpec
 from ...errors import FederatedError
+from ..adapters import is_chat_adapter
 from ..answerer import Answerer, Completion
 from ..unmerged import UNMERGED
 from .base import Prediction, result_for, sheet_of_records
@@ -36,7 +37,8 @@ FLAG, KEYWORD = "--max-new-tokens", "max_new_tokens"
 
 def has_language_model(folder: Path) -> bool:
     kinds = json_object(folder / "config.json").get("architectures") or [""]
-    return (folder / UNMERGED).exists() or kinds[0].endswith(("CausalLM", "LMHeadModel", "ConditionalGeneration"))
+    has_adapter = (folder / UNMERGED).exists() or is_chat_adapter(folder)
+    return has_adapter or kinds[0].endswith(("CausalLM", "LMHeadModel", "ConditionalGeneration"))
 
 
 def cut_note(answer: Completion, option: str) -> str:
