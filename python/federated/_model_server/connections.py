@@ -48,8 +48,8 @@ class Connection(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        if self.client and self.server:
-            self.app_state = {PEER_USER: cache(partial(socket_owner, self.client, self.server))}
+        client, server = (transport.get_extra_info(end) for end in ("peername", "sockname"))
+        self.app_state = {PEER_USER: cache(partial(socket_owner, client, server))}
         self.deadline = self.loop.call_later(HEADER_SECONDS, self.close_if_idle)
 
     def on_response_complete(self) -> None:

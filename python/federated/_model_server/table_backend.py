@@ -35,6 +35,10 @@ def is_plain(cell: Any, column: Column, answers: Mapping[str, str]) -> bool:
     return size < 1e15 and not (0 < size <= 1 and "%" in column.unit + column.name)
 
 
+def keys_of(row: Any) -> frozenset[str]:
+    return frozenset(row if isinstance(row, dict) else ())
+
+
 class TableBackend(Backend):
     """Answers rows while it reads them. Reading many at once is far quicker, and right if all their cells are plain."""
 
@@ -50,8 +54,8 @@ class TableBackend(Backend):
 
     def turns(self, query: Query) -> Iterator[list[list[Any]]]:
         answers = query.options.get("answers", {})
-        for keys, rows in groupby(query.rows, lambda row: frozenset(row) if isinstance(row, dict) else None):
-            places = self.places(keys or frozenset(), answers)
+        for keys, rows in groupby(query.rows, keys_of):
+            places = self.places(keys, answers)
             for are_plain, group in groupby(rows, partial(self.is_plain_row, places, answers)):
                 found = list(group)
                 yield from [[found]] if are_plain else [[[row]] for row in found]
@@ -72,7 +76,7 @@ class TableBackend(Backend):
         if not isinstance(rows[0], dict):
             raise FederatedError("a row must be an object, with a value for each column")
         answers = query.options.get("answers", {})
-        places = self.places(frozenset(rows[0]), answers)
+        places = self.places(keys_of(rows[0]), answers)
         if not any(places.values()):
             raise FederatedError(f"the row has none of the model's inputs: {', '.join(places):.400}")
         omitted = {answers.get(name, name): None for name, keys in places.items() if not keys}
