@@ -239,10 +239,10 @@ def test_rows_that_are_slow_to_read_hold_up_no_other_request(table_server, monke
     monkeypatch.setattr(backend, "read", held_read)
     slow = table_server.send("/v1/predict", {"rows": [{**ROW, "seen": "03/04/2022"}] * 20})
     until(lambda: sizes)
-    quick = table_server.send("/v1/predict", {"rows": [ROW] * MAX_ROWS})
+    quick = table_server.send("/v1/predict", {"rows": [ROW, {"age": 50}] * 200})
     until(table_server.arrivals.qsize)
     allowed.release(3)
-    assert reply_of(quick)[0] == 200 and sizes[:3] == [1, 1, MAX_ROWS]
+    assert reply_of(quick)[0] == 200 and sizes[:3] == [1, 1, 400]
     allowed.release(20)
     assert reply_of(slow)[0] == 422
 
@@ -273,6 +273,7 @@ def test_another_request_never_settles_an_ambiguous_date(table_server):
         ([ROW], {}, 422, "must be a JSON object"),
         ({}, {}, 422, '"rows" is missing'),
         ({"rows": ["a"]}, {}, 422, "must be an object"),
+        ({"rows": [{**ROW, "ward": "a" * 10_001}] * 2}, {}, 422, "ward has 10,001 characters"),
         ({"rows": "rows.csv"}, {}, 422, "must be a list"),
         ({"rows": [ROW], "threshold": 2}, {}, 422, "threshold is 2"),
         ({"rows": [ROW], "positions": True}, {}, 422, '"positions" is not supported'),

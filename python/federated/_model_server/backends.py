@@ -16,6 +16,19 @@ def size_of(row: Any) -> int:
     return len(row if isinstance(row, str) else json.dumps(row, ensure_ascii=False))
 
 
+def portions(rows: Iterable[Any], max_rows: int) -> Iterator[list[Any]]:
+    """Divide rows into the amounts that one turn of the scheduler may read."""
+    portion: list[Any] = []
+    size = 0
+    for row in rows:
+        size += (own := size_of(row))
+        if portion and (len(portion) == max_rows or size > TURN_CHARACTERS):
+            yield portion
+            portion, size = [], own
+        portion.append(row)
+    yield portion
+
+
 class Backend:
     """Reads the rows of queries into slots, and answers the slots of its batch."""
 
@@ -42,15 +55,7 @@ class Backend:
 
     def turns(self, query: Query) -> Iterator[list[list[Any]]]:
         """Yield the rows of each turn of the scheduler, in groups that are read together. By default, none are."""
-        turn: list[list[Any]] = []
-        size = 0
-        for row in query.rows:
-            turn.append([row])
-            size += size_of(row)
-            if len(turn) >= self.max_rows or size >= TURN_CHARACTERS:
-                yield turn
-                turn, size = [], 0
-        yield turn
+        return ([[row] for row in rows] for rows in portions(query.rows, self.max_rows))
 
     def read_rows(self, query: Query) -> Iterator[list[Slot]]:
         """Yield the slots of each turn. A bad row fails alone, and the query fails only if no row can be read."""

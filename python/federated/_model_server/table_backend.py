@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from functools import partial
 from itertools import groupby
 from typing import Any
 
@@ -14,9 +13,11 @@ from .._use.predictors.table import FORMATS, Predictor
 from ..errors import FederatedError
 from ..recipes.table.cells import ABSENT
 from ..recipes.table.columns import Column
-from .backends import Backend, plain_warnings
-from .queries import Query, Slot
+from .backends import Backend, plain_warnings, portions, size_of
+from .queries import MAX_ROWS, Query, Slot
 
+# Larger rows and cells would take long to read.
+MAX_KEYS, MAX_CELL = 10_000, 10_000
 # With three digits after it, a point could also separate thousands.
 PLAIN_NUMBER = re.compile(r"-?[0-9]{1,15}(\.[0-9]{1,2}|\.[0-9]{4,20})?")
 ISO_DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
@@ -24,6 +25,8 @@ ISO_DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 def is_plain(cell: Any, column: Column, answers: Mapping[str, str]) -> bool:
     """Tell whether a cell has only one reading, and suggests none for the other cells of its column."""
+    if isinstance(cell, str) and len(cell) > MAX_CELL:
+        return False
     if cell is None or column.classes:
         return not isinstance(cell, (dict, list))
     if column.is_date:
@@ -35,8 +38,47 @@ def is_plain(cell: Any, column: Column, answers: Mapping[str, str]) -> bool:
     return size < 1e15 and not (0 < size <= 1 and "%" in column.unit + column.name)
 
 
-def keys_of(row: Any) -> frozenset[str]:
-    return frozenset(row if isinstance(row, dict) else ())
+class RowReader:
+    """Finds the model's inputs in the rows of one request. A site may have a name of its own for an input."""
+
+    def __init__(self, predictor: Predictor, answers: Mapping[str, str]) -> None:
+        self.columns: list[Column] = predictor._schema.input_columns
+        self.answers, own = answers, predictor._site_answers
+        self.names = {
+            name: [answers[name]] if name in answers else [name, own.get(name, name)]
+            for name in predictor._schema.inputs
+        }
+        self.known: dict[frozenset[str], dict[str, list[str]]] = {}
+
+    def places(self, row: Any) -> dict[str, list[str]]:
+        """Return the keys of a row that can hold each input."""
+        keys = frozenset(row if isinstance(row, dict) and len(row) <= MAX_KEYS else ())
+        if keys not in self.known:
+            matches = Sheet(list(keys), []).matches
+            self.known[keys] = {name: [key for one in own for key in matches(one)] for name, own in self.names.items()}
+        return self.known[keys]
+
+    def filled(self, row: Any) -> Any:
+        """Give a row an empty cell for each input that it omits, unless it omits all."""
+        if not any((places := self.places(row)).values()):
+            return row
+        omitted = (self.names[name][0] for name, keys in places.items() if not keys)
+        return row | dict.fromkeys(key for key in omitted if key != ABSENT)
+
+    def plain_keys(self, row: Any) -> frozenset[str] | None:
+        """Return the keys of a row whose inputs are all plain, and otherwise None."""
+        places = self.places(row)
+        verdicts = [is_plain(row[key], column, self.answers) for column in self.columns for key in places[column.name]]
+        return frozenset(row) if verdicts and all(verdicts) else None
+
+    def check(self, row: Any) -> None:
+        if not isinstance(row, dict) or len(row) > MAX_KEYS:
+            raise FederatedError(f"a row must be an object with a value for each column, and at most {MAX_KEYS:,} keys")
+        if not (keys := [key for own in self.places(row).values() for key in own]):
+            raise FederatedError(f"the row has none of the model's inputs: {', '.join(self.names):.400}")
+        for key in keys:
+            if (size := size_of(row[key])) > MAX_CELL:
+                raise FederatedError(f"{key:.80} has {size:,} characters, but the limit is {MAX_CELL:,}")
 
 
 class TableBackend(Backend):
@@ -46,48 +88,25 @@ class TableBackend(Backend):
 
     def __init__(self, predictor: Predictor) -> None:
         super().__init__(predictor)
-        self.columns: list[Column] = predictor._schema.input_columns
         self.stored_formats = {key: text for key, text in predictor._site_answers.items() if key in FORMATS}
 
     def check(self, options: Mapping[str, Any]) -> None:
         self.predictor._check_table_threshold(options.get("threshold"))
 
     def turns(self, query: Query) -> Iterator[list[list[Any]]]:
-        answers = query.options.get("answers", {})
-        for keys, rows in groupby(query.rows, keys_of):
-            places = self.places(keys, answers)
-            for are_plain, group in groupby(rows, partial(self.is_plain_row, places, answers)):
-                found = list(group)
-                yield from [[found]] if are_plain else [[[row]] for row in found]
-
-    def places(self, keys: frozenset[str], answers: Mapping[str, str]) -> dict[str, list[str]]:
-        """Return the keys of a row that can hold each input. A site may have a name of its own for one."""
-        sheet, own = Sheet(list(keys), []), self.predictor._site_answers
-        names = {column.name: [column.name, own.get(column.name, column.name)] for column in self.columns}
-        names |= {name: [answers[name]] for name in names if name in answers}
-        return {name: [key for one in tried for key in sheet.matches(one)] for name, tried in names.items()}
-
-    def is_plain_row(self, places: Mapping[str, list[str]], answers: Mapping[str, str], row: Any) -> bool:
-        return isinstance(row, dict) and all(
-            is_plain(row[key], column, answers) for column in self.columns for key in places[column.name]
-        )
+        reader = RowReader(self.predictor, query.options.get("answers", {}))
+        for keys, rows in groupby(map(reader.filled, query.rows), reader.plain_keys):
+            yield from ([portion] for portion in portions(rows, MAX_ROWS if keys else 1))
 
     def read(self, rows: list[Any], query: Query) -> list[Slot]:
-        if not isinstance(rows[0], dict):
-            raise FederatedError("a row must be an object, with a value for each column")
-        answers = query.options.get("answers", {})
-        places = self.places(keys_of(rows[0]), answers)
-        if not any(places.values()):
-            raise FederatedError(f"the row has none of the model's inputs: {', '.join(places):.400}")
-        omitted = {answers.get(name, name): None for name, keys in places.items() if not keys}
-        omitted.pop(ABSENT, None)
-        filled = [row | omitted for row in rows]
+        reader = RowReader(self.predictor, answers := query.options.get("answers", {}))
+        reader.check(rows[0])
         # The site's formats settle what is ambiguous. A row that they would refuse has a format of its own.
-        if self.stored_formats and not self.is_plain_row(places, answers, rows[0]):
-            (prediction,) = self.predict(filled, {**self.stored_formats, **answers}, query)
+        if self.stored_formats and not reader.plain_keys(rows[0]):
+            (prediction,) = self.predict(rows, {**self.stored_formats, **answers}, query)
             if prediction.value is not None:
                 return [Slot(query, prediction=prediction)]
-        return [Slot(query, prediction=one) for one in self.predict(filled, answers, query)]
+        return [Slot(query, prediction=one) for one in self.predict(rows, answers, query)]
 
     def predict(self, rows: list[Any], answers: Mapping[str, str], query: Query) -> list[Prediction]:
         sheet = self.predictor._sheet(rows, answers)
