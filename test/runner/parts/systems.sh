@@ -37,8 +37,8 @@ part_get() {
 
 # What scripts/get builds, on systems with nothing but curl.
 part_bare() {
-	local dir=$work/bare suite root way status=0
-	"$top/scripts/get" "$dir/get" wheel conda
+	local dir=$work/bare suite root status=0
+	"$top/scripts/get" "$dir/get" wheel
 	/usr/bin/python3 -m zipfile --list "$dir"/get/federated-*.whl | grep /federated/dashboard/index.html ||
 		die "the wheel lacks the dashboard"
 	serve_get "$dir"
@@ -50,10 +50,8 @@ part_bare() {
 		printf '127.0.0.1 localhost\n' >"$root/etc/hosts"
 		chmod a+x "$root/root" # she reads the tree there
 		cp "$CURL_CA_BUNDLE" "$root/etc/ssl/authorities"
-		for way in install conda; do
-			in_chroot "$root" setpriv --reuid=alice --regid=alice --clear-groups env CURL_CA_BUNDLE=/etc/ssl/authorities \
-				"test/get/$way" "$url" || status=$?
-		done
+		in_chroot "$root" setpriv --reuid=alice --regid=alice --clear-groups env CURL_CA_BUNDLE=/etc/ssl/authorities \
+			test/get/install "$url" || status=$?
 		rm -rf "$root"
 	done
 	keep_environment
