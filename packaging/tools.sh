@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Build tools from conda-forge, for the wheel and the conda package.
+# Build tools from conda-forge, for the wheel.
 
 # quietly COMMAND...: shows its output only if it fails.
 quietly() {
@@ -12,7 +12,7 @@ quietly() {
 
 require_micromamba() {
 	command -v micromamba >/dev/null ||
-		die "micromamba is missing. It is a single file from https://mamba.readthedocs.io; put it on the PATH and run this command again"
+		die "micromamba is missing. Install it, and run this command again:"$'\n'"  $(micromamba_line)"
 }
 
 # install_tools DIR PACKAGE...: from conda-forge.

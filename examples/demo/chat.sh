@@ -2,7 +2,7 @@
 # scripts/demo --chat: three shops teach a small language model to answer their customers. It takes the steps that
 # people take: fed workload create, invitations, fed join, and a session.
 #
-# With PostgREST the sites join over HTTPS, and a POST starts the session. Without it the coordinator is fed serve.
+# With PostgREST or --dashboard the sites join over HTTPS, and a POST starts the session. Otherwise the coordinator is fed serve.
 
 chat_sites="north south west" chat_planted=marit.oxley@mail.example
 chat_base=${FEDERATED_DEMO_BASE:-HuggingFaceTB/SmolLM2-135M-Instruct} # tests name a tiny one
@@ -107,15 +107,23 @@ chat_install() {
 	chat_python=$("$top/examples/demo/python-environment")/python
 }
 
+# shellcheck disable=SC2034 # for scripts/lib/http.sh
+chat_prepare_dashboard() {
+	provide_postgrest "$work/postgrest"
+	if [ -z "${FEDERATED_BUILT:-}" ]; then build_dashboard; fi
+	loopback_port=$(free_ports 1)
+}
+
 # run_chat ROUNDS
 run_chat() {
 	local site file serve=chat_serve packages=(torch tls)
 	say "This takes 10 to 20 minutes. It downloads PyTorch (200 MB) and the model SmolLM2-135M-Instruct (270 MB)."
 	if [ -n "${POSTGREST:-}" ]; then require_postgrest; fi
-	if postgrest_command >/dev/null; then serve=chat_serve_https packages+=(http); fi
+	if [ "$dashboard" = yes ] || postgrest_command >/dev/null; then serve=chat_serve_https packages+=(http); fi
+	if [ "$dashboard" = yes ]; then packages+=(npm); fi
 	install_packages "${packages[@]}"
 	# shellcheck source=/dev/null
-	for file in scripts/lib/{build,cluster} examples/demo/federation; do . "$top/$file.sh"; done
+	for file in scripts/lib/{build,cluster} examples/demo/{federation,dashboard}; do . "$top/$file.sh"; done
 	work=$(scratch_dir demo)
 	claim "$work"
 	trap chat_stop EXIT
@@ -123,6 +131,7 @@ run_chat() {
 	# PyTorch's temporary files are removed with it.
 	export TMPDIR=$work/tmp
 	mkdir --mode=1777 "$TMPDIR"
+	if [ "$dashboard" = yes ]; then chat_prepare_dashboard; fi
 	chat_install
 	"$serve"
 	"$chat_python" -B "$top/examples/chat/data.py" "$work/data"
@@ -134,10 +143,12 @@ run_chat() {
 	chat_wait_for_sites
 	sed -n -e '/ has read /q' -e '1,/^$/s/^/    /p' -e 's/^Warning: /    &/p' \
 		-e 's/^  \(Your file\|Redacted\|Rare phrases\)/    \1/p' "$work/north/log"
+	if [ "$dashboard" = yes ]; then fed=$bindir/fed print_dashboard_link; fi
 	chat_train "$1"
 	say "Answers after training:"
 	chat_ask
 	! grep -qF "$chat_planted" "$work/answers.jsonl" || die "the model recites the planted address"
 	say "The address stayed at north: the model saw only [EMAIL]."
 	say "Frequent details can still reach others: docs/examples/support.md"
+	if [ "$dashboard" = yes ]; then keep_dashboard; fi
 }

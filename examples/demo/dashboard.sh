@@ -68,8 +68,8 @@ print_digits_requests() {
 	fi
 }
 
-# show_dashboard SESSION: the token is printed because it is of no use once the temporary server is gone.
-show_dashboard() {
+# print_dashboard_link: the token is printed because it is of no use once the temporary server is gone.
+print_dashboard_link() {
 	local home=$work/creator link
 	(
 		umask 077
@@ -79,16 +79,25 @@ show_dashboard() {
 	write_fed "$home"
 	link=http://127.0.0.1:$loopback_port/training/#token=$(<"$home/admin-token")
 	printf '\nOpen the dashboard. This link signs you in:\n  %s\n\n' "$link"
+}
+
+# show_dashboard SESSION
+show_dashboard() {
+	print_dashboard_link
 	as_creator "$fed" session watch "$1" | one_line_per_round || true
 	if [ "$example" = digits ]; then
 		print_digits_requests "$(sql -c "SELECT version FROM federated.versions WHERE current AND workload_id = 1")"
 	else
 		print_start "Start another session over HTTP:" "Second try" 1 "$config"
 	fi
+	keep_dashboard
+}
+
+keep_dashboard() {
 	cat <<-TXT
 
 		To run the commands that the dashboard shows, first run this in their terminal:
-		  export PATH=$home/bin:\$PATH
+		  export PATH=$work/creator/bin:\$PATH
 
 		Ctrl-C ends the demo and deletes its data.
 	TXT

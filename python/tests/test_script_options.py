@@ -39,6 +39,7 @@ SCRIPTS = {
         **all_of("test/runner/parts/sessions.sh", "--secure", "--http", "--kill", "--keep", "--rounds"),
         "--net": "test/runner/parts/python.sh",
         "--chat": "test/scripts/installation",
+        "--chat --dashboard --secure": "--chat accepts only --rounds and --dashboard",
         "--phones": "test/runner/parts/phones.sh",
         "--phones --keep": "--phones accepts only --rounds",
         "--dashboard": "test/browser/tests/demo.spec.ts",

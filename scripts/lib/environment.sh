@@ -16,7 +16,21 @@ sys.exit(sys.version_info < tuple(map(int, sys.argv[1].split("."))) or print(os.
 ' "$version" 2>/dev/null && return
 	done < <(type -ap "python$version" python3)
 	find_program "python=$version" python3 | grep . ||
-		die "found no Python $version or later. Put one on the PATH, or install micromamba"
+		die_without "Python $version or later"
+}
+
+# die_without PROGRAM: says how to get a program that is newer than Debian's.
+die_without() {
+	if command -v micromamba >/dev/null; then
+		die "found no $1, and micromamba could not fetch it from conda-forge. Check your proxy, or put it on the PATH"
+	fi
+	die "found no $1. Put it on the PATH, or install micromamba, with which this script fetches it:"$'\n'"  $(micromamba_line)"
+}
+
+micromamba_line() {
+	local url=https://micro.mamba.pm/api/micromamba/linux-${HOSTTYPE/x86_64/64}/latest sudo=
+	is_root || sudo='sudo '
+	say "curl -fsSL $url | ${sudo}tar -xjC /usr/local bin/micromamba"
 }
 
 # package_requirements: what the package in python/ and its tests need.

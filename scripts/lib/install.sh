@@ -190,10 +190,12 @@ install_missing() {
 }
 
 # install_packages [KIND]...: installs what the tree and the named kinds of work need, and exports PG_CONFIG if the
-# first one on the PATH is unusable. The kinds npm and browser also put a suitable Node.js on the PATH.
+# first one on the PATH is unusable. The kinds npm and browser put a suitable Node.js on the PATH, and torch and bench
+# find a suitable Python. Both come first, so that nobody waits for a build before learning that one is missing.
 install_packages() {
 	local config
 	check_system
+	if [[ " $* " =~ \ (torch|bench)\  && -z ${FEDERATED_TORCH_VENV:-} ]]; then find_python >/dev/null; fi
 	if [[ " $* " =~ \ (npm|browser)\  ]]; then use_node; fi
 	if command -v apt-get >/dev/null; then
 		install_missing "$@"

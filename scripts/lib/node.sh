@@ -23,8 +23,7 @@ find_node() {
 # python3 or curl that must not hide Debian's.
 use_node() {
 	local node links name
-	node=$(find_node) ||
-		die "found no Node.js $node_version or later with npm. Put one on the PATH, or install micromamba"
+	node=$(find_node) || die_without "Node.js $node_version or later with npm"
 	if [[ $node -ef $(type -p node) && ${node%/*}/npm -ef $(type -p npm) ]]; then return; fi
 	links=${environments%/*}/programs/node-links-$(cksum <<<"$node" | cut -d ' ' -f 1)
 	mkdir -p "$links"
