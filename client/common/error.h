@@ -30,6 +30,7 @@ typedef enum FedErrorKind
 	FED_ERR_TRAINER,			/* the trainer failed or wrote nonsense */
 	FED_ERR_POLICY,				/* a rule of this side forbids it */
 	FED_ERR_USAGE,				/* asked in a way that makes no sense */
+	FED_ERR_POSTPONED,			/* the trainer keeps its task for later */
 	FED_ERR_STOPPED				/* asked to stop meanwhile */
 } FedErrorKind;
 

@@ -292,6 +292,9 @@ run(FedIsland *island, FedTransport *region)
 	{
 		if (island->back > 0 && err.kind == FED_ERR_CONNECTION)
 			fed_error_hint(&err, "the coordinator is unreachable; the next \"fed island step\" will resume the work");
+		/* The exit status is the same as when nothing is due. */
+		if (island->back > 0 && err.kind == FED_ERR_STOPPED)
+			fed_log_event("stopped", NULL, "stopped on request; the next step resumes the work");
 		return fed_fail(NULL, &err);
 	}
 	return failed ? FED_EXIT_FAILED : FED_EXIT_OK;

@@ -280,6 +280,9 @@ fed_island_give_back(FedIsland *island, const FedTask *task, FedError *why, FedE
 		*err = *why;
 		return false;
 	}
+	/* The task stays assigned, and its epsilon reserved. */
+	if (why->kind == FED_ERR_POSTPONED)
+		return fed_island_wait(island, err);
 	release_if_uncharged(island, task);
 	if (why->kind == FED_ERR_NONE)
 	{

@@ -135,7 +135,7 @@ is_declined(const FedTask *task, const FedError *why)
 static bool
 after_failure(FedIsland *island, const FedTask *task, FedError *why, bool *refused, FedError *err)
 {
-	if (fed_island_is_cut_off(why) || is_declined(task, why))
+	if (fed_island_is_cut_off(why) || why->kind == FED_ERR_POSTPONED || is_declined(task, why))
 		return fed_island_give_back(island, task, why, err);
 	fed_island_complain(island, task, why);
 	*refused = true;

@@ -20,8 +20,8 @@ typedef struct FedTrainerOps
 {
 	/*
 	 * Does a task, of which it is told document. What it makes is in the files of
-	 * work then. False, and err filled: FED_ERR_TRAINER, FED_ERR_STOPPED, or what
-	 * step said, which takes the task from it.
+	 * work then. False, and err filled: FED_ERR_TRAINER, FED_ERR_STOPPED,
+	 * FED_ERR_POSTPONED, or what step said, which takes the task from it.
 	 */
 	bool		(*train) (FedTrainer *trainer, const FedTask *task, const char *document, FedWork *work,
 						  const FedStep *step, FedError *err);

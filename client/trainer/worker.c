@@ -250,6 +250,10 @@ fixed_reason(const char *name)
 		{"no_units", "the site cannot divide its data into the units of record-level privacy; its log says why"},
 		{"already_evaluated", "the site has already evaluated this version on another part of the same data"},
 		{"old_split", "the version was trained on rows that the site's new split holds out; train from version 1"},
+		{"job_too_short", "the task cannot be checkpointed and does not fit the time limit of the site's batch job;"
+		" the site must raise that limit, or the session must train less per round"},
+		{"job_not_started", "the site's batch job has not started within the site's longest wait"},
+		{"job_failed", "the site's batch job keeps failing, and its owner must review it"},
 	};
 
 	for (size_t i = 0; name != NULL && i < sizeof(reasons) / sizeof(*reasons); i++)
@@ -290,9 +294,11 @@ understand(const char *text, bool quote, FedError *err)
 	else
 	{
 		answer = FAILED;
-		if (strcmp(what, "failed") != 0)
+		if (strcmp(what, "later") == 0)
+			fed_error_set(err, FED_ERR_POSTPONED, "the trainer has postponed the task");
+		else if (strcmp(what, "failed") != 0)
 			fed_error_set(err, FED_ERR_TRAINER, "the trainer replied \"%.100s\", but the reply must be \"done\","
-						  " \"failed\" or \"progress\"", what);
+						  " \"failed\", \"later\" or \"progress\"", what);
 		else if (reason != NULL)
 			fed_error_public(err, FED_ERR_TRAINER, "%s", reason);
 		else
