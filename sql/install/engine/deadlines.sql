@@ -1,4 +1,5 @@
--- Deadlines: none counts time before the return that the coordinator gave a paced device.
+-- Deadlines: none counts time before the return that the coordinator gave a paced device, nor a site's wait for its
+-- batch job (batch-jobs.sql).
 --
 -- Deadlines are set without regard to pacing. When one is reached, next_step() asks moved_deadline() before anything
 -- else, so the rule holds for every kind of round and for the stages of secure aggregation.
@@ -57,14 +58,17 @@ BEGIN
 		stage := federated.live_attempt(round.id);
 	END IF;
 	IF coalesce(stage.deadline, CASE round.state WHEN 'open' THEN round.deadline END) <= statement_timestamp() THEN
-		moved := greatest(federated.awaited_return(session, round), federated.next_evaluator_return(session, round))
+		moved := greatest(federated.awaited_return(session, round), federated.next_evaluator_return(session, round),
+						  -- A login node sends keys and shares without a job.
+						  CASE WHEN stage.deadline IS NULL THEN federated.awaited_job(session, round) END)
 			+ coalesce(federated.stage_timeout(session, stage.state), federated.round_timeout(session));
 	END IF;
 	RETURN CASE WHEN moved > statement_timestamp() THEN moved END;
 END
 $$;
 COMMENT ON FUNCTION federated.moved_deadline(federated.sessions, federated.rounds) IS
-	'Return a new deadline if that of a round or its stage has passed before a paced device had its full time, or NULL';
+	'Return a new deadline if that of a round or its stage has passed before a paced device or a batch job had its'
+	' full time, or NULL';
 
 CREATE OR REPLACE FUNCTION federated.move_deadline(session federated.sessions, round federated.rounds) RETURNS text
 LANGUAGE plpgsql VOLATILE
@@ -82,4 +86,4 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.move_deadline(federated.sessions, federated.rounds) IS
-	'Give paced devices their full time. Unlike an extension, this is not counted';
+	'Give paced devices and batch jobs their full time. Unlike an extension, this is not counted';
