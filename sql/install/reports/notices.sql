@@ -141,6 +141,7 @@ BEGIN
 	WHERE r.id = (SELECT max(c.id) FROM federated.rounds c WHERE c.session_id = session.id AND c.state = 'closed')
 	UNION ALL SELECT federated.divergence_notices(session)
 	UNION ALL SELECT federated.stalled_notice(session)
+	UNION ALL SELECT federated.job_notices(session)
 	UNION ALL SELECT federated.left_out(session)
 	UNION ALL SELECT federated.few_updates_notice(session)
 	UNION ALL SELECT federated.message('overflow', federated.rounds_without_step(session))
