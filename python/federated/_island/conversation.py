@@ -184,6 +184,10 @@ class Conversation:
             if "charge" in task:
                 self.request_charge(task)
             yield task
+        self.check_exit()
+
+    def check_exit(self) -> None:
+        """Wait for fed, and raise its error if it has failed."""
         status = self.process.wait()
         self.listeners[1].join(5)
         if status != 0:

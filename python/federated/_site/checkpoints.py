@@ -7,7 +7,7 @@ import json
 import shutil
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .._client.connections.coordinator import OVER, Coordinator
 from .._island.task import Task
@@ -18,8 +18,16 @@ from .folder import Folder
 from .settings import Settings
 from .site import Site
 
+if TYPE_CHECKING:
+    from ..recipes import Recipe
+
 # The options that change the examples without needing a new consent.
 EXAMPLE_OPTIONS = ("answers", "system", "masks", "redact", "redacts", "mask_patterns", "keep", "freed_fields")
+
+
+def supports(recipe: Recipe) -> bool:
+    # A custom recipe may have state of which a checkpoint knows nothing.
+    return recipe.is_built_in and not recipe.privacy
 
 
 def resumable(train: Train, settings: Settings, folder: Folder, reading: Reading, files: Mapping[str, str]) -> Train:

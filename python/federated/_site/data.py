@@ -145,6 +145,13 @@ def is_private(task: Mapping[str, str]) -> bool:
     return "charge" in task
 
 
+def member_options(settings: Settings, member: Member) -> dict[str, Any]:
+    """Return the options of fed island run that describe a site's only member."""
+    terms = accounts.terms(settings, member.dataset)
+    files = {"journal": member.folder.journal, "identity": member.folder.identity}
+    return {**files, "record_privacy": terms and json.dumps(terms)}
+
+
 def evaluation_of(recipe: Recipe) -> Evaluate:
     """Return the function that computes a recipe's metrics."""
 
@@ -448,10 +455,7 @@ class SiteData:
 
     def fed_options(self) -> dict[str, Any]:
         """Return the options of fed island run that describe the members."""
-        member = self.largest.member
-        terms = accounts.terms(self.site.settings, member.dataset)
-        files = {"journal": member.folder.journal, "identity": member.folder.identity}
-        return {**files, "record_privacy": terms and json.dumps(terms)}
+        return member_options(self.site.settings, self.largest.member)
 
     def functions(self, data: MemberData) -> tuple[Train, Evaluate]:
         masks = data.recipe._site_context.masks
@@ -514,8 +518,7 @@ class SiteData:
         rebind(data.recipe, adjusts=adjusts, needs_crowd=needs_crowd)
         self.reload(worker)
         worker.train, evaluate = self.functions(data)
-        # A custom recipe may have state of which a checkpoint knows nothing.
-        if turn.trains and data.recipe.is_built_in and not data.recipe.privacy:
+        if turn.trains and checkpoints.supports(data.recipe):
             worker.train = checkpoints.resumable(worker.train, turn.settings, turn.folder, data.reading, task)
         else:
             checkpoints.remove(turn.folder)

@@ -62,6 +62,7 @@ class Folder:
         self.evaluations, self.folds = path / "evaluations", self.comparison / "folds"
         self.base_losses, self.scores = self.evaluations / "base-losses", self.evaluations / "scores"
         self.checkpoint = path / "checkpoint"
+        self.last_job, self.step_lock = path / "last-job.json", path / "step.lock"
         self.fingerprints, self.waiting_rows = path / "fingerprints", self.new_rows / "waiting.json"
 
     def create(self) -> None:

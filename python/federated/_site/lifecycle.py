@@ -12,6 +12,7 @@ from .._client.connections.coordinator import OutdatedCoordinator
 from .._util.text import print_wrapped, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, runner, service
+from .batch import job, statement, steps
 from .budget import accounts, caps, describe
 from .consent import fields, offers
 from .data import SiteData
@@ -81,7 +82,11 @@ def check_invited(site: Site, stored: Settings | None, request: Request) -> None
 
 
 def resume(site: Site, request: Request) -> None:
-    if not service.is_service():
+    if request.once and not request.is_dry_run:
+        # Nobody watches a job's output.
+        with runner.noting_failure(site):
+            restart(site, request)
+    elif not service.is_service():
         restart(site, request)
     elif site.status.state is not State.LEFT:
         service.back_off(site)
@@ -96,6 +101,7 @@ def resume(site: Site, request: Request) -> None:
 
 def restart(site: Site, request: Request) -> None:
     """Start a site again, after its consent to whatever has changed."""
+    check_job(site, request)
     refuse_running(site, request)
     if request.address is not None:
         site, request = follow_move(site, request.address, request)
@@ -108,6 +114,8 @@ def restart(site: Site, request: Request) -> None:
     review = negotiate(following_workload(site, workload) if workload else site, stored, workload, request)
     if review is None:
         return say(NOT_CHANGED)
+    # The owner may have left while the data were being read.
+    check_job(site, request)
     proposal, settings = review.proposal, review.proposal.terms
     if proposal.has_new_split:
         # The coordinator marks the tasks that this site must not evaluate, so it has to know before the first one.
@@ -126,6 +134,14 @@ def restart(site: Site, request: Request) -> None:
     with contextlib.suppress(OSError):
         site.update_status(open_terms=open_terms or None)
     start(proposal.data, settings, request)
+
+
+def check_job(site: Site, request: Request) -> None:
+    """Refuse --once with tenants, and keep a job that was still queued from bringing back a site that has left."""
+    if request.once:
+        steps.refuse_tenants(site)
+        if not request.approver.is_deliberate:
+            steps.refuse_left(site)
 
 
 def update_closed(site: Site, request: Request) -> None:
@@ -217,4 +233,7 @@ def start(data: SiteData, settings: Settings, request: Request) -> None:
         data.remember_first_rows()
     accounts.store_approval(data.site)
     say(*describe.at_start(data.site), *fields.reminders(data.site.name, settings))
+    if request.once:
+        return job.run(data)
+    statement.withdraw(data.site)
     return service.install(data.site) if request.background else runner.run(data)

@@ -13,7 +13,7 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, NoReturn
@@ -21,6 +21,7 @@ from typing import Any, NoReturn
 from .._client.connections.coordinator import Coordinator
 from .._client.connections.trial import LoginRefused
 from .._island.conversation import TAKEN_BACK, Conversation
+from .._island.island import Island
 from .._island.worker import Declined
 from .._util.signals import resending_lost
 from .._util.text import WARNING_FILTER, one_line, print_wrapped, say, shell_words
@@ -32,7 +33,7 @@ from .data import SiteData, is_private
 from .deadline import deadline_warning
 from .declines import DataWatch, Decline, lost_files
 from .doubts import with_remedy
-from .gate import GateRefusal, stated_decline
+from .gate import Gate, GateRefusal, stated_decline
 from .model.follow import Follower
 from .model.install import remove_leftovers
 from .site import Site
@@ -81,6 +82,15 @@ class Terminated(BaseException):
 
 def run(data: SiteData) -> None:
     """Take part until interrupted, or until a changed workload needs consent."""
+    with running(data):
+        tasks = CheckedTasks(data)
+        say(f"{data.site.name} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.")
+        tasks.serve()
+
+
+@contextlib.contextmanager
+def running(data: SiteData) -> Iterator[None]:
+    """Lock the site's folder, and prepare it for tasks."""
     site = data.site
     with noting_failure(site), site.folder.lock(), stopping_cleanly(site):
         site.update_status(state=State.JOINED, problem=None)
@@ -99,9 +109,14 @@ def run(data: SiteData) -> None:
         except (FederatedError, OSError) as error:
             say(one_line(f"Warning: {site.name} declines sessions with dp_mode record: {error}"))
         WARNING_FILTER.stop()
-        tasks = CheckedTasks(data)
-        say(f"{site.name} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.")
-        tasks.serve()
+        yield
+
+
+def island_of(site: Site, gate: Gate, member_options: Mapping[str, Any]) -> Island:
+    """Return an Island whose fed enforces the site's terms."""
+    files = {"state_dir": site.folder.fed_state, "trust": site.folder.trust}
+    terms = {"policy": gate.write_policy(site.folder), "dp_sgd": gate.dp_sgd_unit}
+    return site.connection.island(site.host_id, **terms, **files, **member_options)
 
 
 def follow_once(site: Site) -> None:
@@ -131,7 +146,7 @@ def noting_failure(site: Site) -> Iterator[None]:
     except Exception as error:
         with contextlib.suppress(OSError):
             # fed status derives these reasons itself.
-            is_known = site.status.state is State.NEEDS_CONSENT or site.settings.pending_changes
+            is_known = site.status.state in (State.NEEDS_CONSENT, State.LEFT) or site.settings.pending_changes
             if not is_known and not isinstance(error, Closed) and not site.folder.is_running():
                 # A message for the owner ends with the command to run, which must not be cut off.
                 limit = None if isinstance(error, NeedsOwner) else 1000
@@ -202,10 +217,7 @@ class CheckedTasks(Conversation):
 
     def __init__(self, data: SiteData) -> None:
         self.data, self.site = data, (site := data.site)
-        files = {"state_dir": site.folder.fed_state, "trust": site.folder.trust}
-        rules = data.gate.write_policy(site.folder)
-        terms = {"policy": rules, "dp_sgd": data.gate.dp_sgd_unit}
-        self.island = site.connection.island(site.host_id, **terms, **files, **data.fed_options())
+        self.island = island_of(site, data.gate, data.fed_options())
         self.worker = data.make_worker()
         self.worker.outlasts_full_disk = True
         self.follower = Follower(site, partial(data.release, self.worker), data)
@@ -220,8 +232,13 @@ class CheckedTasks(Conversation):
         self.device_turn = DeviceTurn()
         self.lateness = Lateness(site.status.deadline_problem)
         self.poll_at = self.polled_at = self.last_task_at = 0.0
-        arguments = self.island._arguments(site.settings.workload, data.declared_samples)
-        super().__init__(arguments, self.island._env, self.on_fed_event)
+        self.start_fed()
+
+    def start_fed(self) -> None:
+        super().__init__(self.fed_arguments(), self.island._env, self.on_fed_event)
+
+    def fed_arguments(self) -> list[str]:
+        return self.island._arguments(self.site.settings.workload, self.data.declared_samples)
 
     def serve(self) -> None:
         try:
@@ -257,9 +274,12 @@ class CheckedTasks(Conversation):
         super().cancel(task)
 
     def close(self) -> None:
-        # If the task were given back, the round would go on without the work that the checkpoint has saved.
-        self.keeps_task = checkpoints.has_any(self.site)
+        self.keeps_task = self.will_continue()
         super().close()
+
+    def will_continue(self) -> bool:
+        # If the task were given back, the round would go on without the work that the checkpoint has saved.
+        return checkpoints.has_any(self.site)
 
     def restart_if_stuck(self, task: dict[str, str]) -> None:
         """Replace the process if a cancelled task still holds up the other tenants. Native code ignores exceptions."""

@@ -47,6 +47,8 @@ class Request:
     address: str | None = None
     ca: str | None = None
     background: bool = False
+    # The site ends when no task is due.
+    once: bool = False
 
     @property
     def is_invited(self) -> bool:
