@@ -55,6 +55,7 @@ def make_parser() -> Parser:
     add("--yes", action="store_true", help="consent without being asked; this answers no other question")
     add("--accept-changes", action="store_true", help="after joining: consent to any change without being asked")
     add("--background", action="store_true", help="run as a service that restarts after a reboot")
+    add("--once", action="store_true", help="do the tasks that are due, install the current version, and exit")
     add_answers(parser)
     add_maps(parser, "replace values in your file, such as ill:WAHR=yes")
     add(
@@ -196,7 +197,10 @@ def take_part(args: argparse.Namespace) -> None:
 def parse(parser: Parser, arguments: list[str]) -> argparse.Namespace:
     args: argparse.Namespace = parser.parse_args(arguments)
     if args.dry_run:
-        warn_ignored(args, "in a dry run", "--background", "--yes", "--accept-changes")
+        warn_ignored(args, "in a dry run", "--background", "--once", "--yes", "--accept-changes")
+    if args.once:
+        for name in given_options(args, "--background", "--by"):
+            parser.error(f"--once cannot be used with {name}")
     if args.resume is not None:
         if args.file is not None or args.code_file is not None:
             parser.error(
@@ -258,6 +262,7 @@ def request_of(args: argparse.Namespace, url: str) -> Request:
         recipe=args.recipe,
         address=args.address,
         background=args.background,
+        once=args.once,
     )
 
 
