@@ -19,6 +19,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "ask", NULL, "get answers or predictions from a trained model"},
 	{NULL, "model serve", NULL, "serve a trained model to applications over HTTP"},
 	{NULL, "keys", NULL, "verify the other sites' keys for secure aggregation"},
+	{NULL, "batch", NULL, "submit a site's jobs to Slurm whenever there is work"},
 	{NULL, "leave", NULL, "withdraw consent to train"},
 
 	{"Workloads and models", "workload create", NULL, "create a workload that sites train with a recipe"},

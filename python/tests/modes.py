@@ -11,6 +11,7 @@ KEY = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
 IGNORED = "warning: OPTION has no effect"
 REFUSED = r"exit [12]\n(?s:.*)^fed: .*OPTION"
 JSON = r"exit \d\n[\[{]"
+BATCH = "python/tests/test_batch.py"
 BASES = "python/tests/test_base_transfer.py"
 OWNER = "python/tests/test_workload_owner.py"
 PUBLIC = "python/tests/test_public_examples.py"
@@ -188,6 +189,7 @@ MODES = [
             **all_of(REFUSED, "--resume site", "--accept-changes", "--address a"),
             "--share counts": "Sent in each evaluation: .*counts or sums.*\nSent when you agree",
             "--dry-run": "You have not joined",
+            "--once": BATCH,
             "--background": "as a service",
         },
         prepare=INVITE,
@@ -197,7 +199,7 @@ MODES = [
         f"{JOIN} --dry-run",
         {
             **SITE_DATA,
-            **all_of(IGNORED, "--yes", "--background", "--accept-changes"),
+            **all_of(IGNORED, "--yes", "--background", "--once", "--accept-changes"),
             **all_of(REFUSED, "--resume site", "--address a"),
         },
         prepare=INVITE,
@@ -215,6 +217,8 @@ MODES = [
             **all_of("python/tests/test_hospitals.py", "--max-epsilon 5", "--dataset ward"),
             **{option: SITE_DATA[option] for option in (*DIVIDING, "--tenant 7", "--on-version true")},
             "--background": "as a service",
+            "--once": BATCH,
+            "--background --once": REFUSED,
             "--address a": "python/tests/test_mishaps.py",
             **DEVICE,
             "--share none": VALIDATION,
@@ -239,6 +243,7 @@ MODES = [
         joined=True,
     ),
     Mode("keys", "site", {"--words 'a b'": "python/tests/test_join.py"}, exit_code=1),
+    Mode("batch", "nobody --submit true", {"--max-wait 0": "exit 2\n.*number of hours"}, exit_code=1),
     Mode(
         "leave",
         "site",

@@ -20,6 +20,7 @@ COMMANDS = {
     "status": "status",
     "ask": "ask",
     "keys": "keys",
+    "batch": "batch",
     "leave": "leave",
     "workload create": "workload",
     "workload set": "set_options",
