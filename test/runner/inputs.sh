@@ -69,7 +69,7 @@ part_inputs() {
 		dashboard              | dashboard browser javascript examples bench releases server core docs
 		phones slow-phones     | browser javascript examples http bench releases
 		browser                | browser dashboard examples http python packaging docs
-		python examples families studies oldest | python pytest examples http dashboard bench packaging docs
+		python examples families slurm studies oldest | python pytest examples http dashboard bench packaging docs
 		setup                  | packaging http docs
 	TABLE
 }

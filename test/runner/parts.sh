@@ -55,6 +55,7 @@ parts_table() {
 		slow-chaos | slow  | installed http         |                              | a soak test with new random faults
 		examples   | slow  | installed torch        |                              | the Python package's examples, models from the Hub, servers for users who are not root
 		families   | slow  | installed torch        |                              | every supported language model
+		slurm      | slow  | installed torch        |                              | sites that train in the jobs of a real single-node Slurm
 		studies    | slow  | installed torch        |                              | all other slow tests of the Python package: null simulations, worked examples
 		oldest     | slow  | installed torch        |                              | the recipes with each library at the lower bound that the Python package declares
 		debian     | slow  | slow                   |                              | build, demo and main tests in fresh chroots of Debian's suites (FEDERATED_TEST_SUITES)

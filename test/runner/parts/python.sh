@@ -90,11 +90,20 @@ part_families() {
 	FEDERATED_TEST_SLOW=1 test_modules "$top/python/tests" -m 'slow(part="families")'
 }
 
+# Debian's packages are only unpacked, because installing them would enable services.
+part_slurm() {
+	local package
+	for package in munge slurm-wlm-basic-plugins slurm-client slurmctld slurmd; do
+		unpack_package "$package" "$work/slurm-packages"
+	done
+	FEDERATED_SLURM=$work/slurm-packages FEDERATED_TEST_SLOW=1 test_modules "$top/python/tests/test_slurm.py"
+}
+
 # Every slow test that no other part selects, so that none is left out.
 part_studies() {
 	command -v soffice >/dev/null || apt_install libreoffice-writer-nogui
 	FEDERATED_TEST_SLOW=1 test_modules -s "$top/python/tests" \
-		-m 'slow and not slow(part="examples") and not slow(part="families")'
+		-m 'slow and not slow(part="examples") and not slow(part="families") and not slow(part="slurm")'
 }
 
 part_oldest() {
