@@ -94,7 +94,7 @@ def test_a_year_of_weekly_changes(sites, tmp_path):
 def masked_session(sites, count, seed):
     """Run a session until it ends or a site declines to train, and return it with that site's reason.
 
-    The random split can change only some sites' rows. If a minority declines, the session waits for its deadline.
+    The random split can change only some sites' rows. If a minority declines, the others may go on without it.
     """
     query = """SELECT min(t.reason) FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id
                WHERE r.session_id = %s AND r.kind = 'train' AND t.state = 'declined'"""

@@ -379,6 +379,30 @@ class Outages(Case):
         self.until("done", [1, 2, 3])
         self.check_sum([1, 2, 3])
 
+    def refuse_sum(self, *numbers):
+        for number in numbers:
+            round_id = player(number).task(self.session)["round_id"]
+            player(number).call("federated_decline_task", round_id, "secure aggregation C5: already summed")
+        server().drive(self.session)
+
+    def test_a_needed_island_refuses_the_sum(self):
+        self.begin([1, 2, 3])
+        self.until("mask")
+        self.refuse_sum(3)
+        self.check_failed("too few Islands allow the sum of round 1")
+        self.check_failed("already summed")
+
+    def test_the_others_go_on_without_those_that_refuse_the_sum(self):
+        self.begin([1, 2, 3, 4, 5])
+        self.until("mask")
+        self.refuse_sum(5)
+        self.check_state("mask", 1)
+        self.refuse_sum(4)
+        self.check_state("advertise", 2)
+        self.assertIsNone(player(4).task(self.session))
+        self.until("done", [1, 2, 3])
+        self.check_sum([1, 2, 3])
+
     def test_declined_task_is_offered_after_a_restart(self):
         self.begin([1, 2, 3])
         self.until("mask")

@@ -20,6 +20,7 @@ BEGIN
 		WHEN 'extend_attempt' THEN federated.extend_attempt(session, round, attempt)
 		WHEN 'prolong_stage' THEN federated.prolong_stage(session, round, attempt)
 		WHEN 'retry_attempt' THEN federated.try_again(session, round, attempt, reason, federated.accused_owner(attempt))
+		WHEN 'fail_refused' THEN federated.fail_secagg(session, reason, round.id)
 		WHEN 'fail_reveal' THEN federated.fail_reveal(session, attempt) END;
 END
 $$;

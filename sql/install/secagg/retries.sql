@@ -105,11 +105,12 @@ DECLARE
 	table_name CONSTANT name := format('round_%s_%s', round.id, attempt.attempt + 1);
 	resting bigint[] := '{}';
 BEGIN
-	-- An Island that has just declined before sending its shares would probably end the next attempt too.
-	IF attempt.state = 'share' AND federated.retry_can_succeed(session, attempt, '{}') THEN
-		resting := ARRAY(SELECT t.island_id FROM federated.tasks t
-						 WHERE t.round_id = round.id AND t.state = 'declined'
-						   AND federated.retry_time(session, round, t) > statement_timestamp());
+	-- An Island that refuses the sum, or has just declined before sending its shares, would end the next attempt too.
+	IF federated.retry_can_succeed(session, attempt, '{}') THEN
+		resting := federated.refusing_islands(round) || ARRAY(
+			SELECT t.island_id FROM federated.tasks t
+			WHERE attempt.state = 'share' AND t.round_id = round.id AND t.state = 'declined'
+			  AND federated.retry_time(session, round, t) > statement_timestamp());
 	END IF;
 	attempt := federated.give_up_attempt(session, round, attempt, why);
 	IF attempt.attempt >= (session.config -> 'secagg_max_attempts')::integer THEN
