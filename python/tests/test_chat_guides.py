@@ -134,12 +134,12 @@ def test_a_declared_task_is_trained_tested_and_improved(consortium, monkeypatch)
         file.write_text("".join(file.read_text().splitlines(keepends=True)[:11]))
 
     draft = " ".join(tasks.run(create).split())
-    assert "Recipe: chat" in draft and '"format": "verbatim"' in draft
+    assert "Recipe: chat" in draft and "copied from the input" in draft
     north, south = re.findall(r"(?m)^(?:\w{4}-){3}\w{4}$", tasks.run(invite))
     sites = [tasks.start(join_north, "north", north), join.start(join_south, "south", south)]
     for site in sites:
         site.wait_for("is now taking part")
-        assert "guest 100% (made up)" in " ".join(site.screen().split())
+        assert "are replaced by made-up values" in " ".join(site.screen().split())
     assert "now trusted" in join.run(keys)
 
     test, change, resume_north, *improvement = consortium.blocks("improve.md")

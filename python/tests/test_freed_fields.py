@@ -188,7 +188,7 @@ def test_an_answer_about_a_field_waits_for_the_question_about_redaction(clinic, 
     use_terminal(monkeypatch, ["no", "yes", "y"])
     assert "yes / no" not in clinic.fed(*join, "--answer=personal:effect=no", status=1)
     assert "needs redaction" in paragraphs([clinic.fed(*join, FREE_DRUGS, status=1)]) and not started
-    assert "drugs[] 100% (real)" in paragraphs([clinic.fed(*join, FREE_DRUGS)]) and started == [{"drugs[]"}]
+    assert "personal details: drugs[]." in paragraphs([clinic.fed(*join, FREE_DRUGS)]) and started == [{"drugs[]"}]
 
 
 def test_a_terminal_shows_the_rare_values_of_all_tenants_and_keeps_none(clinic, started, monkeypatch):

@@ -98,14 +98,14 @@ def check_journal(lines, screen, dry_run):
     assert [line["told"] for line in lines if line["event"] == "agreed"] == [{}]
     *updates, evaluation = [line for line in lines if line["event"] == "sending"]
     assert [line["round"] for line in updates] == list(range(1, 11)) and evaluation["bytes"] == 0
-    assert f"Sent in each round: weights ({updates[0]['bytes'] / 1000:.1f} kB, trained with noise)" in screen
+    assert f": weights ({updates[0]['bytes'] / 1000:.1f} kB, trained with noise)" in screen
     assert all(line["record_noise_multiplier"] > 3.2 for line in updates)
     # All are masked, and so are the noisy accuracy and its count.
     assert all("attempt" in line and line["num_samples"] == 1 for line in (*updates, evaluation))
     assert not any(any((line["metrics"] or {}).values()) for line in (*updates, evaluation))
     released = {name for line in lines if line["event"] == "released" for name in line["contents"]}
     assert released == {"weights", "steps", "calibration", "noisy_accuracy", "noisy_evaluated", "conditions"}
-    assert "your limits and required protections" in screen
+    assert "your limits and required protections" in dry_run
     local = {"data", "agreed", "keys", "accepted", "released", "installed"}
     assert {line["event"] for line in lines} <= {"sending", "secure_aggregation", *local}
 

@@ -174,7 +174,7 @@ def test_a_terminal_is_offered_the_schema(creator, base, tmp_path, monkeypatch):
     def schema_after(typed):
         words = creator.words("offered", "--like", file, "--target=booking", "--base", base)
         screen = in_this_process(*words, width=200, height=50, typed=typed)
-        assert '    "bed": {"type": "string", "enum": ["double", "single"]}' in screen
+        assert '  bed: "double", "single" (required)' in screen
         return json.loads(creator.training("offered")["options"].get("schema", "null"))
 
     file = sample(tmp_path, "request", "booking", rows=20)

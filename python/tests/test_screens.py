@@ -1,28 +1,25 @@
-"""Checks what the Python commands show on a terminal of 80 columns and 24 rows, and that a pipe is not affected."""
+"""Checks what the Python commands show on a terminal, and that a pipe is not affected."""
 
 # ruff: noqa: F811 - the tests take imported fixtures
 import json
-import os
 import re
 import sys
-from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
 import chat_bases
 import pytest
-from support.site import clinic  # noqa: F401 - a fixture
+from support.site import clinic, idle  # noqa: F401 - fixtures
 from terminal import in_this_process
 
 from federated._commands import ask
 from federated._evaluate.scoring.measures import figure_table
 from federated._evaluate.scoring.thresholds import threshold_scores, threshold_table
 from federated._local.fed_simulate.chat import answer_lines
-from federated._site import runner
-from federated._site.consent import forms, screen
-from federated._site.data import SiteData
-from federated._util.notes import NoteCode, coded
-from federated._util.text import fitted, say
+from federated._site.consent import brief, forms
+from federated._site.consent.sent import Sent
+from federated._util.notes import briefly
+from federated._util.text import say
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 FIGURE = {"value": -0.123, "low": -0.234, "high": -0.012}
@@ -45,103 +42,72 @@ def paragraphs(lines):
     return " ".join(" ".join(lines).split())
 
 
-def join_on_terminal(site, monkeypatch, replies, *options):
-    """Return the screen up to the question for consent, and the lines that a pipe gets for the same terms."""
-    monkeypatch.setattr(runner, "run", lambda data: data.record())
-    measure, measured = SiteData.dry_run, []
-
-    def dry_run(data):
-        # Both screens must state the same times, however busy the machine is.
-        if not measured:
-            measured.append(replace(measure(data), seconds=1, first_seconds=0))
-        return measured[0]
-
-    monkeypatch.setattr(SiteData, "dry_run", dry_run)
-    invitation = site.invitation([])
-    piped = site.fed("join", *invitation, *options, status=1).splitlines()[:-1]
-    use_terminal(monkeypatch, replies)
-    lines = site.fed("join", *invitation).splitlines()
-    assert [line for line in lines if len(line) > 80 and not re.fullmatch(r" +/\S+", line)] == []
-    for warning in (line for line in piped if line.startswith("Warning: ")):
-        assert paragraphs(lines).count(paragraphs([warning])) == 1
-    return lines[: lines.index("Take part? [y/N] y") + 1], piped
+def consent_screen(site, *options, typed="n\n"):
+    """Return the lines from the first one to the question for consent, on a terminal of 100 columns and 24 rows."""
+    lines = in_this_process("join", *site.invitation(options), width=100, height=24, typed=typed)
+    start, end = (next(n for n, line in enumerate(lines) if word in line) for word in ("Workload ", "Take part?"))
+    assert max(map(len, lines[:end])) <= 100 and "You have not joined" in paragraphs(lines[end:])
+    return [*lines[start:end], "Take part? [y/N]"]
 
 
-def check_consent(lines, piped):
-    visible = paragraphs(lines[-24:])
-    sent = [line for line in piped if re.match("Sent |Also sent|Your rows are not sent|other sites can", line)]
-    assert len(sent) >= 5 and all(line in visible for line in sent)
-    # A terminal has clearer words for this line.
-    told = [line for line in piped if not line.startswith("The sums are of")]
-    assert [line for line in told if paragraphs([line]) not in paragraphs(lines)] == []
-
-
-def test_consent_to_a_table(clinic, monkeypatch):
-    lines, piped = join_on_terminal(clinic, monkeypatch, ["y"])
-    check_consent(lines, piped)
-    assert "Your consent covers" in paragraphs(lines[-24:]) and "Scroll up" not in paragraphs(lines)
-
-
-def test_consent_to_a_declared_task_with_warnings(clinic, monkeypatch, tmp_path):
-    base = chat_bases.write_base(tmp_path / "base", chat_bases.TURNS + chat_bases.PROMPT)
+def declare_task(site, folder):
+    """Create a workload at a terminal, and return its draft. Redaction loses one of its fields."""
+    names = [f"{first}{last}".title() for first in "bcdfglmnpr" for last in ("ovira", "amilo", "etuna", "iroka")]
+    rooms = ("single", "double")
     rows = [
-        {"request": f"Room {n} in Rome for a{n}@example.org" + " soon" * 200 * (n % 4 == 0), "city": {"name": "Rome"}}
-        for n in range(80)
+        {"text": f"A {rooms[n % 2]} room for {name}", "out": {"guest": name, "room": rooms[n % 2], "diet": f"rare{n}"}}
+        for n, name in enumerate(names)
     ]
-    clinic.name, clinic.file = "screen-task", tmp_path / "rows.jsonl"
-    clinic.file.write_text("".join(json.dumps(row) + "\n" for row in rows))
-    task = ["--recipe=chat", f"--base={base}", f"--like={clinic.file}", "--target=city", "--option=max_length=160"]
-    clinic.fed(
-        "workload", "create", clinic.name, *task, "--upload-base", "--yes", f"--dsn={clinic.cluster.dsn('alice')}"
-    )
-    lines, piped = join_on_terminal(clinic, monkeypatch, ["yes", "y"], "--redact=yes")
-    check_consent(lines, [line for line in piped if not line.startswith("    ")])
-    text = paragraphs(lines)
-    assert "Redact them" in text and "customers" not in text
-    assert "redaction is no guarantee" in paragraphs(lines[-24:]) and "The sums add up" in paragraphs(lines[-24:])
+    base = chat_bases.write_base(folder / "base", chat_bases.TURNS + chat_bases.PROMPT)
+    site.name, site.file = f"{site.name[:20]}-task", "rows.jsonl"
+    Path(site.file).write_text("".join(json.dumps(row) + "\n" for row in rows))
+    words = [f"--base={base}", f"--like={site.file}", "--target=out", f"--dsn={site.cluster.dsn('alice')}"]
+    lines = in_this_process("workload", "create", site.name, *words, width=100, height=24, typed="y\n")
+    return lines[1 : next(n for n, line in enumerate(lines) if "Create the workload?" in line) + 1]
 
 
-@pytest.mark.parametrize("count", [1, 12])
-def test_lost_fields_stay_beside_the_question(count):
-    remedy = "These are the causes and the remedies. " * 4
-    lost = [coded(NoteCode.LOST_FIELDS, f"Warning: redaction loses field{n}[].name. {remedy}") for n in range(count)]
-    others = [f"Warning: number {n}." for n in range(30)]
-    lines = [*(screen.closing(f"Sent: {n}.") for n in range(10)), *lost, *others]
-    shown = list(fitted(forms.terminal_form(lines, os.terminal_size((100, 30))), 100))
-    assert all(f"field{n}[].name" in paragraphs(shown[-29:]) for n in range(count))
-    assert all(line in paragraphs(shown) for line in map(str.strip, [*lost, *others]))
+def test_consent_to_a_table_fits_a_terminal_and_covers_the_full_terms(idle):
+    lines = consent_screen(idle)
+    assert len(lines) <= 16 and "Your data: 200 examples used, 0 left out. Columns: age, dose, ill." in lines
+    assert re.search(r"Sent: weights .* label counts, .* can reveal single rows, .* but no row\.", paragraphs(lines))
+    assert "single rows" not in paragraphs(consent_screen(idle, "--share=none"))
+    in_this_process("join", *idle.invitation([]), width=100, height=24, typed="y\n")
+    agreed = idle.site.settings.agreed
+    idle.fed("join", *idle.invitation([]), "--yes")
+    assert idle.site.settings.agreed == agreed and {"steps", "missing", "folds"} <= set(agreed)
 
 
-def test_a_real_terminal_shows_the_lost_fields_at_the_question(clinic, monkeypatch, tmp_path):
-    # This note precedes all other warnings.
-    first = coded(NoteCode.LOST_FIELDS, "Warning: an early field is lost.")
-    monkeypatch.setattr("federated.recipes.chat.declared.DeclaredExampleMaker.notes", lambda *_: [first])
-    base = chat_bases.write_base(tmp_path / "base", chat_bases.TURNS + chat_bases.PROMPT)
-    answers = [{"kind": "a", "allergy": f"rare{n}"} for n in range(30)]
-    clinic.name, clinic.file = "screen-lost", tmp_path / "rows.jsonl"
-    clinic.file.write_text(
-        "".join(json.dumps({"text": f"Visit {n}", "out": one}) + "\n" for n, one in enumerate(answers))
-    )
-    task = {"inputs": ["text"], "target": "out", "schema": {"type": "object"}, "redact": True}
-    clinic.creator.create(clinic.name, "chat", base=str(base), **task)
+def test_a_declared_task_fits_a_terminal(idle, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    draft = declare_task(idle, tmp_path)
+    assert len(draft) <= 24 and '  room: "double", "single" (required)' in draft
+    lines = consent_screen(idle, "--redact=yes")
+    assert len(lines) <= 24 and len(paragraphs(lines).split()) <= 250
+    for shown in (draft, lines):
+        rows = [line.split()[:2] for line in shown if re.match(r" +(guest|room|diet) +\d+%", line)]
+        assert rows == [["diet", "0%"]]
+    before, after = re.findall(r"(?:One row|Redacted): A \w+ room for (\w+)", paragraphs(lines))
+    assert before in Path(idle.file).read_text() and after not in Path(idle.file).read_text()
+    assert "can reveal training data despite redaction" in paragraphs(lines)
+    # A log never gets the unprotected row.
+    assert before not in idle.fed("join", *idle.invitation(["--redact=yes"]), "--yes")
+
     # The warning about these strings is longer than the screen.
-    keep = [f"--keep=harmless-string-{n}" for n in range(150)]
-    lines = in_this_process("join", *clinic.invitation(keep), width=100, height=30, typed="n\n")
-    (end,) = [index for index, line in enumerate(lines) if "Take part?" in line]
-    visible = lines[end - 29 : end + 1]
-    assert max(map(len, visible[:-1])) <= 100 and "You have not joined" in paragraphs(lines[end:])
-    assert "an early field is lost" in paragraphs(visible) and "allergy" in paragraphs(visible)
-    assert "Scroll up" in paragraphs(visible)
+    lines = consent_screen(idle, "--redact=yes", *(f"--keep=harmless-string-{n}" for n in range(150)))
+    assert "harmless-string-149" in paragraphs(lines) and "Scroll up" in lines[-2]
+    assert "Sent: weights" in paragraphs(lines[-24:])
 
 
-@pytest.mark.parametrize(("count", "has_reminder"), [(2, False), (30, True)])
-def test_warnings_that_scroll_away_are_counted(count, has_reminder, monkeypatch, capsys):
-    use_terminal(monkeypatch)
-    warnings = [f"Warning: number {n}." for n in range(count)]
-    screen.show_short([screen.closing("Sent: weights."), *warnings, *warnings], "Add --dry-run.")
-    lines = capsys.readouterr().out.splitlines()
-    assert [line for line in lines if line.startswith("Warning")] == warnings
-    assert lines[-1] == ("Scroll up to read all 30 warnings." if has_reminder else "Sent: weights.")
+def test_only_a_mark_shortens_a_note_or_a_warning():
+    table = briefly("Shares.", "Warning: lost:", "  a row")
+    lines = ["a new note", forms.detail("method"), forms.detail("Warning: a"), "Warning: a", briefly("rule"), table]
+    assert forms.terminal_form(lines) == (["  a new note"], ["Warning: a", "Warning: lost:", "  a row"])
+
+
+def test_a_content_without_a_topic_is_named_by_its_label():
+    sent = Sent.__new__(Sent)
+    sent.details, sent.contents = {}, [SimpleNamespace(name="novel", label="a novel figure", action="allow")]
+    assert brief.sent_line(sent) == "Sent: a novel figure, but no row."
 
 
 def test_a_wide_table_continues_below_with_whole_intervals(monkeypatch, capsys):

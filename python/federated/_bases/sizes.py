@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
+from .._util.notes import briefly
 from .._util.text import size_text
 from .layers import is_routed, linear_layers
 from .loading import LARGE_BASE
@@ -66,9 +67,9 @@ def size_notes(net: Any, trained: int, tokens: int, in_4bit: bool) -> Iterator[s
     width = 2 if total >= LARGE_BASE and "16" in str(net.config.dtype) else 4
     weights = width * kept.total() + round(BYTES_IN_4_BITS * linear) if in_4bit else width * total
     most = size_text(working_bytes(net, trained, max(tokens, CPU_BATCH_TOKENS), has_checkpointing=False) + weights)
-    yield (
-        f"An update has {size_text(4 * trained)}. A site needs at least about {least}. On a CPU with memory to spare,"
-        f" it uses up to about {most}. Its dry run measures this."
+    needs = f"An update has {size_text(4 * trained)}. A site needs at least about {least}."
+    yield briefly(
+        f"{needs} On a CPU with memory to spare, it uses up to about {most}. Its dry run measures this.", needs
     )
     if in_4bit or kept["routed experts"]:
         kinds = ", ".join(f"{kind} ({size_text(2 * count)})" for kind, count in kept.most_common())

@@ -10,6 +10,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -18,7 +19,9 @@ from typing import TYPE_CHECKING, Any
 from .._read import Question
 from .._read.copies import restrict_copy
 from .._read.parsing.mapping import parse_maps
-from .._util.text import command_line, one_line, print_wrapped, prompt, say, shell_words
+from .._util.notes import brief_lines, with_text
+from .._util.terminal import terminal_size
+from .._util.text import command_line, one_line, print_wrapped, prompt, say, shell_words, shortened
 from .._workload.declaration import JSON, LABEL
 from .._workload.schema import schema_summary
 from .._workload.schema.stored import indented, stored_text
@@ -37,6 +40,7 @@ VISIBLE = (
     "Invited sites will see this description, including its ranges, means and class names, but not the sample file."
 )
 SCHEMA_QUESTION = "Create the workload? [y]es, [e]dit the schema, [w]ithout the schema, [n]o: "
+MAX_EXAMPLE_LINE = 160
 NO_YES = "--yes cannot be used with --draft, which creates no workload"
 
 
@@ -217,11 +221,27 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
     return completed if is_confirmed(args) else None
 
 
+def shown_notes(notes: Sequence[str]) -> list[str]:
+    """Indent a draft's notes. A terminal gets their brief form, so that the draft fits above its question."""
+    shown = brief_lines(notes) if terminal_size(sys.stdout) else notes
+    return [with_text(note, f"  {note}") for note in shown]
+
+
+def shown_example(lines: Sequence[str]) -> list[str]:
+    if not terminal_size(sys.stdout):
+        return ["The model will see:", *(f"    {line}" for line in lines)]
+    *texts, legend = lines
+    return [
+        f"The model will see this. {legend.strip('()')}",
+        "    " + " ".join(shortened(text, MAX_EXAMPLE_LINE) for text in texts),
+    ]
+
+
 def drafted_task(args: argparse.Namespace, options: Mapping[str, Any]) -> Drafted:
     """Draft and print the task. The result has the notes on its costs, so that they are not printed again."""
     draft = with_drafter(args, lambda drafter: drafter.task(options))
-    say(f"Task, drafted from {args.like}:", *(f"  {note}" for note in [*draft.notes, *draft.costs]))
-    say("The model will see:", *(f"    {line}" for line in draft.example.split("\n")))
+    say(f"Task, drafted from {args.like}:", *shown_notes([*draft.notes, *draft.costs]))
+    say(*shown_example(draft.example.split("\n")))
     stored = "the kind of answer with its keys" if draft.answer["keys"] else "the kind of answer"
     if "may_repeat" in draft.answer:
         stored += ", and that no answer repeats itself"
@@ -251,9 +271,7 @@ def with_reviewed_schema(args: argparse.Namespace, options: Mapping[str, Any], o
     except FederatedError as error:
         # A schema that rejects every row can still be edited.
         print_wrapped(f"fed: {error}", file=sys.stderr)
-    print_wrapped(f"Schema, drafted from {args.like}:")
-    print(text, end="")
-    say(*(one_line(f"  {note}") for note in offer.notes))
+    say(f"Schema, drafted from {args.like}:", *shown_notes([*schema_lines(offer.schema), *offer.notes]))
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "schema.json")
         path.write_text(text, "utf-8")
@@ -269,6 +287,27 @@ def with_reviewed_schema(args: argparse.Namespace, options: Mapping[str, Any], o
             except FederatedError as error:
                 print_wrapped(f"fed: {error}", "Nothing has changed.", file=sys.stderr)
     return None
+
+
+def schema_lines(schema: Mapping[str, Any]) -> list[str]:
+    """Describe a drafted schema with every value that it would publish. Fields that are alike share a line."""
+    if not schema.get("properties"):
+        return [json.dumps(schema, ensure_ascii=False)]
+    alike = defaultdict[str, list[str]](list)
+    for name, field in schema["properties"].items():
+        alike[field_text(field) + " (required)" * (name in schema.get("required", ()))].append(name)
+    return [f"{', '.join(names)}: {text}" for text, names in alike.items()]
+
+
+def field_text(field: Mapping[str, Any]) -> str:
+    match field:
+        case {"enum": values}:
+            return ", ".join(json.dumps(value, ensure_ascii=False) for value in values)
+        case {"type": "string", "format": "verbatim"}:
+            return "string, copied from the input"
+        case {"type": str(kind), **others} if not others:
+            return kind
+    return json.dumps(field, ensure_ascii=False)
 
 
 def compact_schema(schema: Mapping[str, Any]) -> str:

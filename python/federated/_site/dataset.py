@@ -20,6 +20,7 @@ from .._read.memory import memory_errors_explained
 from .._read.parsing.numbers import is_missing
 from .._read.sheet import GROUP
 from .._read.summary import by_cause
+from .._util.notes import briefly
 from .._util.text import one_line, short_list
 from ..recipes.protocol import ExactFit, TableRecipe
 
@@ -203,6 +204,6 @@ def account(sheet: Sheet, examples: Examples) -> Iterator[str]:
     # A custom recipe may take its columns without asking the sheet for them.
     if used := [column for column in sheet.columns if column in found]:
         unused = [column for column in sheet.columns if column not in found]
-        lines.append(f"Columns used: {', '.join(used)}.")
+        lines.append(briefly(f"Columns used: {', '.join(used)}."))
         lines.append(f"Columns not used: {short_list(unused)}." if unused else ALL_COLUMNS_USED)
     return map(one_line, lines)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
 from enum import Enum, auto
 
 WARNING = "Warning: "
@@ -28,10 +29,12 @@ class NoteCode(Enum):
 class Note(str):
     """A line of output with a code, and with the column that it is about. A string made from it has neither."""
 
-    code: NoteCode
-    column: str | None
+    code: NoteCode | None = None
+    column: str | None = None
     # A table's row keeps its cells, so that a narrow terminal can lay them out again.
-    cells: Sequence[str]
+    cells: Sequence[str] = ()
+    # The lines that replace it on a screen that must fit a terminal. With None, it is shown as it is.
+    brief: Sequence[str] | None = None
 
 
 def coded(code: NoteCode, text: str, column: str | None = None, cells: Sequence[str] = ()) -> Note:
@@ -46,8 +49,25 @@ def has_code(note: str, code: NoteCode, column: str | None = None) -> bool:
 
 
 def with_text(note: str, text: str) -> str:
-    """Return the text with the code of the note, if that has one."""
-    return coded(note.code, text, note.column, note.cells) if isinstance(note, Note) else text
+    """Return the text with the code and the brief form of the note, if that has any."""
+    if not isinstance(note, Note):
+        return text
+    changed = type(note)(text)
+    vars(changed).update(vars(note))
+    return changed
+
+
+def briefly(note: str, *lines: str) -> Note:
+    """Give a note the lines that replace it on a brief screen. Without any, such a screen omits it."""
+    marked = copy(note) if isinstance(note, Note) else Note(note)
+    marked.brief = lines
+    return marked
+
+
+def brief_lines(notes: Iterable[str]) -> Iterator[str]:
+    """Yield the brief form of each note. An unmarked note stays, so that a new one is never hidden by accident."""
+    for note in notes:
+        yield from note.brief if isinstance(note, Note) and note.brief is not None else [note]
 
 
 def aligned_rows(rows: Sequence[Sequence[str]], indent: str = "") -> list[str]:

@@ -17,7 +17,7 @@ from .._read.parsing.classes import plain_class
 from .._read.sheet import Row, Sheet
 from .._read.summary import lines_of
 from .._read.values import cell_text, decoded, normalised
-from .._util.notes import NoteCode, coded
+from .._util.notes import NoteCode, briefly, coded
 from .._util.text import short_list
 from .declaration import JSON, KIND_NAMES, LABEL, TEXT, Declaration
 from .declared import columns_found, declared_cells, key_text, written_cells
@@ -115,13 +115,13 @@ def merged_order(orders: Counter[tuple[str, ...]], frequent: set[str]) -> tuple[
 def kind_description(task: Declaration) -> Iterator[str]:
     """Yield all that a workload stores about its values, for the draft and the consent screen."""
     if task.schema:
-        yield f"Answers must follow a schema: {schema_summary(task.schema)}."
+        yield briefly(f"Answers must follow a schema: {schema_summary(task.schema)}.")
     elif task.keys:
         yield f"Answers must be JSON, with the keys {', '.join(task.keys)} in this order. Other keys are sorted."
     elif task.kind:
         yield f"Answers must be {KIND_NAMES[task.kind]}{', with sorted keys' if task.kind == JSON else ''}."
     if not task.may_repeat:
-        yield "No answer of the sample repeats itself, so a generated answer is stopped when it loops."
+        yield briefly("No answer of the sample repeats itself, so a generated answer is stopped when it loops.")
     if task.json_inputs:
         yield f"These inputs are JSON, with sorted keys: {', '.join(task.json_inputs)}."
 

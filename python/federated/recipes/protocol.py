@@ -113,6 +113,10 @@ class RecipeProtocol(ABC):
         """Return the consent screen's lines on the descriptor's contents. It shows them only if these are sent."""
         return ()
 
+    def _before_and_after(self, example: Any) -> tuple[Sequence[str], Sequence[str]]:
+        """Return the texts of an example as the file has them, and as one training step does."""
+        return (), ()
+
     # Whether an example has any number of the classes instead of one.
     _is_multi_label = False
 

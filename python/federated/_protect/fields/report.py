@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from enum import Enum, auto
 
 from ..._read.sheet import WARNING
-from ..._util.notes import NoteCode, coded, with_text
+from ..._util.notes import NoteCode, aligned_rows, briefly, coded, with_text
 from ..._util.text import short_list, shortened
 from ..._workload.field_paths import path_of
 from ..detectors.identifiers import KINDS
@@ -19,6 +19,7 @@ from .scalars import Scalar
 from .views import FieldExample, View
 
 MAX_FIELDS, MAX_VALUES, MAX_LENGTH, MAX_TENANTS = 40, 200, 60, 10
+MAX_BRIEF_VALUES = 12
 SHARES = "Share of each field's values that is learned:"
 LOST = f"{WARNING}redaction keeps most values of these fields out of the training:"
 UNCERTAIN = f"{WARNING}the model may only learn to guess these fields:"
@@ -91,6 +92,17 @@ CAUSES = {
         "Their values look like identifiers, and get no surrogate. The workload's owner can list harmless codes under"
         ' "enum" in the task\'s schema, or a site can exempt one with --keep TEXT.'
     ),
+}
+# The same causes and their remedies, for the table on a brief screen.
+BRIEF_CAUSES = {
+    Fate.UNCERTAIN: ("may depend on a hidden number", "give the number a unit, or a numeric field"),
+    Fate.NO_EVIDENCE: ("follows from hidden input", "show that input with --keep TEXT"),
+    Fate.NO_SUBJECT: ("describes hidden input", "show that input with --keep TEXT"),
+    Fate.NO_SURROGATE: ("no made-up value fits", "widen the schema's bounds"),
+    Fate.RARE: ("rare values", 'list them under "enum" in the schema, or --keep TEXT'),
+    Fate.RARE_KEY: ("rare keys", "name them in the schema, or --keep TEXT"),
+    Fate.SECRET: ("look like secrets", "exempt harmless ones with --keep TEXT"),
+    Fate.CODE: ("look like identifiers", 'list them under "enum" in the schema, or --keep TEXT'),
 }
 
 
@@ -176,8 +188,7 @@ class FieldShares:
         """List the shares of each field, and warn of those that lose most of their values."""
         losses = self.losses()
         fields, lost = self.by_field(losses), defaultdict[tuple[Fate, bool], list[str]](list)
-        if parts := [f"{shortened(name, MAX_LENGTH)} {shares_text(fates)}" for name, fates in fields.items()]:
-            yield f"{SHARES} {short_list(parts, limit=MAX_FIELDS)}."
+        problems = list[tuple[str, Counter[Fate], Fate]]()
         for name, fates in fields.items():
             # The items of a list are blamed for its empty form.
             beside = fields.get(EMPTY + name.rpartition("[]")[0], Counter())[Fate.ONLY]
@@ -186,14 +197,30 @@ class FieldShares:
             if loss := losses.get(name):
                 measured = f"predictable in {loss.after:.0%} of the rows instead of {loss.before:.0%}"
                 lost[Fate.NO_EVIDENCE, False].append(f"{shown} ({measured})")
+                problems.append((shown, fates, Fate.NO_EVIDENCE))
             is_low = total >= MIN_SOURCES and learned_count(fates) < LOW_SHARE * total
             if is_low and causes and causes[0] is not Fate.NO_EVIDENCE:
                 lost[causes[0], bool(fates[Fate.ONLY] or beside)].append(shown)
+                problems.append((shown, fates, causes[0]))
+        if parts := [f"{shortened(name, MAX_LENGTH)} {shares_text(fates)}" for name, fates in fields.items()]:
+            yield briefly(f"{SHARES} {short_list(parts, limit=MAX_FIELDS)}.", *problem_table(problems))
         for (cause, has_one_answer), names in lost.items():
             start = UNCERTAIN if cause in GUESSED else LOST
             effect = " The model would always give their empty or commonest answer." if has_one_answer else ""
             reason = CAUSES[cause].format(least=MIN_SOURCES, unit=unit)
-            yield coded(NoteCode.LOST_FIELDS, f"{start} {short_list(names, limit=MAX_FIELDS)}.{effect} {reason}")
+            text = f"{start} {short_list(names, limit=MAX_FIELDS)}.{effect} {reason}"
+            yield briefly(coded(NoteCode.LOST_FIELDS, text))
+
+
+def problem_table(problems: Sequence[tuple[str, Counter[Fate], Fate]]) -> Iterator[str]:
+    """Yield a row for each field that has a warning. A brief screen has this table instead of shares and warnings."""
+    if not problems:
+        return
+    rows = [(name, percent(learned_count(fates) / fates.total()), *BRIEF_CAUSES[why]) for name, fates, why in problems]
+    yield f"{WARNING}with redaction, the model learns these fields poorly:"
+    yield from aligned_rows([("field", "learned", "cause", "remedy"), *rows[:MAX_FIELDS]], "  ")
+    if len(rows) > MAX_FIELDS:
+        yield f"  and {len(rows) - MAX_FIELDS:,} more"
 
 
 def learned_count(fates: Counter[Fate]) -> int:
@@ -224,7 +251,7 @@ def percent(share: float) -> str:
 
 def listed_notes(values: Collection[str]) -> Iterator[str]:
     if values:
-        yield f"{LISTED} {', '.join(sorted(shortened(one, MAX_LENGTH) for one in values))}."
+        yield briefly(f"{LISTED} {', '.join(sorted(shortened(one, MAX_LENGTH) for one in values))}.")
 
 
 def value_notes(values: Iterable[str], freed_codes: Iterable[str]) -> Iterator[str]:
@@ -233,16 +260,20 @@ def value_notes(values: Iterable[str], freed_codes: Iterable[str]) -> Iterator[s
     if codes := {*filter(CODE.fullmatch, shown), *freed_codes}:
         yield f"{CODES} {short_list(sorted(codes), limit=MAX_VALUES)}."
     if others := sorted(shown - codes):
-        yield (
+        advice = "If one is a secret, add --redact-pattern."
+        yield briefly(
             f"{'Other' if codes else 'These'} frequent values are learned as they are:"
-            f" {short_list(others, limit=MAX_VALUES)}. If one is a secret, add --redact-pattern."
+            f" {short_list(others, limit=MAX_VALUES)}. {advice}",
+            f"Learned as they are: {short_list(others, limit=MAX_BRIEF_VALUES)}. {advice}",
         )
 
 
 def qualified(notes: Iterable[str], start: str, qualifier: str) -> list[str]:
     """Return the notes that have this start, each with words that say where it applies."""
     lines = (line for line in notes if line.startswith(start))
-    return [with_text(line, line.replace(start, f"{start[:-1]}, {qualifier}:", 1)) for line in lines]
+    texts = (with_text(line, line.replace(start, f"{start[:-1]}, {qualifier}:", 1)) for line in lines)
+    # The table of problems would not say where it applies, so a brief screen has the warnings instead.
+    return [briefly(text, str(text)) if text.startswith(WARNING) or start == CODES else briefly(text) for text in texts]
 
 
 def tenant_notes(notes: Mapping[str, Sequence[str]]) -> Iterator[str]:
@@ -270,28 +301,32 @@ def rule_notes(is_label: bool, has_schema: bool, unit: str, has_limit: bool) -> 
     if has_schema:
         condition += f", or the schema lists {pronoun}"
     if is_label:
-        yield f"A label is learned {condition}."
+        yield briefly(f"A label is learned {condition}.")
     elif has_limit:
-        yield (
+        yield briefly(
             "A rare name, number or date that the input contains is replaced by a made-up one in both, which teaches"
             f" the model to copy it. Other keys and values are learned {condition}, or in a step in which the model"
             " nearly expects them. A row with both kinds has two views. The example shows one, so it can leave out a"
             " value that is learned."
         )
     else:
-        yield (
+        yield briefly(
             "A rare value that the input contains is replaced by a made-up one in both, which teaches the model to copy"
             f" it. Other keys and values are learned {condition}. If a row has both kinds, a step may learn only one,"
             " so the example can leave out a value that is learned."
         )
     if unit == "rows":
-        yield "Rows are counted, because no column is known to identify persons. To name one, add --answer person=NAME."
-    yield (
+        yield briefly(
+            "Rows are counted, because no column is known to identify persons. To name one, add --answer person=NAME.",
+            "If a person can have several rows, add --answer person=COLUMN.",
+        )
+    yield briefly(
         "Contact details, account numbers, dates of birth, credentials and IDs are never learned as they are, if fed"
         " recognises them."
     )
     guessable = " or that is easy to guess" if has_limit else ""
-    yield (
+    # A brief screen says this in its line on who gets the model.
+    yield briefly(
         f"{WARNING}redaction is no guarantee. Other sites can get a value that {MIN_SOURCES} {unit} have{guessable}."
         " Record-level privacy replaces this rule with noise."
     )
@@ -300,6 +335,7 @@ def rule_notes(is_label: bool, has_schema: bool, unit: str, has_limit: bool) -> 
 def identifier_notes(kinds: Counter[str], keep: Collection[str]) -> Iterator[str]:
     counts = ", ".join(f"{name}: {kinds[kind]:,}" for kind, name in KINDS.items() if kinds[kind])
     text = f"Redacted before training: rare names and identifiers{f' ({counts})' if counts else ''}."
-    yield coded(NoteCode.IDENTIFIERS_REPLACED, text)
+    brief = f"Rare names and identifiers{f' ({counts})' if counts else ''} are replaced by made-up values."
+    yield briefly(coded(NoteCode.IDENTIFIERS_REPLACED, text), brief)
     if keep:
         yield f"{WARNING}these strings are kept, and reach all sites through the model: {', '.join(keep)}."

@@ -20,6 +20,7 @@ from ..._bases.loss_mask import IGNORED, Encoder, Tokens
 from ..._read.conversations.messages import Message, learned
 from ..._read.example import Example
 from ..._read.sheet import WARNING
+from ..._util.notes import briefly
 from ..cache import DrawCache
 from ..detectors.birth_dates import FIRST_RECENT_YEAR
 from ..detectors.identifiers import occurrences
@@ -152,16 +153,19 @@ class Redaction(ExampleProtection):
         share = (
             "" if self.replaced_share is None else f" That changes {self.replaced_share:.1%} of your questions' words."
         )
-        yield f"Rare names and unusual words are replaced by made-up ones, and rare numbers by placeholders.{share}"
-        yield (
+        yield briefly(
+            f"Rare names and unusual words are replaced by made-up ones, and rare numbers by placeholders.{share}",
+            "Rare names, also of drugs and products, are replaced by made-up values (--keep TEXT exempts one).",
+        )
+        yield briefly(
             "The model reads quantities, dates, versions and product codes unchanged if fed recognises them. It"
             " knows symbols such as mg, but mostly English words for units and months."
             ' A date of birth is replaced only beside a word such as "born", or if it is a rare full date that'
             f" stands beside a capitalised name or lies before {FIRST_RECENT_YEAR}."
         )
-        yield "A rare name of a drug or a product is replaced too. If answers depend on it, add --keep TEXT."
+        yield briefly("A rare name of a drug or a product is replaced too. If answers depend on it, add --keep TEXT.")
         if self.public.answers:
-            yield "An answer that equals one of the workload's public answers is learned, however rare it is."
+            yield briefly("An answer that equals one of the workload's public answers is learned, however rare it is.")
         yield from script_warnings(self.caseless_scripts)
 
     @staticmethod
@@ -325,35 +329,39 @@ def rule_notes(rule: Redaction) -> Iterator[str]:
     """State the rule and its price."""
     _, unit, column, names = rule.origins
     share, condition = rule.learned_share, f"at least {MIN_SOURCES} {unit} have it after the same word"
+    brief = f"Most rare phrases are not learned, which leaves about {share:.0%} of your answers' tokens."
     if rule.learns_expected_words:
-        yield (
+        yield briefly(
             "Rare phrases are not learned unless the base nearly expects them. A word of an answer is always learned"
             f" if {condition} ({rule.certain_share:.0%} of your answers' tokens). If {MIN_SOURCES} {unit} have it"
             " elsewhere, or its row's input has it, it is learned where the base expects it (up to"
             f" {rule.limited_share:.0%} more). A base typically expects {cost.TAUGHT_SHARE:.0%} of these further"
-            f" tokens, which leaves about {share:.0%} of the tokens as they are."
+            f" tokens, which leaves about {share:.0%} of the tokens as they are.",
+            brief,
         )
     else:
-        yield (
+        yield briefly(
             f"Rare phrases are not learned: a word of an answer is learned only if {condition}. That leaves"
-            f" {share:.0%} of your answers' tokens as they are."
+            f" {share:.0%} of your answers' tokens as they are.",
+            brief,
         )
     if column:
         yield f"Rows with the same {column} count as one conversation (--answer conversation=none turns this off)."
     if cost.is_costly(share):
-        yield (
+        yield briefly(
             f"To lose less, add more {unit}, exempt standard replies with --keep TEXT, or let your own model learn the"
             " rest with --use tuned --redact-tuning no. If your answers hold no secrets but identifiers, and the"
             " workload does not require redaction, use --redact no --mask yes."
         )
         loss = f"{WARNING}only about {share:.0%} of your answers' tokens will be learned as they are."
-        yield " ".join([loss, *cost.CHOICES])
+        yield briefly(" ".join([loss, *cost.CHOICES]), f"{loss} --dry-run lists the alternatives.")
     if names:
         count = len({name for own in names.values() for name in own})
         yield f"Your agents' names ({count:,}, from {', '.join(names)}) are kept out of the joint model."
     elif names is not None:
         yield "The joint model can learn your agents' names. If a column has them, add --answer author=COLUMN."
-    yield (
+    # A brief screen says this in its line on who gets the model.
+    yield briefly(
         f"{WARNING}redaction is no guarantee. Whatever {MIN_SOURCES} {unit} contain can reach other sites, and so can"
         " a secret that consists of frequent phrases or is easy to guess. In a session with record-level privacy,"
         " noise replaces this rule."

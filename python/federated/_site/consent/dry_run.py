@@ -18,6 +18,7 @@ from ..._compute.memory import has_checkpointing, transformer_of
 from ..._island.models import Model
 from ..._island.models.adapters import module_model
 from ..._read.split import ExampleArray
+from ..._util.notes import briefly
 from ..._util.progress import progress
 from ..._util.text import duration
 from ...recipes import Examples, Recipe
@@ -236,7 +237,7 @@ def device_note(net: Any, device: str) -> str:
         "4 bits" if getattr(base, "is_loaded_in_4bit", False) else str(storage_type(base)).removeprefix("torch.")
     )
     checkpointing = " and gradient checkpointing" if has_checkpointing(base) else ""
-    return f"Training runs on {device_name(device)}, with the base model in {precision}{checkpointing}."
+    return briefly(f"Training runs on {device_name(device)}, with the base model in {precision}{checkpointing}.")
 
 
 def timing_notes(seconds: float, first_seconds: float, timeout: float, settings: Settings | None) -> Iterator[str]:

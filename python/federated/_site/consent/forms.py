@@ -1,25 +1,23 @@
-"""Lays out the same lines as the short consent screen, or as the full one of --dry-run.
+"""Lays out the same lines for a terminal, as the short form that a log gets, or as the full one of --dry-run.
 
-A plain string appears in both forms, so a new line is never hidden by accident. A warning cannot be hidden at all.
+A plain string appears in every form, so a new line is never hidden by accident. Only `briefly()` can shorten a
+warning, and only on a terminal.
 """
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Mapping, Sequence
 
 from ..._read.sheet import WARNING
-from ..._util.notes import NoteCode, has_code
-from ..._util.text import WARNING_FILTER, first_sentence, fitted, one_line
+from ..._util.notes import Note, brief_lines
+from ..._util.text import WARNING_FILTER, one_line
 
 
-class Line(str):
+class Line(Note):
     """Holds a line of the full form, with its text and its place in the short one."""
 
     short: str
     is_summary: bool
-    # A terminal shows this text directly above the question instead. It is empty if another line includes it.
-    closing: str | None = None
 
 
 def detail(text: str, short: str = "") -> Line:
@@ -33,13 +31,6 @@ def summary(text: str, short: str = "") -> Line:
     """Mark a line for the summary with which the short form opens, and which has at most 15 lines."""
     line = Line(text)
     line.short, line.is_summary = short or text, True
-    return line
-
-
-def closing(text: str, on_terminal: str | None = None) -> Line:
-    """Mark a line of the summary that says what leaves the site. In a pipe, the line keeps its full wording."""
-    line = summary(text)
-    line.closing = text if on_terminal is None else on_terminal
     return line
 
 
@@ -74,24 +65,20 @@ def short_form(lines: Sequence[str]) -> list[str]:
     return [*opening, "", *notes, *warnings]
 
 
-def terminal_form(lines: Sequence[str], size: os.terminal_size) -> list[str]:
-    """End the summary and the warnings with the lost fields and what leaves the site, to be visible at the question."""
-
-    def fits(*texts: str) -> bool:
-        # The question takes the last row.
-        return len(list(fitted(texts, size.columns))) < size.lines
-
-    last = [line.closing for line in lines if isinstance(line, Line) and line.closing]
-    opening, _, warnings = sorted_lines([line for line in lines if getattr(line, "closing", None) is None])
-    warnings = [line for line in dict.fromkeys(warnings) if not WARNING_FILTER.has_shown(line)]
-    lost = [line for line in warnings if has_code(line, NoteCode.LOST_FIELDS)]
-    warnings = [*(line for line in warnings if line not in lost), *lost]
-    if warnings and not fits(*warnings, *last):
-        last.append(f"Scroll up to read {'the warning' if len(warnings) == 1 else f'all {len(warnings)} warnings'}.")
-    if lost and not fits(*lost, *last):
-        # The first sentence names the fields. The causes and remedies can scroll away.
-        last = ["In short:", *(as_note(first_sentence(line.removeprefix(WARNING))) for line in lost), *last]
-    return ["", *opening, *warnings, *last]
+def terminal_form(lines: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Return the notes and the warnings that a terminal shows of these lines."""
+    notes, warnings = list[str](), list[str]()
+    for line in lines:
+        if isinstance(line, Line) and line.brief is None and not line.startswith(WARNING):
+            brief = [line.short]
+        else:
+            brief = list(brief_lines([line]))
+        # A warning can be followed by its table.
+        if brief and brief[0].startswith(WARNING):
+            warnings += [] if brief[0] in warnings or WARNING_FILTER.has_shown(brief[0]) else brief
+        else:
+            notes += map(as_note, filter(None, brief))
+    return notes, warnings
 
 
 def full_form(sections: Mapping[str, Sequence[str]]) -> Iterator[str]:

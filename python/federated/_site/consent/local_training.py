@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ..._evaluate.training import MAX_TUNING_ROUNDS
+from ..._util.notes import briefly
 from ..._util.text import duration
 from ..settings import Settings
 from .forms import detail, summary
@@ -36,11 +37,13 @@ def describe(settings: Settings) -> Iterator[str]:
     """Describe the training that the site does for itself between sessions."""
     time_needed = f"{extra_time(settings, USUAL_ROUNDS)} after a session of {USUAL_ROUNDS} rounds"
     if settings.compare:
-        yield summary(
+        line = summary(
             "To show whether joining helps, this machine also trains a model on your data alone and tunes each new"
             f" version. This takes {time_needed}. The results are not sent. To turn this off, pass --compare no.",
             f"Comparing with training alone takes {time_needed} (--compare no skips it).",
         )
+        usual_time = extra_time(settings, USUAL_ROUNDS)
+        yield briefly(line, f"After each session, a comparison takes {usual_time} (--compare no skips it).")
     elif settings.use == "tuned":
         yield summary(f"This machine tunes each new version on your data. This takes {time_needed}.")
     can_compare = not (settings.compare or settings.validate_only or settings.spec.is_custom)

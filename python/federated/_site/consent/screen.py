@@ -17,8 +17,9 @@ from ..._bases.contents import weights_of
 from ..._bases.loading import stored_weights
 from ..._read.conversations.units import NO_UNIT_NOTE
 from ..._read.sheet import WARNING
+from ..._util.notes import briefly
 from ..._util.terminal import terminal_size
-from ..._util.text import duration, one_line, say, size_text
+from ..._util.text import duration, fitted, one_line, say, size_text
 from ..._workload.training import RECIPE_CONTENTS, TrainingSpec
 from ...errors import FederatedError
 from .. import testset
@@ -29,8 +30,8 @@ from ..gate import Gate
 from ..joining.proposal import Proposal
 from ..score_sums import MIN_PERSONS
 from ..settings import Settings
-from . import fields, gaps, local_training, policy, public, wording
-from .forms import closing, detail, full_form, screen_line, short_form, sorted_lines, summary, terminal_form
+from . import brief, fields, gaps, local_training, policy, public, wording
+from .forms import detail, full_form, screen_line, short_form, summary, terminal_form
 from .sent import Sent
 from .units import unit_word
 
@@ -68,7 +69,8 @@ def offer(invitation: Mapping[str, Any]) -> str:
 def show(proposal: Proposal) -> None:
     """Print the consent screen of the site or of one tenant.
 
-    It has what an owner must know in order to decide, including every warning. A dry run adds methods and advice.
+    A terminal gets what an owner needs in order to decide. A log also lists everything that is sent, because it is the
+    record of an unattended consent. A dry run adds methods and advice. The consent always covers the full terms.
     """
     data, gate, settings = proposal.data, proposal.gate, proposal.site.settings
     if settings.can_free_fields:
@@ -83,17 +85,29 @@ def show(proposal: Proposal) -> None:
         say(*header, file, *overview, *full_form({"Tenants:": tenants, **sections}), *public.listing(settings))
         say("", "Tensors:", *indented(tensor_lines(proposal.trial)))
         say(*data.recipe.preview(data.largest.reading.examples, data.site.host_id), "", *scope(settings))
+    elif size := terminal_size(sys.stdout):
+        say(*terminal_screen(proposal, sent, [*header, *tenants, *chain(*sections.values())], size))
     else:
         lines = [*overview, *header, *tenants, file, *chain(*sections.values()), *scope(settings)]
         choice = " To send less, pass --share LIST or none." if gate.shared else ""
-        show_short(lines, f"To read the full terms, add --dry-run.{choice}")
+        say(*short_form([*lines, f"To read the full terms, add --dry-run.{choice}"]))
 
 
-def show_short(lines: list[str], hint: str) -> None:
-    if not (size := terminal_size(sys.stdout)):
-        return say(*short_form([*lines, hint]))
-    _, notes, _ = sorted_lines(lines)
-    return say("", *notes, *terminal_form([*lines, summary(hint)], size))
+def terminal_screen(proposal: Proposal, sent: Sent, lines: list[str], size: os.terminal_size) -> list[str]:
+    """Sum up the terms. Whatever the file adds to the notes, the warnings and what is sent stay near the question."""
+    settings, shown = proposal.site.settings, proposal.data.largest
+    notes, warnings = terminal_form(lines)
+    disk = disk_space(settings, shown.recipe.folder, proposal.trial.size) if settings.spec.base else None
+    last = [
+        brief.sent_line(sent),
+        brief.audience_line(sent),
+        brief.cost_line(settings, proposal.trial, disk),
+        "You agree to the full terms (--dry-run) until you run fed leave. Nothing sent can be taken back.",
+    ]
+    # The question takes the last row.
+    if len(list(fitted([*warnings, *last], size.columns))) >= size.lines:
+        last.append("Scroll up to read all warnings.")
+    return [brief.rows_line(shown.reading), *notes, *warnings, *last]
 
 
 def tensor_lines(trial: DryRun) -> list[str]:
@@ -138,8 +152,7 @@ def audience(sent: Sent) -> Iterator[str]:
         opening = "Your rows are not sent. The coordinator sees only the sum of the sites' updates."
     else:
         opening = "Your rows are not sent. The coordinator can see your updates."
-    first, second = f"{opening} {AUDIENCE}".split("\n")
-    yield from (closing(first, f"{first} {second}"), closing(second, ""))
+    yield from map(summary, f"{opening} {AUDIENCE}".split("\n"))
 
 
 def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
@@ -158,8 +171,9 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
         from ..._protect.fields.report import private_session_notes
 
         notes += private_session_notes(private.reading.examples.notes)
-        notes.append("Sessions with dp_mode record replace only identifiers, not names. There the model will see:")
-        notes += indented(private.recipe.show(private.reading.examples.trained[0]).split("\n"))
+        difference = "Sessions with dp_mode record replace only identifiers, not names."
+        notes.append(briefly(f"{difference} There the model will see:", difference))
+        notes += map(briefly, indented(private.recipe.show(private.reading.examples.trained[0]).split("\n")))
     has_epsilon = settings.is_always_noisy or "record_epsilon" in gate.rules
     for line in account(data.largest.reading.sheet, shown.reading.examples):
         is_needless = line == ALL_COLUMNS_USED or (line == NO_UNIT_NOTE and not has_epsilon)
@@ -176,8 +190,13 @@ def example(recipe: Recipe, reading: Reading) -> Iterator[str]:
         )
     # The indent keeps the creator's and the data's text apart from ours.
     lines = ["The model will see:", *indented(recipe.show(reading.examples.trained[0]).split("\n"))]
+    if not recipe._spec.descriptor.generates_text:
+        yield from map(detail, lines)
+        return
     # A chat model can recite what it learns, so its site always sees which text that is.
-    yield from lines if recipe._spec.descriptor.generates_text else map(detail, lines)
+    size = terminal_size(sys.stdout)
+    yield briefly(lines[0], *(brief.example_lines(recipe, reading.examples.trained, size.columns) if size else ()))
+    yield from map(briefly, lines[1:])
 
 
 def protections(proposal: Proposal, sent: Sent) -> Iterator[str]:
@@ -223,12 +242,15 @@ def test_cost(settings: Settings, sent: Sent) -> Iterator[str]:
 
 def local_work(settings: Settings, recipe: Recipe, found: DryRun) -> Iterator[str]:
     if settings.spec.base:
-        yield base_line(settings.spec.base, recipe.folder)
+        line = base_line(settings.spec.base, recipe.folder)
+        yield briefly(line) if settings.spec.base.get("files") else line
     if not settings.validate_only:
-        yield summary(round_cost(found))
+        yield briefly(summary(round_cost(found)))
         yield from found.notes
     if settings.spec.base:
-        yield disk_line(settings, recipe.folder, found.size)
+        size = size_text(disk_space(settings, recipe.folder, found.size))
+        kept = f"{kept_models(settings)} models and a checkpoint"
+        yield briefly(f"Disk space: up to about {size} for {kept}, besides the base model.")
     yield from local_training.describe(replace(settings, summary={"seconds_a_round": round(found.seconds)}))
     if settings.redacts and not settings.redact_tuning:
         yield f"{WARNING}your tuned model learns rare phrases, so it can recite one customer's details to another."
@@ -261,14 +283,16 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
     )
 
 
-def disk_line(settings: Settings, base: Path, update: int) -> str:
-    """State the most space that the site's folder takes. `update` is the size of the trained tensors."""
+def kept_models(settings: Settings) -> int:
+    # These are the previous, the current and an incomplete model. A tuned one keeps its joint model beside it.
+    return 3 + (settings.use == "tuned" and not settings.tenants)
+
+
+def disk_space(settings: Settings, base: Path, update: int) -> int:
+    """Return the most space that the site's folder takes. `update` is the size of the trained tensors."""
     stored, weights = sum(path.stat().st_size for path in weights_of(base)), sum(stored_weights(base).values())
     merged = 4 * weights if settings.spec.descriptor.has_head else max(stored, 2 * weights)
-    # These are the previous, the current and an incomplete model. A tuned one keeps its joint model beside it.
-    models = 3 + (settings.use == "tuned" and not settings.tenants)
-    size = models * (update if settings.keeps_adapter else merged) + WORKING_COPIES * update
-    return f"Disk space: up to about {size_text(size)} for {models} models and a checkpoint, besides the base model."
+    return kept_models(settings) * (update if settings.keeps_adapter else merged) + WORKING_COPIES * update
 
 
 def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
@@ -287,7 +311,7 @@ def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
     if settings.is_always_noisy:
         yield f"Models can memorise. The noise limits what anybody can learn about one {unit_word(settings)}."
     else:
-        yield "Models can memorise: anyone who has the model may be able to extract training examples from it."
+        yield briefly("Models can memorise: anyone who has the model may be able to extract training examples from it.")
     if settings.drops_rare_words:
         yield "A session with record-level noise does not redact, and chooses its epsilon unless --max-epsilon caps it."
     elif settings.could_drop_rare_words:

@@ -13,14 +13,13 @@ from ...recipes.protocol import ExactFit
 from ..data import SiteData
 from ..gate import Disclosure, Gate, can_score, has_only_loss_sums, offers_pairs
 from ..settings import Settings
-from .forms import closing, detail
+from .forms import detail, summary
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
     from .dry_run import DryRun
 
 ANSWER_SCORES = ("token_accuracy", "exact_match")
-LOSS_SUMS = "The sums add up held-out losses, relative lengths and changes in loss."
 LOSS_SUMS_NOTE = (
     "Each evaluation sends sums of your held-out examples' losses and relative lengths, and paired sums of the changes"
     " in loss since the session began. With few examples they can reveal a single one's loss, but no text."
@@ -65,7 +64,7 @@ def tensor_contents(recipe: Recipe) -> set[str]:
 def details(data: SiteData, found: DryRun, gate: Gate) -> dict[str, str | bool]:
     """Return the amount of each content at this site, or else whether the site has it. It has all that are not here."""
     settings, recipe, examples = gate.settings, data.recipe, data.largest.reading.evaluated
-    summary, total = settings.summary, len(examples) + len(examples.held_out)
+    figures, total = settings.summary, len(examples) + len(examples.held_out)
     uses_all = settings.validate_only or not data.largest.reading.holds_out_rows
     evaluated = f"all {total:,}" if uses_all else f"{len(examples.held_out):,} held out"
     held, is_noisy = tensor_contents(recipe), settings.is_always_noisy
@@ -82,11 +81,11 @@ def details(data: SiteData, found: DryRun, gate: Gate) -> dict[str, str | bool]:
         "evaluated": "num_examples" in found.metrics and evaluated,
         "counts": recipe._has_sums or has_only_loss_sums(settings),
         "task_scores": can_score(settings) and (SCORE_SUMS if settings.spec.declaration else KIND_SUMS),
-        "test_size": "test_seconds" in summary,
+        "test_size": "test_seconds" in figures,
         "calibration": calibration_cells(found) > 0,
         "row_counts": "and the number of training examples of each" if settings.tenants else True,
-        "labels": "labels" in summary,
-        "missing": "missing" in summary,
+        "labels": "labels" in figures,
+        "missing": "missing" in figures,
     }
 
 
@@ -135,15 +134,15 @@ class Sent:
     def overview(self) -> Iterator[str]:
         """Name everything that is sent, with one line for each occasion. Both forms of the screen begin with this."""
         for occasion, contents in groupby(self.contents, self.occasion):
-            yield closing(f"Sent {occasion}: {', '.join(map(self.phrase, contents))}.")
+            yield summary(f"Sent {occasion}: {', '.join(map(self.phrase, contents))}.")
         keys = list(self.gate.terms(evaluations_used=0))
         if self.gate.settings.reads_conversations:
             # The absence of this key tells as much as its presence.
             keys.append("conversations")
         others = ["a new public key", "the keys that you verify", *dict.fromkeys(TERMS[key] for key in keys)]
-        yield closing(f"Also sent: {', '.join(others)}.")
+        yield summary(f"Also sent: {', '.join(others)}.")
         if self.has("counts"):
-            yield closing(f"{self.sums}.", LOSS_SUMS if has_only_loss_sums(self.gate.settings) else None)
+            yield summary(f"{self.sums}.")
 
     def label_counts(self) -> Iterator[str]:
         if self.revealing:

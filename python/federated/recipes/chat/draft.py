@@ -20,6 +20,7 @@ from ..._read.person_columns import drafted_group_note, person_column
 from ..._read.sheet import WARNING
 from ..._read.summary import by_cause
 from ..._read.values import KEY_PREFIX, cell_text
+from ..._util.notes import briefly
 from ..._util.text import shell_words, short_list
 from ..._workload.answer_kinds import drafted_kind, kind_description
 from ..._workload.declaration import JSON, LABEL, Declaration, input_names
@@ -133,13 +134,14 @@ def draft(
     fitting = sum(length <= min(limit, recipe.context_length) for length in lengths.values())
     group = read.options.get("group")
     used = {*task.columns, *(sheet.matches(group) if group else ())}
+    unused = [name for name in sheet.columns if name not in used]
     notes = [
         f"Inputs: {', '.join(task.inputs)}. Answer: {task.target}.",
         *kind_description(task),
         *schema_caveats(task.schema),
         *null_notes(sheet, task, lines),
         *read.loop_notes,
-        f"Columns not used: {short_list([name for name in sheet.columns if name not in used]) or 'none'}.",
+        f"Columns not used: {short_list(unused)}." if unused else briefly("Columns not used: none."),
         f"max_length {limit} fits {fitting:,} of {len(lines):,} rows. The longest has {lengths[lines[-1]]:,} tokens.",
         *read.left_out_notes,
         *sheet.notes,

@@ -279,6 +279,14 @@ class Chat(ChatEncoding):
             example = self._redactor.redrawn(self, example, Random(0))[-1]
         return "\n".join(map(one_line, self.shown_lines(example)))
 
+    def _before_and_after(self, example: Any) -> tuple[Sequence[str], Sequence[str]]:
+        def last_exchange(talk: Sequence[Any]) -> list[str]:
+            turns = [part for part in talk if part["role"] not in ("system", "developer")]
+            return [str(part.get("content") or "") for part in turns[-2:]]
+
+        drawn = self._redactor.redrawn(self, example, Random(0))[-1]
+        return last_exchange(example.original if isinstance(example, Example) else example), last_exchange(drawn)
+
     def _try_packing(self, net: Any) -> None:
         self._runner = runner_of(net)
 

@@ -15,6 +15,7 @@ from ..._read.parsing.classes import plain_class
 from ..._read.sheet import WARNING
 from ..._read.split import reading_test_set
 from ..._read.values import Pairs, decoded, normalised
+from ..._util.notes import briefly
 from ..._util.text import short_list
 from ..._workload.answer_kinds import merged_order
 from ..._workload.declaration import JSON, Declaration
@@ -157,9 +158,10 @@ class SchemaDraft:
 
     def notes(self) -> Iterator[str]:
         if self.enums:
-            yield (
+            yield briefly(
                 f"The schema lists the sample's values of {short_list(self.enums)}. Every site will see these values."
-                " Add any that the sample lacks, or rows that have one are left out."
+                " Add any that the sample lacks, or rows that have one are left out.",
+                "A row with a value that is not listed is left out, so add any that the sample lacks.",
             )
         if self.unlisted:
             yield (
@@ -167,7 +169,7 @@ class SchemaDraft:
                 ' have fewer than five persons. List those that every site may see under "enum".'
             )
         if self.copied:
-            yield f'These are marked "verbatim", and are checked against the input: {short_list(self.copied)}.'
+            yield briefly(f'These are marked "verbatim", and are checked against the input: {short_list(self.copied)}.')
         if self.with_rare_keys:
             yield (
                 f"The sample has rare keys in {short_list(self.with_rare_keys)}. The schema omits them, because they"

@@ -16,6 +16,7 @@ from ..._read.formats.totals import TOTALS, total_rows
 from ..._read.sheet import WARNING, text_of_cell
 from ..._read.split import fold_of, require_enough
 from ..._read.summary import by_cause
+from ..._util.notes import briefly
 from ...errors import FederatedError
 from ..metrics import classification_report, regression_metrics
 from ..protocol import ExactFit
@@ -134,14 +135,20 @@ class Regression(Design, Recipe, ExactFit):
 
     def _disclosures(self, examples: Examples) -> Iterator[str]:
         yield "All sites see the summed Hessian. Without secure aggregation, the coordinator also sees yours."
-        yield "The difference of two fits, with and without your site or some of its rows, reveals that part's Hessian."
+        yield briefly(
+            "The difference of two fits, with and without your site or some of its rows, reveals that part's Hessian."
+        )
         (per_class, per_term), unit = self._site_context.small_cells, "persons" if self.given["group"] else "rows"
-        yield (
+        yield briefly(
             f"You decline if a class occurs in fewer than {per_class} {unit} (--min-class-rows), or if you have fewer"
             f" than {per_term} rows for each term (--min-rows-per-term). A pair of classes can still be rarer."
         )
-        yield f"The first bound also covers {unit} that stand apart in a numeric column, and both hold for every fold."
-        yield "If you have a group column, the first bound counts persons: the rows of one group are one person."
+        yield briefly(
+            f"The first bound also covers {unit} that stand apart in a numeric column, and both hold for every fold."
+        )
+        yield briefly(
+            "If you have a group column, the first bound counts persons: the rows of one group are one person."
+        )
         if self.family == "cox":
             yield "Your event times and your baseline hazard are not sent."
 

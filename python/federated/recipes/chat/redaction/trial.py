@@ -12,6 +12,7 @@ from ...._protect.free_text import cost
 from ...._read import Sheet
 from ...._read.sheet import WARNING
 from ...._read.split import Examples, reading_test_set
+from ...._util.notes import briefly, with_text
 from ...._util.progress import progress
 from ...._workload.declaration import TEXT
 from ...._workload.declared import columns_found, key_text
@@ -64,10 +65,13 @@ def draft_notes(recipe: Any, sheet: Sheet) -> Iterator[str]:
     if not examples:
         return
     if len(part.rows) < len(sheet.rows):
-        yield f"If a site trained on only {len(examples):,} of the sample's {len(sheet.rows):,} rows and redacted them:"
+        rows = f"{len(examples):,} of the sample's {len(sheet.rows):,} rows"
     else:
-        yield f"If a site trained on only the sample's {len(examples):,} rows and redacted them:"
-    yield from (f"  {line}" for line in examples.notes if is_about_shares(line))
+        rows = f"the sample's {len(examples):,} rows"
+    heading = f"If a site trained on only {rows} and redacted them:"
+    # The brief form of the shares is a table with a heading of its own.
+    yield heading if recipe._spec.declaration.kind == TEXT else briefly(heading)
+    yield from (with_text(line, f"  {line}") for line in examples.notes if is_about_shares(line))
     if recipe._spec.declaration.kind == TEXT:
         yield from (f"  {line}" for line in text_notes(examples.trained[0].protection.text_rule.learned_share))
 
