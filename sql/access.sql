@@ -177,10 +177,11 @@ CREATE FUNCTION test.argument(name text, type text, scene test.scenes, function 
 		WHEN name = 'adv' THEN '\x' || repeat('00', 112)
 		WHEN name = 'signature' THEN '\x' || repeat('00', 64)
 		WHEN name = 'owners' THEN '{1}'
-		WHEN name = 'host_id' THEN 'island-' || scene.island
+		WHEN name IN ('host_id', 'partner') THEN 'island-' || scene.island
 		WHEN name = 'tag' THEN 'good'
 		WHEN name = 'version' THEN '1'
 		WHEN name = 'fed_version' THEN '1.0.0'
+		WHEN type = 'date' THEN '2999-01-31'
 		WHEN type = 'interval' THEN '1 day'
 		WHEN type IN ('json', 'jsonb') THEN '{}'
 		WHEN type LIKE '%[]' THEN '{}'

@@ -42,6 +42,7 @@ NO_FIGURES = """
 aggregation_rules algorithms config_keys federated_accept_workload federated_away
 federated_check_in federated_epsilon federated_find_tag federated_find_version federated_find_workload
 federated_heartbeat federated_identity_keys federated_noise_multiplier federated_plan_privacy federated_refuse_workload
+federated_admit_partner federated_agree_to_terms federated_partners
 federated_report_trust federated_validations metric_catalog prices server_optimizers tensors version_tags workload_heads
 workloads
 """.split()

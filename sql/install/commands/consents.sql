@@ -29,6 +29,7 @@ BEGIN
 			MESSAGE = 'argument "num_samples" is out of range',
 			DETAIL = format('The value must be at least 1 or NULL, but is %s.', num_samples);
 	END IF;
+	PERFORM federated.note_site(workload.id, me.id) WHERE NOT is_repeated;
 	-- A client that takes over from a tracked one may not poll until it is invited.
 	IF me.group_name IS NOT NULL
 		OR EXISTS (SELECT FROM federated.tracked_processes(workload.id) p WHERE p.island_id = me.id) THEN

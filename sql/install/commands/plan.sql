@@ -10,7 +10,7 @@ DECLARE
 	earlier federated.sessions;
 BEGIN
 	PERFORM federated.require_may_train(workload);
-	PERFORM federated.refuse_closed(workload);
+	PERFORM federated.refuse_closed(workload), federated.refuse_ended(workload);
 	earlier := federated.earlier_part(workload.id, total_rounds, config);
 	-- A continuation takes over what its earlier parts have not spent, which a restored server may not know.
 	PERFORM federated.require_books(earlier) WHERE earlier.id IS NOT NULL;
@@ -51,7 +51,8 @@ DECLARE
 BEGIN
 	RETURN (SELECT json_object_agg(r.name, r.reason ORDER BY r.name COLLATE "C")
 			FROM (SELECT DISTINCT ON (a.name) a.name, a.reason
-				  FROM (SELECT i.host_id, federated.missing_consent(session, i.id), 1
+				  FROM (SELECT i.host_id, coalesce(federated.missing_agreement(session, i.id),
+												   federated.missing_consent(session, i.id)), 1
 						FROM unnest(unready) u (id) JOIN federated.islands i ON i.id = u.id
 						UNION ALL
 						SELECT s.site, s.reason, 2 FROM federated.refusing_sites(session) s

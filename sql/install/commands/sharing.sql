@@ -51,6 +51,7 @@ BEGIN
 	WHERE w.id = workload.id
 	  AND (w.shared_with, w.shared_with_all) <> (workload.shared_with, workload.shared_with_all);
 	IF FOUND THEN
+		PERFORM federated.note_creators(workload);
 		PERFORM federated.log_event(NULL, event, jsonb_build_object(
 			'workload_id', workload.id, 'creator', creator, 'all_creators', creator IS NULL));
 	END IF;

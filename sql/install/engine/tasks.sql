@@ -198,7 +198,8 @@ BEGIN
 	END IF;
 	SELECT * INTO session FROM federated.sessions s WHERE s.id = round.session_id;
 	-- No process of this Island can do the task. Declining it tells the creator why, and spares the round the wait.
-	outdated := federated.outdated_caller(session, fed_version);
+	outdated := coalesce(federated.outdated_caller(session, fed_version),
+						 CASE WHEN round.kind = 'train' THEN federated.expired_agreement(session.workload_id, me.id) END);
 	IF outdated IS NOT NULL THEN
 		PERFORM @extschema@.federated_decline_task(round.id, outdated);
 		RETURN NULL;

@@ -69,6 +69,8 @@ DECLARE
 BEGIN
 	DELETE FROM federated.consents c USING federated.islands i
 	WHERE c.workload_id = workload.id AND c.island_id = i.id AND site.host_id IN (i.host_id, i.group_name);
+	-- If it is readmitted, the other sites are asked as for any newcomer.
+	DELETE FROM federated.partners p WHERE p.workload_id = workload.id AND p.island_id = site.id;
 	left_sessions := federated.take_out_of_sessions(site, workload.id);
 	-- A name that no site has ever used needs no record.
 	IF NOT federated.release_name(workload.id, host_id) THEN

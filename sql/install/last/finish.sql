@@ -13,7 +13,7 @@ BEGIN
 							island_identities,secagg_tasks,island_details,session_details,round_details,version_details,
 							session_privacy,privacy_charges,privacy_participants,record_charges,update_sums,round_sums,
 							session_outcomes,kept_trainers,kept_estimates,base_copies,base_files,
-							public_answers,round_evidence,round_scores,removed_sites}'::text[]
+							public_answers,round_evidence,round_scores,removed_sites,agreements,partners}'::text[]
 	LOOP
 		PERFORM pg_extension_config_dump(format('federated.%I', name), '');
 	END LOOP;

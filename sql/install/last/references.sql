@@ -85,7 +85,8 @@ BEGIN
 		SELECT p AS original, k.reference, k.id_type
 		FROM (VALUES
 			('federated.workload_ref'::regtype, 'bigint'::regtype,
-			 '{accept_workload, begin_import, cancel_upload, delete_base, delete_version, delete_workload,
+			 '{accept_workload, admit_partner, agree_to_terms, partners, set_purpose,
+			   begin_import, cancel_upload, delete_base, delete_version, delete_workload,
 			   eligible_islands, export_model, find_tag, find_version, import_model, invite_site, island_readiness,
 			   invitation_notice, plan_session, readmit_site, refuse_workload, remove_site, revoke_invitation,
 			   rollback, workload, set_dp_mode, set_options, set_price,

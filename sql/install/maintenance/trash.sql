@@ -42,7 +42,7 @@ BEGIN
 	-- A consent that is being withdrawn must not end up in the trash.
 	PERFORM FROM federated.consents c WHERE c.workload_id = workload.id ORDER BY c.island_id FOR UPDATE;
 	FOREACH relation IN ARRAY '{workloads,tensors,model_versions,workload_heads,head_moves,
-								consents,sample_ceilings,kept_trainers,kept_estimates,public_answers}'::name[] LOOP
+								consents,sample_ceilings,kept_trainers,kept_estimates,public_answers,agreements,partners}'::name[] LOOP
 		EXECUTE format('SELECT jsonb_agg(to_jsonb(t) ORDER BY t) FROM federated.%I t WHERE t.%I = $1%s', relation,
 					   CASE relation WHEN 'workloads' THEN 'id' ELSE 'workload_id' END,
 					   CASE relation WHEN 'model_versions' THEN ' AND t.status IN (''ready'', ''retired'')' ELSE '' END)
@@ -178,10 +178,11 @@ BEGIN
 			DETAIL = 'The deleted workload cannot be restored, because a newer workload uses its name.';
 	END IF;
 	FOREACH relation IN ARRAY '{workloads,tensors,model_versions,version_details,workload_heads,head_moves,
-								consents,sample_ceilings,kept_trainers,kept_estimates,public_answers}'::name[] LOOP
+								consents,sample_ceilings,kept_trainers,kept_estimates,public_answers,agreements,partners}'::name[] LOOP
 		rows := entry.content -> relation;
-		IF relation IN ('consents', 'sample_ceilings') THEN
-			rows := (SELECT jsonb_agg(c) FROM jsonb_array_elements(nullif(rows, 'null')) c WHERE (c ->> 'island_id')::bigint IN (SELECT i.id FROM federated.islands i));
+		IF relation IN ('consents', 'sample_ceilings', 'agreements', 'partners') THEN
+			rows := (SELECT jsonb_agg(c) FROM jsonb_array_elements(nullif(rows, 'null')) c
+					 WHERE c ->> 'island_id' IS NULL OR (c ->> 'island_id')::bigint IN (SELECT i.id FROM federated.islands i));
 		END IF;
 		PERFORM federated.insert_rows(relation, nullif(rows, 'null'));
 	END LOOP;

@@ -109,3 +109,6 @@ ALTER TABLE federated.consents ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.consents FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);
 CREATE POLICY read_own ON federated.consents FOR SELECT TO federated_island USING (island_id = (SELECT federated.caller_island()));
 GRANT SELECT ON federated.consents TO federated_admin, federated_viewer, federated_auditor, federated_island;
+
+ALTER TABLE federated.agreements ENABLE ROW LEVEL SECURITY;
+ALTER TABLE federated.partners ENABLE ROW LEVEL SECURITY;

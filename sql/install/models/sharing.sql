@@ -35,6 +35,7 @@ BEGIN
 						  workload.id, federated.caller_name(), federated.workload_argument(workload.id),
 						  federated.shell_word(federated.caller_name()));
 	END IF;
+	PERFORM federated.require_admitted_creator(workload, action);
 END
 $$;
 COMMENT ON FUNCTION federated.require_may_train(federated.workloads, text) IS

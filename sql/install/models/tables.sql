@@ -12,7 +12,9 @@ CREATE TABLE federated.workloads (
 	earlier_trainings jsonb NOT NULL DEFAULT '[]',
 	dp_mode			text,
 	shared_with		text[],
-	shared_with_all	boolean NOT NULL DEFAULT false
+	shared_with_all	boolean NOT NULL DEFAULT false,
+	purpose			text,
+	ends_on			date
 );
 COMMENT ON TABLE federated.workloads IS 'Workloads: models to train, with their requirements for Islands';
 COMMENT ON COLUMN federated.workloads.requirements IS 'tags, minimum and predicate that an Island''s capabilities must meet';
@@ -24,6 +26,8 @@ COMMENT ON COLUMN federated.workloads.dp_mode IS
 COMMENT ON COLUMN federated.workloads.shared_with IS
 	'Creators whom the owner has allowed to start sessions; NULL only in a restored row that awaits its migration';
 COMMENT ON COLUMN federated.workloads.shared_with_all IS 'Whether every creator may start sessions';
+COMMENT ON COLUMN federated.workloads.purpose IS 'The purpose that its owner has stated to the sites, or NULL';
+COMMENT ON COLUMN federated.workloads.ends_on IS 'The last day (UTC) on which it trains; NULL if it has no end';
 COMMENT ON COLUMN federated.workloads.earlier_trainings IS
 	'Replaced definitions, oldest first, as {"last_version", "training"}. A version keeps the labels, columns and base that it was trained with';
 COMMENT ON COLUMN federated.workloads.training IS
@@ -206,3 +210,31 @@ COMMENT ON COLUMN federated.consents.conditions IS
 	'Rules of its policy that a session must meet, as it has stated them; NULL if it has stated none';
 COMMENT ON COLUMN federated.consents.judged IS 'Revision of the Island''s capabilities that were last compared with the workload''s requirements';
 COMMENT ON COLUMN federated.consents.unmet IS 'The requirement that they did not meet; NULL if all were met';
+
+CREATE TABLE federated.agreements (
+	workload_id	bigint REFERENCES federated.workloads ON DELETE CASCADE,
+	island_id	bigint REFERENCES federated.islands ON DELETE CASCADE,
+	purpose		text,
+	ends_on		date,
+	any_partner	boolean NOT NULL,
+	trains_alone boolean NOT NULL,
+	PRIMARY KEY (workload_id, island_id)
+);
+CREATE INDEX ON federated.agreements (island_id);
+COMMENT ON TABLE federated.agreements IS
+	'The terms to which an Island or group has limited its consent. They outlast its leaving. One without a row accepts any';
+COMMENT ON COLUMN federated.agreements.any_partner IS 'Whether new partners get the model without asking this site';
+COMMENT ON COLUMN federated.agreements.trains_alone IS 'Whether a session may select only this site among several';
+
+CREATE TABLE federated.partners (
+	workload_id	bigint REFERENCES federated.workloads ON DELETE CASCADE,
+	name		text,
+	island_id	bigint REFERENCES federated.islands ON DELETE CASCADE,
+	awaited		text[] NOT NULL,
+	PRIMARY KEY (workload_id, name)
+);
+CREATE INDEX ON federated.partners (island_id);
+COMMENT ON TABLE federated.partners IS 'The sites and creators of each workload that has an agreement';
+COMMENT ON COLUMN federated.partners.name IS 'The host_id of an Island or group, "creator NAME", or "all creators"';
+COMMENT ON COLUMN federated.partners.island_id IS 'NULL for creators';
+COMMENT ON COLUMN federated.partners.awaited IS 'The sites that must still agree before this partner gets a model';

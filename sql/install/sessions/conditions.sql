@@ -187,13 +187,13 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET jit = off
 AS $$
 BEGIN
-	RETURN coalesce(federated.missing_consent(session, island_id), (
+	RETURN coalesce(federated.missing_agreement(session, island_id), federated.missing_consent(session, island_id), (
 		SELECT federated.unmet_stated_condition(session, c) FROM federated.consents c
 		WHERE c.island_id = unmet_condition.island_id AND c.workload_id = session.workload_id));
 END
 $$;
 COMMENT ON FUNCTION federated.unmet_condition(federated.sessions, bigint) IS
-	'Return why an Island will refuse a session, by its terms or its conditions, or NULL';
+	'Return why an Island stays out of a session, by an agreement, its terms or its conditions, or NULL';
 
 CREATE OR REPLACE FUNCTION federated.conditional_consents(workload_id bigint, among bigint[])
 RETURNS SETOF federated.consents
