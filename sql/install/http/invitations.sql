@@ -164,6 +164,7 @@ DECLARE
 BEGIN
 	UPDATE federated.tokens t SET workload_id = add_workload_invitation.workload_id, own_workloads_only = true
 	WHERE t.jti = (invitation ->> 'jti')::uuid;
+	PERFORM federated.note_site(workload_id, (federated.get_island(host_id)).id);
 	RETURN invitation;
 END
 $$;
@@ -308,7 +309,7 @@ BEGIN
 	SELECT json_build_object('host_id', t.host_id, 'invite', federated.token_text(t), 'expires_at', t.expires_at,
 							 'workload', w.name, 'training', w.training, 'owner', w.owner_role,
 							 'shared_with', w.shared_with, 'shared_with_all', w.shared_with_all,
-							 'max_islands', s.max_islands,
+							 'max_islands', s.max_islands, 'terms', federated.workload_terms(w, s.id),
 							 'public_answers',
 							 (SELECT p.answers FROM federated.public_answers p WHERE p.workload_id = w.id))
 	INTO document
