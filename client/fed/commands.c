@@ -20,10 +20,11 @@ const FedCommand fed_commands[] = {
 	{NULL, "model serve", NULL, "serve a trained model to applications over HTTP"},
 	{NULL, "keys", NULL, "verify the other sites' keys for secure aggregation"},
 	{NULL, "batch", NULL, "submit a site's jobs to Slurm whenever there is work"},
+	{NULL, "partners", NULL, "show a workload's purpose and partners, and agree to changes"},
 	{NULL, "leave", NULL, "withdraw consent to train"},
 
 	{"Workloads and models", "workload create", NULL, "create a workload that sites train with a recipe"},
-	{NULL, "workload set", NULL, "change a workload's max_length or system message"},
+	{NULL, "workload set", NULL, "change a workload's purpose, end date or options"},
 	{NULL, "workload upload-base", NULL, "store a workload's base model on the coordinator, for its sites"},
 	{NULL, "workload cancel-upload", fed_cmd_workload_cancel_upload, "cancel an unfinished base upload or import"},
 	{NULL, "simulate", NULL, "try federation on your own data, with simulated sites"},

@@ -18,6 +18,7 @@ PUBLIC = "python/tests/test_public_examples.py"
 STUDY = "python/tests/test_study.py"
 TENANTS = "python/tests/test_tenants.py"
 TERMINAL = "python/tests/test_terminal.py"
+PARTNERS = "python/tests/test_partners.py"
 VALIDATION = "python/tests/test_validation.py"
 
 
@@ -49,6 +50,7 @@ def all_of(effect: str, *options: str) -> dict[str, str]:
     return dict.fromkeys(options, effect)
 
 
+PURPOSE = all_of(PARTNERS, "--purpose triage", "--until 2999-01-31")
 NEW_SESSION = (
     "SELECT federated_cancel_session(id) FROM federated.sessions WHERE finished_at IS NULL;"
     " SELECT federated_delete_session(id) FROM federated.sessions;"
@@ -245,6 +247,15 @@ MODES = [
     Mode("keys", "site", {"--words 'a b'": "python/tests/test_join.py"}, exit_code=1),
     Mode("batch", "nobody --submit true", {"--max-wait 0": "exit 2\n.*number of hours"}, exit_code=1),
     Mode(
+        "partners",
+        "--workload toy",
+        {
+            "--json": JSON,
+            "--agree south": 'has no partner "south"',
+            **all_of(REFUSED, "--accept-changes", "--any-partner no", "--alone yes"),
+        },
+    ),
+    Mode(
         "leave",
         "site",
         {"--tenant 7": TENANTS, **all_of(REFUSED, "--erase", "--all-workloads")},
@@ -324,6 +335,7 @@ MODES = [
             "--group site": '"group": "site"',
             "--epsilon 3": '"epsilon": 3',
             "--config batch_size=7": '"batch_size": 7',
+            **PURPOSE,
             **all_of(IGNORED, "--base base", "--revision main", "--upload-base", "--no-upload-base"),
             **DEVICE,
             "--like sample.csv": REFUSED,
@@ -342,6 +354,7 @@ MODES = [
             "--no-upload-base": "python/tests/test_inference.py",
             **DEVICE,
             "--public-examples": PUBLIC,
+            **PURPOSE,
             "--option rank=3": '"rank": 3',
             "--config batch_size=7": '"batch_size": 7',
             "--group site": '"group": "site"',
@@ -360,6 +373,7 @@ MODES = [
         {
             **DRAFTING,
             "--draft draft.json": "file draft.json",
+            **PURPOSE,
             "--yes": "python/tests/test_options.py",
             **DEVICE,
             **all_of(IGNORED, "--upload-base", "--no-upload-base"),
@@ -374,6 +388,7 @@ MODES = [
             **DRAFTING,
             **all_of("fed workload create .* OPTION", "--dsn x=y", "--url u", "--token-file t", "--ca-file c"),
             **all_of("fed workload create .* OPTION", "--insecure", "--device cpu"),
+            **all_of("fed workload create .* OPTION", "--purpose triage", "--until 2999-01-31"),
             "--yes": REFUSED,
             **all_of(IGNORED, "--upload-base", "--no-upload-base"),
         },
@@ -390,7 +405,7 @@ MODES = [
         "SELECT ca FROM federated.invitations",
         "DELETE FROM federated.invitations",
     ),
-    Mode("workload set", "chat --option max_length=64", {"--json": JSON}),
+    Mode("workload set", "chat --option max_length=64", {"--json": JSON, **PURPOSE}),
     Mode("workload upload-base", "chat", {"--yes": BASES, "--json": JSON}),
     Mode("workload cancel-upload", "chat", {"--json": JSON}),
     Mode("base upload", "chat base", {"--json": JSON}),

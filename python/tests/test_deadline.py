@@ -121,6 +121,7 @@ def test_the_forecast_follows_a_file_unless_its_size_is_hidden(sites):
         for name, rules, seconds in (("grows", {}, 1000), ("grows-hidden", {"secagg_weights": "hidden"}, 100)):
             patients(sites.owner.file, 200)
             summary = sites.summary(sites.join(name, **rules))
+            sites.owner.fed("partners", name, "--alone=yes")
             assert expected(name) == 100 and ("samples" in summary) == (not rules)
             patients(sites.owner.file, 2000, labeled=2000)
             restart(name)

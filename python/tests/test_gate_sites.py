@@ -55,6 +55,7 @@ def test_terms_hold_with_and_without_secure_aggregation(sites):
     run = sites.train(3, islands=[control, masked, hidden], secure_aggregation=True, secagg_weights="hidden", **RECORD)
     assert not sites.received(run) and journalled(hidden, run) == dict.fromkeys(WITHIN_EPSILON, "masked")
 
+    sites.owner.fed("partners", hidden, "--alone=yes")
     with ignoring_conditions(sites.owner.cluster):
         run = sites.start(1, islands=[hidden])
         sites.until(lambda: "requires sample counts to be hidden" in sites.processes[-1].log.read_text())
@@ -97,6 +98,8 @@ def test_noise_policy_sends_counts_only_by_choice(sites):
     assert "weights" in journalled(default, run) and "counts" not in journalled(default, run)
     check_approved_epsilon(sites, chosen, default)
     validator = sites.join("gate-validator", "--validate-only")
+    for name in (default, chosen):
+        sites.owner.fed("partners", name, "--agree", validator)
     start = "SELECT federated_start_session(name, id, 0, %s) FROM federated.workloads WHERE name = %s"
     config = json.dumps({"min_participants": 1, "heartbeat_timeout": 600})
     run = SimpleNamespace(id=sites.owner.sql(start, config, sites.workload))

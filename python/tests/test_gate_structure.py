@@ -11,11 +11,13 @@ from support.coordinator import TREE
 SITE, CLIENT = TREE / "python/federated/_site", TREE / "client"
 # These calls of the coordinator carry nothing that is computed from rows, as long as they have only these arguments.
 WITHOUT_FIGURES = {
+    "agree_to_terms": {"workload_id", "purpose", "ends_on", "any_partner", "trains_alone"},
     "enroll_identity": {"host_id", "identity_pk"},
     "find_version": {"workload_id", "version"},
     "identity_keys": {"workload_id"},
     "leave": {"session_id", "reason"},
     "members": set(),
+    "partners": {"workload_id"},
     "refuse_workload": {"workload_id", "workload"},
     "report_trust": {"keys"},
     "retire_member": {"host_id"},

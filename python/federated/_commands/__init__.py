@@ -21,6 +21,7 @@ COMMANDS = {
     "ask": "ask",
     "keys": "keys",
     "batch": "batch",
+    "partners": "partners",
     "leave": "leave",
     "workload create": "workload",
     "workload set": "set_options",

@@ -374,7 +374,8 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
     words = write(args, recipe_options)
     words += [word for setting in args.config for word in ("--config", setting)]
     words += [] if args.epsilon is None else ["--epsilon", f"{args.epsilon:g}"]
-    words += ["--device", args.device] if args.device else []
+    for name in ("device", "purpose", "until"):
+        words += [f"--{name}", getattr(args, name)] if getattr(args, name) else []
     words += ["--option", f"privacy={json.dumps(args.privacy)}"] if args.privacy else []
     command = ["fed", "workload", "create", args.name, *words, *connection_options(args)]
     print_wrapped(f"Edit {args.draft}, then run:", command_line(*command, indent=4))

@@ -1,4 +1,4 @@
-"""fed workload set: changes a workload's max_length, system message or schema."""
+"""fed workload set: changes a workload's purpose, end date, max_length, system message or schema."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from contextlib import redirect_stdout
 from typing import Any
 
 from .._client.option_change import OptionChange
+from .._site.consent.partners import WorkloadTerms
 from .._site.folder import full_name
-from .._util.text import one_line, say, shell_words
+from .._util.text import one_line, say, shell_words, short_list
 from .._workload.schema import schema_caveats, schema_changes
+from . import purpose
 from .config import pairs
 from .connection import add_server, print_json, server_of
 from .options import Parser
@@ -22,24 +24,39 @@ MAX_LISTED_SITES = 20
 def command(arguments: list[str]) -> int:
     cli = Parser(
         "workload set",
-        "Changes a workload's max_length, system message or schema while it has no active session. Its sites must then"
-        " consent again. Existing model versions keep their options.",
+        "Changes a workload's purpose or end date or, while it has no active session, its max_length, system message or"
+        " schema. Its sites must then consent again. Existing model versions keep their options.",
     )
     cli.add_argument("name", metavar="NAME")
-    purpose = "max_length=N, system=TEXT or schema=@FILE. Repeatable"
-    cli.add_argument("--option", action="append", required=True, metavar="KEY=VALUE", help=purpose)
+    keys = "max_length=N, system=TEXT or schema=@FILE. Repeatable"
+    cli.add_argument("--option", action="append", default=[], metavar="KEY=VALUE", help=keys)
+    purpose.add_options(cli)
     add_server(cli)
     args = cli.parse_args(arguments)
+    if not args.option and args.purpose is None and args.until is None:
+        cli.error("--option, --purpose or --until is required")
     options = system_as_text(pairs("--option", args.option), args.option)
     with redirect_stdout(sys.stderr if args.json else sys.stdout):
         server = server_of(args)
-        change = OptionChange(server._way, server._workload(args.name), options)
-        sites = change.apply()
-        report_change(args.name, change)
-        report_sites(change.workload_name, change, sites)
+        workload_id, changed, sites = server._workload(args.name), {}, []
+        if options:
+            change = OptionChange(server._way, workload_id, options)
+            changed, sites = change.new_values, change.apply()
+            report_change(args.name, change)
+            report_sites(change.workload_name, change, sites)
+        if (asked := purpose.apply(server, workload_id, args)) is not None:
+            say(WorkloadTerms.fetch(server._way, workload_id).purpose_line())
+            report_asked(asked)
+            sites = sorted({*sites, *asked})
     if args.json:
-        print_json(workload_id=change.workload_id, workload=args.name, changed=change.new_values, needs_consent=sites)
+        print_json(workload_id=workload_id, workload=args.name, changed=changed, needs_consent=sites)
     return 0
+
+
+def report_asked(sites: list[str]) -> None:
+    if sites:
+        names = short_list(sites, limit=MAX_LISTED_SITES)
+        say(f"These sites stay out of new sessions until they agree: {names}. Ask each to run fed partners ISLAND.")
 
 
 def report_change(workload: str, change: OptionChange) -> None:

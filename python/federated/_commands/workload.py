@@ -25,7 +25,7 @@ from .._workload.training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
 from ..recipes.drafts import Drafted, with_plain_group
 from ..recipes.privacy_option import check_privacy_option
-from . import drafting, public_examples
+from . import drafting, public_examples, purpose
 from .config import add_config, pairs, read_config
 from .connection import add_server, print_json, server_of
 from .options import Parser, warn_ignored
@@ -37,6 +37,7 @@ def parser() -> Parser:
     add = cli.add_argument
     add("name", metavar="NAME")
     add_recipe_options(cli)
+    purpose.add_options(cli)
     add("--upload-base", action="store_true", help="store any base model on the coordinator, even a folder")
     add("--no-upload-base", action="store_true", help="do not store a public base model of up to 2 GB there")
     add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps, on this machine")
@@ -164,6 +165,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
         return None
     version = publish_workload(server._way, accepted, server._publish)
     number = server._workload(args.name)
+    purpose.apply(server, number, args)
     if args.epsilon and not accepted.recipe.training["options"].get("group"):
         print_wrapped(
             "Epsilon protects each example separately. If a person can have several, use a workload with --group."

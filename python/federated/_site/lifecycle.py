@@ -15,6 +15,7 @@ from . import enrollment, runner, service
 from .batch import job, statement, steps
 from .budget import accounts, caps, describe
 from .consent import fields, offers
+from .consent.partners import Agreement, WorkloadTerms, agree
 from .data import SiteData
 from .folder import write_file
 from .gate import Gate
@@ -40,6 +41,12 @@ def join(url: str, code: str, request: Request) -> None:
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
     stored = Site(site.folder).settings if site.folder.settings.exists() else None
     check_invited(site, stored, request)
+    # An enrollment that an earlier release began has stored an invitation without terms.
+    if "terms" in invitation:
+        terms = WorkloadTerms.parse(invitation["terms"])
+        request = replace(request, workload_terms=replace(terms, agreement=Agreement(terms.purpose, terms.ends_on)))
+        unsent = {"purpose": terms.purpose, "ends_on": terms.ends_on}
+        site = Site(site.folder, replace(site.settings, unsent_terms=unsent))
     try:
         review = negotiate(site, stored, invitation, request)
     except KeyboardInterrupt, EOFError:
@@ -111,6 +118,8 @@ def restart(site: Site, request: Request) -> None:
     stored, workload = site.settings, fetch_workload(site, request)
     if request.is_dry_run:
         say(f"Dry run of {site.name}.")
+    if workload:
+        request = replace(request, workload_terms=fetch_terms(site, workload, request))
     review = negotiate(following_workload(site, workload) if workload else site, stored, workload, request)
     if review is None:
         return say(NOT_CHANGED)
@@ -188,6 +197,24 @@ def fetch_workload(site: Site, request: Request) -> dict[str, Any] | None:
     return None
 
 
+def fetch_terms(site: Site, workload: Mapping[str, Any], request: Request) -> WorkloadTerms | None:
+    """Return the terms for a consent screen. A site that gets none, because it was removed, hears so when it starts."""
+    with contextlib.suppress(FederatedError):
+        return WorkloadTerms.fetch(site.connection.open(request.ca), workload["id"])
+    return None
+
+
+def send_agreement(site: Site, ca: str | None) -> Settings:
+    """Have the coordinator record the terms of a new consent. Until then it allows any, so a start waits."""
+    if (terms := site.settings.unsent_terms) is None:
+        return site.settings
+    coordinator = site.connection.open(ca)
+    if workload := site.fetch_workload(coordinator):
+        agree(coordinator, workload["id"], Agreement(terms.get("purpose"), terms.get("ends_on")))
+        site.save(replace(site.settings, unsent_terms=None))
+    return site.settings
+
+
 def moving_advice(site: Site) -> str:
     return f"If its address has changed, run fed join --resume {site.name} --address NEW_ADDRESS"
 
@@ -226,7 +253,7 @@ def save_consent(site: Site, changes: Sequence[Change] = (), summary: Mapping[st
 
 
 def start(data: SiteData, settings: Settings, request: Request) -> None:
-    data.adopt(settings)
+    data.adopt(send_agreement(Site(data.site.folder, settings), request.ca))
     # This stores what needs no consent, such as redaction by default. An Island can restart on a full disk.
     with contextlib.suppress(OSError):
         data.site.save()

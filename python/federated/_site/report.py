@@ -15,6 +15,7 @@ from . import guesses, keys, leaving, lifecycle, memorised, new_rows, runner, se
 from .budget import accounts, describe, readiness, repair
 from .consent import fields, gaps, guarantees, offers, wording
 from .consent.changes import workload_change
+from .consent.partners import WorkloadTerms
 from .declines import lost_files
 from .gate import Gate
 from .joining.review import waiting_notice
@@ -140,6 +141,16 @@ class SiteReport:
             if any(row.get("dp_mode") == "record" for row in sessions):
                 yield from describe.abstention(site)
             self.compare_model(coordinator, workload, change, continues)
+        yield from self.partner_lines(coordinator, workload)
+
+    def partner_lines(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> Iterator[str]:
+        try:
+            terms = WorkloadTerms.fetch(coordinator, workload["id"])
+        except FederatedError:
+            # The Island has not accepted the workload yet. Other lines report other causes.
+            return
+        yield from terms.lines()
+        yield from map(self.alert, terms.questions(["fed", "partners", self.site.name]))
 
     def session_privacy(
         self, coordinator: Coordinator, sessions: list[dict[str, Any]], source: str | None

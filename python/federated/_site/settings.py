@@ -159,6 +159,8 @@ class Settings(Baseline):
     tenants: Tenancy | None = None
     # A random token that changes with each consent, and so outdates the members' own baselines.
     consent: str | None = None
+    # The purpose and end date that an invitation showed, until the coordinator has recorded the site's agreement.
+    unsent_terms: Mapping[str, str | None] | None = None
     # The changes beyond the last consent. The site does not start until its owner has accepted them explicitly.
     pending_changes: Sequence[str] = ()
     # Whether the site's conversations were split by a rule that no longer exists.

@@ -84,6 +84,8 @@ test('a model is kept up to date as the guide says', async ({ page }) => {
     expect(ownerSql(block('federated.round_metrics'))).toMatch(/First week.*completed/);
     await ownerShell(block('invite mortality lakeside'));
     await join('mortality', 'lakeside', TWO_LABELS);
+    const agree = block('fed partners');
+    for (const name of ['north', 'south']) await machine(name).run(agree.replace('north', name));
     expect(await ownerShell(train)).not.toContain('absent');
   });
 

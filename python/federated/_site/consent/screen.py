@@ -80,15 +80,18 @@ def show(proposal: Proposal) -> None:
     header, tenants = ([], []) if proposal.tenant else (list(data.screen_header()), list(data.screen_footer()))
     sent = Sent(data, proposal.trial, gate)
     overview = [*sent.overview(), *sent.label_counts(), *audience(sent)]
+    parties = list(stated.lines()) if (stated := proposal.request.workload_terms) else []
     sections = {"Your data:": about_file, **terms(proposal, sent)}
     if proposal.request.is_dry_run:
-        say(*header, file, *overview, *full_form({"Tenants:": tenants, **sections}), *public.listing(settings))
+        say(
+            *parties, *header, file, *overview, *full_form({"Tenants:": tenants, **sections}), *public.listing(settings)
+        )
         say("", "Tensors:", *indented(tensor_lines(proposal.trial)))
         say(*data.recipe.preview(data.largest.reading.examples, data.site.host_id), "", *scope(settings))
     elif size := terminal_size(sys.stdout):
-        say(*terminal_screen(proposal, sent, [*header, *tenants, *chain(*sections.values())], size))
+        say(*parties, *terminal_screen(proposal, sent, [*header, *tenants, *chain(*sections.values())], size))
     else:
-        lines = [*overview, *header, *tenants, file, *chain(*sections.values()), *scope(settings)]
+        lines = [*parties, *overview, *header, *tenants, file, *chain(*sections.values()), *scope(settings)]
         choice = " To send less, pass --share LIST or none." if gate.shared else ""
         say(*short_form([*lines, f"To read the full terms, add --dry-run.{choice}"]))
 
@@ -141,6 +144,7 @@ def scope(settings: Settings) -> Iterator[str]:
         f"Your consent covers all later {covered} of this workload until you run fed leave."
         " You cannot take back what was sent.",
     )
+    yield detail("It is bound to the purpose, the end date and the partners as fed partners shows them.")
     yield detail("Leaving does not take back the updates and results that you have sent.")
 
 

@@ -8,6 +8,7 @@ from enum import Enum, auto
 from typing import Any
 
 from ..._read import Question
+from ..consent.partners import WorkloadTerms
 
 
 class Approver(Enum):
@@ -49,6 +50,8 @@ class Request:
     background: bool = False
     # The site ends when no task is due.
     once: bool = False
+    # The purpose and the partners for the consent screen. None while the coordinator is unreachable.
+    workload_terms: WorkloadTerms | None = None
 
     @property
     def is_invited(self) -> bool:
