@@ -165,13 +165,16 @@ class Sent:
         if labels:
             yield detail(f"Not sent: {', '.join(labels)}.")
 
-    def notes(self) -> Iterator[str]:
-        """Yield the table's notes on the contents that --share does not govern, and the contents that stay."""
+    def content_notes(self) -> Iterator[str]:
+        """Yield the table's notes on the contents that --share does not govern."""
         for one in self.contents:
             # Such a note can name parts of its content, so the short screen has it too.
             if one.note and not one.share:
                 yield f"{one.label[0].upper()}{one.label[1:]}: {one.note}"
-        yield from self.not_sent()
+
+    def notes(self) -> Iterator[str]:
+        """Yield those notes, and the contents that stay."""
+        yield from (*self.content_notes(), *self.not_sent())
         if self.gate.adjustment[1]:
             yield "With fewer than four sites, you withhold the sums that adjust for site, unless you add --adjust yes."
         elif self.details["adjusted_sums"] and self.has("hessian") and not self.has("adjusted_sums"):

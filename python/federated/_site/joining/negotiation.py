@@ -14,7 +14,7 @@ from ..._bases.memory import free_memory
 from ..._read import Question
 from ..._util.text import say
 from ...errors import FederatedError
-from ..consent import policy, screen
+from ..consent import assessment, policy, screen
 from ..doubts import InDoubt, with_remedy
 from ..runner import NeedsOwner
 from ..settings import Settings
@@ -80,6 +80,9 @@ def announce(changes: Sequence[Change], site: Site, stored: Settings | None, req
 def ask_consent(proposal: Proposal) -> bool:
     """Show the consent screen, and return whether the approver agrees."""
     screen.show(proposal)
+    if path := proposal.request.report:
+        assessment.write(proposal, path)
+        say(f"Wrote {path} for your data protection officer. Unlike this screen, it quotes no row.")
     match proposal.request.approver:
         case Approver.YES | Approver.ACCEPT_CHANGES:
             return True

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
+from pathlib import Path
 from typing import Any
 
 from ..._read import Question
@@ -50,6 +51,8 @@ class Request:
     background: bool = False
     # The site ends when no task is due.
     once: bool = False
+    # The file to which a dry run writes the page for a data protection officer.
+    report: Path | None = None
     # The purpose and the partners for the consent screen. None while the coordinator is unreachable.
     workload_terms: WorkloadTerms | None = None
 
