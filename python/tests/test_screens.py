@@ -1,6 +1,7 @@
 """Checks what the Python commands show on a terminal, and that a pipe is not affected."""
 
 # ruff: noqa: F811 - the tests take imported fixtures
+import html
 import json
 import re
 import sys
@@ -96,6 +97,20 @@ def test_a_declared_task_fits_a_terminal(idle, monkeypatch, tmp_path):
     lines = consent_screen(idle, "--redact=yes", *(f"--keep=harmless-string-{n}" for n in range(150)))
     assert "harmless-string-149" in paragraphs(lines) and "Scroll up" in lines[-2]
     assert "Sent: weights" in paragraphs(lines[-24:])
+
+
+def test_the_page_for_a_data_protection_officer_has_all_that_is_sent_and_no_row(idle, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    declare_task(idle, tmp_path)
+    idle.fed("workload", "set", idle.name, "--purpose=<b>Rooms", f"--dsn={idle.cluster.dsn('alice')}")
+    dry_run = idle.fed("join", *idle.invitation(["--dry-run", "--report=page.html", "--keep=Bovira"]))
+    source = Path("page.html").read_text()
+    page = html.unescape(source)
+    sent = re.findall(r"(?m)^(?:Sent |Also sent).*", dry_run)
+    assert len(sent) >= 5 and all(line in page for line in sent) and not idle.home.path.exists()
+    assert 'Purpose: "<b>Rooms"' in page and "<b>" not in source
+    assert re.findall(r"<h2>(\d)", page) == list("12345") and "no claim of compliance" in page
+    assert "room for" in dry_run and not re.search("room for|ovira|amilo|etuna|iroka|rare\\d|double", page)
 
 
 def test_only_a_mark_shortens_a_note_or_a_warning():

@@ -52,6 +52,7 @@ def make_parser() -> Parser:
         help="CSV, Excel, JSON, JSON Lines, an SQL query (.sql), or a folder of images or texts",
     )
     add("--dry-run", "--rehearse", action="store_true", help="show what would be trained and sent, and exit")
+    add("--report", metavar="FILE", type=report_file, help="with --dry-run: write a page on data protection, as HTML")
     add("--yes", action="store_true", help="consent without being asked; this answers no other question")
     add("--accept-changes", action="store_true", help="after joining: consent to any change without being asked")
     add("--background", action="store_true", help="run as a service that restarts after a reboot")
@@ -135,6 +136,13 @@ def pattern(text: str) -> str:
         raise argparse.ArgumentTypeError(f'"{text}" is not a regular expression: {error}') from None
 
 
+def report_file(text: str) -> Path:
+    # The ending also keeps a slip from overwriting the data.
+    if (path := Path(text)).suffix.lower() != ".html" or not path.parent.is_dir():
+        raise argparse.ArgumentTypeError(f'must end with .html and be in a folder that exists, but is "{text}"')
+    return path
+
+
 def epochs(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= 10000:
         raise argparse.ArgumentTypeError(f'must be an integer between 1 and 10000, but is "{text}"')
@@ -198,6 +206,8 @@ def parse(parser: Parser, arguments: list[str]) -> argparse.Namespace:
     args: argparse.Namespace = parser.parse_args(arguments)
     if args.dry_run:
         warn_ignored(args, "in a dry run", "--background", "--once", "--yes", "--accept-changes")
+    elif args.report:
+        parser.error("--report needs --dry-run")
     if args.once:
         for name in given_options(args, "--background", "--by"):
             parser.error(f"--once cannot be used with {name}")
@@ -263,6 +273,7 @@ def request_of(args: argparse.Namespace, url: str) -> Request:
         address=args.address,
         background=args.background,
         once=args.once,
+        report=args.report,
     )
 
 
