@@ -113,17 +113,6 @@ static const char *const main_commands[] = {
 	"workload show", "ask", "model serve", "model export", NULL
 };
 
-static bool
-is_main_command(const FedCommand *command)
-{
-	for (const char *const *name = main_commands; *name != NULL; name++)
-	{
-		if (strcmp(*name, command->name) == 0)
-			return true;
-	}
-	return false;
-}
-
 /* Returns whether the line has the mark for a missing Python package. */
 static bool
 print_command(FILE *out, const FedCommand *command, bool installed)
@@ -153,36 +142,40 @@ print_main_commands(FILE *out, bool installed)
 	return marked;
 }
 
-/* A pipe gets all commands by subject, which the completion and the reference read. */
+static bool
+print_by_subject(FILE *out, const char *object, bool installed)
+{
+	bool		marked = false;
+
+	for (const FedCommand *c = fed_commands; c->name != NULL; c++)
+	{
+		if (object != NULL && (strncmp(c->name, object, strlen(object)) != 0 || c->name[strlen(object)] != ' '))
+			continue;
+		if (object == NULL && c->group != NULL)
+			fprintf(out, "\n%s:\n", c->group);
+		marked |= print_command(out, c, installed);
+	}
+	return marked;
+}
+
+/* A pipe always gets all commands, because the completion and scripts read them there. */
 void
-fed_print_commands(FILE *out, const char *object)
+fed_print_commands(FILE *out, const char *object, bool all)
 {
 	bool		installed = has_package();
-	bool		leads_with_main = object == NULL && fed_terminal_width(out) > 0;
-	const char *heading = NULL;
+	bool		only_main = !all && object == NULL && fed_terminal_width(out) > 0;
 	bool		marked;
 
 	if (object == NULL)
 		fputs("usage: fed COMMAND [ARGUMENT]... [OPTION]...\n", out);
 	else
 		fprintf(out, "usage: fed %s COMMAND [ARGUMENT]... [OPTION]...\n", object);
-	marked = leads_with_main && print_main_commands(out, installed);
-	for (const FedCommand *c = fed_commands; c->name != NULL; c++)
-	{
-		if (object != NULL && (strncmp(c->name, object, strlen(object)) != 0 || c->name[strlen(object)] != ' '))
-			continue;
-		if (object == NULL && c->group != NULL)
-			heading = c->group;
-		if (leads_with_main && is_main_command(c))
-			continue;
-		if (heading != NULL)
-			fprintf(out, "\n%s:\n", heading);
-		heading = NULL;
-		marked |= print_command(out, c, installed);
-	}
+	marked = only_main ? print_main_commands(out, installed) : print_by_subject(out, object, installed);
 	fed_print_message(out, "%s", marked ? "\n* Requires " FED_NEEDS_PACKAGE ".\n" : "\n");
 	fed_print_message(out, "fed COMMAND --help shows the options of a command, and fed --version the version.\n");
-	if (object == NULL)
+	if (only_main)
+		fed_print_message(out, "fed help --all lists all commands.\n");
+	else if (object == NULL)
 		fed_print_message(out, "A coordinator serves the manual at https://HOST/get/manual/.\n"
 						  "Exit status: " FED_EXIT_STATUS "\n");
 }

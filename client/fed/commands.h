@@ -5,6 +5,7 @@
 #ifndef FED_FED_COMMANDS_H
 #define FED_FED_COMMANDS_H
 
+#include <stdbool.h>
 #include <stdio.h>
 
 typedef struct FedCommand
@@ -23,7 +24,7 @@ extern const FedCommand fed_commands[];
 #define FED_EXIT_STATUS "0 success, 1 failure, 2 usage error, 3 cannot connect, 4 refused by the local policy or TLS requirements."
 
 /* All commands, or with an object such as "session" those that begin with it. */
-extern void fed_print_commands(FILE *out, const char *object);
+extern void fed_print_commands(FILE *out, const char *object, bool all);
 
 /* The program that has the Python package's commands. */
 extern const char *fed_python_program(void);

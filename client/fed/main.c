@@ -79,7 +79,7 @@ refuse_command(const char *first, const char *second)
 	}
 	if (best.name != NULL)
 		snprintf(suggestion, sizeof(suggestion), "; did you mean \"fed %s\"?", best.name);
-	fed_print_message(stderr, "fed: unknown command \"%s\"%s\nfed --help lists all commands.\n",
+	fed_print_message(stderr, "fed: unknown command \"%s\"%s\nfed help --all lists all commands.\n",
 					  is_object(first) ? both : first, suggestion);
 	return FED_EXIT_USAGE;
 }
@@ -144,7 +144,7 @@ dispatch(int argc, char **argv)
 	{
 		bool		asked = !two_words || argc > 2;
 
-		fed_print_commands(asked ? stdout : stderr, two_words ? argv[1] : NULL);
+		fed_print_commands(asked ? stdout : stderr, two_words ? argv[1] : NULL, false);
 		return asked ? FED_EXIT_OK : FED_EXIT_USAGE;
 	}
 	snprintf(name, sizeof(name), "%s%s%s", argv[1], two_words ? " " : "", two_words ? argv[2] : "");
@@ -162,12 +162,17 @@ main(int argc, char **argv)
 	fill_standard_streams();
 	if (argc < 2)
 	{
-		fed_print_commands(stderr, NULL);
+		fed_print_commands(stderr, NULL, false);
 		return FED_EXIT_USAGE;
 	}
 	if (argc == 2 && strcmp(argv[1], "--version") == 0)
 	{
 		puts("fed " FED_VERSION);
+		return FED_EXIT_OK;
+	}
+	if (argc == 3 && (strcmp(argv[1], "help") == 0 || is_help(argv[1])) && strcmp(argv[2], "--all") == 0)
+	{
+		fed_print_commands(stdout, NULL, true);
 		return FED_EXIT_OK;
 	}
 	/* "fed help COMMAND" is "fed COMMAND --help". */

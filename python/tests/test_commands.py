@@ -75,7 +75,7 @@ def test_did_you_mean(programs: Path, typed: str, unknown: str, meant: str | Non
     refused = run(program.path(), *typed.split(), path=programs)
     hint = f'; did you mean "fed {meant}"?' if meant else ""
     assert refused.returncode == 2
-    assert refused.stderr == f'fed: unknown command "{unknown}"{hint}\nfed --help lists all commands.\n'
+    assert refused.stderr == f'fed: unknown command "{unknown}"{hint}\nfed help --all lists all commands.\n'
 
 
 @pytest.mark.parametrize(

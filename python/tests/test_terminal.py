@@ -406,14 +406,15 @@ def test_an_error_wraps_only_on_a_terminal(command):
     assert max(map(len, lines)) <= 80 < len(in_pipe.splitlines()[0]) and " ".join(lines).split() == in_pipe.split()
 
 
-def test_the_help_leads_with_the_main_commands_and_lists_all():
-    lines = on_a_terminal("--help")
+def test_the_help_has_the_main_commands_and_says_how_to_list_all():
+    lines, everything = on_a_terminal("--help"), "\n".join(on_a_terminal("help", "--all"))
     in_pipe = subprocess.run([program.path(), "--help"], capture_output=True, text=True).stdout
-    names, all_names = (re.findall(r"(?m)^  (\w[\w-]*(?: [\w-]+)?)  ", text) for text in ("\n".join(lines), in_pipe))
+    names, all_names = (re.findall(r"(?m)^  (\w[\w-]*(?: [\w-]+)?)  ", text) for text in (everything, in_pipe))
     main = [cells(line)[1] for line in lines[3 : lines.index("", 3)]]
     usual_way = ["simulate", "workload create", "workload invite", "join", "session start", "ask", "model serve"]
     assert [name for name in main if name in usual_way] == usual_way and len(main) <= 12
-    assert names[: len(main)] == main and sorted(names) == sorted(all_names) and max(map(len, lines)) <= 80
+    assert len(lines) <= 24 and max(map(len, lines)) <= 80 and "fed help --all" in lines[-1]
+    assert names == all_names and set(main) < set(names)
 
 
 @pytest.mark.usefixtures("python_commands")

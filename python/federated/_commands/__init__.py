@@ -96,7 +96,7 @@ def run(arguments: list[str]) -> int:
         warnings.showwarning = lambda message, *_, **__: warn(str(message))
     name = find(arguments)
     if name is None:
-        print_error(f'fed: unknown command "{" ".join(arguments[:2])}"\nfed --help lists all commands.')
+        print_error(f'fed: unknown command "{" ".join(arguments[:2])}"\nfed help --all lists all commands.')
         return 2
     try:
         with resending_lost(signal.SIGINT, KeyboardInterrupt):
