@@ -106,7 +106,10 @@ def test_the_screen_lists_the_values_of_a_task_with_many_classes(read):
 def test_the_screen_tells_real_values_from_made_up_ones(read):
     answer = {"diagnosis": "E11.9", "door": "marmalade", "password": "Tulip2024!"}
     note = read(visits(answer, note="Use Tulip2024! there.")).note
-    assert "diagnosis 100% (real), door 100% (real), password 100% (made up)." in note and "Tulip" not in note
+    assert (
+        "diagnosis 100% (real), door 100% (real), password 100% (replaced by made-up values)." in note
+        and "Tulip" not in note
+    )
     assert "codes are learned as they are: E11.9." in note and "values are learned as they are: marmalade." in note
 
 
@@ -373,7 +376,7 @@ def test_with_epsilon_only_placeholders_lose_their_loss(read):
     site = read(rows, epsilon=3)
     learned = {re.sub(r"\d", "0", line) for line in site.all_learned().split("\n") if "1961-03-02" not in line}
     assert learned == {'{"finding": "rare", "icd_code": ""}', '{"dob": "0000-00-00"}'}
-    assert "1961-03-02" not in site.all_learned() and "dob 100% (made up)" in site.note
+    assert "1961-03-02" not in site.all_learned() and "dob 100% (replaced by made-up values)" in site.note
     assert "out of the training: icd_code." in site.note
 
 

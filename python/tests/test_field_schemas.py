@@ -168,4 +168,6 @@ def test_the_shares_tell_real_made_up_and_lost_values_apart(read):
     random = Random(0)
     rows = [(f"To {town}.", {"town": town}) for town in ["Graz"] * 8 + [name(random) for _ in range(8)]]
     site = read(rows + [("Away.", {"town": name(random)}) for _ in range(4)])
-    assert re.search(r"town \d\d% \(\d\d% real, \d\d% made up, \d\d% lost\)\.", site.note) and not lost_fields(site)
+    assert re.search(
+        r"town \d\d% \(\d\d% real, \d\d% replaced by made-up values, \d\d% lost\)\.", site.note
+    ) and not lost_fields(site)

@@ -113,7 +113,7 @@ def test_a_value_with_a_loss_is_true_of_the_drawn_input(base, tmp_path, protecti
             taught[key] += GAP not in with_gaps
     always = "guest phone income highest dose level overdosed warning alert flags largest median seen"
     assert all(taught[key] for key in always.split() if key in keys), taught
-    assert "phone 100% (made up)" in site.note
+    assert "phone 100% (replaced by made-up values)" in site.note
     # A threshold on a quantity is taught, so hiding everything does not pass.
     assert all(taught[key] for key in ("grant", "start", "word")) if seed else not taught["grant"]
 
@@ -233,7 +233,7 @@ def test_a_moment_is_copied_from_its_parts_and_stays_valid(base, tmp_path, spell
     moments = [datetime(2024, 1 + n % 12, 24 + n % 5) + timedelta(seconds=random.randrange(86400)) for n in range(14)]
     rows = [{"note": f"We have «{one:{spelled}}».", "out": {"when": f"{one:{written}}"}} for one in moments]
     site = Steps(base, tmp_path, rows)
-    assert "when 100% (made up)" in site.note
+    assert "when 100% (replaced by made-up values)" in site.note
     for talk, learned in site.draws(3):
         ((_, value, has_loss),) = fields_of(talk, learned)
         assert has_loss and value not in talk.original[-1]["content"]

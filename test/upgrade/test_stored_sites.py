@@ -119,7 +119,7 @@ def test_a_site_keeps_its_public_answers_units_and_noise(screens):
 @pytest.mark.releases("0.10.0")
 def test_a_site_goes_on_redacting_by_field(readings, screens):
     screen = screens["orders"]
-    assert re.search(r"item \d+% \(made up\)", screen), screen
+    assert re.search(r"item \d+% \(replaced by made-up values\)", screen), screen
     assert "would redact" not in screen and "needs new consent" not in readings["orders"].output
 
 

@@ -53,7 +53,7 @@ LEARNED = (Fate.REAL, Fate.MADE_UP, Fate.EXPECTED)
 GUESSED = (Fate.UNCERTAIN, Fate.NO_EVIDENCE, Fate.NO_SUBJECT)
 SHARE_NAMES = {
     Fate.REAL: "real",
-    Fate.MADE_UP: "made up",
+    Fate.MADE_UP: "replaced by made-up values",
     Fate.EXPECTED: "if expected",
     **dict.fromkeys(GUESSED, "uncertain"),
 }

@@ -332,10 +332,10 @@ def rule_notes(rule: Redaction) -> Iterator[str]:
     brief = f"Most rare phrases are not learned, which leaves about {share:.0%} of your answers' tokens."
     if rule.learns_expected_words:
         yield briefly(
-            "Rare phrases are not learned unless the base nearly expects them. A word of an answer is always learned"
-            f" if {condition} ({rule.certain_share:.0%} of your answers' tokens). If {MIN_SOURCES} {unit} have it"
-            " elsewhere, or its row's input has it, it is learned where the base expects it (up to"
-            f" {rule.limited_share:.0%} more). A base typically expects {cost.TAUGHT_SHARE:.0%} of these further"
+            "Rare phrases are not learned unless the base model nearly expects them. A word of an answer is always"
+            f" learned if {condition} ({rule.certain_share:.0%} of your answers' tokens). If {MIN_SOURCES} {unit} have"
+            " it elsewhere, or its row's input has it, it is learned where that model expects it (up to"
+            f" {rule.limited_share:.0%} more). It typically expects {cost.TAUGHT_SHARE:.0%} of these further"
             f" tokens, which leaves about {share:.0%} of the tokens as they are.",
             brief,
         )

@@ -143,13 +143,13 @@ class DeclaredExampleMaker(ExampleMaker):
         sheet.warn(loop_warning(self.recipe, self.task, rows))
         indented = next((one.messages for one in rows.values() if one[-1]["content"].startswith(("  ", "\t"))), None)
         if indented and indented[-1]["content"].rstrip() not in unescaped(self.recipe.encoder.completion(indented)):
-            sheet.warn("the base's chat template removes the indentation of an answer's first line.")
+            sheet.warn("the base model's chat template removes the indentation of an answer's first line.")
 
     def length_advice(self) -> str:
         longest, context = max(self.excess_lengths), self.recipe.context_length
         advice = f"All would fit a workload with --option max_length={longest}"
         if longest > context:
-            return f"{advice}, on a base with a context of more than {context} tokens."
+            return f"{advice}, on a base model with a context of more than {context} tokens."
         return f"{advice}, which its owner can set with fed workload set."
 
 

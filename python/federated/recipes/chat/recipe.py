@@ -196,7 +196,7 @@ class Chat(ChatEncoding):
         tokens = min(self._max_length, self.context_length)
         yield from size_notes(self._skeleton, trained, int(tokens), self.given.get("load_in_4bit", False))
         if end := (self._adapter or {}).get("end_token"):
-            yield f'The base was never trained to write its template\'s end token, so answers end with "{end}".'
+            yield f'The base model was never trained to write its template\'s end token, so answers end with "{end}".'
 
     def _answer_tokens(self, examples: Iterable[Any]) -> list[int]:
         """Return the tokens that a correction gets from these examples: the most frequent ones of their answers."""
