@@ -31,6 +31,7 @@ SET LOCAL client_min_messages = notice;
 SELECT test.start('enough', :workload, 1, '{"min_participants": 2}') IS NOT NULL AS started;
 SELECT test.start('listed', :workload, 1, '{"min_participants": 2, "islands": ["island-a", "island-c"]}') IS NOT NULL AS started;
 SELECT test.start('too few', :workload, 1, '{"min_participants": 3}') IS NOT NULL AS started;
+SELECT test.start('one site', :workload, 1, '{"islands": ["island-a", "island-c"]}') IS NOT NULL AS started;
 ROLLBACK;
 
 -- Progress and metrics. An evaluation is listed under the round that made the model.

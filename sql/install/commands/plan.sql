@@ -73,6 +73,9 @@ DECLARE
 	needed CONSTANT bigint := session.config -> 'min_participants';
 	ready CONSTANT integer := cardinality(federated.willing_islands(session, federated.eligible_for(session)));
 	refusal jsonb;
+	-- A creator who has set the number knows of it. Protections need their cohort.
+	could_be_fewer CONSTANT boolean := ready > 0 AND NOT session.given ? 'min_participants'
+		AND NOT federated.uses_secagg(session.config) AND NOT federated.is_private(session.config);
 BEGIN
 	FOR refusal IN SELECT federated.refusal_notices(session) LOOP
 		RAISE NOTICE USING MESSAGE = refusal ->> 'text';
@@ -82,7 +85,9 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = 'session is waiting for more Islands',
 			DETAIL = format('min_participants is %s, but the number of Islands that can join now is %s.', needed, ready),
-			HINT = format('To see why an Island cannot join, run ' || federated.by_interface(
+			HINT = CASE WHEN could_be_fewer
+				THEN format('To train with those alone, cancel the session and start it with min_participants %s. ', ready)
+				ELSE '' END || format('To see why an Island cannot join, run ' || federated.by_interface(
 				'SELECT * FROM federated_eligible_islands(%s);', fed => 'fed island list --workload %2$s'),
 				session.workload_id, federated.workload_argument(session.workload_id));
 	END IF;
