@@ -68,6 +68,9 @@ say_accepted(const FedTask *task, const FedSpool *spool)
 	char		samples[40] = "";
 	char		before[300];
 	char		during[300];
+
+	/* A training task evaluates the version that it starts from, and not its own result. */
+	const char *evaluated = task->evaluate_only ? "; evaluation: " : "; before training: ";
 	json_t	   *metrics = json_loads(spool->metrics, 0, NULL);
 
 	fed_describe_metrics(json_object_get(metrics, "evaluation"), task->record_noise > 0, before, sizeof(before));
@@ -79,7 +82,7 @@ say_accepted(const FedTask *task, const FedSpool *spool)
 		snprintf(samples, sizeof(samples), ", %" PRId64 " sample%s", spool->num_samples,
 				 spool->num_samples == 1 ? "" : "s");
 	fed_log_event("accepted", json_pack("{s:o?}", "metrics", metrics), "%s round %" PRId64 ": accepted%s%s%s%s%s%s", task->session,
-				  task->round, samples, sent, before[0] == '\0' ? "" : "; evaluation: ", before,
+				  task->round, samples, sent, before[0] == '\0' ? "" : evaluated, before,
 				  during[0] == '\0' ? "" : "; training: ", during);
 }
 

@@ -2,6 +2,7 @@
 
 # ruff: noqa: F811 - the tests take imported fixtures
 import json
+import re
 import signal
 from pathlib import Path
 from types import SimpleNamespace
@@ -159,6 +160,7 @@ def test_a_stopped_site_keeps_its_task_at_the_coordinator(clinic):
     clinic.until(lambda: status_of(run) == "completed")
     assert "continues round 1 after step 2 of" in clinic.log.read_text() and not clinic.home.checkpoint.exists()
     assert "loss=" not in clinic.log.read_text(), "the line of the accepted update already has the loss"
+    assert re.search(r"round 2: accepted.*; before training: ", clinic.log.read_text())
 
 
 CHANGES = {
