@@ -162,6 +162,7 @@ SITE_DATA = {
     "--max-evaluations 7": r"at\s+most\s+7\s+versions",
     **REGRESSION_ONLY,
     **CHAT_ONLY,
+    "--install peft": "python/tests/test_installed_adapter.py",
     "--max-epsilon 5": r"up\s+to\s+epsilon\s+5\s",
     "--dataset ward": "python/tests/test_shared_budget.py",
 }
@@ -216,7 +217,7 @@ MODES = [
             "--accept-changes": "python/tests/test_site_migration.py",
             **all_of("python/tests/test_consent.py", "--max-epochs 7", "--require noise"),
             **{option: SITE_DATA[option] for option in ("--group colour", "--use tuned", "--compare no")},
-            **{option: SITE_DATA[option] for option in ("--test rows.csv", "--accept-version 2")},
+            **{option: SITE_DATA[option] for option in ("--test rows.csv", "--accept-version 2", "--install peft")},
             **all_of("python/tests/test_hospitals.py", "--max-epsilon 5", "--dataset ward"),
             **{option: SITE_DATA[option] for option in (*DIVIDING, "--tenant 7", "--on-version true")},
             "--background": "as a service",
@@ -572,6 +573,7 @@ MODES = [
         {
             **all_of(REFUSED, "--listen nowhere", "--token-file none", "--cert-file ca.pem", "--key-file key.pem"),
             "--insecure": IGNORED,
+            "--background": REFUSED,
             "--device mps": "python/tests/test_model_server.py",
         },
         exit_code=1,

@@ -23,6 +23,7 @@ import federated
 from federated._bases import describe
 from federated._island.models import adapt
 from federated._model_server import models
+from federated._site.consent.screen import disk_space
 from federated._site.enrollment import invited_site
 from federated._site.model import install
 from federated._site.options import apply_options
@@ -131,3 +132,11 @@ def test_the_guides_hook_asks_vllm_to_replace_the_adapter(tmp_path):
         server.shutdown()
     body = {"lora_name": "bookings", "lora_path": "/my models/bookings-2", "load_inplace": True}
     assert requests[0] == ("/v1/load_lora_adapter", "application/json", body) and statuses[0] == 0 != statuses[1]
+
+
+def test_the_forecast_of_disk_space_follows_the_form(site, tmp_path):
+    merged = replace(site.settings, install="merged")
+    size = (tmp_path / "base/model.safetensors").stat().st_size
+    assert (
+        disk_space(site.settings, tmp_path / "base", 100) < 1000 < 3 * size < disk_space(merged, tmp_path / "base", 100)
+    )

@@ -37,7 +37,7 @@ class ChatRequest:
 
     @property
     def is_checked_whole(self) -> bool:
-        """Whether a stream must wait for the end of the answer, which may be refused or become a call."""
+        """Tell whether a stream must wait for the end of the answer, which may be refused or become a call."""
         return self.needs_call or (self.format is not None and not self.has_json_task)
 
     @property

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from ..._bases.loading import answers_in_float32, device_memory, stored_weights
 from ..._read.memory import size_text
 from ...recipes import Recipe
+from ..model.install import form_in_use
 from ..settings import Settings
 from .forms import detail
 
@@ -37,7 +38,9 @@ def later_phases(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], u
         return [*phases, Phase("answering", max(peaks["loading"], peaks["evaluating"]), device), export]
     is_widened = recipe._spec.descriptor.has_head or answers_in_float32(sum(counts.values()))
     answering = (in_float32 if is_widened else stored) + idle * (device == "cpu")
-    return [*phases, Phase("installing", merging, "cpu"), Phase("answering", answering, device)]
+    if form_in_use(settings, settings.training) == "merged":
+        phases.append(Phase("installing", merging, "cpu"))
+    return [*phases, Phase("answering", answering, device)]
 
 
 def memory_notes(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], update: int, idle: int) -> Iterator[str]:

@@ -28,6 +28,7 @@ from ..data import SiteData
 from ..dataset import ALL_COLUMNS_USED, Reading, account, startup_of
 from ..gate import Gate
 from ..joining.proposal import Proposal
+from ..model.install import form_in_use
 from ..score_sums import MIN_PERSONS
 from ..settings import Settings
 from . import brief, fields, gaps, local_training, policy, public, wording
@@ -296,7 +297,8 @@ def disk_space(settings: Settings, base: Path, update: int) -> int:
     """Return the most space that the site's folder takes. `update` is the size of the trained tensors."""
     stored, weights = sum(path.stat().st_size for path in weights_of(base)), sum(stored_weights(base).values())
     merged = 4 * weights if settings.spec.descriptor.has_head else max(stored, 2 * weights)
-    return kept_models(settings) * (update if settings.keeps_adapter else merged) + WORKING_COPIES * update
+    model = merged if form_in_use(settings, settings.training) == "merged" else update
+    return kept_models(settings) * model + WORKING_COPIES * update
 
 
 def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
