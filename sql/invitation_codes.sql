@@ -33,6 +33,20 @@ SELECT count(*) AS listed FROM federated.invited_sites(:first) WHERE host_id = '
 SELECT left(test.revoke('regress_creator', :first, 'any'), 5), test.revoke('regress_admin', :first, 'any');
 SELECT host_id FROM federated.invited_sites(:first);
 
+-- An invitation to no particular workload and any other one revoke each other, whichever function creates them
+CREATE VIEW test.listed AS
+SELECT string_agg(coalesce(code ->> 'workload', 'any'), ', ')
+FROM json_array_elements(federated.island_overview('east', 0) #> '{islands,0,invitations}') code;
+SELECT count(federated_invite_island('east')) FROM generate_series(1, 2);
+TABLE test.listed;
+SELECT count(federated_invite_site(id, 'east')) FROM unnest(ARRAY[:first, :second]) id;
+TABLE test.listed;
+SELECT count(federated_invite_island('east'));
+TABLE test.listed;
+SELECT count(federated_api.invite_island('east', '1 day', :'third'));
+TABLE test.listed;
+SELECT test.run_as('regress_viewer', $$SELECT federated.island_overview('east', 0) #> '{islands,0,invitations}'$$);
+
 -- An invitation for a trainer can name its workload, and then replaces the earlier one
 SELECT count(federated_api.invite_island('trainer', '1 day', :'first')) FROM generate_series(1, 2);
 SELECT host_id FROM federated.invited_sites(:first);

@@ -180,14 +180,14 @@ DECLARE
 BEGIN
 	PERFORM federated.require_role('federated_admin', 'invite an Island');
 	PERFORM federated.get_workload(workload_id);
-	PERFORM federated.revoke_codes(workload_id, host_id);
+	PERFORM federated.revoke_overlapping_codes(workload_id, host_id);
 	notice := federated.invitation_notice(workload_id, host_id);
 	RETURN federated.add_workload_invitation(host_id, ttl, workload_id)::jsonb
 		|| jsonb_strip_nulls(jsonb_build_object('notice', notice));
 END
 $$;
 COMMENT ON FUNCTION federated.invite_trainer(text, interval, bigint) IS
-	'Invite an Island with its own trainer to one workload, and revoke its earlier invitations to that workload';
+	'Invite an Island with its own trainer to one workload, and revoke the earlier invitations that admit it there';
 GRANT EXECUTE ON FUNCTION federated.invite_trainer(text, interval, bigint) TO federated_admin;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_invite_site(workload_id bigint, host_id text, ttl interval DEFAULT '7 days',
@@ -205,7 +205,7 @@ BEGIN
 	PERFORM federated.require_role('federated_creator', 'invite a site');
 	PERFORM federated.require_owner(workload.owner_role, format('invite a site to workload "%s"', workload.name));
 	-- This comes before the checks, so that nobody can enroll between them and the new code. A refusal rolls it back.
-	PERFORM federated.revoke_codes(workload.id, host_id);
+	PERFORM federated.revoke_overlapping_codes(workload.id, host_id);
 	IF NOT federated.caller_is('federated_admin') THEN
 		PERFORM federated.prepare_owner_invitation(workload, host_id);
 	END IF;
@@ -240,8 +240,8 @@ END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_invite_site(bigint, text, interval, text) IS
 	'Create a single-use invitation code with which a site joins a workload through "fed join". Registers the Island if'
-	' it is new, and revokes its earlier codes for this workload. For administrators and, with federated.owner_invites, the'
-	' workload''s owner. ca: private CA certificate to include; the default is federated.public_ca';
+	' it is new, and revokes the earlier codes that admit it to this workload. For administrators and, with'
+	' federated.owner_invites, the workload''s owner. ca: private CA certificate to include; the default is federated.public_ca';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_invite_site(bigint, text, interval, text) TO federated_admin, federated_creator;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_create_invitation(workload_id bigint, host_id text, max_islands integer DEFAULT NULL,
@@ -279,11 +279,7 @@ BEGIN
 	PERFORM federated.require_argument('host_id', host_id);
 	PERFORM federated.require_read_committed();
 	PERFORM federated.limit_idle();
-	revoked := federated.revoke_codes(workload.id, host_id);
-	-- An invitation to no particular workload admits its Island to this one too.
-	IF federated.caller_is('federated_admin') THEN
-		revoked := federated.revoke_codes(NULL, host_id) OR revoked;
-	END IF;
+	revoked := federated.revoke_overlapping_codes(workload.id, host_id);
 	IF NOT federated.release_name(workload.id, host_id) AND NOT revoked THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',

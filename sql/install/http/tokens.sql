@@ -334,6 +334,7 @@ DECLARE
 	notice text;
 BEGIN
 	PERFORM federated.require_role('federated_admin', 'invite an Island');
+	PERFORM federated.revoke_overlapping_codes(NULL, host_id);
 	notice := federated.invitation_notice(NULL, host_id);
 	IF notice IS NULL THEN
 		RETURN federated.add_invitation(host_id, ttl, NULL);
@@ -350,8 +351,8 @@ LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$ SELECT federated.invite_island(host_id, ttl) ->> 'invite' $$;
 COMMENT ON FUNCTION @extschema@.federated_invite_island(text, interval) IS
-	'Create a single-use invitation for "fed island enroll". Registers the Island if it is new. Redeeming it ends the'
-	' Island''s earlier tokens and its database login';
+	'Create a single-use invitation for "fed island enroll". Registers the Island if it is new, and revokes its'
+	' earlier invitations. Redeeming it ends the Island''s earlier tokens and its database login';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_invite_island(text, interval) TO federated_admin;
 
 -- The answer can get lost on its way. Who then asks again with the same key gets the same token.

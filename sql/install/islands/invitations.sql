@@ -22,6 +22,49 @@ $$;
 COMMENT ON FUNCTION federated.revoke_codes(bigint, text) IS
 	'Revoke an Island''s unused invitations to a workload, or with NULL those to no particular workload; false if there were none';
 
+CREATE OR REPLACE FUNCTION federated.open_codes(host_id text)
+RETURNS TABLE (jti uuid, workload_id bigint, workload text, expires_at timestamptz)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY SELECT t.jti, t.workload_id, w.name, t.expires_at
+	FROM federated.tokens t LEFT JOIN federated.workloads w ON w.id = t.workload_id
+	WHERE t.host_id = open_codes.host_id AND t.role = 'federated_invited'
+	  AND t.revoked_at IS NULL AND t.expires_at > now()
+	ORDER BY t.workload_id, t.expires_at;
+END
+$$;
+COMMENT ON FUNCTION federated.open_codes(text) IS
+	'List an Island''s unused invitations. One without a workload admits it to any';
+
+-- An invitation to no particular workload overlaps with all others. Only administrators issue or revoke one, and never
+-- for a name that an owner has invited.
+CREATE OR REPLACE FUNCTION federated.revoke_overlapping_codes(workload_id bigint, host_id text) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	revoked boolean := false;
+	workloads bigint[] := ARRAY[workload_id];
+	each_id bigint;
+BEGIN
+	-- This comes first, because its lock also makes administrators wait for each other's invitations.
+	IF federated.caller_is('federated_admin') THEN
+		revoked := federated.revoke_codes(NULL, host_id);
+	END IF;
+	IF workload_id IS NULL THEN
+		workloads := ARRAY(SELECT DISTINCT c.workload_id FROM federated.open_codes(host_id) c ORDER BY 1);
+	END IF;
+	FOREACH each_id IN ARRAY workloads LOOP
+		revoked := federated.revoke_codes(each_id, host_id) OR revoked;
+	END LOOP;
+	RETURN revoked;
+END
+$$;
+COMMENT ON FUNCTION federated.revoke_overlapping_codes(bigint, text) IS
+	'Revoke the unused invitations that admit an Island to a workload, or with NULL to any; false if there were none';
+
 CREATE OR REPLACE FUNCTION federated.is_unclaimed(island federated.islands, workload_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

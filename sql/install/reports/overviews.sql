@@ -53,6 +53,7 @@ AS $$
 DECLARE
 	wanted CONSTANT text := nullif(lower(btrim(search)), '');
 	most CONSTANT integer := 25;
+	is_admin CONSTANT boolean := federated.caller_is('federated_admin');
 	total bigint;
 	page bigint[];
 BEGIN
@@ -74,14 +75,16 @@ BEGIN
 				   AS needs_consent
 			FROM federated.island_presence p WHERE p.max_islands IS NULL AND p.retired_at IS NULL GROUP BY 1, 2) c),
 		'islands', (SELECT coalesce(json_agg(r), '[]') FROM (
-			SELECT d.*, i.group_name, i.max_islands FROM federated.describe_islands(page) d
+			SELECT d.*, i.group_name, i.max_islands,
+				   CASE WHEN is_admin THEN ARRAY(SELECT c FROM federated.open_codes(i.host_id) c) END AS invitations
+			FROM federated.describe_islands(page) d
 			JOIN federated.islands i ON i.host_id = d.host_id AND i.id = ANY (page)
 			ORDER BY array_position(page, i.id)) r));
 END
 $$;
 COMMENT ON FUNCTION federated.island_overview(text, integer) IS
 	'Count the Islands by group and state, and return 25 of those whose names contain a text. Without a text, a'
-	' group stands for its members';
+	' group stands for its members. Only administrators get their open invitations';
 GRANT EXECUTE ON FUNCTION federated.island_overview(text, integer)
 	TO federated_admin, federated_viewer, federated_auditor;
 
