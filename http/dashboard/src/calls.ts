@@ -314,6 +314,8 @@ export const mayInvite = async (workloadId: number, signal: AbortSignal): Promis
 export const revokeInvitation = (workloadId: number, hostId: string): Promise<unknown> =>
   post('/rpc/revoke_invitation', JSON.stringify({ workload_id: workloadId, host_id: hostId }));
 
+export const revokeToken = (jti: string): Promise<unknown> => post('/rpc/revoke_token', JSON.stringify({ jti }));
+
 // A null creator stands for all creators.
 export function changeSharing(action: 'share' | 'unshare', workloadId: number, creator: string | null) {
   const grantee = creator === null ? { all_creators: true } : { creator };

@@ -56,8 +56,10 @@ function installSteps(reach: Reach, needsCa: boolean, isTable: boolean): Step[] 
   return [...ca, [ASK_FOR_FED, installWheelCommand(isTable)]];
 }
 
+const codeStep = (code: string): Step => ['When fed asks, enter this code. It works once and expires in 7 days:', code];
+
 // The code of `fed join` proves the CA, so only the installer needs the certificate.
-function joinSteps(reach: Reach, training: Training): Step[] {
+function joinSteps(reach: Reach, training: Training, code: string): Step[] {
   const recipe = training.recipe.includes(':') ? ` --recipe ${quoted(training.recipe)}` : '';
   const [what, path] = training.recipe === 'image' ? ['folder', 'images/'] : ['file', 'data.csv'];
   return [
@@ -65,21 +67,24 @@ function joinSteps(reach: Reach, training: Training): Step[] {
     // The workload's owner chose these names, and must not be able to add a step with a line break.
     [dataWords(training).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+/gu, ' ')],
     [`Join with your ${what} in place of ${path}, and leave the command running. It shows what would be sent, and asks before it sends anything:`, `fed join ${reach.url.replace(/^https:\/\//, '')} ${path}${recipe}`],
+    codeStep(code),
   ];
 }
 
-function enrollSteps(reach: Reach, hostId: string, workload: string): Step[] {
+function enrollSteps(reach: Reach, hostId: string, workload: string, code: string): Step[] {
   const connection = `--url ${reach.url}${caOption(reach)} --token-file ${hostId}.token`;
   return [
     ...installSteps(reach, true, false),
     ['Enroll your Island:', `fed island enroll ${connection} --invite -`],
+    codeStep(code),
     ['Start it with your trainer in place of ./train.py, and leave it running:', `fed island run ${connection} --host-id ${hostId} --accept ${workload} --train ./train.py`],
   ];
 }
 
 export function invitationText(reach: Reach, hostId: string, workload: Pick<Workload, 'name' | 'training'> | undefined, code: string): string {
-  const steps = workload?.training ? joinSteps(reach, workload.training) : enrollSteps(reach, hostId, workload ? quoted(workload.name) : 'WORKLOAD');
-  steps.push(['When fed asks, enter this code. It works once and expires in 7 days:', code]);
+  const steps = workload?.training
+    ? joinSteps(reach, workload.training, code)
+    : enrollSteps(reach, hostId, workload ? quoted(workload.name) : 'WORKLOAD', code);
   return [
     `You are invited to train ${workload ? `“${workload.name}”` : 'models'} as ${hostId}. Your data stay on your machine.`,
     ...steps.map(([text, lines], place) => `${place + 1}. ${text}${lines ? `\n${lines}` : ''}`),

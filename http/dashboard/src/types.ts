@@ -421,6 +421,13 @@ export interface OpenInvitation {
   expires_at: string;
 }
 
+// An unused invitation of an Island.
+export interface OpenCode {
+  jti: string;
+  workload: string | null; // null: any
+  expires_at: string;
+}
+
 export interface Version {
   workload?: string;
   kind?: string;
@@ -566,6 +573,7 @@ export interface IslandRow {
   problem: { at: string; reason: string; session_id: string; round: number } | null;
   group_name?: string | null; // of a member
   max_islands?: number | null; // only a group has it
+  invitations?: OpenCode[] | null; // only administrators get them
 }
 
 export interface IslandOverview {

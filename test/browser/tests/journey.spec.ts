@@ -47,9 +47,10 @@ async function invite(page: Page, site: string): Promise<{ message: string; comm
   await page.getByLabel('Island name').fill(site);
   await page.getByRole('button', { name: 'Create an invitation' }).click();
   const message = await copy(page, `Invitation for ${site}`);
-  const commands = message.split('\n\n').flatMap((part) => /\n(.*)/s.exec(part)?.[1] ?? []);
+  const blocks = message.split('\n\n').flatMap((part) => /\n(.*)/s.exec(part)?.[1] ?? []);
+  const code = /When fed asks.*\n(.*)/.exec(message)![1]!;
   // The machines of these tests already have fed.
-  return { message, code: commands.pop()!, commands: commands.filter((command) => !command.includes('pip install')) };
+  return { message, code, commands: blocks.filter((block) => block !== code && !block.includes('pip install')) };
 }
 
 async function train(page: Page, baseline: string, learningRate = ''): Promise<void> {

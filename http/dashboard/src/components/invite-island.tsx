@@ -1,6 +1,6 @@
 // Invites a site. For a workload with a recipe the code is short, and the site needs no trainer of its own.
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { mayAdminister, type Account } from '../account';
 import { describe } from '../api';
 import {
@@ -13,6 +13,7 @@ import type { Workload } from '../types';
 import { Alert } from './alert';
 import { Command } from './command';
 import { Field } from './field';
+import { lastRevoked } from './open-invitation';
 
 interface Invitation {
   hostId: string;
@@ -47,6 +48,9 @@ function InvitationForm({ workload, children }: FormProps) {
   const [error, setError] = useState<string>();
   const [invited, setInvited] = useState<Invitation>();
   const [warning, setWarning] = useState<string>();
+  useEffect(() => setWarning(undefined), [hostId, workload?.id]);
+  const withdraw = (name?: string) => setInvited((shown) => (shown?.hostId === name ? undefined : shown));
+  useEffect(() => lastRevoked.subscribe((revoked) => withdraw(revoked?.hostId)), []);
   const submit = async (event: Event) => {
     event.preventDefault();
     if (busy) return;
@@ -69,8 +73,8 @@ function InvitationForm({ workload, children }: FormProps) {
     }
     setBusy(false);
   };
-  const hint = 'Letters, digits, dots and hyphens. For a new code, invite the same name again. The earlier code '
-    + (workload ? 'is then revoked.' : 'stays valid until it expires.');
+  const hint = 'Letters, digits, dots and hyphens. For a new code, invite the same name again. This revokes '
+    + (workload ? 'the earlier codes that admit it to this workload.' : 'all its earlier codes.');
   return (
     <div class="invitation">
       <form class="inline-form" onSubmit={submit} noValidate>

@@ -3,11 +3,20 @@ import { useState } from 'preact/hooks';
 import { changeIsland, type IslandAction } from '../calls';
 import type { IslandRow } from '../types';
 import { ActionDialog } from './action-dialog';
+import { lastRevoked } from './open-invitation';
 import { focusPageTitle } from './page-title';
 
 const DIALOGS: Record<IslandAction, { verb: string; text: string }> = {
-  suspend: { verb: 'Suspend', text: 'The coordinator drops this Island from open rounds and rejects its requests until you reinstate it.' },
-  reinstate: { verb: 'Reinstate', text: 'This Island will be able to take part in sessions again.' },
+  suspend: {
+    verb: 'Suspend',
+    text: 'The coordinator drops this Island from open rounds and rejects its requests until you reinstate it.'
+      + ' The site is told your reason, and its “fed join” exits.',
+  },
+  reinstate: {
+    verb: 'Reinstate',
+    text: 'This Island may take part in sessions again. If it has exited, it stays offline until the site starts it,'
+      + ' for example with “fed join --resume”.',
+  },
   remove: { verb: 'Remove', text: 'This Island’s tokens will be revoked, and its name can be reused.' },
 };
 
@@ -16,6 +25,7 @@ export function IslandActions({ island: { host_id, state, removable } }: { islan
   const actions: IslandAction[] = [state === 'suspended' ? 'reinstate' : 'suspend', ...(removable ? (['remove'] as const) : [])];
   const run = async (reason: string) => {
     await changeIsland(host_id, asking!, reason);
+    if (asking === 'remove') lastRevoked.set({ hostId: host_id });
   };
   const close = () => {
     setAsking(null);

@@ -1,5 +1,6 @@
 // The sites of a workload with their data. Many are summarised by status.
 import { useState } from 'preact/hooks';
+import { revokeInvitation } from '../calls';
 import { declaredWords } from '../data-words';
 import { formatCount, plural, someNames } from '../format';
 import { allLabels, labelCounts, type Site } from '../sites';
@@ -65,7 +66,11 @@ function Table({ workloadId, sites }: Props) {
               {site.status === 'needs_consent' && <span class="muted small-lines">{RENEW_CONSENT}</span>}
               {site.members && ` ${formatCount(site.ready ?? 0)} of ${plural(site.members, 'member')}`}
               {site.invitedUntil && (
-                <OpenInvitation workloadId={workloadId} hostId={site.host_id} until={site.invitedUntil} />
+                <OpenInvitation
+                  hostId={site.host_id}
+                  until={site.invitedUntil}
+                  revoke={() => revokeInvitation(workloadId, site.host_id)}
+                />
               )}
             </td>
             {hasData && <td class="small-lines">{declaredWords({ samples: null, data: site.data })}</td>}

@@ -1,11 +1,12 @@
 // Who is there, what each Island can train, and how the server is; administrators invite, suspend and remove.
 import { mayAdminister, maySeeHealth, mayWatch, type Account } from '../account';
-import { listHealth, listIslands } from '../calls';
+import { listHealth, listIslands, revokeToken } from '../calls';
 import { problemWords } from '../causes';
 import { Alert } from '../components/alert';
 import { Health } from '../components/health';
 import { InviteIsland } from '../components/invite-island';
 import { IslandActions } from '../components/island-actions';
+import { OpenInvitation } from '../components/open-invitation';
 import { PageTitle } from '../components/page-title';
 import { Pager, SearchField, usePaged } from '../components/paging';
 import { Status } from '../components/status';
@@ -57,6 +58,18 @@ function Members({ island, counts, find }: RowProps) {
   );
 }
 
+function Invitations({ island: { host_id, invitations } }: { island: IslandRow }) {
+  return invitations?.map(({ jti, workload, expires_at }) => (
+    <OpenInvitation
+      key={jti}
+      hostId={host_id}
+      scope={workload === null ? 'any workload' : `“${workload}”`}
+      until={expires_at}
+      revoke={() => revokeToken(jti)}
+    />
+  ));
+}
+
 function Row(props: RowProps & { shown: IslandRow[] }) {
   const { island, mayAct } = props;
   const { host_id, state, last_seen, registered_at, client, suspend_reason, workloads, measured, problem } = island;
@@ -75,6 +88,7 @@ function Row(props: RowProps & { shown: IslandRow[] }) {
       </td>
       <td class="small-lines">
         {island.max_islands == null ? <Ready workloads={workloads} /> : <Members {...props} />}
+        <Invitations island={island} />
         {measured && fit && (
           <p class="muted">
             <Link to={sessionPath(measured.session_id)}>Last session</Link>: {fit}
