@@ -18,28 +18,32 @@ export const reloadAll = (): void => void reloads.dispatchEvent(new Event(RELOAD
 
 const failing = new Map<object, string>();
 let lastAnswer = Date.now();
-let lastFailure = -Infinity;
+let lastTrouble = -Infinity;
 let isDown = false;
 
 // Only the poll that has failed first needs to retry often, because its success reloads all others.
 export const isProbe = (poll: object): boolean => failing.keys().next().value === poll;
 
-export const secondsSinceOutage = (): number => (Date.now() - lastFailure) / 1000;
+// A hang counts too, because it keeps the Islands' heartbeats out just as well.
+export const secondsSinceOutage = (): number => (Date.now() - lastTrouble) / 1000;
 
-export function noteDelay(poll: object, message: string): void {
+function noteTrouble(poll: object, message: string): void {
   failing.set(poll, message);
   const before = trouble.get();
   if (before?.message !== message) trouble.set({ message, since: before?.since ?? lastAnswer });
 }
 
+// A failure's own message stays while the poll tries again.
+export const noteDelay = (poll: object): void => noteTrouble(poll, failing.get(poll) ?? 'The coordinator has not responded yet.');
+
 export function noteFailure(poll: object, message: string): void {
   isDown = true;
-  lastFailure = Date.now();
-  noteDelay(poll, message);
+  noteTrouble(poll, message);
 }
 
 export function forget(poll: object): void {
   if (!failing.delete(poll)) return;
+  lastTrouble = Date.now();
   const [message] = failing.values();
   trouble.set(message === undefined ? null : { message, since: trouble.get()!.since });
 }

@@ -107,6 +107,7 @@ test('tokens', () => {
 test('polling slows down while it fails, up to a minute, and obeys the server', () => {
   assert.deepEqual([1, 2, 3, 9].map((n) => backOff(n, null, 60_000, 0.5)), [2000, 4000, 8000, 60_000]);
   assert.equal(backOff(1, 30, 4000, 0.5), 30_000);
+  assert.equal(backOff(1, 3600, 4000, 0.5), 60_000);
 });
 
 test('a seed keeps its digits', () => {
