@@ -7,17 +7,23 @@ const BUTTONS = new Map([
   ['suspend_island', 'a button on the Islands page'],
   ['reinstate_island', 'a button on the Islands page'],
   ['invite_island', 'a button on the Islands page'],
+  ['share_workload', 'the panel “Access” on the workload’s page'],
+  ['versions', 'the panel “Model versions” on the workload’s page'],
+  ['workloads', 'the Workloads page'],
+  ['enroll_identity', '“fed island keygen” at its site'],
   ['import_model', 'SQL'],
   ['version_islands', 'its panel “Departed sites”'],
 ]);
 
 const SQL_CALL = /(?:SELECT )?federated_(\w+)\([^)]*\)/g;
-const HTTP_CALL = /(?:GET|POST) \/api\/v1\/federated\/(?:rpc\/)?(\w+)(?: \([^)]*\))?/g;
-const buttonFor = (call: string, name: string): string => BUTTONS.get(name) ?? call;
+const HTTP_CALL = /(?:GET|POST) \/api\/v1\/federated\/(?:rpc\/)?(\w+)(?:\?\S*\w| \([^)]*\)| \{[^}]*\})?/g;
 
-// Replaces calls of SQL functions and their routes, whose names are stable.
+// Replaces calls of SQL functions and their routes, whose names are stable. Nobody can type a route, so one that has no
+// button leads to the manual.
 export const withoutSql = (message: string): string =>
-  message.replace(SQL_CALL, buttonFor).replace(HTTP_CALL, buttonFor);
+  message
+    .replace(SQL_CALL, (call, name: string) => BUTTONS.get(name) ?? call)
+    .replace(HTTP_CALL, (_, name: string) => BUTTONS.get(name) ?? `“${name}” (see “HTTP API” in the manual)`);
 
 export interface Advice {
   detail: string;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ApiError, get, post, readByPost } from '../src/api';
+import { ApiError, describe, get, post, readByPost } from '../src/api';
 import { route } from '../src/route';
 import { warnings } from '../src/warnings';
 
@@ -19,7 +19,14 @@ test('a fresh token that an old clock refuses is tried again', async () => {
 
 test('any other refusal is final', async () => {
   serve([[401, { code: 'PGRST303', message: 'JWT expired' }], [200, {}]]);
-  await assert.rejects(get('/x'), /JWT expired/);
+  await assert.rejects(get('/x'), /The token has expired/);
+});
+
+test('no error repeats the words of PostgREST', async () => {
+  for (const [status, code] of [[500, 'PGRST300'], [503, 'PGRST002'], [401, 'PGRST301'], [404, 'PGRST202']] as const) {
+    serve([[status, { code, message: 'theirs', details: 'theirs', hint: 'theirs' }]]);
+    assert.match(await get<string>('/x').catch(describe), /^The coordinator (?!.*theirs)/i);
+  }
 });
 
 test('a busy or failing server is asked again, and a refusal is not repeated', async () => {

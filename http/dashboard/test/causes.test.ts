@@ -51,6 +51,13 @@ test('advice names a button, and keeps SQL only where nothing else helps', () =>
   assert.equal(withoutSql('Use federated_suspend_island(host_id, reason).'), 'Use a button on the Islands page.');
 });
 
+test('no advice keeps a route, whether or not a button replaces it', () => {
+  const route = (rest: string) => withoutSql(`Use ${rest.replace(' ', ' /api/v1/federated/')}.`);
+  assert.equal(route("POST rpc/share_workload (1, 'bob')"), 'Use the panel “Access” on the workload’s page.');
+  assert.equal(route('GET versions?workload_id=eq.1&published_at=not.is.null'), 'Use the panel “Model versions” on the workload’s page.');
+  assert.equal(route('POST rpc/delete_workload {"workload_id": 1}'), 'Use “delete_workload” (see “HTTP API” in the manual).');
+});
+
 test('a dismissed check returns for another Island, but not for another figure', () => {
   const subjects = (detail: string) => subjectsOf(check('any', detail, ''));
   assert.deepEqual(subjects('data: 91 MB of 9 GB free'), subjects('data: 90 MB of 9 GB free'));

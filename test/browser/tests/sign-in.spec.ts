@@ -7,7 +7,7 @@ const forged = () => {
   return `${head}.${body}.${'A'.repeat(43)}`;
 };
 
-test('what is no token is refused without asking the server, and a forged one in the server’s words', async ({ page }) => {
+test('what is no token is refused without asking the server, and a forged one in plain words', async ({ page }) => {
   await page.goto('/training/');
   await page.getByLabel('Access token').fill('hello');
   await page.getByRole('button', { name: 'Sign in' }).click();
@@ -20,8 +20,7 @@ test('what is no token is refused without asking the server, and a forged one in
   await page.getByRole('button', { name: 'Sign in' }).click();
   const response = await answer;
   expect(response.status()).toBe(401);
-  const { message } = (await response.json()) as { message: string };
-  await expect(page.locator('.error')).toContainText(message.slice(1)); // begins with a capital there
+  await expect(page.locator('.error')).toHaveText('The coordinator does not accept this token. Ask an administrator for a new one.');
   expect(await page.evaluate(() => sessionStorage.length + localStorage.length)).toBe(0);
 });
 
