@@ -22,3 +22,11 @@ export function creditsCost(cost: PlannedCredits, { participants, total_rounds: 
     ...(cost.balance === null ? [] : [`Your balance is ${formatCredits(cost.balance)} credits.`]),
   ];
 }
+
+// A caller without an account starts from nothing.
+export function debtWords({ credits }: SessionPlan): string {
+  const debt = credits ? credits.reserved - (credits.balance ?? 0) : 0;
+  if (debt <= 0) return '';
+  return `The reservation exceeds your balance, and puts your account ${formatCredits(debt)} credits in debt.`
+    + ' To reserve less, set a budget under “Pay the Islands”.';
+}

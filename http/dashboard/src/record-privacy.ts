@@ -32,7 +32,7 @@ export function recordFacts(privacy: SessionPrivacy): [name: string, value: stri
 const UNAVAILABLE_KEYS = new RegExp(
   `^(${[
     'local_epochs|local_steps|batch_size|learning_rate|learning_rate_schedule|min_learning_rate|warmup_rounds',
-    'weighting|sample_cap|secagg_sample_cap|secagg_metric_bounds',
+    'weighting|sample_cap|secagg_sample_cap|secagg_metric_bounds|secagg_max_colluding',
     'dp_(?!sigma$).*',
     'patience|target|best_metric|best_goal|publish|evaluate_every',
     'buffer_size|max_staleness',

@@ -139,6 +139,11 @@ export function useStartForm(complete: Schema) {
     return filled.unknown;
   };
 
+  const resetSettings = () => {
+    fill({ config: {} });
+    setTexts(Object.fromEntries(Object.entries(texts).filter(([name]) => ARGUMENTS.includes(name))));
+  };
+
   // After the errors are on the page, the first of their fields has the focus.
   const show = (found: Texts) => {
     setProblems(found);
@@ -151,7 +156,7 @@ export function useStartForm(complete: Schema) {
 
   return {
     ...groups, ...units, schema, workload, terms, texts: shown, featured, isOutside, isOpen, setOpen, purpose,
-    choosePurpose, fill, search, setSearch, set, on, required, turn, problems, show, counting,
+    choosePurpose, fill, resetSettings, search, setSearch, set, on, required, turn, problems, show, counting,
     idle: withoutEffect(on, groups.choices, counting),
   };
 }

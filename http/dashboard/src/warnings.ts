@@ -20,8 +20,10 @@ route.subscribe(() => warnings.set([]));
 account.subscribe(() => warnings.set([]));
 
 // A session's page shows its notices, so warnings that repeat one are left out.
-export function showWarnings(answer: unknown): void {
+export function warningsIn(answer: unknown): Warning[] {
   const { warnings: all = [], notice_details: notices = [] } = (answer ?? {}) as Answer;
   const isNew = ({ message, details }: Warning) => !notices.some(({ text }) => `${message} ${details}`.includes(text));
-  warnings.set(all.filter(isNew));
+  return all.filter(isNew);
 }
+
+export const showWarnings = (answer: unknown): void => warnings.set(warningsIn(answer));

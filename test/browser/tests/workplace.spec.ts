@@ -17,7 +17,7 @@ test('a session is started again with its settings, from the same version or fro
   await openAs(page, 'creator', sessionPath(id));
   await again(`Start from version ${result_version}`);
   await expect(workload).toHaveAccessibleDescription(`Starts from version ${result_version}`);
-  await page.getByRole('button', { name: 'Reset the form' }).click();
+  await page.getByRole('button', { name: 'Reset the settings' }).click();
   await expect(workload).toHaveAccessibleDescription(/^Starts from the current version/);
   await page.goBack();
   await again('Start from version 1 again');

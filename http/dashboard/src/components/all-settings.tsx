@@ -98,7 +98,7 @@ function Settings(parts: Parts) {
 
 // While it is closed, it names what has been set in it.
 export function AllSettings(parts: Parts) {
-  const { isOpen, setOpen, always, featured, choices, on, texts, fill, workload } = parts.form;
+  const { isOpen, setOpen, always, featured, choices, on, texts, resetSettings } = parts.form;
   const changed = [
     ...always.filter((rule) => !featured.includes(rule) && texts[rule.key]?.trim()).map(({ key }) => labelOf(key)),
     ...choices.filter(({ id }) => on.has(id)).map(({ title }) => title),
@@ -111,8 +111,8 @@ export function AllSettings(parts: Parts) {
         </button>
         {!isOpen && <span class="note">{changed.length > 0 ? `In use: ${listWords(changed)}` : 'Algorithm, secure aggregation, differential privacy, payments and more'}</span>}
         {!isOpen && changed.length > 0 && (
-          <button type="button" class="button small" onClick={() => fill({ ...(workload && { base_workload_id: workload.id }), config: {} })}>
-            Reset the form
+          <button type="button" class="button small" onClick={resetSettings}>
+            Reset the settings
           </button>
         )}
       </p>

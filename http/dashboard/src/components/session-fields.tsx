@@ -15,7 +15,7 @@ export function SessionFields({ form, plan }: { form: StartState; plan: SessionP
   const start = workload && (base ? `Starts from version ${base}` : `Starts from the current version, ${workload.current_version}`);
   return (
     <div class="fields three">
-      <Field name="base_workload_id" label="Workload" hint={start} error={problems.base_workload_id}>
+      <Field name="base_workload_id" label="Workload" hint={problems.base_version ? undefined : start} error={problems.base_workload_id}>
         {(control) => (
           <select {...control} required {...input('base_workload_id')}>
             <option value="">Choose …</option>

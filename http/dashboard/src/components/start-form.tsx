@@ -1,7 +1,6 @@
 // The form that starts a session. It fits one screen; everything else is in "All settings".
 import { useState } from 'preact/hooks';
 import { account, maySteer } from '../account';
-import { withoutSql } from '../advice';
 import { announce } from '../announce';
 import { Unreachable } from '../api';
 import { createSession } from '../calls';
@@ -12,7 +11,6 @@ import { fieldError, type FieldError } from '../field-errors';
 import { usePoll } from '../poll';
 import { navigate, sessionPath } from '../route';
 import { termsWords } from '../record-privacy';
-import { messageWords } from '../result';
 import { useSessionPlan } from '../session-plan';
 import { loadSites } from '../sites';
 import { isEffective, type Schema } from '../start-config';
@@ -25,6 +23,7 @@ import { AllSettings, KeyFields, type Parts } from './all-settings';
 import { Cost } from './costs';
 import { Eligible } from './eligible';
 import { Notice } from './notice';
+import { PlanNotes } from './plan-notes';
 import { PurposeChoice } from './purpose-choice';
 import { SessionFields } from './session-fields';
 import { SettingsText } from './settings-text';
@@ -43,7 +42,8 @@ function useEligible(workload: Workload | undefined): EligibleIsland[] | null | 
 // An error of the server, at the box or the field that has set what it is about.
 function placeError(error: unknown, { rules }: Schema, { choices, counting, on }: StartState): FieldError {
   const shown = counting.shown(rules);
-  const found = fieldError(error, new Set([...ARGUMENTS, ...[...shown, ...shown.flatMap(fieldsOf)].map(({ key }) => key)]));
+  const fields = new Set([...ARGUMENTS, ...[...shown, ...shown.flatMap(fieldsOf)].map(({ key }) => key)]);
+  const found = fieldError(error, fields, counting.texts.base_version?.trim());
   const box = choices.find((choice) => on.has(choice.id) && choice.turnsOn?.[0] === found.field && isEffective(choice, counting));
   return { ...found, field: box ? boxOf(box) : found.field && firstField(found.field) };
 }
@@ -80,18 +80,12 @@ function useSubmit(schema: Schema, form: StartState) {
 function Warnings({ form, planned: { plan }, refused }: Parts & { refused: FieldError | null }) {
   if (refused) return refused.field !== null && form.isOutside(refused.field) ? null : <Notice>{refused.text}</Notice>;
   if (!plan) return null;
-  // Eligible names the Islands with unverified keys, and a refusal names those that are not ready.
-  const named = plan.refusal ? ['unverified_keys', 'not_ready'] : ['unverified_keys'];
-  const notices = (plan.notice_details ?? []).filter(({ code }) => !named.includes(code ?? '')).map(messageWords);
   return (
     <>
       {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} />)}
       <SettingsText note={plan.settings_note} />
-      {plan.expected_duration && <p class="note">Duration: {plan.expected_duration.text}.</p>}
-      {notices.map((notice) => (
-        <Notice key={notice}>{notice}</Notice>
-      ))}
-      {plan.refusal && <Notice>{withoutSql(plan.refusal)}</Notice>}
+      {/* Eligible names the Islands with unverified keys. */}
+      <PlanNotes plan={plan} omitted={['unverified_keys']} />
     </>
   );
 }
@@ -127,7 +121,7 @@ export function StartForm({ schema: complete }: { schema: Schema }) {
             {problem}
           </div>
           {islands && <Eligible islands={islands} plan={planned.plan} />}
-          <Warnings refused={refused} {...parts} />
+          {(!refused || refused.text !== problem) && <Warnings refused={refused} {...parts} />}
         </div>
         <button type="submit" class="button primary large" aria-disabled={busy}>
           {busy ? 'Starting …' : 'Start the session'}
