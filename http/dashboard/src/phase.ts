@@ -1,7 +1,7 @@
 // What a session is doing right now, in words.
 import { listsAll } from './counts';
 import { roundEvaluationWords } from './evaluation';
-import { formatCount, plural } from './format';
+import { formatCount, plural, someNames } from './format';
 import type { IslandRow, ParticipantStatus, Round, Session, SessionStatus } from './types';
 import { isActive } from './types';
 
@@ -67,7 +67,9 @@ function recruitingText(session: Session): string {
   if (session.notice_details?.some(({ code }) => code === 'queued')) return 'Queued';
   const there = session.recruiting?.ready ?? session.participants.filter((p) => p.status !== 'dropped').length;
   const wanted = session.recruiting?.needed ?? Number(session.config.min_participants ?? 1);
-  return `Waiting for Islands: ${there} ready, ${wanted} required`;
+  if (there < wanted) return `Waiting for Islands: ${there} ready, ${wanted} required`;
+  const awaited = session.notice_details?.find(({ code }) => code === 'sites_awaited');
+  return `${plural(there, 'Island')} ready${awaited ? `, waiting for ${someNames(awaited.subjects)}` : ''}`;
 }
 
 // Masked updates are combined only after Islands have opened their sum.

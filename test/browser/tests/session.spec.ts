@@ -78,7 +78,7 @@ test('a completed session', async ({ page, finished: { id, result_version } }) =
 test('a session, a page or a workload’s sessions that do not exist', async ({ page }) => {
   await openAs(page, 'viewer', sessionPath('00000000-0000-4000-8000-000000000000'));
   await expect(page.getByRole('heading', { name: 'Session not found' })).toBeVisible();
-  await expect(page.getByRole('alert')).toContainText('does not exist');
+  await expect(page.getByRole('main')).toContainText('It does not exist, or is hidden from you.');
   await page.goto('/training/nowhere');
   await expect(page.getByRole('heading', { name: 'Page not found' })).toBeVisible();
   await page.goto('/training/?workload=another');

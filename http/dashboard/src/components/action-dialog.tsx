@@ -12,12 +12,13 @@ interface Props {
   dismiss: string;
   danger?: boolean;
   asksReason?: boolean;
+  isLoading?: boolean; // the fields are not complete yet
   fields?: ComponentChildren;
   run: (reason: string) => Promise<void>;
   onClose: () => void;
 }
 
-export function ActionDialog({ title, children, confirm, dismiss, danger, asksReason, fields, run, onClose }: Props) {
+export function ActionDialog({ title, children, confirm, dismiss, danger, asksReason, isLoading, fields, run, onClose }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [reason, setReason] = useState('');
   const [busy, setBusy] = useState(false);
@@ -27,7 +28,7 @@ export function ActionDialog({ title, children, confirm, dismiss, danger, asksRe
 
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (busy) return;
+    if (busy || isLoading) return;
     setBusy(true);
     setError(undefined);
     try {
@@ -63,7 +64,7 @@ export function ActionDialog({ title, children, confirm, dismiss, danger, asksRe
           <button type="button" class="button" onClick={() => dialog.current?.close()}>
             {isUncertain ? 'Close' : dismiss}
           </button>
-          <button type="submit" class={`button ${danger ? 'danger' : 'primary'}`} aria-disabled={busy}>
+          <button type="submit" class={`button ${danger ? 'danger' : 'primary'}`} aria-disabled={busy || Boolean(isLoading)}>
             {busy ? 'Please wait …' : confirm}
           </button>
         </div>

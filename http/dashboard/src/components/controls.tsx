@@ -28,10 +28,11 @@ const DIALOGS: Record<Action, { title: string; text: string; confirm: string; di
 
 interface Props {
   session: Session;
+  mayResume: boolean;
   onChange: (session: Session) => void;
 }
 
-export function Controls({ session, onChange }: Props) {
+export function Controls({ session, mayResume, onChange }: Props) {
   const [asking, setAsking] = useState<Action | null>(null);
   const toggle: Action = session.status === 'paused' ? 'resume' : 'pause';
   const dialog = asking && DIALOGS[asking];
@@ -49,9 +50,11 @@ export function Controls({ session, onChange }: Props) {
     <>
       {isActive(session) && (
         <>
-          <button type="button" class="button" onClick={() => setAsking(toggle)}>
-            {toggle === 'pause' ? 'Pause' : 'Resume'}
-          </button>
+          {(toggle === 'pause' || mayResume) && (
+            <button type="button" class="button" onClick={() => setAsking(toggle)}>
+              {toggle === 'pause' ? 'Pause' : 'Resume'}
+            </button>
+          )}
           <button type="button" class="button danger-quiet" onClick={() => setAsking('cancel')}>
             Cancel
           </button>

@@ -1,18 +1,19 @@
 // One session, live.
 import { useEffect, useRef } from 'preact/hooks';
-import { mayCreate, type Account } from '../account';
+import { mayCreate, mayTrain, type Account } from '../account';
 import { announce } from '../announce';
 import { ApiError } from '../api';
-import { followSession } from '../calls';
+import { followSession, getWorkload } from '../calls';
 import { Alert } from '../components/alert';
 import { ContinueButton } from '../components/continue-button';
 import { Controls } from '../components/controls';
+import { NotFound } from '../components/not-found';
 import { PageTitle } from '../components/page-title';
 import { StartAgain } from '../components/start-again';
 import { Status } from '../components/status';
 import { Validations } from '../components/validations';
 import { changes } from '../phase';
-import { OFTEN, SELDOM, usePoll } from '../poll';
+import { OFTEN, SELDOM, usePoll, useRefreshed } from '../poll';
 import { Link, sessionsPath } from '../route';
 import { MAIN_SECTIONS, SIDE_SECTIONS } from '../sections';
 import { MetricCharts } from '../sections/metrics';
@@ -27,6 +28,22 @@ function useChangesAnnounced(session: Session | undefined): void {
     if (session && before.current) announce(changes(before.current, session));
     before.current = session;
   }, [session]);
+}
+
+// Creators see only their own sessions and those of their workloads, and may steer both. More training also needs the
+// right to train the workload, whose loss pauses a session.
+function Actions({ session, who, onChange }: { session: Session; who: Account; onChange: (session: Session) => void }) {
+  const id = session.workload_id;
+  const { data: workload, refresh } = usePoll(`workload ${id}`, (signal) => getWorkload(id, signal), () => SELDOM);
+  useRefreshed(session.status, refresh);
+  const mayRun = workload !== undefined && mayTrain(who, workload);
+  return (
+    <div class="buttons">
+      <Controls session={session} mayResume={mayRun} onChange={onChange} />
+      {mayRun && session.kind === 'training' && <StartAgain session={session} />}
+      {mayRun && <ContinueButton session={session} />}
+    </div>
+  );
 }
 
 export function SessionPage({ id, who }: { id: string; who: Account }) {
@@ -50,14 +67,9 @@ export function SessionPage({ id, who }: { id: string; who: Account }) {
           <PageTitle>{session ? session.name : missing ? 'Session not found' : 'Session'}</PageTitle>
           {session && <Status status={session.status} />}
         </div>
-        <div class="buttons">
-          {/* Creators see only their own sessions and those of their workloads, and may steer both. */}
-          {session && mayCreate(who) && <Controls session={session} onChange={put} />}
-          {session?.kind === 'training' && mayCreate(who) && <StartAgain session={session} />}
-          {session && mayCreate(who) && <ContinueButton session={session} />}
-        </div>
+        {session && mayCreate(who) && <Actions session={session} who={who} onChange={put} />}
       </div>
-      <Alert error={error} />
+      {missing ? <NotFound noun="session" /> : <Alert error={error} />}
       {!session && !error && <p class="loading">Loading …</p>}
       {session && (
         <>

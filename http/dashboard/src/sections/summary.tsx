@@ -38,16 +38,26 @@ function Notices({ session }: SectionProps) {
   );
 }
 
-function Recruiting({ session: { recruiting, workload, workload_id } }: SectionProps) {
+// A new site cannot join a session that names its Islands, as a continuation does.
+function Remedy({ session: { continues, config, workload, workload_id } }: SectionProps) {
+  const restart = continues ? 'press “Continue”, which offers to go on with them' : 'start again with a lower minimum';
+  return (
+    <p>
+      Training starts when enough Islands are ready. To train with those that are there, cancel this session and {restart}.{' '}
+      {!config.islands && <Link to={workloadPath(workload_id)}>Invite more sites to {workload}</Link>}
+    </p>
+  );
+}
+
+function Recruiting({ session }: SectionProps) {
+  const { recruiting } = session;
   if (!recruiting) return null;
   const missing = recruiting.missing.length + (recruiting.unlisted ?? 0);
   return (
     <div class="eligible">
       {missing > 0 && <p>{plural(missing, 'Island')} cannot take part now:</p>}
       <MissingIslands islands={recruiting.missing} />
-      <p>
-        Training starts when enough Islands are ready. <Link to={workloadPath(workload_id)}>Invite more sites to {workload}</Link>, or start again with a lower minimum number of Islands.
-      </p>
+      {recruiting.ready < recruiting.needed && <Remedy session={session} />}
     </div>
   );
 }
