@@ -95,6 +95,8 @@ CALL test.finish(:'third');
 SELECT noise, rounds, paid, share, workload_left,
 	   round(federated.workload_epsilon(:workload, NULL)::numeric, 4) AS spent
 FROM test.plans WHERE id = :'third';
+SELECT round((federated_session(s.id) #>> '{privacy,epsilon_of_parts}')::numeric, 4) AS epsilon_of_parts
+FROM federated.sessions s WHERE s.workload_id = :workload ORDER BY 1 NULLS FIRST;
 
 -- A version's guarantee includes the round that was paid for and lost
 SELECT test.private_workload('chosen', '{}') AS workload \gset

@@ -82,6 +82,10 @@ BEGIN
 		figure := figure || jsonb_build_object('low', bounds[1], 'high', bounds[2]);
 	END IF;
 	RETURN CASE WHEN figure ->> 'metric' = metric THEN figure || jsonb_build_object(
+		-- The short form of a noisy figure already has its interval.
+		'with_interval', concat(figure ->> 'short', CASE WHEN figure ->> 'low' IS NOT NULL
+			AND NOT estimate @> '{"noisy": true}' THEN format(' (95%% CI %s to %s)',
+				federated.score_text(figure -> 'low'), federated.score_text(figure -> 'high')) END),
 		'label', federated.metric_label(metric), 'goal',
 		CASE federated.metric_sign(metric, federated.catalog_goal(metric)) WHEN 1 THEN 'max' ELSE 'min' END) END;
 END

@@ -91,7 +91,7 @@ BEGIN
 		'statement', federated.privacy_said(session.config, spent.epsilon, spent.delta, spent.rounds,
 											spent.insecure_seed)
 			|| CASE WHEN spent.rounds > 0 THEN federated.session_caveat(session) ELSE '' END,
-		'guarantee', federated.result_guarantee(session),
+		'guarantee', federated.result_guarantee(session), 'epsilon_of_parts', federated.epsilon_of_parts(session),
 		'warning', federated.privacy_warning(greatest(spent.epsilon, least(planned.epsilon, spent.epsilon_budget)), spent.noise_multiplier),
 		'notices', federated.privacy_notices(session.config, greatest(spent.epsilon, least(planned.epsilon, spent.epsilon_budget))),
 		'unit', 'participant', 'adjacency', federated.adjacency(session.config),

@@ -219,6 +219,27 @@ $$;
 COMMENT ON FUNCTION federated.record_provenance(federated.sessions) IS
 	'Return the record-level epsilon of a session so far, the total of its workload or lineage, and their meaning';
 
+-- Unlike spent_by_parts(), this leaves out what is only reserved, and what later parts have spent.
+CREATE OR REPLACE FUNCTION federated.epsilon_of_parts(session federated.sessions) RETURNS float8
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	plan CONSTANT jsonb := session.config -> 'dp_record';
+	rounds bigint;
+BEGIN
+	IF cardinality(federated.session_parts(session)) = 1 THEN
+		RETURN NULL;
+	ELSIF NOT federated.protects_records(session.config) THEN
+		RETURN federated.spent_by_parts(session);
+	END IF;
+	rounds := federated.paid_rounds(plan) + federated.charged_rounds(session.id);
+	RETURN CASE rounds WHEN 0 THEN 0 ELSE federated.record_epsilon(plan, rounds) END;
+END
+$$;
+COMMENT ON FUNCTION federated.epsilon_of_parts(federated.sessions) IS
+	'Return the epsilon that a continuation and its earlier parts have spent of their budget; NULL for other sessions';
+
 CREATE OR REPLACE FUNCTION federated.record_report(session federated.sessions) RETURNS json
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -227,7 +248,7 @@ AS $$
 						  THEN jsonb_build_object('workload_epsilon_left', federated.epsilon_left(w)) ELSE '{}' END
 		|| jsonb_build_object(
 		'planned_epsilon', spent -> 'epsilon_budget', 'notices', '[]'::jsonb,
-		'guarantee', federated.result_guarantee(session),
+		'guarantee', federated.result_guarantee(session), 'epsilon_of_parts', federated.epsilon_of_parts(session),
 		'warning', federated.privacy_warning(greatest(spent -> 'epsilon_budget', spent -> 'workload_budget',
 													  spent -> 'lineage_epsilon')::float8, NULL),
 		'outside_epsilon', federated.record_exceptions(session.base_version_id),
