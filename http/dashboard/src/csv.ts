@@ -38,7 +38,8 @@ export function evaluationsCsv(sessions: Session[]): string {
   return csvOf([header, ...rows]);
 }
 
-// The columns are those of fed ask --coefficients --out.
+// The columns are those of fed ask --coefficients --out. Beside an adjusted fit, which is the one that the page shows, a
+// plain "estimate" would be taken for that, so the pooled columns say what they are.
 export function coefficientsCsv({ coefficients, adjusted, notes }: Fit): string {
   const keys = ['estimate', 'std_error', 'ratio', 'low', 'high', 'p_value', 'note'];
   const more = adjusted ? keys : [];
@@ -46,5 +47,6 @@ export function coefficientsCsv({ coefficients, adjusted, notes }: Fit): string 
     const own = adjusted?.find(({ term }) => term === pooled.term);
     return [pooled.term, ...keys.map((key) => pooled[key]), ...more.map((key) => own?.[key]), notes.join(' ')];
   });
-  return csvOf([['term', ...keys, ...more.map((key) => `adjusted_${key}`), 'fit_notes'], ...rows]);
+  const first = adjusted ? keys.map((key) => `pooled_${key}`) : keys;
+  return csvOf([['term', ...first, ...more.map((key) => `adjusted_${key}`), 'fit_notes'], ...rows]);
 }

@@ -1,5 +1,5 @@
 // A workload's history: its versions with the current one first, and their places in the chart of its one metric.
-import { formatScore, plural } from './format';
+import { plural } from './format';
 import { visibleRange } from './metrics';
 import type { TrackedFigure, Version } from './types';
 
@@ -27,9 +27,6 @@ export function trainingWords({ round, provenance: { participants } }: Version):
   if (round == null) return '';
   return plural(round, 'round') + (participants == null ? '' : ` with ${plural(participants, 'Island')}`);
 }
-
-export const trackedWords = ({ short, low, high }: TrackedFigure): string =>
-  low == null || high == null ? short : `${short} (95% CI ${formatScore(low)} to ${formatScore(high)})`;
 
 // Returns round, evenly spaced values that enclose a range.
 function ticksAround(low: number, high: number): number[] {

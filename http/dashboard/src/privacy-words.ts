@@ -35,9 +35,14 @@ export function protectionOf(privacy: SessionPrivacy): string[] {
   ];
 }
 
+// All parts of a continued session draw on one budget.
+export const spentEpsilon = (privacy: SessionPrivacy): number => privacy.epsilon_of_parts ?? privacy.epsilon ?? 0;
+
+export const earlierParts = (privacy: SessionPrivacy): string => (privacy.epsilon_of_parts == null ? '' : ' with its earlier parts');
+
 // "3.2 of 8", or "3.2" where there is no budget.
-export function spentWords({ epsilon = 0, epsilon_budget: budget }: SessionPrivacy): string {
-  const spent = formatEpsilon(epsilon);
+export function spentWords(privacy: SessionPrivacy): string {
+  const [spent, budget] = [formatEpsilon(spentEpsilon(privacy)), privacy.epsilon_budget];
   return budget == null ? spent : `${spent} of ${formatMetric(budget)}`;
 }
 

@@ -2,6 +2,7 @@
 // with its unit, because it cannot be compared with a participant-level epsilon.
 import type { Choice } from './config-groups';
 import { formatEpsilon, formatMetric } from './format';
+import { earlierParts, spentWords } from './privacy-words';
 import type { Schema } from './start-config';
 import type { ConfigKey, RecordTerms, SessionPrivacy, Version } from './types';
 
@@ -15,7 +16,7 @@ const ofBudget = (spent = 0, budget: number | null | undefined): string => `${fo
 
 export function recordFacts(privacy: SessionPrivacy): [name: string, value: string][] {
   const per = `Epsilon per ${privacy.unit}`;
-  const own: [string, string] = [`${per}, this session`, ofBudget(privacy.epsilon, privacy.epsilon_budget)];
+  const own: [string, string] = [`${per}, this session${earlierParts(privacy)}`, spentWords(privacy)];
   if (privacy.scope === 'session') {
     const total = privacy.lineage_epsilon;
     return [own, [`${per}, the model’s lineage`, total == null ? 'none is claimed' : formatEpsilon(total)]];

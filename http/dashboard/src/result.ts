@@ -4,7 +4,7 @@ import { metricName } from './evaluation';
 import { formatCount, formatEpsilon, plural, sentence } from './format';
 import { roundsTrained } from './metrics';
 import { roundsDone } from './phase';
-import { isPrivate } from './privacy-words';
+import { isPrivate, spentEpsilon } from './privacy-words';
 import { isRecordLevel } from './record-privacy';
 import type {
   Judgement, Message, Metrics, Participant, Round, Session, SessionRow, SessionPrivacy, Version,
@@ -55,13 +55,18 @@ export const partialWords = (evaluators: number | null | undefined, participants
 // Where the provenance does not name them, the number of updates is the best estimate.
 export const evaluatorCount = (round: Round): number | null => round.evaluators?.length ?? round.updates;
 
+// Only a result has a guarantee. Until there is one, a session has what it has spent.
+function epsilonWords(privacy: SessionPrivacy): string {
+  const { guarantee, unit } = privacy;
+  if (!guarantee) return `epsilon ${formatEpsilon(spentEpsilon(privacy))} per ${unit} spent so far`;
+  if (guarantee.epsilon === null) return 'no epsilon is claimed for the model';
+  const limit = guarantee.scope === 'region' ? ', in this region only' : '';
+  return `epsilon ${formatEpsilon(guarantee.epsilon)} per ${guarantee.unit}${limit}`;
+}
+
 export function protectionWords(privacy: SessionPrivacy | null | undefined, isMasked: boolean): string {
   if (!privacy || !isPrivate(privacy) || privacy.insecure_seed) return isMasked ? 'with secure aggregation, but without differential privacy' : 'without differential privacy or secure aggregation';
-  const { epsilon, unit, scope } = privacy.guarantee ?? {};
-  const limit = scope === 'region' ? ', in this region only' : '';
-  const total =
-    epsilon == null ? 'no epsilon is claimed for the model' : `epsilon ${formatEpsilon(epsilon)} per ${unit}${limit}`;
-  const level = `${isRecordLevel(privacy) ? 'record' : 'participant'}-level differential privacy (${total})`;
+  const level = `${isRecordLevel(privacy) ? 'record' : 'participant'}-level differential privacy (${epsilonWords(privacy)})`;
   return `with ${level}${isMasked ? ' and secure aggregation' : ''}`;
 }
 

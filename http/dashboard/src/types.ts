@@ -25,6 +25,7 @@ export interface TrackedFigure {
   low?: number | null;
   high?: number | null;
   short: string;
+  with_interval: string;
 }
 
 // The sites' score of a version's answers, worded by the coordinator.
@@ -241,6 +242,7 @@ export interface SessionPrivacy {
   warning?: string | null;
   notices?: string[] | null;
   epsilon?: number;
+  epsilon_of_parts?: number | null; // of a continuation and its earlier parts, which share the budget
   epsilon_budget?: number | null;
   planned_epsilon?: number | null;
   delta?: number | null;
@@ -257,8 +259,8 @@ export interface SessionPrivacy {
   calibration?: string;
   outside_epsilon?: string[] | null;
   coordinator_sees?: string;
+  unit?: RecordTerms['unit'] | 'participant';
   // Only in mode "record":
-  unit?: RecordTerms['unit'];
   clip_norm?: number;
   sampling_rate?: number;
   steps?: number;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { currentFirst, historyOf, trackedWords } from '../src/history';
+import { currentFirst, historyOf } from '../src/history';
 import { describeChart, legendPoint, withPublished } from '../src/metrics';
 import type { Version } from '../src/types';
 
@@ -18,7 +18,6 @@ test('a point stands at its time and value, and the axis encloses all intervals'
   assert.deepEqual(ticks.map(({ value }) => value), [10, 20, 30, 40, 50]);
   const expected = [[0, 0.5, [0.05, 0.95]], [0.25, 0.25, null], [1, 0.75, null]];
   assert.deepEqual(points.map(({ x, y, interval }) => [x, y, interval]), expected);
-  assert.match(trackedWords(points[0]!.figure), /^MAE 30 \(95% CI 12(\.0+)? to 48(\.0+)?\)$/);
   assert.equal(historyOf([first, cargo(1, 10)]), null);
 });
 

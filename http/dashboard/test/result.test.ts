@@ -81,6 +81,9 @@ test('a model has the epsilon of its guarantee, never that of one session', () =
   assert.match(words('local', 'participant', 1.5), /participant-level .*\(epsilon 1\.5 per participant\)/);
   assert.match(words('central', 'participant', 1.5, 'region'), /per participant, in this region only\)/);
   assert.match(words('central', null, null), /\(no epsilon is claimed for the model\)/);
+  const running = { mode: 'record', statement: '', unit: 'row', epsilon: 1, guarantee: null } as const;
+  assert.match(protectionWords(running, false), /\(epsilon 1 per row spent so far\)/);
+  assert.match(protectionWords({ ...running, epsilon_of_parts: 2 }, false), /\(epsilon 2 per row spent so far\)/);
 });
 
 test('an event omits a noisy accuracy', () => {

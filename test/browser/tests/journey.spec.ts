@@ -218,7 +218,7 @@ test('a regression leads with the odds ratios that are adjusted for site', async
   await expect(panel.getByRole('row', { name: /^dose/ })).toContainText([/1\.000/, /4\.516/]); // (68 / 32)²
   await expectGoodLooks(page, 'regression');
   const file = await downloaded(page, panel.getByRole('button', { name: 'Save the coefficients as CSV' }));
-  expect(file.bytes.toString()).toMatch(/,adjusted_ratio,.*,4\.515/s);
+  expect(file.bytes.toString()).toMatch(/term,pooled_estimate,.*,adjusted_ratio,.*,4\.515/s);
   await lead.run(await copy(page, 'To see the coefficients of version \\d+'));
   expect(lead.output).toMatch(/dose.*4\.5/);
 

@@ -1,12 +1,12 @@
 // The workload's metric over time. A line joins each Cargo to its base, so a rollback shows as a branch.
 import { formatMetric, humanize } from '../format';
-import { historyOf, trackedWords, type HistoryPoint } from '../history';
+import { historyOf, type HistoryPoint } from '../history';
 import type { Version } from '../types';
 import { Time } from './time';
 
 const percent = (share: number): string => `${100 * share}%`;
 
-const pointWords = ({ version, figure }: HistoryPoint): string => `Version ${version.version}: ${trackedWords(figure)}`;
+const pointWords = ({ version, figure }: HistoryPoint): string => `Version ${version.version}: ${figure.with_interval}`;
 
 function Descent({ point, points }: { point: HistoryPoint; points: HistoryPoint[] }) {
   const base = points.find(({ version }) => version.version === point.version.provenance.base_version);

@@ -1,6 +1,5 @@
 // The coordinator's judgement of a version: in full, and for a row of a list. No page words a verdict of its own.
 import type { ComponentChildren } from 'preact';
-import { trackedWords } from '../history';
 import { hasNoisyMetrics } from '../record-privacy';
 import { toneOf } from '../result';
 import type { Judgement, Score, Version } from '../types';
@@ -73,7 +72,7 @@ interface BriefProps {
 export function BriefVerdict({ judgement, inHistory = false, isSuperseded = false }: BriefProps) {
   const { label, figure, tracked, score, creator_test, test_verdict } = judgement;
   const tone = toneOf(judgement, isSuperseded);
-  const words = inHistory && tracked ? trackedWords(tracked) : (tracked ?? figure)?.short;
+  const words = inHistory && tracked ? tracked.with_interval : (tracked ?? figure)?.short;
   const test = creator_test && <span class="metric">{creator_test.short}</span>;
   return (
     <>

@@ -7,7 +7,10 @@ import { PagedList, usePaged } from '../components/paging';
 import { Panel } from '../components/panel';
 import { formatCount, formatEpsilon, formatMetric, formatShare } from '../format';
 import { OFTEN, SELDOM, useKept, usePoll } from '../poll';
-import { chargesOf, clipWords, isPrivate, mostEpsilon, protectionOf, roundsWords, spentWords, trustWords, type Charge } from '../privacy-words';
+import {
+  chargesOf, clipWords, earlierParts, isPrivate, mostEpsilon, protectionOf, roundsWords, spentEpsilon, spentWords,
+  trustWords, type Charge,
+} from '../privacy-words';
 import { isRecordLevel, recordFacts } from '../record-privacy';
 import { isActive, type ParticipantPrivacy, type Session, type SessionPrivacy } from '../types';
 import type { SectionProps } from './section';
@@ -116,14 +119,14 @@ function Account({ session, privacy }: { session: Session; privacy: SessionPriva
   return (
     <Panel id="privacy" title="Participant-level differential privacy" note={trustWords(privacy)}>
       <dl class="facts privacy">
-        <Fact name="Epsilon spent" value={spentWords(privacy)} />
+        <Fact name={`Epsilon spent${earlierParts(privacy)}`} value={spentWords(privacy)} />
         <Fact name="Accounted for" value={roundsWords(privacy.rounds ?? 0)} />
         <Fact name="Delta" value={privacy.delta == null ? '–' : formatMetric(privacy.delta)} />
         <Fact name="Noise multiplier" value={formatMetric(privacy.noise_multiplier ?? 0)} />
         <Fact name="Clip norm" value={clipWords(privacy.clip_norms)} />
         {privacy.max_colluding != null && <Fact name="Colluding Islands tolerated" value={formatCount(privacy.max_colluding)} />}
       </dl>
-      {most !== null && <progress class="bar" value={Math.min(privacy.epsilon ?? 0, most)} max={most} aria-label="Epsilon spent" aria-valuetext={spentWords(privacy)} />}
+      {most !== null && <progress class="bar" value={Math.min(spentEpsilon(privacy), most)} max={most} aria-label="Epsilon spent" aria-valuetext={spentWords(privacy)} />}
       <Meaning session={session} privacy={privacy} />
       {charges.length > 0 && <Charges charges={charges} most={most} />}
       <PagedList list={spent} noun="Island">{(rows) => <Participants participants={rows} />}</PagedList>
