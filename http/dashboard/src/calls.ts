@@ -92,6 +92,10 @@ export const listSessions = ({ status, workload, search, order, limit }: ListQue
     signal,
   );
 
+// A validation repeats the config of the session that it validates, but does not continue anything.
+export const listContinuations = (signal: AbortSignal): Promise<{ id: string; continues: string }[]> =>
+  getRows(`${API}/sessions`, MANY, { continues: 'not.is.null', validation_run: 'is.null', select: 'id,continues' }, signal);
+
 export const listUnfinished = (signal: AbortSignal): Promise<{ id: string }[]> =>
   getRows(`${API}/sessions`, MANY, { finished_at: 'is.null', select: 'id' }, signal);
 
@@ -132,7 +136,7 @@ export const listVersions = (sessionId: string, limit: number, signal: AbortSign
 // A judgement costs the coordinator time, so pages that show none leave it out.
 const WITHOUT_JUDGEMENT = {
   select: 'version_id,workload_id,version,kind,status,current,converged,metrics,parameters,created_at,published_at,'
-    + 'owner,tags,session_id,round,provenance',
+    + 'owner,tags,session_id,round,provenance,evaluation_hidden',
 };
 
 export async function getVersion(workloadId: number, version: number, signal: AbortSignal) {

@@ -124,6 +124,7 @@ export interface SessionRow {
   participant_count?: number;
   dp_mode?: string | null;
   continues?: string | null; // the id of its previous part
+  continued_by?: string | null;
 }
 
 export interface Participant {
@@ -173,7 +174,6 @@ export interface Session extends Omit<SessionRow, ListColumn> {
   privacy?: SessionPrivacy;
   secure_aggregation?: SecureAggregation | null; // null where updates are not masked
   recruiting?: Recruiting | null; // null once it trains
-  continued_by?: string | null;
   ending?: Ending | null;
   outcome?: Outcome | null; // null until it has ended
   reason_details?: Message[];
@@ -441,6 +441,7 @@ export interface Version {
   status: string;
   current: boolean;
   metrics: Metrics;
+  evaluation_hidden?: boolean; // it has figures that the caller may not see
   parameters: number;
   created_at: string;
   published_at: string | null;

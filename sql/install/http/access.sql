@@ -89,7 +89,8 @@ COMMENT ON VIEW federated_api.tensors IS 'Tensors of workloads';
 CREATE OR REPLACE VIEW federated_api.versions WITH (security_invoker = true) AS
 SELECT v.version_id, v.workload_id, v.workload, v.version, v.status, v.current, v.parent_id, v.parameters, v.metrics, v.digest,
 	   v.owner_role AS owner, v.created_at, v.published_at, v.tags, v.session_id, v.round, v.provenance,
-	   v.held_out, v.kind, v.converged, v.judgement, v.may_keep
+	   v.held_out, v.kind, v.converged, v.judgement, v.may_keep,
+	   federated.hides_evaluation(v.version_id) AS evaluation_hidden
 FROM federated.versions v;
 COMMENT ON VIEW federated_api.versions IS 'Model versions. New sessions start from the one marked "current"';
 

@@ -109,6 +109,23 @@ AS $$ BEGIN RETURN coalesce(provenance #>> '{privacy,mode}' = 'record', false); 
 COMMENT ON FUNCTION federated.has_noisy_metrics(jsonb) IS
 	'Whether the evaluations of a version with this provenance or statement have record-level noise, which a confidence interval would ignore';
 
+-- A noisy figure is shown only in the judgement, with its interval, so it is hidden whenever that is.
+CREATE OR REPLACE FUNCTION federated.hides_evaluation(version_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT NOT federated.sees_reports(v.owner_role, v.workload_id)
+				   AND (v.metrics <> (federated.full_version(v)).metrics
+						OR v.metrics <> '{}' AND federated.has_noisy_metrics(v.provenance))
+			FROM federated.model_versions v WHERE v.id = version_id AND federated.knows_version(v));
+END
+$$;
+COMMENT ON FUNCTION federated.hides_evaluation(bigint) IS
+	'Return whether a version has figures that the caller may not see; NULL if the caller may not know the version';
+GRANT EXECUTE ON FUNCTION federated.hides_evaluation(bigint)
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
+
 CREATE OR REPLACE FUNCTION federated.stated_evaluations(version federated.model_versions) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp

@@ -47,7 +47,10 @@ function OwnEvaluation({ version, facts }: Props) {
     if (facts.creator_test || facts.metrics_hidden) return null;
     return <p class="muted">This version was published without an evaluation.</p>;
   }
-  if (hasNoisyMetrics(version)) return null; // the judgement has the figure, with the interval of its noise
+  // Only the judgement has a noisy figure, with its interval.
+  if (hasNoisyMetrics(version)) {
+    return version.evaluation_hidden && !facts.judgement ? <p class="muted">Its noisy evaluation is hidden from you.</p> : null;
+  }
   const islands = facts.evaluations.find(({ original }) => original)?.islands;
   return (
     <>

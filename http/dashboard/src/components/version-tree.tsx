@@ -80,7 +80,7 @@ function Origin({ node, session, names }: RowProps) {
 function Row(props: RowProps) {
   const { node: { version }, workload, session, mayMove, mayFetch, head, ask, marked, toggle } = props;
   const number = version.version;
-  const hasResult = version.judgement != null || Object.keys(version.metrics).length > 0;
+  const hasResult = version.judgement != null || version.evaluation_hidden || Object.keys(version.metrics).length > 0;
   const box = { 'aria-label': `Compare version ${number}`, checked: marked.includes(number) };
   return (
     <div class="lineage-row" id={rowId(number)} tabIndex={-1}>

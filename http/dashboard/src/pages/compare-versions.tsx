@@ -35,7 +35,7 @@ async function load(workloadId: number, numbers: number[], signal: AbortSignal) 
 }
 
 function evaluationOf({ version, facts }: Compared): ComponentChildren {
-  if (hasNoisyMetrics(version)) return 'noisy: see the result';
+  if (hasNoisyMetrics(version)) return version.evaluation_hidden && !facts.judgement ? 'hidden' : 'noisy: see the result';
   if (Object.keys(version.metrics).length === 0) return facts.metrics_hidden ? hiddenWords(version) : 'none';
   return <MetricWords metrics={version.metrics} most={4} isNoisy={false} />;
 }
@@ -54,8 +54,13 @@ type Fact = (compared: Compared) => ComponentChildren;
 
 const ifTrained = (fact: Fact): Fact => (compared) => (compared.facts.imported ? '–' : fact(compared));
 
+function resultOf({ version, facts: { judgement } }: Compared): ComponentChildren {
+  if (judgement) return <BriefVerdict judgement={judgement} inHistory />;
+  return version.evaluation_hidden ? 'hidden' : '–';
+}
+
 const FACTS: [name: string, fact: Fact][] = [
-  ['Result', ({ facts: { judgement } }) => (judgement ? <BriefVerdict judgement={judgement} inHistory /> : '–')],
+  ['Result', resultOf],
   ['Evaluation', evaluationOf],
   ['Started from', ifTrained(({ version }) => `version ${version.provenance.base_version}`)],
   ['Training', ({ version }) => trainingWords(version) || 'imported'],

@@ -49,6 +49,12 @@ async function load(id: string, signal: AbortSignal): Promise<Compared[]> {
   }
 }
 
+// The parts of a session have one name. The start of the id, which fed also takes, tells them apart.
+function withDistinctNames(sessions: Compared[]): Compared[] {
+  const isShared = (name: string) => sessions.filter((other) => other.name === name).length > 1;
+  return sessions.map((one) => (isShared(one.name) ? { ...one, name: `${one.name} (${one.id.slice(0, 8)})` } : one));
+}
+
 function Evaluation({ session }: { session: Compared }) {
   const { evaluated, privacy } = session;
   if (!evaluated) return <>–</>;
@@ -145,7 +151,7 @@ function Differences({ sessions }: { sessions: Compared[] }) {
 export function Compare({ ids }: { ids: string[] }) {
   const { data: sessions, error } = usePoll(
     `compare ${ids.join()}`,
-    async (signal) => (await Promise.all(ids.map((id) => load(id, signal)))).flat(),
+    async (signal) => withDistinctNames((await Promise.all(ids.map((id) => load(id, signal)))).flat()),
     (found) => (found.some(isActive) ? 2 * OFTEN : SELDOM),
   );
   const names = metricNames(sessions?.flatMap((session) => session.rounds.map((round) => ({ ...round, training: {} }))) ?? []);

@@ -1,6 +1,6 @@
 // All sessions that one may see, newest first.
 import { mayCreate, mayWatch, type Account } from '../account';
-import { listSessions, listValidations, listWorkloads, type ListQuery } from '../calls';
+import { listContinuations, listSessions, listValidations, listWorkloads, type ListQuery } from '../calls';
 import { Alert } from '../components/alert';
 import { Checklist } from '../components/checklist';
 import { Chips } from '../components/chips';
@@ -78,10 +78,9 @@ interface RowOptions {
   marked: string[]; // ids of sessions to compare
   mark: (id: string) => void;
   isSortedByMetric: boolean;
-  nextParts: Map<string, string>; // by the id of the session that each continues
 }
 
-function Parts({ previous, next }: { previous: string | null | undefined; next: string | undefined }) {
+function Parts({ previous, next }: { previous: string | null | undefined; next: string | null | undefined }) {
   return (
     <>
       {previous && <> · continues <Link to={sessionPath(previous)}>an earlier part</Link></>}
@@ -104,7 +103,7 @@ function Result({ session, isSortedByMetric }: { session: SessionRow; isSortedBy
 }
 
 // The roles stay those of a table when a narrow screen lays it out otherwise.
-function Row({ session, marked, mark, isSortedByMetric, nextParts }: { session: SessionRow } & RowOptions) {
+function Row({ session, marked, mark, isSortedByMetric }: { session: SessionRow } & RowOptions) {
   const done = session.rounds_done;
   return (
     <tr role="row">
@@ -115,7 +114,7 @@ function Row({ session, marked, mark, isSortedByMetric, nextParts }: { session: 
         <Link to={sessionPath(session.id)}>{session.name}</Link>
         <span class="muted">
           {session.workload} · {session.owner}
-          <Parts previous={session.continues} next={nextParts.get(session.id)} />
+          <Parts previous={session.continues} next={session.continued_by} />
         </span>
       </th>
       <td role="cell" class="cell-status">
@@ -160,11 +159,13 @@ function ValidationRow({ session, run, isSortedByMetric }: { session: SessionRow
 }
 
 async function loadRows(query: ListQuery, signal: AbortSignal): Promise<Listed[]> {
-  const sessions = await listSessions(query, signal);
+  // A session's next part need not pass the filter.
+  const [sessions, continuations] = await Promise.all([listSessions(query, signal), listContinuations(signal)]);
+  const nextParts = new Map(continuations.map(({ id, continues }) => [continues, id]));
   const workloads = new Set(sessions.filter((one) => one.validation_run).map((one) => one.workload_id));
   const runs = (await Promise.all([...workloads].map((id) => listValidations(id, signal)))).flat();
   const runOf = new Map(runs.flatMap((run) => run.sessions.map(({ id }) => [id, { run }])));
-  return sessions.map((session) => ({ ...session, ...runOf.get(session.id) }));
+  return sessions.map((session) => ({ ...session, continued_by: nextParts.get(session.id) ?? null, ...runOf.get(session.id) }));
 }
 
 function Table({ sessions, ...options }: { sessions: Listed[] } & RowOptions) {
@@ -253,7 +254,7 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
   const [limit, setLimit] = useRemembered('limit', STEP);
   const [marked, setMarked] = useRemembered<string[]>('marked', []);
   const { status, workload, order } = at;
-  const search = useSettled(at.search);
+  const search = useSettled(at.search.trim());
   const question = JSON.stringify([status, workload, search, order]);
   const { data, error } = usePoll(
     `sessions ${question} ${limit}`,
@@ -264,8 +265,7 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
   const isFirstVisit = sessions?.length === 0 && !status && !workload && !search && mayCreate(who);
   useScrollBack(sessions !== undefined);
   const mark = (id: string) => setMarked(marked.includes(id) ? marked.filter((other) => other !== id) : [...marked, id]);
-  const nextParts = new Map(sessions?.flatMap(({ id, continues }) => (continues ? [[continues, id]] : [])));
-  const rowOptions = { marked, mark, nextParts, isSortedByMetric: order === 'loss' || order === 'accuracy' };
+  const rowOptions = { marked, mark, isSortedByMetric: order === 'loss' || order === 'accuracy' };
   return (
     <>
       <div class="page-head">
