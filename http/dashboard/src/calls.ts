@@ -20,6 +20,7 @@ import type {
   ParticipantPrivacy,
   Preset,
   Provenance,
+  Rollback,
   SecaggAttempt,
   SecaggHashes,
   Session,
@@ -198,6 +199,9 @@ export async function listPublished(workloadId: number, limit: number, isJudged:
 export const listTagged = (workloadId: number, signal: AbortSignal): Promise<Version[]> =>
   get(`${API}/versions`, { query: { workload_id: `eq.${workloadId}`, published_at: 'is.null', tags: 'neq.{}', order: 'version.desc' }, signal });
 
+export const listRollbacks = (workloadId: number, limit: number, signal: AbortSignal): Promise<Rollback[]> =>
+  getRows(`${API}/head_moves`, limit, { workload_id: `eq.${workloadId}`, reason: 'eq.rolled_back', order: 'id.desc' }, signal);
+
 // What the next sessions start from, one of each workload.
 export const listCurrent = (signal: AbortSignal): Promise<Version[]> => getRows(`${API}/versions`, MANY, { current: 'is.true', order: 'workload_id' }, signal);
 
@@ -245,6 +249,10 @@ export const listPrices = (): Promise<UsualPrice[]> => get(`${API}/prices`);
 
 export const listStatement = (accountId: number, limit: number, signal: AbortSignal): Promise<StatementLine[]> =>
   getRows(`${API}/statements`, limit, { account_id: `eq.${accountId}`, order: 'entry_id.desc' }, signal);
+
+// The oldest first, so that a new entry cannot shift the pages that are still to come.
+export const listWholeStatement = (accountId: number): Promise<StatementLine[]> =>
+  getRows(`${API}/statements`, Infinity, { account_id: `eq.${accountId}`, order: 'entry_id' });
 
 // What was spent with each round, the newest first.
 export const listCharges = (sessionId: string, limit: number, signal: AbortSignal): Promise<FedEvent[]> =>

@@ -1,9 +1,9 @@
-// Evaluations and coefficients as CSV, with all digits.
+// Evaluations, coefficients and credits as CSV, with all digits.
 import { participantCount } from './counts';
 import { sortMetrics } from './evaluation';
 import { roundsTrained } from './metrics';
 import { save } from './save';
-import type { Fit, Session } from './types';
+import type { Fit, Session, StatementLine } from './types';
 
 type Cell = string | number | null | undefined;
 
@@ -49,4 +49,10 @@ export function coefficientsCsv({ coefficients, adjusted, notes }: Fit): string 
   });
   const first = adjusted ? keys.map((key) => `pooled_${key}`) : keys;
   return csvOf([['term', ...first, ...more.map((key) => `adjusted_${key}`), 'fit_notes'], ...rows]);
+}
+
+export function statementCsv(lines: StatementLine[], names: Record<string, string>): string {
+  const keys = ['entry_id', 'at', 'kind', 'credits', 'balance', 'round', 'host_id', 'note', 'session_id'] as const;
+  const rows = lines.map((line) => [...keys.map((key) => line[key]), names[line.session_id ?? '']]);
+  return csvOf([[...keys, 'session'], ...rows]);
 }

@@ -452,6 +452,15 @@ export interface Version {
   provenance: { base_version?: number | null; participants?: number | null; privacy?: { mode: string } | null };
 }
 
+// Somebody has made a version current by hand.
+export interface Rollback {
+  id: number;
+  from_version_id: number | null;
+  to_version_id: number;
+  moved_at: string;
+  moved_by: string;
+}
+
 // The facts behind a model card, as far as the caller may know them.
 export interface Provenance {
   judgement?: Judgement | null;

@@ -1,13 +1,14 @@
 // Where the versions of a workload come from, which one is current, and the way back to another.
 import { useState } from 'preact/hooks';
 import { account, mayDownload, maySteer } from '../account';
-import { getWorkload, listPublished, listTagged, sessionNames } from '../calls';
+import { ifAllowed } from '../api';
+import { getWorkload, listPublished, listRollbacks, listTagged, sessionNames } from '../calls';
 import { currentFirst, trainingWords } from '../history';
 import { lineageOf, originOf, type LineageNode } from '../lineage';
 import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
 import { compareVersionsPath, Link, useRemembered, versionPath } from '../route';
 import { useStore } from '../store';
-import type { BaseOrigin, Session, Version } from '../types';
+import type { BaseOrigin, Rollback, Session, Version } from '../types';
 import { Alert } from './alert';
 import { BaseOriginNote } from './base-model';
 import { Download } from './download';
@@ -27,19 +28,21 @@ interface Family {
   owner: string; // of the workload: who started a session of it may be another
   names: Record<string, string>; // of the sessions that made them
   origin: BaseOrigin | undefined;
+  rollbacks: Rollback[]; // the newest first
 }
 
 async function loadFamily(workloadId: number, limit: number, isJudged: boolean, signal: AbortSignal): Promise<Family> {
-  const [published, tagged, workload] = await Promise.all([
+  const [published, tagged, workload, rollbacks] = await Promise.all([
     listPublished(workloadId, limit, isJudged, signal),
     listTagged(workloadId, signal),
     getWorkload(workloadId, signal),
+    ifAllowed(listRollbacks(workloadId, limit, signal)),
   ]);
   const oldest = published.at(-1)?.version ?? 0;
   const shown = published.length < limit ? tagged : tagged.filter((version) => version.version > oldest);
   const versions = [...published, ...shown];
   const names = await sessionNames(versions.map(({ session_id }) => session_id), signal);
-  return { versions, owner: workload?.owner ?? '', names, origin: workload?.training?.base?.origin };
+  return { versions, owner: workload?.owner ?? '', names, origin: workload?.training?.base?.origin, rollbacks };
 }
 
 interface Shown {
@@ -49,7 +52,7 @@ interface Shown {
 
 interface LineProps extends Shown {
   line: LineageNode[];
-  names: Family['names'];
+  family: Family;
   mayMove: boolean;
   mayFetch: (version: Version) => boolean;
   head: number | null;
@@ -62,7 +65,7 @@ type RowProps = Omit<LineProps, 'line'> & { node: LineageNode };
 
 const rowId = (version: number): string => `lineage-${version}`;
 
-function Origin({ node, session, names }: RowProps) {
+function Origin({ node, session, family: { names } }: RowProps) {
   const { version } = node;
   const base = version.provenance.base_version;
   const training = trainingWords(version);
@@ -75,6 +78,19 @@ function Origin({ node, session, names }: RowProps) {
       {hasLink && <> in session <SessionLink id={version.session_id} names={names} /></>}
     </span>
   );
+}
+
+function Rollbacks({ node: { version }, family: { rollbacks, versions } }: RowProps) {
+  return rollbacks.filter(({ to_version_id }) => to_version_id === version.version_id).map((move) => {
+    const left = versions.find(({ version_id }) => version_id === move.from_version_id)?.version;
+    const isBack = (move.from_version_id ?? 0) > move.to_version_id;
+    return (
+      <span key={move.id} class="muted lineage-move">
+        {move.moved_by} {isBack ? 'rolled back to it' : 'made it current'}
+        {left !== undefined && ` in place of version ${left}`}, <Time at={move.moved_at} />
+      </span>
+    );
+  });
 }
 
 function Row(props: RowProps) {
@@ -93,6 +109,7 @@ function Row(props: RowProps) {
           <Marks version={version} session={session} />
         </span>
         <Origin {...props} />
+        <Rollbacks {...props} />
         {!session && (
           <span class="lineage-result small-lines">
             {hasResult && <VersionResult version={version} inHistory />}
@@ -180,7 +197,7 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
         <Line
           key={index}
           line={line}
-          names={data.names}
+          family={data}
           workload={workload}
           {...(session ? { session } : {})}
           mayMove={maySteer(who, data)}

@@ -1,8 +1,9 @@
 // Accounts that one may see, and the statement of one of them: one's own, unless another is chosen.
 import { useState } from 'preact/hooks';
 import type { Account } from '../account';
-import { findBalance, listBalances, listStatement, listUnfinished, sessionNames } from '../calls';
+import { findBalance, listBalances, listStatement, listUnfinished, listWholeStatement, sessionNames } from '../calls';
 import { Alert } from '../components/alert';
+import { Icon } from '../components/icon';
 import { More } from '../components/more';
 import { PageTitle } from '../components/page-title';
 import { PagedList, usePaged } from '../components/paging';
@@ -10,9 +11,11 @@ import { Panel } from '../components/panel';
 import { SessionLink } from '../components/session-link';
 import { Time } from '../components/time';
 import { lineWords, sessionCosts } from '../credit-words';
+import { saveCsv, statementCsv } from '../csv';
 import { formatCredits } from '../format';
 import { SELDOM, useKept, usePoll } from '../poll';
 import { useRemembered } from '../route';
+import { fileName } from '../save';
 import type { Balance, StatementLine } from '../types';
 
 const STEP = 50;
@@ -78,6 +81,34 @@ function Table({ holder, lines, names, costs }: Lines & { holder: string }) {
   );
 }
 
+// The file has all entries, and not only those that the page has loaded.
+function Export({ balance: { account_id, holder } }: { balance: Balance }) {
+  const [busy, setBusy] = useState(false);
+  const [error, setError] = useState<unknown>();
+  const run = async () => {
+    if (busy) return;
+    setBusy(true);
+    setError(undefined);
+    try {
+      const lines = await listWholeStatement(account_id);
+      const names = await sessionNames(lines.map(({ session_id }) => session_id), new AbortController().signal);
+      saveCsv(statementCsv(lines, names), `credits-${fileName(holder)}`);
+    } catch (problem) {
+      setError(problem);
+    }
+    setBusy(false);
+  };
+  return (
+    <>
+      <button type="button" class="button small" aria-disabled={busy} onClick={run}>
+        <Icon name="download" />
+        {busy ? 'Exporting …' : 'Export CSV'}
+      </button>
+      <Alert error={error} />
+    </>
+  );
+}
+
 function Statement({ balance }: { balance: Balance }) {
   const [limit, setLimit] = useState(STEP);
   const { data: latest, error } = usePoll(
@@ -88,9 +119,10 @@ function Statement({ balance }: { balance: Balance }) {
   const data = useKept(latest);
   return (
     <Panel id="statement" title="Statement" note="Newest first">
-      <p class="balance">
-        Balance of {balance.holder}: <strong>{formatCredits(balance.credits)}</strong>
-      </p>
+      <div class="balance buttons spread">
+        <p>Balance of {balance.holder}: <strong>{formatCredits(balance.credits)}</strong></p>
+        <Export balance={balance} />
+      </div>
       <Alert error={error} />
       {data && (data.lines.length > 0 ? <Table holder={balance.holder} {...data} /> : <p class="empty">This account has no entries yet.</p>)}
       {data && <More shown={data.lines.length} limit={limit} isLoading={latest === undefined} onMore={() => setLimit(limit + STEP)} />}
