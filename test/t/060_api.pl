@@ -154,7 +154,7 @@ my %function = (
 	next_task => [ 200, {}, 'island' ],
 	check_in => [ 400, { workload => undef }, 'island' ],
 	island_overview => [ 200, {}, qw(admin viewer auditor) ],
-	workload_overview => [ 404, { workload_id => 0 }, qw(admin creator viewer) ],
+	workload_overview => [ 404, { workload_id => 0 }, qw(admin creator viewer auditor) ],
 	session_overview => [ 404, { id => $unknown }, @everybody ],
 	decline_task => [ 404, { round_id => 0, reason => 'none' }, 'island' ],
 	leave => [ 404, { session_id => $unknown }, 'island' ],

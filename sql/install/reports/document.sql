@@ -98,35 +98,6 @@ END
 $$;
 COMMENT ON FUNCTION federated.round_list(uuid, integer) IS 'Rounds of a session as JSON, without so many of the first';
 
-CREATE OR REPLACE FUNCTION federated.concerned_islands(workload_id bigint) RETURNS bigint[]
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
-AS $$
-DECLARE
-	own CONSTANT bigint[] := ARRAY(SELECT c.island_id FROM federated.consents c
-								   WHERE c.workload_id = concerned_islands.workload_id);
-	-- Devices belong to one workload. Skipping the groups of devices spares the sites of another workload their cost.
-	others CONSTANT bigint[] := federated.ids_except(ARRAY(
-		SELECT unnest(g.id || CASE WHEN g.max_islands IS NOT NULL AND NOT federated.is_device(
-									   (SELECT m.id FROM federated.islands m WHERE m.group_name = g.host_id LIMIT 1))
-								   THEN ARRAY(SELECT m.id FROM federated.islands m WHERE m.group_name = g.host_id) END)
-		FROM federated.islands g WHERE g.group_name IS NULL
-		UNION ALL SELECT d.island_id FROM federated.devices d WHERE d.workload_id = concerned_islands.workload_id), own);
-BEGIN
-	RETURN own || ARRAY(
-		SELECT i.id FROM federated.islands i WHERE i.id = ANY (others) AND (
-			SELECT bool_and(tie.id <> concerned_islands.workload_id) IS NOT TRUE
-			FROM (SELECT c.workload_id FROM federated.consents c WHERE c.island_id = i.id
-				  UNION ALL SELECT i.invited_to
-				  UNION ALL SELECT d.workload_id FROM federated.devices d WHERE d.island_id = i.id
-				  UNION ALL SELECT t.workload_id FROM federated.tokens t WHERE t.host_id = coalesce(i.group_name, i.host_id)
-					 AND t.revoked_at IS NULL AND t.expires_at > now()) tie (id)));
-END
-$$;
-COMMENT ON FUNCTION federated.concerned_islands(bigint) IS
-	'List all Islands except those that have accepted or were invited to other workloads only';
-
 CREATE OR REPLACE FUNCTION federated.unready_islands(session federated.sessions) RETURNS bigint[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

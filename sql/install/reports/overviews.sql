@@ -94,16 +94,14 @@ SET search_path = pg_catalog, pg_temp
 SET plan_cache_mode = force_custom_plan SET jit = off
 AS $$
 DECLARE
-	single bigint[] := ARRAY(SELECT i.id FROM federated.islands i WHERE i.group_name IS NULL);
+	listed CONSTANT bigint[] := federated.listed_islands(workload_id);
+	single bigint[] := ARRAY(
+		SELECT i.id FROM federated.islands i WHERE i.group_name IS NULL AND (listed IS NULL OR i.id = ANY (listed)));
 	fleets json[];
 	members record;
 	ready bigint;
 	reason text;
 BEGIN
-	IF NOT federated.caller_is('federated_viewer') THEN
-		PERFORM federated.require_role('federated_creator', 'list eligible Islands');
-	END IF;
-	PERFORM federated.get_workload(workload_id);
 	FOR members IN
 		SELECT i.group_name, array_agg(i.id) AS ids, count(*) FROM federated.consents c
 		JOIN federated.islands i ON i.id = c.island_id AND i.group_name IS NOT NULL
@@ -128,4 +126,4 @@ $$;
 COMMENT ON FUNCTION federated.workload_overview(bigint) IS
 	'List which Islands can train a workload now. A large group is one entry, with counts of its members';
 GRANT EXECUTE ON FUNCTION federated.workload_overview(bigint)
-	TO federated_admin, federated_creator, federated_viewer;
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor;

@@ -222,17 +222,61 @@ $$;
 COMMENT ON FUNCTION federated.eligibility(bigint, bigint[]) IS
 	'For some Islands (NULL: all), say why each cannot train a workload now; the reason is NULL if it can';
 
+CREATE OR REPLACE FUNCTION federated.concerned_islands(workload_id bigint) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	own CONSTANT bigint[] := ARRAY(SELECT c.island_id FROM federated.consents c
+								   WHERE c.workload_id = concerned_islands.workload_id);
+	-- Devices belong to one workload. Skipping the groups of devices spares the sites of another workload their cost.
+	others CONSTANT bigint[] := federated.ids_except(ARRAY(
+		SELECT unnest(g.id || CASE WHEN g.max_islands IS NOT NULL AND NOT federated.is_device(
+									   (SELECT m.id FROM federated.islands m WHERE m.group_name = g.host_id LIMIT 1))
+								   THEN ARRAY(SELECT m.id FROM federated.islands m WHERE m.group_name = g.host_id) END)
+		FROM federated.islands g WHERE g.group_name IS NULL
+		UNION ALL SELECT d.island_id FROM federated.devices d WHERE d.workload_id = concerned_islands.workload_id), own);
+BEGIN
+	RETURN own || ARRAY(
+		SELECT i.id FROM federated.islands i WHERE i.id = ANY (others) AND (
+			SELECT bool_and(tie.id <> concerned_islands.workload_id) IS NOT TRUE
+			FROM (SELECT c.workload_id FROM federated.consents c WHERE c.island_id = i.id
+				  UNION ALL SELECT i.invited_to
+				  UNION ALL SELECT d.workload_id FROM federated.devices d WHERE d.island_id = i.id
+				  UNION ALL SELECT t.workload_id FROM federated.tokens t WHERE t.host_id = coalesce(i.group_name, i.host_id)
+					 AND t.revoked_at IS NULL AND t.expires_at > now()) tie (id)));
+END
+$$;
+COMMENT ON FUNCTION federated.concerned_islands(bigint) IS
+	'List all Islands except those that have accepted or were invited to other workloads only';
+
+-- Any creator can make a workload, so the right to train one must not reveal the sites of the others.
+CREATE OR REPLACE FUNCTION federated.listed_islands(workload_id bigint) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	workload CONSTANT federated.workloads := federated.get_workload(workload_id);
+BEGIN
+	IF federated.caller_is('federated_viewer') OR federated.caller_is('federated_auditor') THEN
+		RETURN NULL;
+	END IF;
+	PERFORM federated.require_may_train(workload, 'list the Islands of');
+	RETURN federated.concerned_islands(workload_id);
+END
+$$;
+COMMENT ON FUNCTION federated.listed_islands(bigint) IS
+	'Return the Islands whose readiness for a workload the caller may see, NULL for all, or an error (42501)';
+
 CREATE OR REPLACE FUNCTION @extschema@.federated_island_readiness(workload_id bigint)
 RETURNS TABLE (host_id text, eligible boolean, reason text, code text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF NOT federated.caller_is('federated_viewer') THEN
-		PERFORM federated.require_role('federated_creator', 'list eligible Islands');
-	END IF;
-	PERFORM federated.get_workload(workload_id);
-	RETURN QUERY SELECT e.host_id, e.reason IS NULL, e.reason, e.code FROM federated.eligibility(workload_id) e;
+	RETURN QUERY SELECT e.host_id, e.reason IS NULL, e.reason, e.code
+				 FROM federated.eligibility(workload_id, federated.listed_islands(workload_id)) e;
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_island_readiness(bigint) IS
@@ -252,6 +296,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_eligible_islands(bigint) IS
-	'List all Islands: whether they can take part in a session of the workload, and the first reason if not';
+	'List Islands: whether they can take part in a session of the workload, and the first reason if not. A creator must'
+	' be allowed to train the workload, and does not see the Islands that belong only to others';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_eligible_islands(bigint)
 	TO federated_admin, federated_creator, federated_viewer;

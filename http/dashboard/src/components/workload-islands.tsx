@@ -1,5 +1,5 @@
 // The Islands of one workload. Its owner also sees what they report about their data, and invites sites.
-import { maySteer, type Account } from '../account';
+import { maySteer, mayTrain, mayWatch, type Account } from '../account';
 import { useIsStale } from '../connection';
 import { readyCount } from '../counts';
 import { plural } from '../format';
@@ -11,7 +11,12 @@ import { InviteSite } from './invite-island';
 import { Panel } from './panel';
 import { SiteTable } from './site-table';
 
-export function WorkloadIslands({ workload, who }: { workload: Workload; who: Account }) {
+interface Props {
+  workload: Workload;
+  who: Account;
+}
+
+function Sites({ workload, who }: Props) {
   const isOwner = maySteer(who, workload);
   const load = (signal: AbortSignal) => loadSites(workload.id, isOwner, signal);
   const { data: sites, error } = usePoll(`islands of ${workload.id} ${isOwner}`, load, () => 5 * OFTEN);
@@ -28,6 +33,15 @@ export function WorkloadIslands({ workload, who }: { workload: Workload; who: Ac
           <InviteSite workload={workload} who={who} />
         </details>
       )}
+    </Panel>
+  );
+}
+
+export function WorkloadIslands({ workload, who }: Props) {
+  if (mayWatch(who) || mayTrain(who, workload)) return <Sites workload={workload} who={who} />;
+  return (
+    <Panel id="islands" title="Islands">
+      <p class="muted">The Islands of this workload are hidden from you, because you may not start its sessions.</p>
     </Panel>
   );
 }

@@ -124,7 +124,8 @@ SELECT federated.define_endpoint('island_overview', 'search text DEFAULT NULL, s
 	'Count the Islands by group and state, and list 25 whose names contain a text', $$
 	RETURN federated.island_overview(search, skip);$$);
 
-SELECT federated.define_endpoint('workload_overview', 'workload_id bigint', 'json', 'STABLE', '{admin,creator,viewer}',
+SELECT federated.define_endpoint('workload_overview', 'workload_id bigint', 'json', 'STABLE',
+	'{admin,creator,viewer,auditor}',
 	'List which Islands can train a workload now. A group of over 200 members is one entry with counts', $$
 	RETURN federated.workload_overview(workload_id);$$);
 

@@ -46,7 +46,7 @@ SELECT federated.define_endpoint('delete_workload', 'workload_id bigint, with_mo
 	RETURN @extschema@.federated_delete_workload(workload_id, with_models);$$);
 
 SELECT federated.define_endpoint('eligible_islands', 'workload_id bigint', 'TABLE (host_id text, eligible boolean, reason text)',
-	'STABLE', '{admin,creator,viewer}', 'List all Islands: whether they can take part in a session of the workload, and'
+	'STABLE', '{admin,creator,viewer}', 'List Islands: whether they can take part in a session of the workload, and'
 		' the reason if not', $$
 	RETURN QUERY SELECT * FROM @extschema@.federated_eligible_islands(workload_id);$$);
 
