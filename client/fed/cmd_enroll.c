@@ -11,6 +11,7 @@
 #include "common/json.h"
 #include "common/log.h"
 #include "common/text.h"
+#include "login.h"
 #include "server.h"
 #include "server/http/token.h"
 #include "server/http/token_call.h"
@@ -33,7 +34,8 @@ FED_JSON_USAGE;
 static char *
 read_invite(const char *argument, FedError *err)
 {
-	char	   *invite = fed_text_argument(argument, 4 * FED_TOKEN_MAX, err);
+	char	   *invite = strcmp(argument, "-") == 0 ? fed_ask_secret("Code from your invitation (not shown): ", err)
+		: fed_text_argument(argument, 4 * FED_TOKEN_MAX, err);
 
 	if (invite == NULL || fed_token_trim(invite))
 		return invite;

@@ -185,9 +185,8 @@ fed_open_coordinator(FedCommon *common, int *exit_code)
 	return t;
 }
 
-/* A terminal does not echo it. malloc'd. */
-static char *
-ask_token(FedError *err)
+char *
+fed_ask_secret(const char *prompt, FedError *err)
 {
 	struct termios before;
 	struct termios hidden;
@@ -199,7 +198,7 @@ ask_token(FedError *err)
 	hidden = before;
 	hidden.c_lflag = (hidden.c_lflag & ~(tcflag_t) ECHO) | ECHONL;
 	tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden);
-	fputs("Token: ", stderr);
+	fputs(prompt, stderr);
 	if (fgets(line, sizeof(line), stdin) == NULL)
 		fputc('\n', stderr);
 	tcsetattr(STDIN_FILENO, TCSANOW, &before);
@@ -211,7 +210,8 @@ ask_token(FedError *err)
 static char *
 read_token(const FedCommon *common, FedError *err)
 {
-	char	   *token = fed_token_file(common) != NULL ? fed_token_read(fed_token_file(common), err) : ask_token(err);
+	char	   *token = fed_token_file(common) != NULL ? fed_token_read(fed_token_file(common), err)
+		: fed_ask_secret("Token: ", err);
 
 	if (token == NULL || fed_token_trim(token))
 		return token;

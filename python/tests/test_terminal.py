@@ -11,6 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 from conftest import package_programs
+from support.questions import CODE_PROMPT, GuideTerminal
 from terminal import on_a_terminal
 
 from federated import __version__
@@ -424,3 +425,12 @@ def test_the_help_of_a_command_fits_the_terminal(command):
     lines = on_a_terminal(*words)
     in_pipe = subprocess.run([program.path(), *words], capture_output=True, text=True).stdout
     assert max(map(len, lines)) <= 80 and "".join(" ".join(lines).split()) == "".join(in_pipe.split())
+
+
+def test_enroll_asks_for_the_code_and_does_not_show_it(tmp_path):
+    command = f"{program.path()} island enroll --invite -"
+    terminal = GuideTerminal(command, str(tmp_path), {CODE_PROMPT: "secret.of.mine"}, set())
+    assert terminal.wait_for_exit() != 0
+    assert terminal.asked == {CODE_PROMPT}
+    assert "the invitation does not contain the address" in terminal.screen()
+    assert "secret" not in terminal.screen()
