@@ -45,7 +45,8 @@ INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
 ('masked', 'secagg_max_cohort', '$.secagg_max_cohort < $.min_participants || $.secagg_max_cohort < $.min_updates',
  'at least min_participants and min_updates, which are {min_participants} and {min_updates}'),
 ('masked', 'secagg_weights', '$.given.secagg_weights == "unit" && !exists($.dp_sigma)', 'declared or hidden; unit requires dp_sigma'),
-('masked', 'secagg_max_colluding', 'exists($.given.secagg_max_colluding) && !exists($.dp_sigma)', 'only with dp_sigma');
+('masked', 'secagg_max_colluding', 'exists($.given.secagg_max_colluding) && !exists($.dp_sigma)',
+ 'only with dp_sigma and dp_mode distributed');
 
 -- Noise that Islands add together: keys that mean nothing, or would release something without noise
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed)
