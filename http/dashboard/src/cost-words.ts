@@ -27,6 +27,5 @@ export function creditsCost(cost: PlannedCredits, { participants, total_rounds: 
 export function debtWords({ credits }: SessionPlan): string {
   const debt = credits ? credits.reserved - (credits.balance ?? 0) : 0;
   if (debt <= 0) return '';
-  return `The reservation exceeds your balance, and puts your account ${formatCredits(debt)} credits in debt.`
-    + ' To reserve less, set a budget under “Pay the Islands”.';
+  return `The reservation exceeds your balance, and puts your account ${formatCredits(debt)} credits in debt.`;
 }
