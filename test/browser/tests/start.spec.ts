@@ -305,6 +305,8 @@ test('what is missing or refused is shown at its field, which has the focus', as
   await page.route('**/api/v1/federated/sessions', (route) => route.fulfill({ status: 503, json: body }));
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(page.getByRole('alert').filter({ hasText: 'Something else.' })).toBeFocused();
+  // A refusal reloads the page's data, which may still be under way when it is closed.
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
 });
 
 test('the most that a session can pay is said, and what does not allow to say it', async ({ page }) => {
