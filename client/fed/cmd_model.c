@@ -45,7 +45,7 @@ FED_COMMON_USAGE;
 static const char rollback_usage[] =
 "usage: fed model rollback WORKLOAD VERSION\n"
 "  Makes a published version current, or one that a session's ending recommends.\n"
-"  Running sessions keep their base version.\n"
+"  Running sessions keep their starting version.\n"
 "  VERSION               number of an earlier or later version, from fed model list\n"
 FED_COMMON_USAGE;
 

@@ -272,7 +272,7 @@ def test_keys_that_cannot_work_are_refused_with_one_that_can(server, tmp_path):
             plan(**config, **RECORD)
     with pytest.raises(FederatedError, match="matches none"):
         plan(train_turns=[CORRECTION])
-    assert "worse than the base version" in json.dumps(plan(algorithm="fed_prox", **RECORD)["notices"])
+    assert "worse than the starting version" in json.dumps(plan(algorithm="fed_prox", **RECORD)["notices"])
 
 
 def weights_in(version):

@@ -25,7 +25,7 @@ export const LABELS: Record<string, string> = {
   learning_rate_schedule: 'Learning rate schedule',
   min_learning_rate: 'Final learning rate',
   warmup_rounds: 'Warmup rounds',
-  base_version: 'Base version',
+  base_version: 'Starting version',
   continues: 'Continues session',
   evaluate_every: 'Rounds between evaluations',
   proximal_mu: 'Proximal term (μ)',

@@ -83,6 +83,6 @@ END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_rollback(bigint, integer) IS
 	'Make another version the current one: a published one, or one that the ending of a session recommends.'
-	' Running sessions keep their base version, and their results'
+	' Running sessions keep their starting version, and their results'
 	' replace it only with make_current "always"';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_rollback(bigint, integer) TO federated_creator;

@@ -102,7 +102,7 @@ BEGIN
 			('{versions,lineage,cargos}', 'session_id', 'Id of the session that trained the version; NULL for an import'),
 			('{versions,lineage}', 'round', 'Round that produced the version; NULL for an import'),
 			('{versions,cargos}', 'metrics', 'Evaluation on the Islands'' held-out data, fixed at publication'),
-			('{versions}', 'provenance', 'How the version was trained: base version, algorithm, participants, updates, samples and privacy'),
+			('{versions}', 'provenance', 'How the version was trained: starting version, algorithm, participants, updates, samples and privacy'),
 			('{versions}', 'held_out', 'Metrics on a central test set, stored with federated_set_held_out()'),
 			('{lineage}', 'depth', 'Number of rounds since the import'),
 			('{lineage}', 'import_version', 'Number of the imported version that this one descends from'),

@@ -195,7 +195,7 @@ DECLARE
 	stages CONSTANT jsonb[] := federated.session_stages(session);
 BEGIN
 	RETURN concat(CASE WHEN cardinality(stages) > 1 THEN
-		' This covers only what the session adds to its base version. The model card has the guarantee of the model.'
+		' This covers only what the session adds to its starting version. The model card has the guarantee of the model.'
 	END, federated.region_caveat(stages));
 END
 $$;

@@ -19,7 +19,7 @@ CREATE OR REPLACE FUNCTION federated.calibration_notice(session federated.sessio
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT 'the probabilities of this session''s model are not calibrated, even if those of its base version were:'
+	SELECT 'the probabilities of this session''s model are not calibrated, even if those of its starting version were:'
 		' calibration needs ' || string_agg(need.what, ', and ')
 	FROM (SELECT 'at least 3 rounds' WHERE session.total_rounds < 3
 		  UNION ALL
@@ -90,9 +90,9 @@ AS $$
 		federated.message('calibration_dropped', federated.calibration_notice(session)),
 		federated.message('rows_needed', format(
 			CASE WHEN federated.correction_tensor(w.id) IS NOT NULL THEN 'the noise should cost little if each site has'
-					' about %s %ss. With fewer than %s, the result may be worse than the base version'
+					' about %s %ss. With fewer than %s, the result may be worse than the starting version'
 				WHEN federated.has_private_adapter(w.training) THEN 'with about a hundred %2$ss at each site, expect'
-					' only a small gain over the base version, and with fewer perhaps none. Larger sites gain more'
+					' only a small gain over the starting version, and with fewer perhaps none. Larger sites gain more'
 				WHEN w.training ->> 'recipe' = 'chat' THEN 'the noise should cost little if each site has about %s %ss. This estimate comes from'
 					' classifiers; with far fewer, expect a chat model to learn little'
 				WHEN federated.predicts_number(w) THEN 'the noise should cost little if each site has about %s %ss.'

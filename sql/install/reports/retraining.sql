@@ -59,7 +59,7 @@ BEGIN
 	-- A result that inherits these updates has a notice of its own.
 	IF session.finished_at IS NULL OR federated.starts_afresh(session.workload_id) THEN
 		RETURN QUERY SELECT federated.departure_notices(
-			'departed_in_base', format('the base, %s,', base), lineage.departed, lineage.is_partial);
+			'departed_in_base', format('the starting %s', base), lineage.departed, lineage.is_partial);
 	END IF;
 END
 $$;
