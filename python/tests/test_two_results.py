@@ -214,6 +214,16 @@ def test_a_removal_sets_four_persons_aside_until_the_next_change(tmp_path):
     assert len(site.train()[0]) == 64
 
 
+def test_a_removal_never_leaves_a_result_of_fewer_than_five_persons(tmp_path):
+    ward = Ward(tmp_path, "table", 0, 70, has_ids=False)
+    site = IdleSite(ward)
+    trained, held_out = site.train()
+    assert 5 < len(held_out) < 10
+    site.remove([min(held_out)])
+    assert site.train() == (trained, set())
+    ward.check(site.releases)
+
+
 def test_new_pseudonyms_do_not_hide_a_removal(tmp_path):
     ward = Ward(tmp_path, "regression", 0, 60, has_ids=True)
     site = IdleSite(ward)

@@ -120,5 +120,8 @@ def set_aside(rows: Array, conflict: Conflict, was_released: Array, turn: int) -
     )
     persons, firsts = np.unique(shared["person"][order], return_index=True)
     chosen = persons[np.argsort(firsts)[: conflict.persons_needed]]
-    indexes: Array = conflict.compared[np.isin(rows["person"][conflict.compared], chosen)]
+    compared = rows["person"][conflict.compared]
+    is_set_aside = np.isin(compared, chosen)
+    # A result from the few who remain would reveal them instead.
+    indexes: Array = conflict.compared[is_set_aside | (len(np.unique(compared[~is_set_aside])) < MIN_PERSONS)]
     return indexes
