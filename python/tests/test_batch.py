@@ -185,6 +185,7 @@ def test_a_site_drops_out_if_its_job_does_not_start_or_keeps_failing(clinic):
         with login_node(log, clinic.name, *options, first_pause=0.5) as login:
             run = start(clinic)
             until(lambda: reason in declines(clinic, run), lambda: login.poll() is None, log.read_text)  # noqa: B023
+            assert "through fed batch" in clinic.fed("status")
             # The session may have failed by now.
             with suppress(FederatedError):
                 run.cancel()

@@ -264,5 +264,10 @@ def find_version(server: Any, workload_id: int, number: SupportsIndex | None = N
     found = server._way.rows("versions", workload_id=workload_id, **wanted)
     if not found:
         name = server._way.rows("workloads", id=workload_id)[0]["name"]
-        raise FederatedError(f'workload "{name}" has no {"current version" if number is None else f"version {number}"}')
+        if number is None:
+            raise FederatedError(
+                f'workload "{name}" has no current version that you may read. A site may read it once its partners'
+                " have agreed and it has taken part in a session; see fed status"
+            )
+        raise FederatedError(f'workload "{name}" has no version {number}')
     return Version(server, found[0])

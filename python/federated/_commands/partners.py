@@ -92,7 +92,8 @@ def owner_advice(terms: WorkloadTerms, command: list[str]) -> list[str]:
     present, lines = {one.name for one in terms.partners if one.status == "joined"}, []
     for partner in terms.partners:
         if asked := [site for site in partner.awaited if site in present]:
-            lines.append(f"To admit {partner.name}, ask {short_list(asked)} to run fed partners ISLAND.")
+            agreeing = shell_words("fed", "partners", "ISLAND", "--agree", partner.name)
+            lines.append(f"Only {short_list(asked)} can admit {partner.name}. Ask each to run {agreeing}")
         if departed := [site for site in partner.awaited if site not in present]:
             lines.append(
                 f"The model has updates from sites that have left: {short_list(departed)}. To admit {partner.name}"

@@ -101,6 +101,14 @@ class Folder:
         """Test the lock. A process id would not do, because it may belong to another process after a reboot."""
         return is_locked(self.path / "running")
 
+    @property
+    def submitter_lock(self) -> Path:
+        return self.path / "submitter.lock"
+
+    def is_attended(self) -> bool:
+        """Tell whether the site runs, or fed batch stands in for it between its jobs."""
+        return self.is_running() or is_locked(self.submitter_lock)
+
 
 def is_locked(path: Path) -> bool:
     try:

@@ -46,10 +46,10 @@ class SiteReport:
         self.alerts: list[str] = []
         # A killed process leaves its last state behind.
         self.current_state = State.LEFT if site.status.state is State.LEFT else State.JOINED
-        self.site, self.status, self.is_running = site, site.status, site.folder.is_running()
+        self.site, self.status, self.is_running = site, site.status, site.folder.is_attended()
         self.model = installed(site.folder.models)
         # The error with which the site last ended. A missing file may be back, so find_problems() checks that.
-        has_failed = self.status.has_failed and not self.is_running and not self.status.file_missing
+        has_failed = self.status.has_failed and not site.folder.is_running() and not self.status.file_missing
         self.failure = self.status.problem if has_failed else None
         self.problems = self.find_problems()
         # The coordinator's statements on the newest session and on that of the model in use.
@@ -228,6 +228,8 @@ class SiteReport:
             return self.alert(line if resume in line else f"{line} {advice}")
         if not self.is_running:
             return self.alert(f'{name} takes part in "{workload}" and is stopped; start it with {resume}.')
+        if not self.site.folder.is_running():
+            return f'{name} takes part in "{workload}" through fed batch, and no job is running now.'
         if self.status.state is State.TRAINING:
             self.current_state = State.TRAINING
             return f'{name} takes part in "{workload}" and is training.'

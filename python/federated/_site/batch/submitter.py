@@ -30,7 +30,7 @@ MAX_FAILURES = 2
 def run(site: Site, command: str, max_wait: float) -> None:
     """Go on until interrupted, or until the site needs its owner."""
     require_able(site)
-    with (site.folder.path / "submitter.lock").open("w") as lock:
+    with site.folder.submitter_lock.open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:

@@ -33,7 +33,9 @@ def staleness(site: Site) -> str | None:
     if outdated := site.status.outdated:
         return f"the model of {site.name} is out of date: {outdated}; see fed status"
     return (
-        None if site.folder.is_running() else f"{site.name} is stopped, so its model may be out of date; see fed status"
+        None
+        if site.folder.is_attended()
+        else f"{site.name} is stopped, so its model may be out of date; see fed status"
     )
 
 
