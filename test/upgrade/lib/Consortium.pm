@@ -1102,8 +1102,8 @@ sub additions
 		'automatic settings' => "SELECT id, federated_session(id) -> 'settings_note' FROM federated.sessions
 			WHERE auto_settings -> 'chosen' ? 'learning_rate'",
 		'frozen evidence' => 'SELECT round_id, cohort, comparison, fit FROM federated.round_evidence WHERE is_final',
-		'significant results' => "SELECT version_id, judgement -> 'test', judgement -> 'tracked' FROM federated.versions
-			WHERE judgement ->> 'code' = 'better' AND judgement ? 'test'",
+		'significant results' => "SELECT version_id, judgement -> 'test', (judgement -> 'tracked') - 'with_interval'
+			FROM federated.versions WHERE judgement ->> 'code' = 'better' AND judgement ? 'test'",
 		'Islands of versions' => 'SELECT version_id, host_id, departed, gap, since_version
 			FROM federated.version_islands
 			WHERE version_id IN (SELECT result_version_id FROM federated.sessions)') if $self->has('0.8.0');
