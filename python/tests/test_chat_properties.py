@@ -241,6 +241,8 @@ def test_reasoning_and_calls_reach_programs_the_command_and_the_server(tmp_path,
     write_training(model, {**new_training("chat", reasoning=True), "base": {"name": "tiny"}})
     monkeypatch.setattr(PaddedBatches, "generate", generate)
     monkeypatch.setattr(GenerationEngine, "is_continuous", False)
+    # This stand-in cannot continue an answer.
+    monkeypatch.setattr("federated._compute.generation.turns.MIN_TURN_TOKENS", len(written))
     expected = {"answer": "Wait.", "reasoning": "Look.", "tool_calls": [call]}
 
     assert federated.load(model).predict(["Any bolts?"]) == [{**expected, "note": ""}]

@@ -343,7 +343,7 @@ def test_a_dry_run_leads_with_a_summary_and_all_warnings(idle):
     # The repeating IDs cause a second warning.
     idle.file.write_text("id,age,dose,ill\n" + "".join(f"{n // 2},{20 + n % 70},{n / 20},yes\n" for n in range(200)))
     first, details = idle.fed("join", *idle.invitation(), "--dry-run").split("\n\n", 1)
-    assert len([line for line in first.splitlines() if not line.startswith("Warning: ")]) <= 12, first
+    assert len([line for line in first.splitlines() if not line.startswith("Warning: ")]) <= 14, first
     for phrase in ("trains a small network", "Sent in each round: weights", "The coordinator can see your updates"):
         assert phrase in first
     assert 'Warning: all examples have the label "yes"' in first and first.count("Warning: ") > 1

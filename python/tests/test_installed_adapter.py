@@ -138,5 +138,5 @@ def test_the_forecast_of_disk_space_follows_the_form(site, tmp_path):
     merged = replace(site.settings, install="merged")
     size = (tmp_path / "base/model.safetensors").stat().st_size
     assert (
-        disk_space(site.settings, tmp_path / "base", 100) < 1000 < 3 * size < disk_space(merged, tmp_path / "base", 100)
+        disk_space(site.settings, tmp_path / "base", 100) < 2000 < 3 * size < disk_space(merged, tmp_path / "base", 100)
     )

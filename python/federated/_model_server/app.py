@@ -20,7 +20,7 @@ from .._util.json import parse_json
 from ..errors import FederatedError
 from .chat_request import chat_request
 from .completions import CompletionWriter, server_event
-from .connections import Connection
+from .connections import HttpConnection
 from .guard import CHAT_PATH, Guard, error_document, error_response, json_response
 from .models import ModelSource, ServedModel
 from .parameters import predict_query, require_name
@@ -170,7 +170,7 @@ def http_server(
     certificate, key = map(str, tls) if tls else (None, None)
     config = uvicorn.Config(
         Guard(application(source, scheduler), token),
-        http=Connection,
+        http=HttpConnection,
         interface="asgi3",
         lifespan="off",
         ws="none",

@@ -7,6 +7,7 @@ from typing import Any
 from .parameters import ANYTHING, BOOLEAN, FRACTION, Accepted, integer, only
 
 MAX_STOPS, MAX_STOP_LENGTH, MAX_TOP_LOGPROBS = 16, 256, 20
+FORMATS = ("text", "json_object", "json_schema")
 LIMITS = ("max_completion_tokens", "max_tokens")
 # The server never applies these. A reply names one as ignored, unless it has the specification's default.
 UNAPPLIED = {
@@ -43,7 +44,7 @@ def is_format(value: Any) -> bool:
         return False
     if value.get("type") == "json_schema":
         return isinstance(value.get("json_schema"), dict)
-    return value.get("type") in ("text", "json_object")
+    return value.get("type") in FORMATS
 
 
 def absent(reason: str) -> Accepted:

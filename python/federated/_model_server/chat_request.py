@@ -116,7 +116,7 @@ def offered_tools(given: Mapping[str, Any]) -> tuple[list[dict[str, Any]], bool]
 
 
 def format_of(wanted: Mapping[str, Any]) -> JsonFormat | None:
-    if wanted.get("type", "text") == "text":
+    if wanted.get("type") not in ("json_object", "json_schema"):
         return None
     return JsonFormat.of("response_format", wanted["type"] == "json_schema" and wanted["json_schema"].get("schema"))
 

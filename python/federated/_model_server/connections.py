@@ -41,7 +41,7 @@ def socket_owner(client: Address, server: Address) -> int | None:
     return None
 
 
-class Connection(H11Protocol):
+class HttpConnection(H11Protocol):
     """uvicorn has no deadline before the first request, and any byte ends the one between two requests."""
 
     deadline: asyncio.TimerHandle

@@ -6,7 +6,7 @@ The rules are in client/round/disclosures.c. fed applies them to the results of 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -260,6 +260,25 @@ def replace_summary(coordinator: Coordinator, host_id: str, workload: str, summa
         if data.pop(workload, {}) != summary:
             data.update({workload: summary} if summary else {})
             capabilities = {**capabilities, "data": data}
+            coordinator.call("heartbeat", capabilities=capabilities, workload=None, fed_version=VERSION)
+
+
+# The longest wait of a site that trains in batch jobs, and whether its job is queued. Neither comes from its rows.
+type JobStatement = Mapping[str, float | bool]
+
+
+def change_job_statement(
+    coordinator: Coordinator, host_id: str, workload: str, change: Callable[[JobStatement], JobStatement]
+) -> None:
+    """Change the stored statement. It is read back, because a restore or another workload can bring back an old one."""
+    for island in coordinator.rows("islands", host_id=host_id):
+        capabilities = island["capabilities"]
+        statements = dict(capabilities.get("batch", {}))
+        stated = statements.pop(workload, {})
+        if (changed := change(stated)) != stated:
+            if changed:
+                statements[workload] = changed
+            capabilities = {**capabilities, "batch": statements}
             coordinator.call("heartbeat", capabilities=capabilities, workload=None, fed_version=VERSION)
 
 

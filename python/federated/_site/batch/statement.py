@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
-from typing import Any
 
-from ..._version import VERSION
 from ...errors import FederatedError
+from ..gate import JobStatement, change_job_statement
 from ..site import Site
-
-type Statement = dict[str, Any]
 
 
 def declare(site: Site, max_wait: float, is_queued: bool) -> None:
@@ -30,15 +27,5 @@ def withdraw(site: Site) -> None:
             update(site, lambda _: {})
 
 
-def update(site: Site, change: Callable[[Statement], Statement]) -> None:
-    """Change the stored statement. It is read back, because a restore or another workload can bring back an old one."""
-    coordinator, workload = site.connection.open(), site.settings.workload
-    for island in coordinator.rows("islands", host_id=site.host_id):
-        capabilities = island["capabilities"]
-        statements = dict(capabilities.get("batch", {}))
-        stated = statements.pop(workload, {})
-        if (changed := change(stated)) != stated:
-            if changed:
-                statements[workload] = changed
-            capabilities = {**capabilities, "batch": statements}
-            coordinator.call("heartbeat", capabilities=capabilities, workload=None, fed_version=VERSION)
+def update(site: Site, change: Callable[[JobStatement], JobStatement]) -> None:
+    change_job_statement(site.connection.open(), site.host_id, site.settings.workload, change)
