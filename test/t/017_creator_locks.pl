@@ -139,6 +139,7 @@ my @calls = (
 	q{federated_set_options(:pretrained, '{"max_length": 64}')},
 	q{federated_pause_session(:session), federated_cancel_session(:session)},
 	q{federated_invite_site(:workload, 'north'), federated_create_invitation(:workload, 'south'), federated_revoke_invitation(:workload, 'north')},
+	q{federated_set_purpose(:workload, 'Triage', NULL), federated_partners(:workload), federated_admit_partner(:workload, 'all creators')},
 	q{federated_remove_site(:workload, 'island-1'), federated_readmit_site(:workload, 'island-1')},
 	q{federated_subscribe('https://127.0.0.1/', '{*}', :session), federated_rotate_webhook_secret(:webhook),
 		federated_replay_webhook(:delivery), federated_replay_dead_webhooks(:webhook), federated_unsubscribe(:webhook)},
