@@ -5,7 +5,7 @@ part_layers() { "$top/scripts/check-layers"; }
 
 # scripts_of PROGRAM: the files that it runs by their first line.
 scripts_of() {
-	(cd "$top" && grep -rlEI --exclude-dir={.git,build,dist,node_modules,tmp_check} "^#!.*\\<$1\\>" .)
+	(cd "$top" && grep -rlEI --exclude='*.md' --exclude-dir={.git,build,dist,node_modules,tmp_check} "^#!.*\\<$1\\>" .)
 }
 
 lint_workflows() {
