@@ -44,9 +44,9 @@ SELECT proname || CASE WHEN code ~ 'with_warnings' THEN '' ELSE ':lost' END FROM
 SQL
 is_deeply(
 	\@can_warn,
-	[   qw(add_member approve_samples create_invitation create_session device_token invite_island invite_site
-		  plan_session plan_validation register_group register_island reinstate_island remove_site rollback
-		  set_island_account start_validation unshare_workload) ],
+	[   qw(accept_workload add_member agree_to_terms approve_samples create_invitation create_session device_token
+		  invite_island invite_site plan_session plan_validation register_group register_island reinstate_island
+		  remove_site rollback set_island_account share_workload start_validation unshare_workload) ],
 	'each endpoint that can warn returns an object');
 
 # Responses
