@@ -295,7 +295,8 @@ def schema_lines(schema: Mapping[str, Any]) -> list[str]:
         return [json.dumps(schema, ensure_ascii=False)]
     alike = defaultdict[str, list[str]](list)
     for name, field in schema["properties"].items():
-        alike[field_text(field) + " (required)" * (name in schema.get("required", ()))].append(name)
+        suffix = " (required)" if name in schema.get("required", ()) else ""
+        alike[field_text(field) + suffix].append(name)
     return [f"{', '.join(names)}: {text}" for text, names in alike.items()]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -29,7 +30,7 @@ def portions(rows: Iterable[Any], max_rows: int) -> Iterator[list[Any]]:
     yield portion
 
 
-class Backend:
+class Backend(ABC):
     """Reads the rows of queries into slots, and answers the slots of its batch."""
 
     # The arguments of predict() that a request may have.
@@ -45,7 +46,7 @@ class Backend:
         self.predictor = predictor
         self.batch: list[Slot] = []
 
-    def check(self, options: Mapping[str, Any]) -> None:
+    def check(self, options: Mapping[str, Any]) -> None:  # noqa: B027 - optional
         """Raise if the options do not fit the model."""
 
     def size_problem(self, row: Any) -> str | None:
@@ -74,8 +75,9 @@ class Backend:
                 raise errors[0]
             yield slots
 
+    @abstractmethod
     def read(self, rows: list[Any], query: Query) -> list[Slot]:
-        raise NotImplementedError
+        """Return a slot for each row of a group. An error refuses the whole group."""
 
     def has_room(self, query: Query) -> bool:
         return len(self.batch) < self.max_rows
@@ -83,7 +85,7 @@ class Backend:
     def add(self, slot: Slot) -> None:
         self.batch.append(slot)
 
-    def step(self) -> None:
+    def step(self) -> None:  # noqa: B027 - a table has no batch
         """Work on the batch. A slot leaves it with its prediction."""
 
     def clear(self) -> None:

@@ -98,7 +98,8 @@ class ChatBackend(Backend):
 
     def has_room(self, query: Query) -> bool:
         """Keep the last place for a query that has none yet."""
-        return len(self.batch) + any(slot.query is query for slot in self.batch) < self.max_rows
+        reserved = 1 if any(slot.query is query for slot in self.batch) else 0
+        return len(self.batch) + reserved < self.max_rows
 
     def add(self, slot: Slot) -> None:
         super().add(slot)

@@ -41,7 +41,7 @@ def join(url: str, code: str, request: Request) -> None:
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
     stored = Site(site.folder).settings if site.folder.settings.exists() else None
     check_invited(site, stored, request)
-    # An enrollment that an earlier release began has stored an invitation without terms.
+    # The invitation may be one that an interrupted enrollment has stored, which need not have terms.
     if "terms" in invitation:
         terms = WorkloadTerms.parse(invitation["terms"])
         request = replace(request, workload_terms=replace(terms, agreement=Agreement(terms.purpose, terms.ends_on)))

@@ -133,7 +133,7 @@ class Settings(Baseline):
     validate_only: bool = option("--validate-only", False)
     max_evaluations: int = option("--max-evaluations", 100)
     device: str | None = option("--device")
-    # The form of an installed chat model: "auto", "merged" or "peft". Programs at an earlier site expect the second.
+    # The form of an installed chat model: "auto", "merged" or "peft". Joining sets "auto".
     install: str = option("--install", "merged")
     # Whether the site installs a merged model although its base is quantized, because its programs may read that.
     merges_4bit: bool = False
