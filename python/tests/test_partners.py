@@ -27,7 +27,8 @@ def test_a_newcomer_waits_until_the_running_site_agrees(sites):
     sites.train(1)
     sites.join(south)
     assert f"no model and no task until these sites agree: {north}" in sites.log(south).read_text()
-    assert f"ask {north} to run fed partners" in as_owner(owner, "partners", "--workload", owner.name)
+    advice = f"Only {north} can admit {south}. Ask each to run fed partners ISLAND --agree {south}"
+    assert advice in as_owner(owner, "partners", "--workload", owner.name)
     assert f"To agree, run fed partners {north} --agree {south}" in owner.fed("status", north, "--check", status=1)
 
     run = sites.start(2)
