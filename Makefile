@@ -31,10 +31,11 @@ SQL_CODE   = $(filter-out $(SQL_TABLES) $(SQL_ACCESS),$(call sql_of,*.sql))
 # an earlier "make install" has left behind.
 STAGE      = $(EXTVERSION)-tables
 RELEASES   = $(patsubst sql/upgrade/%.sql,%,$(wildcard sql/upgrade/*.sql))
-TABLE_UPDATES = $(patsubst %,federated--%--$(STAGE).sql,$(RELEASES))
-CODE_UPDATE = federated--$(STAGE)--$(EXTVERSION).sql
-DATA_built = federated--$(EXTVERSION).sql $(TABLE_UPDATES) $(CODE_UPDATE)
-EXTRA_CLEAN = federated--*.sql $(MAIN_LIB) $(HTTP_LIB) $(HTTP_OBJS) scripts/check-jansson scripts/check-jansson.tmp
+CREATE_SCRIPT = build/federated--$(EXTVERSION).sql
+TABLE_UPDATES = $(patsubst %,build/federated--%--$(STAGE).sql,$(RELEASES))
+CODE_UPDATE = build/federated--$(STAGE)--$(EXTVERSION).sql
+DATA_built = $(CREATE_SCRIPT) $(TABLE_UPDATES) $(CODE_UPDATE)
+EXTRA_CLEAN = build/federated--*.sql $(MAIN_LIB) $(HTTP_LIB) $(HTTP_OBJS) scripts/check-jansson scripts/check-jansson.tmp
 
 # What sends webhooks: a library of its own, so that nothing else of the server has libcurl.
 HTTP_LIB   = federated_http$(DLSUFFIX)
@@ -74,13 +75,17 @@ override CFLAGS += $(CFLAGS_SL) $(CFLAGS_SL_MODULE)
 # Vectorised, and the same bits on every machine: no fused multiply-add.
 src/core/kernels/%.o src/core/encoding/%.o src/core/optim/%.o src/core/robust/%.o src/core/lora/%.o src/core/secagg/%.o src/core/privacy/%.o: CFLAGS += -O3 -ffp-contract=off
 
-federated--$(EXTVERSION).sql: sql/install/first/header.sql sql/install/first/library.sql sql/install/first/roles.sql \
+$(DATA_built): | build/
+build/:
+	$(MKDIR_P) $@
+
+$(CREATE_SCRIPT): sql/install/first/header.sql sql/install/first/library.sql sql/install/first/roles.sql \
 		$(SQL_TABLES) $(SQL_CODE) $(SQL_ACCESS) sql/install/last/finish.sql
 	cat $(filter %.sql,$^) > $@
 
 # The file of the release itself, and those of all later ones.
 TABLES_FIRST = $(addprefix sql/install/first/,update.sql library.sql locks.sql unfinished.sql)
-$(TABLE_UPDATES): federated--%--$(STAGE).sql: $(TABLES_FIRST) $(wildcard sql/upgrade/*.sql)
+$(TABLE_UPDATES): build/federated--%--$(STAGE).sql: $(TABLES_FIRST) $(wildcard sql/upgrade/*.sql)
 	cat $(TABLES_FIRST) $$(ls sql/upgrade | sort -V | sed -n '/^$*\.sql$$/,$$s|^|sql/upgrade/|p') > $@
 
 # All comments on tables as they are now, then the code. CREATE POLICY has no OR REPLACE.
@@ -93,7 +98,7 @@ $(CODE_UPDATE): $(CODE_FIRST) $(SQL_TABLES) $(UPDATE_CODE)
 	sed -E 's/^CREATE POLICY ([a-z_]+) ON ([a-z_.]+)/DROP POLICY IF EXISTS \1 ON \2;\n&/' > $@
 
 # Another order of the layers changes none of the files above.
-federated--$(EXTVERSION).sql $(CODE_UPDATE): sql/install/layers.txt
+$(CREATE_SCRIPT) $(CODE_UPDATE): sql/install/layers.txt
 
 # Some builds of jansson would crash the server. A cross build cannot run the check: make JANSSON_CHECK=
 JANSSON_CHECK = scripts/check-jansson

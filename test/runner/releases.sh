@@ -82,7 +82,7 @@ build_release() {
 			ln -s ".$("$PG_CONFIG" --bindir)" "$dir/bin"
 		fi
 		# Its server finds these, as one does that was not restarted after an installation.
-		cp "$top"/federated--*-tables*.sql "$dir$("$PG_CONFIG" --sharedir)/extension/"
+		cp "$top"/build/federated--*-tables*.sql "$dir$("$PG_CONFIG" --sharedir)/extension/"
 	done <<<"$releases"
 }
 
