@@ -55,6 +55,22 @@ SELECT call, test.outcome('regress_creator', 'SELECT federated_' || call) FROM u
 	$$import_model('risk', federated_export_model('risk', 2))$$, $$rollback('risk', 2)$$,
 	$$model_card(federated_find_version('risk'))$$]) call;
 
+-- A table watches "mae" in place of "error", and its sites need no new consent. Another trainer keeps that name
+SELECT test.workload('cost', 0) AS cost, test.workload('own', 0) AS own \gset
+SELECT test.accept(:cost, 'ab'), test.accept(:own, 'ab');
+SELECT federated_set_training(:cost, '{"recipe": "table", "recipe_revision": 3, "metric_bounds": {"mae": 9, "error": 9},
+	"config": {"best_metric": "error"}}');
+SELECT count(test.start('by error', w, 2, '{"best_metric": "error", "target": {"metric": "error", "value": 1}}'))
+FROM unnest(ARRAY[:cost, :own]) w;
+SELECT federated.definition_digest(training) AS consented FROM federated.workloads WHERE id = :cost \gset
+SELECT federated.migrate();
+SELECT training -> 'metric_bounds', training -> 'config', federated.definition_digest(training) = :'consented'
+FROM federated.workloads WHERE id = :cost;
+SELECT config -> 'best_metric', config -> 'target', given FROM federated.sessions WHERE name = 'by error' ORDER BY workload_id;
+BEGIN;
+SELECT federated.migrate(), pg_current_xact_id_if_assigned() IS NULL AS wrote_nothing;
+COMMIT;
+
 -- A workload comes back from the trash with today's rows
 SELECT test.workload('trashed', 0) AS trashed \gset
 UPDATE federated.model_versions SET kind = NULL WHERE workload_id = :trashed;

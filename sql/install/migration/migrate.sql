@@ -278,6 +278,43 @@ $$;
 COMMENT ON FUNCTION federated.migrate_sharing(federated.workloads) IS
 	'Share a workload of an earlier release with the creators who have run sessions on it';
 
+CREATE OR REPLACE FUNCTION federated.watching_mae(config jsonb) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF config ->> 'best_metric' = 'error' THEN
+		config := jsonb_set(config, '{best_metric}', '"mae"');
+	END IF;
+	IF config #>> '{target,metric}' = 'error' THEN
+		config := jsonb_set(config, '{target,metric}', '"mae"');
+	END IF;
+	RETURN config;
+END
+$$;
+COMMENT ON FUNCTION federated.watching_mae(jsonb) IS 'Replace the metric "error" with "mae" in a config';
+
+-- Before 0.13.0 the recipe "table" also reported its MAE as "error". A consent covers neither config nor bounds.
+CREATE OR REPLACE FUNCTION federated.migrate_metrics(workload federated.workloads) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF workload.training ->> 'recipe' IS DISTINCT FROM 'table' OR federated.closed_reason(workload.training) IS NOT NULL THEN
+		RETURN;
+	END IF;
+	UPDATE federated.workloads w SET training = w.training #- '{metric_bounds,error}'
+	WHERE w.id = workload.id AND w.training @? '$.metric_bounds.error';
+	UPDATE federated.workloads w SET training = jsonb_set(w.training, '{config}', federated.watching_mae(w.training -> 'config'))
+	WHERE w.id = workload.id AND w.training -> 'config' <> federated.watching_mae(w.training -> 'config');
+	-- The earlier rounds of an unfinished session have both names.
+	UPDATE federated.sessions s SET config = federated.watching_mae(s.config), given = federated.watching_mae(s.given)
+	WHERE s.workload_id = workload.id AND s.finished_at IS NULL AND s.config <> federated.watching_mae(s.config);
+END
+$$;
+COMMENT ON FUNCTION federated.migrate_metrics(federated.workloads) IS
+	'Let a table''s workload and its unfinished sessions watch "mae" in place of "error"';
+
 CREATE OR REPLACE FUNCTION federated.migrate_workload(workload federated.workloads) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -291,6 +328,7 @@ BEGIN
 	PERFORM federated.migrate_rules(workload);
 	PERFORM federated.migrate_outcomes(workload);
 	PERFORM federated.migrate_sharing(workload);
+	PERFORM federated.migrate_metrics(workload);
 	PERFORM federated.cancel_closed(workload);
 	DELETE FROM federated.unmigrated_workloads u WHERE u.workload_id = workload.id;
 END

@@ -79,7 +79,7 @@ class Tabular(TableSchema, Recipe, TableRecipe):
     def metric_bounds(self) -> dict[str, float]:
         if self.class_names:
             return {}
-        return dict.fromkeys(("mae", "error"), min(1e9, self.target_column.high - self.target_column.low))
+        return {"mae": min(1e9, self.target_column.high - self.target_column.low)}
 
     def build(self) -> nn.Module:
         return super().build().to(self.device)
@@ -257,5 +257,4 @@ class Tabular(TableSchema, Recipe, TableRecipe):
         if self.class_names:
             return classification_report(loss, found.predicted, found.actual, self.class_names, self.positive)
         metrics = regression_metrics(found.predicted, found.actual)
-        # "error" is a documented second name of the MAE.
-        return {"examples": len(examples), "metrics": {"loss": loss, **metrics, "error": metrics["mae"]}}
+        return {"examples": len(examples), "metrics": {"loss": loss, **metrics}}
