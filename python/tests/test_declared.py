@@ -3,6 +3,8 @@
 import csv
 import json
 import random
+import subprocess
+import sys
 
 import pandas as pd
 import pytest
@@ -215,3 +217,23 @@ def test_a_column_that_may_be_the_answer_is_no_prompt(tmp_path):
     assert 'from the column "message"' in notes("subject", "message")
     for first, second in [("note", "summary"), ("note", "diagnosis"), ("abstract", "title"), ("report", "hospital")]:
         assert f'from the column "{first}"' in notes(first, second)
+
+
+READ_AND_LIST_MODULES = """
+import json, sys
+from pathlib import Path
+from federated.recipes import recipe_of
+
+recipe = recipe_of(json.loads(sys.argv[1]), "salt")
+examples = recipe.examples(recipe.read_data(Path(sys.argv[2]), {"conversation": "ticket"}))
+assert all(map(recipe.show, examples.trained))
+print(*sys.modules)
+"""
+
+
+def test_a_declared_task_imports_nothing_of_the_helpdesk(base, tmp_path):
+    rows = [{**row, "ticket": f"T-{n // 2}", "agent": "Alex Birch"} for n, row in enumerate(pairs())]
+    arguments = json.dumps(chat_on(base, **OPTIONS, redact=True).training), write(tmp_path / "rows.jsonl", rows)
+    modules = subprocess.check_output([sys.executable, "-c", READ_AND_LIST_MODULES, *arguments], text=True).split()
+    readers = {name.removeprefix("federated._read.conversations.") for name in modules}
+    assert "messages" in readers and not readers & {"helpdesk", "thread_ids"}

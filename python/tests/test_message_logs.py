@@ -9,7 +9,8 @@ from hypothesis import strategies as st
 
 from federated import FederatedError
 from federated._read import Question
-from federated._read.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
+from federated._read.conversations.formats import conversations
+from federated._read.conversations.messages import ANSWERS, CONVERSATIONS, QUESTIONS
 from federated._read.conversations.prompts import prompts_of
 from federated._read.formats.separated import separated
 

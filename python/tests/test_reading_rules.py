@@ -11,7 +11,7 @@ from chat_bases import TOOLS, write_base
 from sites import saved_site
 from tickets import exchange, read, site_recipe, write_tickets
 
-from federated._read.conversations.thread_ids import MIN_THREADS
+from federated._read.id_patterns import MIN_THREADS
 from federated._read.sheet import GROUP
 from federated._site.doubts import InDoubt
 from federated._site.enrollment import invited_site

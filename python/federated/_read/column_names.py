@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
+from typing import Any
 
 from .sheet import plain_name
 
@@ -48,6 +49,12 @@ PATTERNS = {
     "region": r"(.* )?(region|continent|country|market|territory|area|zone|geo)( code)?",
     "date": r"(.* )?(date|dt|dob)( .*)?",
 }
+AUTHOR = re.compile(
+    r"(?:author|agent|assignee|assigned(?: to| agent)?|sender|speaker|from|operator|staff|admin|responder|brand"
+    r"|(?:answered|handled|replied|sent) by)(?: (?:first |last |full |display |user ?)?name| e ?mail)?"
+)
+# Beside a single message, these name its writer. Beside a question and its answer, they may name the customer.
+WRITER = re.compile(r"(?:(?:first|last|full|display|user) ?)?name|user|created by")
 
 
 def hints_of(name: str) -> set[str]:
@@ -68,3 +75,13 @@ def bookkeeping_columns(names: Collection[str]) -> set[str]:
         if is_redcap or f"{form}_timestamp" in known:
             found |= {f"{form}_complete", f"{form}_timestamp"} & known
     return found
+
+
+def field_name(field: Any) -> str:
+    """Return a field's name as words, also from camel case."""
+    return plain_name(re.sub(r"(?<=[a-z])(?=[A-Z])", " ", str(field)))
+
+
+def is_author_field(field: str, is_message: bool) -> bool:
+    name = field_name(field)
+    return bool(AUTHOR.fullmatch(name) or (is_message and WRITER.fullmatch(name)))

@@ -17,11 +17,10 @@ from itertools import islice, pairwise
 import numpy as np
 
 from .cells import Array
-from .column_names import SUBJECT, hints_of
-from .conversations.helpdesk import field_name, is_author_field
+from .column_names import SUBJECT, field_name, hints_of, is_author_field
 from .conversations.order import is_timestamp
 from .conversations.origins import MIN_IDS
-from .conversations.thread_ids import IDENTIFIER, MAX_USUAL_LENGTH, MEASUREMENT, MIN_THREADS, is_thread_name
+from .id_patterns import IDENTIFIER, MAX_USUAL_LENGTH, MEASUREMENT, MIN_THREADS, is_thread_name
 from .parsing.numbers import is_missing
 from .sheet import Sheet
 

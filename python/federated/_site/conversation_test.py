@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 from .._evaluate.scoring.answer_scores import holds_structure, is_exact, scored_answer
 from .._evaluate.scoring.field_errors import ExpectedFields
 from .._evaluate.scoring.texts import rouge_l
-from .._read.conversations.messages import learned
-from .._read.conversations.prompts import Prompt, ToolCalls, prompt_of
+from .._read.conversations.messages import Prompt, learned
+from .._read.conversations.prompts import ToolCalls, prompt_of
 from .._read.example import Example
 from .._use.predictors.chat import ChatPredictor, answer_all
 from .._use.predictors.prompts import MAX_NEW_TOKENS

@@ -7,8 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from .._read.conversations.messages import text_of
-from .._read.conversations.prompts import Prompt
+from .._read.conversations.messages import Prompt, text_of
 from .._read.example import Report
 from .._read.parsing.lists import parsed
 from .._read.reader import read

@@ -14,7 +14,8 @@ from typing import Any
 
 import numpy as np
 
-from ..._read.conversations.prompts import Prompt, ToolCalls
+from ..._read.conversations.messages import Prompt
+from ..._read.conversations.prompts import ToolCalls
 from ..._util.statistics import Array
 from ..._workload.declaration import JSON, LABEL, TEXT
 from ..._workload.schema import parsed_schema

@@ -9,8 +9,7 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
 
-from ..._read.column_names import PERSON, hints_of
-from ..._read.conversations.helpdesk import field_name
+from ..._read.column_names import PERSON, field_name, hints_of
 from ..._read.conversations.messages import Message
 from ..._read.example import Example
 from ..._workload.declaration import LABEL, Declaration

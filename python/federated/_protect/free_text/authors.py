@@ -7,9 +7,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import replace
 from typing import Any
 
-from ..._read import Sheet
-from ..._read.conversations.helpdesk import HELPDESK_ROLES, is_author_field, with_roles
-from ..._read.conversations.messages import ROLES, Message, is_empty, role_of, text_of
+from ..._read import Row, Sheet
+from ..._read.column_names import is_author_field
+from ..._read.conversations.messages import HELPDESK_ROLES, ROLES, Message, is_empty, role_of, text_of
 from ..._read.sheet import FILTER
 from .phrases import UNSPACED, WORD
 
@@ -31,6 +31,15 @@ def is_role(name: str) -> bool:
     return role_of(name) in (*ROLES, *HELPDESK_ROLES)
 
 
+def agent_rows(sheet: Sheet, role: str) -> list[Row]:
+    """Return the rows of a message log that an agent wrote. The column `role` says who spoke."""
+    # A declared task is never a message log, and does without the helpdesk's rules.
+    from ..._read.conversations.helpdesk import with_roles
+
+    views = with_roles(replace(sheet, answers={**sheet.answers, "role": role})).rows
+    return [row for row, (_, view) in zip(sheet.rows, views, strict=True) if role_of(view.get(role)) == "assistant"]
+
+
 def author_names(sheet: Sheet, talks: Iterable[Sequence[Message]]) -> dict[str, set[str]]:
     """Return the agents' names by the column or field that has them. The answer "author" names another column."""
     if (chosen := sheet.answers.get("author")) is not None:
@@ -43,7 +52,6 @@ def author_names(sheet: Sheet, talks: Iterable[Sequence[Message]]) -> dict[str, 
         name for name in sheet.columns if name not in texts and (name == role or is_author_field(name, bool(role)))
     ]
     columns += [sheet.answered("author")] if chosen else []
-    views = with_roles(replace(sheet, answers={**sheet.answers, "role": role})).rows if role else sheet.rows
     found: dict[str, set[str]] = {}
 
     def add(values: Mapping[str, Any], fields: Iterable[str]) -> None:
@@ -51,9 +59,8 @@ def author_names(sheet: Sheet, talks: Iterable[Sequence[Message]]) -> dict[str, 
             for name in names_in(values.get(field)):
                 found.setdefault(field, set()).add(name)
 
-    for (_, row), (_, view) in zip(sheet.rows, views, strict=True):
-        if not role or role_of(view.get(role)) == "assistant":
-            add(row, columns)
+    for _, row in agent_rows(sheet, role) if role else sheet.rows:
+        add(row, columns)
     sheet.found.update({f"{FILTER}{column}": column for column in found})
     for part in (part for talk in talks for part in talk if part["role"] == "assistant"):
         add(part, (field for field in part if is_author_field(str(field), True)))

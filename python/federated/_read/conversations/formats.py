@@ -21,12 +21,15 @@ from .cleaning import OVERSIZED, Cleaner, is_event
 from .decisions import decide, decide_whether, standing_decision
 from .grouping import Grouping, texts_of
 from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, note_fields, with_roles
-from .layout import NONE, Layout, helpdesk_role_column, prose_columns, with_layout
+from .layout import Layout, helpdesk_role_column, prose_columns, with_layout
 from .messages import (
+    ANSWERS,
     CONTENT_FIELDS,
+    CONVERSATIONS,
+    MESSAGE_FIELDS,
+    QUESTIONS,
     ROLE_FIELDS,
     ROLES,
-    WEIGHT_FIELDS,
     Message,
     content_of,
     has_messages,
@@ -41,23 +44,18 @@ from .notes import NoteFinder
 from .order import POSITIONS, TIMES, by_time, in_order, is_position, order_column, sort_key
 from .origins import origin_of
 from .speakers import ask_about_customers, speaker_columns
+from .units import NONE
 
 # From a row's cells to its messages.
 type Reader = Callable[[dict[str, Any]], list[Any]]
 
 # Names of columns, the most likely first.
-CONVERSATIONS = ("messages", "conversations", "conversation", "dialogue", "dialog", "chat", "turns", "contents")
-QUESTIONS = ("question", "instruction", "query", "input", "customer", "user", "human")
-ANSWERS = ("answer", "response", "reply", "output", "chosen", "assistant", "agent", "bot", "gpt")
 CUSTOMER_TEXTS = [f"{who} {what}" for who in ("customer", "user") for what in ("question", "query", "message")]
 AGENT_TEXTS = [f"{who} {what}" for who in ("agent", "support") for what in ("answer", "response", "reply", "message")]
 # These may also hold who spoke, instead of what was said.
 SPEAKERS = ("customer", "user", "human", "assistant", "agent", "bot")
 MEDIA = ("image", "audio", "video")
 TEXTS = (*CONTENT_FIELDS, "plain body", "html body", "comment")
-# These fields of a message divide the answers without marking notes.
-MESSAGE_FIELDS = {*ROLE_FIELDS, *CONTENT_FIELDS, *WEIGHT_FIELDS, "tool_calls", "function_call", "tools"}
-MESSAGE_FIELDS |= {"reasoning", "reasoning_content", "thinking"}
 
 
 def conversations(

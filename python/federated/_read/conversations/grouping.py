@@ -10,14 +10,16 @@ from itertools import pairwise
 from ..._util.text import shell_words
 from ...errors import FederatedError
 from .. import Question, Row, Sheet
+from ..id_patterns import THREADS, is_thread_name
 from ..sheet import GROUP, yes_or_no
 from . import missing_ids
 from .cleaning import is_event
-from .layout import NONE, Layout, doubt
+from .layout import Layout, doubt
 from .links import Links, chains, find_links, parents_of
 from .messages import ROLES, id_text, is_empty, role_of, text_of
 from .order import by_time, is_timestamp, likely_first_part, sort_key
-from .thread_ids import THREADS, ThreadColumn, is_contested, is_thread_name, thread_columns
+from .thread_ids import ThreadColumn, is_contested, thread_columns
+from .units import NONE
 
 ID_NAMES = (*(f"{name}{end}" for name in THREADS for end in (" id", "id", "")), "id")
 

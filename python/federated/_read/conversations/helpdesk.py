@@ -9,17 +9,14 @@ from typing import Any
 
 from ..._util.text import shell_words
 from .. import Question, Row, Sheet
+from ..column_names import field_name
 from ..parsing.lists import parsed
 from ..sheet import FILTER, MAP, plain_name
 from .decisions import DECIDED
-from .messages import ROLE_FIELDS, ROLES, is_empty, role_of, text_of
+from .messages import HELPDESK_ROLES, ROLE_FIELDS, ROLES, is_empty, role_of, text_of
 
 YES, NO = {"true", "t", "yes", "y", "1", "wahr", "ja"}, {"false", "f", "no", "n", "0", "falsch", "nein"}
 ROLE_COLUMNS = (*ROLE_FIELDS, "direction", "message type", "author type", "author role", "sender type", "user type")
-HELPDESK_ROLES = {
-    **dict.fromkeys(("incoming", "inbound", "in", "contact", "lead", "requester"), "user"),
-    **dict.fromkeys(("outgoing", "outbound", "out", "admin", "staff", "operator", "teammate", "team"), "assistant"),
-}
 # The roles for yes and for no in a column of this name.
 ROLE_FLAGS = {
     **dict.fromkeys(("inbound", "incoming", "is inbound", "is customer", "from customer"), ("user", "assistant")),
@@ -46,22 +43,6 @@ VAGUE = ("label", "kto tag", "score")
 MAX_SCALE = 11
 # A stored scale lists its good values, or says that all are learned, or that the column had no ratings yet.
 ALL_GOOD, NO_RATINGS = "*", "?"
-AUTHOR = re.compile(
-    r"(?:author|agent|assignee|assigned(?: to| agent)?|sender|speaker|from|operator|staff|admin|responder|brand"
-    r"|(?:answered|handled|replied|sent) by)(?: (?:first |last |full |display |user ?)?name| e ?mail)?"
-)
-# Beside a single message, these name its writer. Beside a question and its answer, they may name the customer.
-WRITER = re.compile(r"(?:(?:first|last|full|display|user) ?)?name|user|created by")
-
-
-def field_name(field: Any) -> str:
-    """Return a field's name as words, also from camel case."""
-    return plain_name(re.sub(r"(?<=[a-z])(?=[A-Z])", " ", str(field)))
-
-
-def is_author_field(field: str, is_message: bool) -> bool:
-    name = field_name(field)
-    return bool(AUTHOR.fullmatch(name) or (is_message and WRITER.fullmatch(name)))
 
 
 def with_roles(sheet: Sheet) -> Sheet:

@@ -8,8 +8,7 @@ from typing import Any
 from ..example import Example
 from ..person_columns import EITHER_SIDE, IdColumn
 from ..sheet import FILTER, GROUP, MAP, Sheet
-from .formats import MESSAGE_FIELDS
-from .messages import id_text
+from .messages import MESSAGE_FIELDS, id_text
 
 
 def columns_of(sheet: Sheet, talks: Mapping[int, Example]) -> dict[str, IdColumn]:

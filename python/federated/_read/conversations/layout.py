@@ -11,14 +11,15 @@ from dataclasses import dataclass, field, replace
 
 from ..._util.text import shell_words
 from .. import Question, Sheet
+from ..column_names import field_name
 from ..sheet import plain_name
 from .decisions import decisions_in, with_decisions, without_decisions
-from .helpdesk import HELPDESK_ROLES, ROLE_COLUMNS, field_name
-from .messages import ROLES, is_empty, role_of, text_of
+from .helpdesk import ROLE_COLUMNS
+from .messages import HELPDESK_ROLES, ROLES, is_empty, role_of, text_of
 from .order import is_position
+from .units import NONE
 
 COLUMN_KEYS = ("role", "text", "order", "conversation", "reply-to", "message-id")
-NONE = "none"
 SAMPLE_ROWS = 1000
 PROSE = re.compile(r"[.?!](\s|<|$)|[\u3002\uff1f\uff01\u061f]|(\s+\S+){3}")
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from typing import NamedTuple
 
-from .helpdesk import field_name
+from ..column_names import field_name
 
 LINK_NAME = re.compile(r"(reply|response) to|parent")
 # Any column of counts or codes has values that are also IDs of this form.

@@ -5,13 +5,17 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..example import Message as Message
 from ..formats.decoding import HALF_PAIR, has_half_pair
 from ..parsing.lists import parsed
 from ..sheet import BAD_ANSWER, plain_name, text_of_cell
 
+# Names of columns, the most likely first.
+CONVERSATIONS = ("messages", "conversations", "conversation", "dialogue", "dialog", "chat", "turns", "contents")
+QUESTIONS = ("question", "instruction", "query", "input", "customer", "user", "human")
+ANSWERS = ("answer", "response", "reply", "output", "chosen", "assistant", "agent", "bot", "gpt")
 # "text" is a document that is learned as it is.
 ROLES = ("user", "assistant", "system", "developer", "tool", "text")
 SYNONYMS = {
@@ -20,6 +24,11 @@ SYNONYMS = {
     **dict.fromkeys(("gpt", "chatgpt", "model", "ai", "bot", "chatbot", "agent", "support", "doctor"), "assistant"),
     **dict.fromkeys(("answer", "response", "reply", "output", "function call", "tool call"), "assistant"),
     **dict.fromkeys(("function", "observation", "ipython", "tool response", "function response"), "tool"),
+}
+# These words mean a role only in a column that is known to have roles.
+HELPDESK_ROLES = {
+    **dict.fromkeys(("incoming", "inbound", "in", "contact", "lead", "requester"), "user"),
+    **dict.fromkeys(("outgoing", "outbound", "out", "admin", "staff", "operator", "teammate", "team"), "assistant"),
 }
 ROLE_FIELDS = ("role", "from", "speaker", "author", "sender")
 CONTENT_FIELDS = ("content", "value", "text", "parts", "message", "utterance", "body")
@@ -30,6 +39,16 @@ INLINE_REASONING = re.compile(r"\s*<think>(.*?)</think>\s*(.*)", re.DOTALL)
 TEXT_FIELDS = ("text", "content", "value")
 # With 0 or false, an answer is context for later ones and is not learned.
 WEIGHT_FIELDS = ("weight", "loss", "train", "training")
+# A message can have these fields without saying anything about its ticket or its customer.
+MESSAGE_FIELDS = {
+    *ROLE_FIELDS,
+    *CONTENT_FIELDS,
+    *WEIGHT_FIELDS,
+    *REASONING_FIELDS,
+    "tool_calls",
+    "function_call",
+    "tools",
+}
 WEIGHTS = {"1": True, "true": True, "0": False, "false": False, "1.0": True, "0.0": False}
 # How databases and spreadsheets export an empty cell. "None", "Na" and "-" can be real answers.
 NULLS = {"NULL", "null", "NaN", "nan", "NaT", "NA", "N/A", "n/a", "<NA>", "\\N"}
@@ -39,6 +58,11 @@ OTHER_PARTS = re.compile(
     "|thinking|refusal",
     re.IGNORECASE,
 )
+
+
+class Prompt(NamedTuple):
+    messages: list[Message]
+    expected: str | None
 
 
 def text_of(cell: Any) -> str:

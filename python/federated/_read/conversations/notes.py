@@ -8,11 +8,13 @@ from typing import Any
 
 from ..._util.text import shell_words, short_list
 from .. import Question, Sheet
+from ..column_names import field_name
 from ..sheet import FILTER, INTERNAL
-from .helpdesk import MAX_SCALE, NOTE_MARKS, NOTES, YES, field_name
-from .layout import NONE, Layout
+from .helpdesk import MAX_SCALE, NOTE_MARKS, NOTES, YES
+from .layout import Layout
 from .messages import text_of
 from .sides import EMPTY, Sides, Thread, public_values, value_of
+from .units import NONE
 
 # A layout stores the values that may mark notes under this prefix, so that they stay left out until there is an answer.
 SUSPECTED = "suspected:"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from ..id_patterns import THREADS
 from ..sheet import Sheet
 from .messages import text_of
-from .thread_ids import THREADS
 
 # A column with fewer IDs cannot give a tenth to hold out.
 MIN_IDS = 10

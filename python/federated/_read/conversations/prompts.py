@@ -6,24 +6,15 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import takewhile
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..._util.notes import NoteCode, coded, has_code
 from .. import Question, Row, Sheet
 from ..questions import TITLES, question_column
 from ..sheet import plain_name
 from ..values import json_text
-from .formats import (
-    ANSWERS,
-    QUESTIONS,
-    SPEAKERS,
-    conversations,
-    has_row_for_each_message,
-    message_columns,
-    role_column,
-    with_speakers,
-)
-from .messages import Message, is_empty, split_reasoning, text_of
+from .formats import SPEAKERS, conversations, has_row_for_each_message, message_columns, role_column, with_speakers
+from .messages import ANSWERS, QUESTIONS, Message, Prompt, is_empty, split_reasoning, text_of
 from .misreading import ADVICE, has_free_text
 
 # This column stands in where a file has no expected answers.
@@ -41,11 +32,6 @@ class ToolCalls(str):
         """Write each call's name and arguments. The calls of one answer run in parallel, so they are sorted."""
         texts = (json_text({"name": one["name"], "arguments": one["arguments"]}, ("name",)) for one in calls)
         return cls(f"[{', '.join(sorted(texts))}]")
-
-
-class Prompt(NamedTuple):
-    messages: list[Message]
-    expected: str | None
 
 
 def as_pairs(sheet: Sheet) -> Sheet:

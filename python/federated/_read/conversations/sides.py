@@ -9,9 +9,10 @@ from functools import cached_property, lru_cache
 from itertools import groupby
 from typing import Any, NamedTuple
 
-from .helpdesk import MAX_SCALE, NO, NOTE_MARKS, NOTES, YES, field_name, is_author_field
-from .layout import NONE
+from ..column_names import field_name, is_author_field
+from .helpdesk import MAX_SCALE, NO, NOTE_MARKS, NOTES, YES
 from .messages import is_empty, text_of
+from .units import NONE
 
 # The messages of a conversation, each with its "role", its "content" and the other cells of its row.
 type Thread = Sequence[Mapping[str, Any]]

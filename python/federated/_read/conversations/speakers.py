@@ -7,12 +7,11 @@ from collections.abc import Sequence
 
 from ..._util.text import shell_words
 from .. import Sheet
+from ..id_patterns import IDENTIFIER, MIN_THREADS
 from ..sheet import MAP, Question, plain_name
-from .helpdesk import HELPDESK_ROLES
 from .layout import SAMPLE_ROWS, has_prose
-from .messages import role_of, text_of
+from .messages import HELPDESK_ROLES, role_of, text_of
 from .order import is_timestamp
-from .thread_ids import IDENTIFIER, MIN_THREADS
 
 
 def speaker_columns(sheet: Sheet) -> list[str]:

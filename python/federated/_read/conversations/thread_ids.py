@@ -2,23 +2,15 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import accumulate, pairwise
 from statistics import median
 
-from .helpdesk import field_name
+from ..id_patterns import IDENTIFIER, MAX_USUAL_LENGTH, MEASUREMENT, MIN_THREADS, filled_down, is_thread_name
 from .order import is_timestamp
 
-THREADS = ("conversation", "dialogue", "dialog", "chat", "thread", "ticket", "session", "conv", "case")
-THREAD_NAME = re.compile(rf"(.* )?({'|'.join(THREADS)}|issue|incident|parent) ?(id|number|no|nr|key|ref)?|id")
-IDENTIFIER = re.compile(r"(?!\d\d?:\d\d)(\S+ )?(?=\S*\d)\S+")
-# Scores, lengths and durations look like this, and repeat by chance.
-MEASUREMENT = re.compile(r"-?\d{1,3}|-?\d+[.,]\d+")
-# A column with fewer values, or with more rows for each, is more likely a category.
-MIN_THREADS, MAX_USUAL_LENGTH = 5, 50
 # The share of the file within which the rows of a conversation usually lie.
 MAX_SPAN = 0.25
 
@@ -38,10 +30,6 @@ def thread_columns(cells: Mapping[str, Sequence[str]], roles: Sequence[str]) -> 
     """Return the candidates, the best first. A ticket's number has more values than its customer or its team."""
     found = filter(None, (thread_column(name, values, roles) for name, values in cells.items()))
     return sorted(found, key=lambda one: (not one.is_certain, not is_thread_name(one.name), -len(one.groups)))
-
-
-def is_thread_name(name: str) -> bool:
-    return bool(THREAD_NAME.fullmatch(field_name(name)))
 
 
 def thread_column(name: str, values: Sequence[str], roles: Sequence[str]) -> ThreadColumn | None:
@@ -74,10 +62,6 @@ def thread_column(name: str, values: Sequence[str], roles: Sequence[str]) -> Thr
     if is_certain or is_evident or (is_scattered and has_ids):
         return ThreadColumn(name, list(groups.values()), has_ids, is_certain, is_interleaved)
     return None
-
-
-def filled_down(above: str, value: str) -> str:
-    return value or above
 
 
 def begin_alike(dialogues: Sequence[Sequence[int]], roles: Sequence[str]) -> bool:

@@ -7,8 +7,9 @@ import io
 from collections.abc import Mapping, Sequence
 
 from .decisions import DECIDED
-from .layout import NONE
 
+# The answer that names no column.
+NONE = "none"
 # Its value is a column, OPENING, or NONE if each row is a conversation. An unsettled layout lacks this key.
 UNIT = "unit"
 # Rows with the same first question and answer are one conversation.

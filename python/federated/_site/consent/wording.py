@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from ..._read.conversations.layout import NONE
+from ..._read.conversations.units import NONE
 from ..._read.sheet import GROUP, NO_GROUP
 from ..._util.text import epsilon_text
 from ..members import Member

@@ -11,7 +11,8 @@ from typing import Any
 
 from ..._bases.contents import json_object
 from ..._evaluate.scoring.answer_scores import holds_structure
-from ..._read.conversations.prompts import NO_QUESTION, Prompt
+from ..._read.conversations.messages import Prompt
+from ..._read.conversations.prompts import NO_QUESTION
 from ..._read.file_sheet import FileSheet
 from ..._read.loops import has_loop
 from ..._read.sheet import WARNING, Question, Sheet, text_of_cell

@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from ..._read import Row, Sheet
-from ..._read.conversations.prompts import NO_QUESTION, Prompt, prompts_of
+from ..._read.conversations.messages import Prompt
+from ..._read.conversations.prompts import NO_QUESTION, prompts_of
 from ..._read.documents.formats import DOCUMENT_SUFFIXES, PLAIN_SUFFIXES
 from ..._read.file_sheet import FileSheet
 from ..._read.folders import is_parquet_folder

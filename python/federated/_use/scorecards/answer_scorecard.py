@@ -25,8 +25,8 @@ from ..._evaluate.scoring.measures import figure_table, figures_of
 from ..._evaluate.scoring.next_step import Evidence, ScoredAnswer
 from ..._evaluate.scoring.thresholds import threshold_scores, threshold_table
 from ..._read import Sheet
-from ..._read.conversations.messages import text_of
-from ..._read.conversations.prompts import Prompt, ToolCalls
+from ..._read.conversations.messages import Prompt, text_of
+from ..._read.conversations.prompts import ToolCalls
 from ..._util.statistics import Array
 from ..._util.terminal import DEFAULT_SIZE
 from ..._util.text import fitted

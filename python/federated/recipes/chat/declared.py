@@ -11,8 +11,7 @@ from ..._bases.control_tokens import unescaped
 from ..._read import Question, Row, Sheet
 from ..._read.column_names import hints_of
 from ..._read.conversations.id_columns import candidates, columns_of
-from ..._read.conversations.layout import NONE
-from ..._read.conversations.units import PERSON
+from ..._read.conversations.units import NONE, PERSON
 from ..._read.example import Example, Report
 from ..._read.formats.decoding import HALF_PAIR, has_half_pair
 from ..._read.parsing.lists import parsed

@@ -12,8 +12,7 @@ from typing import Any
 from ..._bases.chat_template import takes_system
 from ..._bases.loss_mask import Unlearnable
 from ..._read import Sheet
-from ..._read.column_names import hints_of
-from ..._read.conversations.helpdesk import field_name
+from ..._read.column_names import field_name, hints_of
 from ..._read.conversations.id_columns import fields_of
 from ..._read.example import Example
 from ..._read.person_columns import drafted_group_note, person_column

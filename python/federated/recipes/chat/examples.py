@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import re
-from bisect import bisect_left
+from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -13,72 +12,26 @@ from ..._bases.loss_mask import Unlearnable
 from ..._protect.detectors.site_patterns import slow_rows
 from ..._read import Sheet
 from ..._read.conversations import missing_ids
-from ..._read.conversations.formats import conversations
-from ..._read.conversations.id_columns import candidates, columns_of
-from ..._read.conversations.messages import learned, problem, with_system
-from ..._read.conversations.misreading import warn_of_misreading
-from ..._read.conversations.units import PERSON, stored_unit
+from ..._read.conversations.messages import learned, with_system
 from ..._read.example import Example, Report
-from ..._read.file_sheet import FileSheet
-from ..._read.sheet import ALSO_TRAINED, GROUP
-from ..._read.split import Examples, RowSources, with_lines
-from ..._read.text_files import CONTENT
-from ...errors import FederatedError
-from ..persons import person_key
+from ..._read.sheet import ALSO_TRAINED
+from ..._read.split import Examples, RowSources
 from .encoding import ChatEncoding, TooLong
 from .redaction.redactor import Redactor
-from .report import notes_on, system_notes
-from .sources.conversations import ConversationFinder
-from .sources.customers import with_customers, with_persons
+from .report import system_notes
 
 # The examples of a file before the split, by their lines.
 type Rows = Mapping[int, Example]
 
-GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
-CUT = "Conversations that are too long, and keep only the answers that fit"
 # The length of a conversation is checked after this many answers, and again whenever their number has doubled.
 FIRST_ANSWERS = 16
 
-# The places at which to cut a document, best first. Digits around a space may be one phone number, which masking must
-# see whole.
-BOUNDARIES = (r"\n\s*\n", r"(?<=[^\W\d][.!?])\s|(?<=\u3002)", r"\n", r"(?<!\d)\s(?!\d)", r"\s", "")
-# A longer text is cut without counting its tokens.
-MAX_CHARACTERS = 100_000
 
+class ExampleMaker(ABC):
+    """Holds the order of the steps, and those that are the same for conversations and for a declared task."""
 
-class ExampleMaker:
     def __init__(self, recipe: ChatEncoding, redactor: Redactor) -> None:
         self.recipe, self.redactor, self.context = recipe, redactor, recipe._site_context
-
-    def from_documents(self, sheet: FileSheet) -> Examples:
-        """Split whole documents into the two sides, and then each document into passages."""
-        if self.recipe.privacy and not self.recipe.protects_persons:
-            raise FederatedError("with epsilon, documents need a workload with --group path, which protects each one")
-
-        def is_too_long(text: str) -> bool:
-            self.recipe.encoded.clear()
-            return isinstance(self.encoding_problem([{"role": "text", "content": text}]), TooLong)
-
-        def passages(texts: Sequence[str], groups: Sequence[Any]) -> tuple[list[Example], list[Any]]:
-            pairs = [(one, group) for text, group in zip(texts, groups, strict=True) for one in parts[text]]
-            return [one for one, _ in pairs], [group for _, group in pairs]
-
-        texts = {line: row[CONTENT] for line, row in sheet.rows if row[CONTENT]}
-        left_out = {line: "no text" for line, _ in sheet.rows if line not in texts}
-        left_out |= slow_rows(self.context.mask_patterns, texts.items())
-        texts = {line: text for line, text in texts.items() if line not in left_out}
-        data = self.recipe.hold_out(sheet, texts, left_out)
-        parts = {}
-        for line, row in (row for row in sheet.rows if row.line in texts):
-            document = Example(line, [], person=person_key(row.get(sheet.found.get(GROUP, ""))))
-            own = passages_of(texts[line], is_too_long)
-            parts[texts[line]] = [replace(document, messages=[{"role": "text", "content": text}]) for text in own]
-        data.trained, data.groups = passages(data.trained, data.groups)
-        data.held_out, data.held_out_groups = passages(data.held_out, data.held_out_groups)
-        data = with_lines(data, [one.line for one in (*data.held_out, *data.trained)])
-        data, protection = self.redactor.protect(self.recipe, sheet, data)
-        note = f"The documents are learned as {sum(map(len, parts.values())):,} passages."
-        return replace(data, notes=[note, *protection.notes])
 
     def from_rows(self, sheet: Sheet) -> Examples:
         rows, reading = self.read(sheet)
@@ -99,36 +52,13 @@ class ExampleMaker:
         system = system_notes(rows.values()) if self.context.system else ()
         return replace(data, notes=[*fitting.notes, *system, *protection.notes])
 
+    @abstractmethod
     def read(self, sheet: Sheet) -> tuple[Rows, Report]:
-        recipe, layout = self.recipe, self.context.layout
-        if recipe.is_built_in:
-            # A sheet is read again for a session with privacy, and a column that seems taken would be passed over.
-            sheet.found.clear()
-        person = recipe.group_column(sheet) if recipe.protects_persons else None
-        rows, left_out = conversations(
-            sheet, person, bool(recipe.privacy), layout, expects_noise=self.context.expects_noise
-        )
-        if layout is None:
-            sheet.refuse_unused_answers(sheet.refusals)
-        return rows, Report(left_out)
+        """Return an example for each usable row."""
 
+    @abstractmethod
     def identify(self, sheet: Sheet, rows: Rows) -> tuple[Rows, RowSources]:
-        """Give the rows their keys and persons, find their conversations, and record the choices in the layout."""
-        recipe = self.recipe
-        recipe.group_column(sheet)
-        sheet.found.update({key: sheet.found.get(key, "") for key in ("conversation", PERSON) if key in sheet.answers})
-        if not rows:
-            return rows, RowSources()
-        columns = columns_of(sheet, rows)
-        unused = candidates(sheet, columns)
-        if "role" in sheet.found:
-            sources = RowSources(conversation_key=stored_unit(sheet.layout))
-        else:
-            # A person includes their conversations, so nobody needs to settle those.
-            view = replace(sheet, notes=[], doubts=[]) if recipe._spec.privacy_unit == "person" else sheet
-            finder = ConversationFinder(view, rows, columns, unused, self.context, bool(recipe._spec.privacy))
-            rows, sources = finder.with_split_keys(), finder.sources()
-        return with_persons(rows, recipe, sheet, columns), with_customers(sources, recipe, sheet, columns, unused)
+        """Give the rows their keys and persons, and find their conversations."""
 
     def with_privacy_units(self, rows: Rows, sources: RowSources) -> tuple[Rows, Report]:
         """Mark the rows that record-level privacy protects together. One without its ID could belong to any unit."""
@@ -154,32 +84,17 @@ class ExampleMaker:
             remarks.update(changes)
         return fitted, Report(left_out, self.notes(sheet, fitted, remarks))
 
+    @abstractmethod
     def notes(self, sheet: Sheet, rows: Rows, remarks: Counter[str]) -> list[str]:
-        reads_authors = self.redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
-        talks = [example.messages for example in rows.values()]
-        return list(notes_on(sheet, talks, self.recipe.encoder, remarks, reads_authors))
+        """Describe the fitted rows for the consent screen."""
 
+    @abstractmethod
     def warn(self, sheet: Sheet, rows: Rows, held_lines: Sequence[int]) -> None:
-        # A custom recipe may use further columns, and cannot declare a task.
-        if self.recipe.is_built_in:
-            warn_of_misreading(sheet, rows, set(held_lines))
+        """Warn of rows that may teach something else than the site expects."""
 
+    @abstractmethod
     def fitted(self, messages: list[Any]) -> tuple[list[Any], list[str]]:
         """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""
-        if why := problem(messages):
-            raise Unlearnable(why)
-        forms = [(messages, list[str]())]
-        forms += [(shorter, [GREETING])] if (shorter := without_greeting(messages)) else []
-        reasons = []
-        for form, remarks in forms:
-            reasons.append(self.encoding_problem(form))
-            if not reasons[-1]:
-                return form, remarks
-        for (form, remarks), reason in zip(forms, reasons, strict=True):
-            ends = learned(form) if isinstance(reason, TooLong) else []
-            if count := bisect_left(ends, True, key=lambda end: bool(self.encoding_problem(form[: end + 1]))):
-                return form[: ends[count - 1] + 1], [*remarks, CUT]
-        raise Unlearnable(str(reasons[0]))
 
     def encoding_problem(self, messages: list[Any]) -> Unlearnable | None:
         """Explain why the base cannot learn a conversation, either as it is or with its surrogates."""
@@ -215,27 +130,3 @@ def without_trained_conversations(sheet: Sheet, data: Examples, needs_held_out: 
     held_out, groups, lines = (side and [side[index] for index in kept] for side in sides)
     left_out = dict(sorted({**data.left_out, **dropped}.items()))
     return replace(data, held_out=held_out, held_out_groups=groups, held_out_lines=lines, left_out=left_out)
-
-
-def without_greeting(messages: list[Any]) -> list[Any] | None:
-    """Drop the answers before the first question, as some templates require. Return None if there are none."""
-    roles = [part.get("role") if isinstance(part, dict) else None for part in messages]
-    first = roles.index("user") if "user" in roles else 0
-    if "assistant" not in roles[:first]:
-        return None
-    kept = [part for index, part in enumerate(messages) if index >= first or roles[index] != "assistant"]
-    tools = {"tools": messages[0]["tools"]} if roles[0] and "tools" in messages[0] else {}
-    return [{**kept[0], **tools}, *kept[1:]] if tools else kept
-
-
-def passages_of(text: str, is_too_long: Callable[[str], bool]) -> Iterator[str]:
-    """Divide a document into passages that fit the model's length."""
-    if len(text) < 4 or (len(text) <= MAX_CHARACTERS and not is_too_long(text)):
-        yield text
-        return
-    for pattern in BOUNDARIES:
-        if cuts := [match.end() for match in re.compile(pattern).finditer(text, len(text) // 4, 3 * len(text) // 4)]:
-            break
-    cut = min(cuts, key=lambda place: abs(2 * place - len(text)))
-    for part in (text[:cut].rstrip(), text[cut:].lstrip()):
-        yield from passages_of(part, is_too_long)

@@ -39,8 +39,7 @@ from ..._protect.free_text import limit
 from ..._protect.free_text.limit import within_limit, word_starts
 from ..._protect.masking import identifiers
 from ..._read import Sheet
-from ..._read.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
-from ..._read.conversations.messages import learned
+from ..._read.conversations.messages import ANSWERS, CONVERSATIONS, QUESTIONS, learned
 from ..._read.example import Example
 from ..._read.file_sheet import FileSheet
 from ..._read.text_files import read_texts, without_copies
@@ -58,7 +57,6 @@ from ..public import MAX_CORRECTED_TOKENS
 from ..recipe import Examples
 from .declared import DeclaredExampleMaker
 from .encoding import ChatEncoding
-from .examples import ExampleMaker
 from .redaction.redactor import Redactor
 from .redaction.reference import ask_base
 
@@ -219,7 +217,10 @@ class Chat(ChatEncoding):
     def examples(self, sheet: Sheet) -> Examples:
         if task := self._spec.declaration:
             return DeclaredExampleMaker(self, self._redactor, task).from_rows(sheet)
-        maker = ExampleMaker(self, self._redactor)
+        # A declared task does without the helpdesk's rules.
+        from .undeclared import UndeclaredExampleMaker
+
+        maker = UndeclaredExampleMaker(self, self._redactor)
         return maker.from_documents(sheet) if isinstance(sheet, FileSheet) else maker.from_rows(sheet)
 
     def _restricted(self, sheet: Sheet, examples: Examples) -> Examples:

@@ -10,7 +10,7 @@ from typing import Any
 from ..._bases.control_tokens import unescaped
 from ..._bases.loss_mask import Encoder, Unlearnable
 from ..._read import Sheet
-from ..._read.conversations.helpdesk import is_author_field
+from ..._read.column_names import is_author_field
 from ..._read.conversations.messages import (
     CONTENT_FIELDS,
     ROLE_FIELDS,

@@ -16,12 +16,11 @@ from ...._read import Question, Sheet
 from ...._read.conversations import missing_ids
 from ...._read.conversations.decisions import BASIS, DECIDED
 from ...._read.conversations.id_columns import answered_column, column_named
-from ...._read.conversations.layout import NONE
 from ...._read.conversations.messages import problem
 from ...._read.conversations.origins import MIN_IDS, opening_of, origin_of, raw_texts
-from ...._read.conversations.thread_ids import filled_down
-from ...._read.conversations.units import EACH_ROW, GROUP_JOINS, NO_UNIT_NOTE, OPENING, UNIT, fit_key
+from ...._read.conversations.units import EACH_ROW, GROUP_JOINS, NO_UNIT_NOTE, NONE, OPENING, UNIT, fit_key
 from ...._read.example import Example, Message
+from ...._read.id_patterns import filled_down
 from ...._read.person_columns import IdColumn
 from ...._read.sheet import FILTER, GROUP
 from ...._read.split import RowSources

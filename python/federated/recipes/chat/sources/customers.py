@@ -8,9 +8,8 @@ from dataclasses import replace
 
 from ...._read import Question, Sheet
 from ...._read.conversations.id_columns import answered_column, column_named
-from ...._read.conversations.layout import NONE
 from ...._read.conversations.origins import MIN_IDS
-from ...._read.conversations.units import COUNTED, PERSON, PERSON_SPLIT, persons_in
+from ...._read.conversations.units import COUNTED, NONE, PERSON, PERSON_SPLIT, persons_in
 from ...._read.example import Example
 from ...._read.person_columns import CATEGORY_ROWS, IdColumn, names_persons
 from ...._read.sheet import FILTER, GROUP
