@@ -47,7 +47,8 @@ def members(module: str, name: str) -> list[ast.FunctionDef]:
     body = parse(module)
     node = next(node for node in body if isinstance(node, ast.ClassDef) and node.name == name)
     bases = {ast.unparse(base) for base in node.bases}
-    inherited = [
+    local = [one.name for one in body if isinstance(one, ast.ClassDef) and one.name in bases]
+    inherited = [member for base in local for member in members(module, base)] + [
         member
         for line in body
         if isinstance(line, ast.ImportFrom) and line.level
@@ -55,7 +56,8 @@ def members(module: str, name: str) -> list[ast.FunctionDef]:
         if alias.name in bases
         for member in members(".".join([*module.split(".")[: -line.level], line.module or ""]), alias.name)
     ]
-    return inherited + [one for one in node.body if isinstance(one, ast.FunctionDef) and not one.name.startswith("_")]
+    own = [one for one in node.body if isinstance(one, ast.FunctionDef) and not one.name.startswith("_")]
+    return inherited + [one for one in own if f"{one.name}.setter" not in map(ast.unparse, one.decorator_list)]
 
 
 def signature(name: str, function: ast.FunctionDef) -> str:

@@ -12,7 +12,7 @@ import psycopg
 from federated._local.cluster import Cluster
 from federated._use.exports.sql.script import sql_script
 from federated._use.exports.sql.syntax import identifier, literal, number
-from federated._use.predictors.table import Predictor
+from federated._use.predictors.table import TablePredictor
 
 from lib.published import show
 from quality import datasets
@@ -26,26 +26,26 @@ TOLERANCE = 1e-6
 Database = psycopg.Connection[Any]
 
 
-def trained(split: datasets.Split, hidden: int) -> Predictor:
+def trained(split: datasets.Split, hidden: int) -> TablePredictor:
     training = drafted(split)
     training["options"]["hidden"] = hidden
-    predictor = Predictor(training)
+    predictor = TablePredictor(training)
     predictor.net = train(training, {name: examples_of(training, rows, name) for name, rows in split.sites.items()}, 0, rounds=2)
     return predictor
 
 
-def load(database: Database, predictor: Predictor, rows: pd.DataFrame) -> None:
+def load(database: Database, predictor: TablePredictor, rows: pd.DataFrame) -> None:
     """Create the function, and a table with the types that a site would choose."""
-    columns = predictor._schema.input_columns
+    columns = predictor.schema.input_columns
     types = ", ".join(f"{identifier(column.name)} {'text' if column.classes else 'float8'}" for column in columns)
     database.execute(f"DROP FUNCTION IF EXISTS model; DROP TABLE IF EXISTS tested; CREATE TABLE tested (line integer, {types})")
     database.execute(sql_script(predictor, "model", None, {}))
     with database.cursor().copy("COPY tested FROM STDIN") as copy:
-        for line, row in enumerate(rows[predictor._schema.inputs].itertuples(index=False)):
+        for line, row in enumerate(rows[predictor.schema.inputs].itertuples(index=False)):
             copy.write_row([line, *(None if cell in ("", "?", "NA") else cell.removesuffix(".0") for cell in row)])
 
 
-def difference(database: Database, predictor: Predictor, rows: pd.DataFrame) -> float:
+def difference(database: Database, predictor: TablePredictor, rows: pd.DataFrame) -> float:
     """Return the largest difference from predict(), which is infinite if they refuse different rows."""
     name = predictor.class_names[-1] if predictor.class_names else None
     result = f"(r.probabilities -> {literal(name)})::float8" if name else "r.prediction"
@@ -67,11 +67,11 @@ def microseconds(database: Database, query: str, rows: int) -> float:
     return min(times) / 1000 / rows
 
 
-def by_hand(predictor: Predictor) -> str:
+def by_hand(predictor: TablePredictor) -> str:
     """Write the probability from the model's coefficients. It handles NULL, but checks and clamps nothing."""
     coefficients = (number(row["coefficient"]) for row in predictor.coefficients())
     terms = [next(coefficients)]
-    for column in predictor._schema.input_columns:
+    for column in predictor.schema.input_columns:
         name = identifier(column.name)
         if column.classes:
             whens = " ".join(f"WHEN {literal(str(value))} THEN {next(coefficients) if index else 0}" for index, value in enumerate(column.values))

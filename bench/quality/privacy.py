@@ -10,7 +10,7 @@ import numpy as np
 import pandas as pd
 import torch
 from federated._local.simulate_api.federation import Federation
-from federated._use.predictors.table import Predictor
+from federated._use.predictors.table import TablePredictor
 from federated.recipes import Examples, recipe_of
 from federated.recipes.privacy import PrivateTrainer
 from sklearn.metrics import roc_auc_score
@@ -83,7 +83,7 @@ def private_table(split: Split, epsilon: float, **options: Any) -> Scores:
 
 
 def table_scores(split: Split, recipe: Any, net: Any) -> dict[str, float]:
-    predictor = Predictor(recipe.training)
+    predictor = TablePredictor(recipe.training)
     predictor.net = net
     return Baselines(split, predictor).score_model(predictor)
 

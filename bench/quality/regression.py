@@ -6,7 +6,6 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
-import federated
 import numpy as np
 import pandas as pd
 import statsmodels.api as sm
@@ -14,6 +13,7 @@ from federated._island.models import adapt
 from federated._local.simulate_api.federation import Federation
 from federated._local.simulate_api.sites import SimulatedSite
 from federated._site import dataset
+from federated._site.model.loading import load_folder
 from federated.recipes import recipe_of
 from federated.recipes.context import rebind
 from federated.recipes.regression.draft import draft
@@ -43,7 +43,7 @@ def fitted(rows: pd.DataFrame, options: dict[str, Any]) -> Iterator[tuple[str, A
             for way, is_masked in (("plain", False), ("secure", True)):
                 run = server.start("fit", 12, min_participants=len(sites), secure_aggregation=is_masked)
                 run._watch(False, federation.check)
-                yield way, federated.load(run.last().save(Path(folder, way), "merged")), run.document["current_round"]
+                yield way, load_folder(run.last().save(Path(folder, way), "merged")), run.document["current_round"]
     finally:
         federation.stop()
         federation.cluster.close()
@@ -86,7 +86,7 @@ def flamby(train: pd.DataFrame, test: pd.DataFrame) -> Iterator[tuple[str, dict[
 
     options = {"target": "E", "time": "T", "ridge": 1}
     for way, model, rounds in fitted(train, options):
-        terms, scales = map(list, zip(*model._training["options"]["design"]["terms"], strict=True))
+        terms, scales = map(list, zip(*model.training["options"]["design"]["terms"], strict=True))
         pooled = pooled_model(train, design(train, terms) / scales, options)
         best = root(lambda beta, score=pooled.score: score(beta) - beta, np.zeros(len(terms))).x
         ours = concordance(np.array([row[model.target] for row in model.predict(test.to_dict("records"))]))

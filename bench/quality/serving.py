@@ -16,8 +16,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import federated
 import numpy as np
+from federated._site.model.loading import load_folder
 from federated._use.exports.ollama import write_modelfile
 from federated._use.predictors.options import PredictOptions
 from federated._use.training_file import write_training
@@ -82,14 +82,14 @@ def file_load(predictor: Any, model: Path, task: Task, rows: list[Row]) -> Load:
     file = Path(write_site(model.with_name("test.csv"), task, rows))
     options = PredictOptions(max_new_tokens=task.max_new_tokens)
     began, cpu_before = time.perf_counter(), time.process_time()
-    predictions = predictor._predict_file(predictor._read_file(file, options), options, "model")
+    predictions = predictor.predict_file(predictor.read_file(file, options), options, "model")
     answers = [one.text for one in predictions.values()]
     return Load(time.perf_counter() - began, time.process_time() - cpu_before, [], answers)
 
 
 def chat_loads(model: Path, task: Task) -> Iterator[tuple[str, Load]]:
     """Let the programs take turns on parts of the rows, so that a change in the machine's speed affects them all."""
-    (predictor := federated.load(model))._freeze()
+    (predictor := load_folder(model)).freeze()
     with ExitStack() as stack:
         servers = {"`fed model serve`": stack.enter_context(fed_endpoint(model, CHAT))}
         if ollama_program():

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
-from federated._use.predictors.table import Predictor
+from federated._use.predictors.table import TablePredictor
 
 from lib.published import record
 from quality import datasets
@@ -52,7 +52,7 @@ def loss_of(scores: dict[str, float]) -> float:
 
 def measure(split: Split) -> list[str]:
     training = drafted(split)
-    baselines = Baselines(split, Predictor(training))
+    baselines = Baselines(split, TablePredictor(training))
     alone = fmean(loss_of(baselines.fit(rows, is_boosted=False)) for rows in split.sites.values())
     pooled = loss_of(baselines.fit(split.pooled, is_boosted=False))
     losses = map(loss_of, published_scores(training, baselines, CONFIGS.values(), seed=1))

@@ -10,7 +10,7 @@ import numpy as np
 import pandas as pd
 from federated._commands import run as fed
 from federated._local.fed_simulate.consortium import Consortium
-from federated._use.predictors.table import Predictor
+from federated._use.predictors.table import TablePredictor
 from federated.recipes import new_training
 from federated.recipes.table.draft import Wishes, draft
 from sklearn.compose import make_column_transformer
@@ -41,8 +41,8 @@ def drafted(split: Split, is_private: bool = False) -> dict[str, Any]:
 class Baselines:
     """scikit-learn with its defaults. It gets the draft's kinds of columns and missing codes, but reads the cells itself."""
 
-    def __init__(self, split: Split, predictor: Predictor) -> None:
-        self.split, recipe = split, predictor._recipe
+    def __init__(self, split: Split, predictor: TablePredictor) -> None:
+        self.split, recipe = split, predictor.recipe
         self.columns = [about for about in recipe.given["columns"] if about["name"] in recipe.inputs]
         self.positive = recipe.class_names[recipe.positive] if recipe.class_names else None
 
@@ -66,7 +66,7 @@ class Baselines:
         return {"accuracy": float(np.mean((predicted >= 0.5) == truth)), "AUC": roc_auc_score(truth, predicted),
                 "log loss": log_loss(truth, predicted.clip(1e-6, 1 - 1e-6)), "observed/expected": truth.mean() / max(1e-6, predicted.mean())}
 
-    def score_model(self, predictor: Predictor) -> dict[str, float]:
+    def score_model(self, predictor: TablePredictor) -> dict[str, float]:
         """Score a model of the recipe. A row that it refuses gets the mean outcome, which needs no model."""
         key = self.split.target if self.positive is None else f"p({self.positive})"
         predicted = np.array([row[key] for row in predictor.predict(self.split.test.to_dict("records"))], float)
@@ -119,7 +119,7 @@ def measure(split: Split, seed: int, with_promised: bool, with_auto: bool) -> Sc
     training = drafted(split)
     sites = {name: examples_of(training, rows, name) for name, rows in split.sites.items()}
     used = sum(len(one.trained) + len(one.held_out) for one in sites.values()) / len(split.pooled)
-    predictor = Predictor(training)
+    predictor = TablePredictor(training)
     baselines = Baselines(split, predictor)
     scores = {}
     ways: dict[str, dict[str, Any]] = {"federated": {}}

@@ -9,7 +9,7 @@ import json
 import statistics
 from typing import Any
 
-from federated._use.predictors.table import Predictor
+from federated._use.predictors.table import TablePredictor
 
 from lib.published import show
 from quality import datasets
@@ -28,10 +28,10 @@ def main() -> None:
     training, rows = workload("table", given.data, TENANTS[given.quick])
     training["options"]["hidden"] = 0
     test = examples_of(training, datasets.read(given.data / "adult/adult-test.csv", ADULT), "test")
-    predictor = Predictor(training)
+    predictor = TablePredictor(training)
 
     def scores(net: Any) -> Figures:
-        metrics = predictor._recipe.report(net.eval(), [*test.trained, *test.held_out])["metrics"]
+        metrics = predictor.recipe.report(net.eval(), [*test.trained, *test.held_out])["metrics"]
         return {"accuracy": metrics["accuracy"], "AUC": metrics["auc"]}
 
     trainer, alone = Trainer(training, rows[rows["tenant_id"].astype(int) < ALONE]), []

@@ -17,8 +17,8 @@ _PUBLIC = {
     "Run": "_client.run",
     "Version": "_client.versions",
     "load": "_site.model.loading",
-    "ChatPredictor": "_use.predictors.chat",
-    "Predictor": "_use.predictors.table",
+    "ChatPredictor": "_use.predictors.public",
+    "Predictor": "_use.predictors.public",
     "FederatedError": "errors",
     "ModelError": "errors",
     "SessionError": "errors",
@@ -40,8 +40,8 @@ if TYPE_CHECKING:
     from ._island.task import Task as Task
     from ._local.simulate_api.simulate import simulate as simulate
     from ._site.model.loading import load as load
-    from ._use.predictors.chat import ChatPredictor as ChatPredictor
-    from ._use.predictors.table import Predictor as Predictor
+    from ._use.predictors.public import ChatPredictor as ChatPredictor
+    from ._use.predictors.public import Predictor as Predictor
     from .errors import FederatedError as FederatedError
     from .errors import ModelError as ModelError
     from .errors import SessionError as SessionError

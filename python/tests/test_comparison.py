@@ -34,6 +34,7 @@ from federated._site import dataset
 from federated._site.consent.local_training import extra_time
 from federated._site.model import compare
 from federated._site.model.install import ModelFile, install, installed
+from federated._site.model.loading import load_folder
 from federated._site.runner import CheckedTasks, Lateness
 from federated._site.site import Site
 from federated._site.turns import DeviceTurn
@@ -360,7 +361,7 @@ def test_a_site_compares_and_uses_its_tuned_model(
     assert "tuned at one site" not in (tmp_path / "joint/README.md").read_text()
     for folder in (tmp_path / "out", home.models / f"{name}-{version}-tuned"):
         assert "It has no privacy guarantee" in (folder / "README.md").read_text()
-        accuracy = federated.load(folder)._report(examples_of(clinic.site).held_out)["metrics"]["accuracy"]
+        accuracy = load_folder(folder).report(examples_of(clinic.site).held_out)["metrics"]["accuracy"]
         assert accuracy == report["models"]["tuned"]["accuracy"]
     assert "digest tuned" in clinic.fed("trace", tmp_path / "out", "--dsn", clinic.cluster.dsn("alice"), status=1)
 

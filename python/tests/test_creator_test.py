@@ -18,7 +18,7 @@ from test_image import LABELS, write_base, write_images
 from federated._commands import run as fed
 from federated._use.answerer import Answerer, Completion
 from federated._use.predictors.base import Prediction
-from federated._use.predictors.table import Predictor
+from federated._use.predictors.table import TablePredictor
 from federated._workload.declaration import LABEL, Declaration
 from federated.recipes import recipe_of
 
@@ -140,7 +140,7 @@ def test_a_huge_target_is_reported_and_not_scored(ask, publish, scale):
 def test_a_huge_prediction_has_no_error_figure(ask, publish, monkeypatch):
     version = publish("table", columns=COLUMNS, target="age")
     for value in (1e308, np.inf, np.nan):
-        monkeypatch.setattr(Predictor, "_decide", lambda *_, value=value: Prediction(value, str(value)))
+        monkeypatch.setattr(TablePredictor, "decide", lambda *_, value=value: Prediction(value, str(value)))
         result = ask(version, PATIENTS, "--compare=1")
         assert not values(result) and "version 2 has no mean absolute error" in "\n".join(result["notes"])
 

@@ -125,7 +125,7 @@ def test_every_recipe_runs_on_a_gpu(name, options, epsilon, workload, gpu, tmp_p
     assert any((value != start[key]).any() for key, value in weights_of(model, start).items())
     if hasattr(net, "as_classifier"):
         predictor = classifier_of(recipe.training, net.as_classifier(), recipe.preprocessor)
-        assert predictor._report(data.held_out)["examples"] == len(data.held_out)
+        assert predictor.report(data.held_out)["examples"] == len(data.held_out)
 
 
 @pytest.mark.parametrize("gpu", ["mps", "cuda"], indirect=True)

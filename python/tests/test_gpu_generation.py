@@ -15,7 +15,7 @@ from federated._compute.memory import cached_values
 from federated._model_server.chat_backend import ChatBackend
 from federated._model_server.queries import Query
 from federated._use.answerer import Answerer
-from federated._use.predictors.chat import ChatPredictor
+from federated._use.predictors.chat import GenerativePredictor
 
 MANY = {key: [1, 10 + key] + [9] * (key % 7) for key in range(40)}
 
@@ -160,7 +160,7 @@ def test_a_server_admits_a_request_at_the_next_step(fills_up, gpu):
         return slot
 
     def predictor():
-        return ChatPredictor({"recipe": "chat"}, model_of("Llama", stops=[2]), TOKENIZER)
+        return GenerativePredictor({"recipe": "chat"}, model_of("Llama", stops=[2]), TOKENIZER)
 
     expected = [one["answer"] for one in predictor().predict(["a?", "b?c?"], max_new_tokens=5)]
     backend, steps = ChatBackend(predictor()), 2

@@ -496,7 +496,7 @@ def test_a_request_without_a_client_is_dropped(task_server, stream):
         connection.close()
         until(lambda: slot.query.is_cancelled and task_server.guard.open_requests == 0)
     assert task_server.chat("No", max_tokens=2).usage.completion_tokens == 2
-    assert len(slot.input[0].tokens) == 5 and task_server.backend.batch == []
+    assert len(slot.input.draft.tokens) == 5 and task_server.backend.batch == []
 
 
 def test_a_full_server_refuses_at_once_and_stays_healthy(task_server, monkeypatch):

@@ -72,8 +72,8 @@ def test_a_target_named_note_keeps_its_prediction(tmp_path):
 
 def test_regression(fit):  # noqa: F811
     model = table_predictor(new_training("regression", **options_of("linear")))
-    model._weights = {TENSOR: fit(patients(), options_of("linear"))["tensor"]}
-    model._saved_formula = model._fold(model._weights)
+    model.weights = {TENSOR: fit(patients(), options_of("linear"))["tensor"]}
+    model.saved_formula = model.fold(model.weights)
     assert_columns(model, [{"age": 55, "stage": "a"}], {"age": 55, "stage": "z"}, ["cost", "note"])
 
 

@@ -19,6 +19,7 @@ import federated
 from federated._commands import run
 from federated._site.model.hook import VersionHook
 from federated._site.model.install import ModelFile, install, refresh
+from federated._site.model.loading import load_folder
 from federated._use.predictors.base import sheet_of_records
 from federated._use.training_file import training_of
 
@@ -55,12 +56,12 @@ def ask(model, text, *options):
     ("target", "revision"), [("classes", 3), ("amount", 3), ("number", 2), ("binary", 1), ("number", 1)]
 )
 def test_predictions_are_those_of_the_network(tmp_path, target, revision, hidden):
-    predictor = federated.load(saved_model(tmp_path / "m", TARGETS[target], hidden, revision))
+    predictor = load_folder(saved_model(tmp_path / "m", TARGETS[target], hidden, revision))
     rows = [{**ROW, "age": 18 + share * 82, "Cost": 5000 * share**3} for share in np.linspace(0, 1, 200)]
     rows += [{**ROW, name: None} for name in ROW if revision > 1]
     keys = [f"p({name})" for name in predictor.class_names] or ["y"]
     found = np.squeeze([[row[key] for key in keys] for row in predictor.predict(rows)])
-    schema = predictor._schema
+    schema = predictor.schema
     cells = zip(*schema.read(sheet_of_records(rows, {}), with_target=False).by_column.values(), strict=True)
     inputs = torch.tensor([[value for cell in row for value in cell.values] for row in cells])
     outputs, column = predictor.net(inputs).detach().double(), schema.target_column

@@ -240,7 +240,7 @@ def test_docstrings_describe_every_parameter_and_attribute(name: str) -> None:
         parts = [part for member in thing.__all__ if inspect.isfunction(part := getattr(thing, member))]
     elif inspect.isclass(thing) and not issubclass(thing, Exception):
         parts += [getattr(thing, member) for member in public(thing)]
-        nodes = ast.walk(ast.parse(inspect.getsource(thing)))
+        nodes = ast.walk(ast.parse("".join(map(inspect.getsource, thing.__mro__[:-1]))))
         stored = (node for node in nodes if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store))
         attributes = {node.attr for node in stored if ast.unparse(node.value) == "self" and node.attr[0] != "_"}
         assert attributes == set(described(thing, "Attributes"))

@@ -21,7 +21,7 @@ from federated._read.parsing.mapping import as_answers, parse_maps
 from federated._site import dataset
 from federated._site.data import evaluation_of
 from federated._site.model.report import held_out
-from federated._use.predictors.table import Predictor
+from federated._use.predictors.table import TablePredictor
 from federated.recipes import new_training, recipe_of
 from federated.recipes.metrics import classification_metrics, regression_metrics
 from federated.recipes.table.draft import Wishes, draft
@@ -214,19 +214,19 @@ def test_descriptions_that_are_refused(change, message):
 def test_revisions():
     columns = {"pain": {"values": [1, 2]}, "age": {"range": [0, 100]}, "ill": {"values": [0, 1]}}
     old = {"recipe": "table", "options": {"columns": columns, "target": "ill"}}
-    shapes = {name: tuple(tensor.shape) for name, tensor in Predictor(old).net.state_dict().items()}
+    shapes = {name: tuple(tensor.shape) for name, tensor in TablePredictor(old).net.state_dict().items()}
     assert shapes == {"0.weight": (32, 3), "0.bias": (32,), "2.weight": (2, 32), "2.bias": (2,)}
     # It has no input for "missing", and prediction does not guess.
-    assert Predictor(old).predict([{"age": None, "pain": 1}])[0]["note"] == "no age"
+    assert TablePredictor(old).predict([{"age": None, "pain": 1}])[0]["note"] == "no age"
     new = new_training("table", **old["options"])
     assert new["recipe_revision"] == 3
     assert [about["name"] for about in new["options"]["columns"]] == ["pain", "age", "ill"]
     with pytest.raises(FederatedError, match=r'needs revision 4 of the recipe "table".*: update fed'):
         recipe_of({**new, "recipe_revision": 4})
     with pytest.raises(FederatedError, match=r'needs revision 4 of the recipe "table".*: update fed'):
-        Predictor({**new, "recipe_revision": 4})
+        TablePredictor({**new, "recipe_revision": 4})
     with pytest.raises(FederatedError, match="must be an object of column descriptions in revision 1"):
-        Predictor({**new, "recipe_revision": 1})
+        TablePredictor({**new, "recipe_revision": 1})
 
 
 def test_a_site_sends_no_undefined_metric():
@@ -392,8 +392,8 @@ def test_create_from_a_sample(server, cluster, tmp_path, monkeypatch, capsys):
 
 def fitted(columns, target, rows, **options):
     """A model that is trained on these rows for ten rounds."""
-    predictor = Predictor(new_training("table", columns=columns, target=target, **options))
-    recipe = predictor._recipe
+    predictor = TablePredictor(new_training("table", columns=columns, target=target, **options))
+    recipe = predictor.recipe
     sheet = federated._read.Sheet(list(rows[0]), [federated._read.Row(line, row) for line, row in enumerate(rows)])
     task = {"data": recipe.examples(sheet), "seed": 1, "total_rounds": 10, "log": dict, "proximal": lambda net: 0}
     for number in range(10):
@@ -410,11 +410,11 @@ def test_coefficients_are_in_the_columns_own_units():
     expected = {"intercept": 3, "age, per years": 0.2, "sex m (against f)": 4}
     assert {name: terms[name] for name in expected} == pytest.approx(expected, rel=0.03)
     with pytest.raises(FederatedError, match="only a linear model has coefficients"):
-        Predictor(new_training("table", columns=columns, target="stay")).coefficients()
+        TablePredictor(new_training("table", columns=columns, target="stay")).coefficients()
 
 
 def test_coefficients_give_the_probabilities():
-    predictor = Predictor(new_training("table", columns=COLUMNS, target="ill", hidden=0))
+    predictor = TablePredictor(new_training("table", columns=COLUMNS, target="ill", hidden=0))
     torch.manual_seed(0)
     predictor.net.linear.weight.data.normal_(0, 0.05)
     terms = {row["term"]: row["coefficient"] for row in predictor.coefficients()}

@@ -17,7 +17,7 @@ from pyarrow import parquet
 from federated import FederatedError
 from federated._read import read
 from federated._read.formats import typed_files
-from federated._use.predictors.loading import Predictor
+from federated._use.predictors.loading import TablePredictor
 from federated.recipes import new_training, recipe_of
 from federated.recipes.table.draft import Wishes, draft
 
@@ -62,7 +62,7 @@ def test_a_format_is_read_like_its_csv(tmp_path: Path, suffix: str, monkeypatch:
     WRITERS[suffix](FRAME, path := tmp_path / "data")
     assert encoded(path, COLUMNS) == encoded(csv, COLUMNS)
     assert draft(path, Wishes("ill"), {}) == draft(csv, Wishes("ill"), {})
-    predictor = Predictor(training_of(COLUMNS))
+    predictor = TablePredictor(training_of(COLUMNS))
     assert predictor.predict(path) == predictor.predict(csv)
     (packed := tmp_path / "data.gz").write_bytes(gzip.compress(path.read_bytes()))
     assert read(packed).rows[0] == (1, {"age": 30.5, "seen": date(2020, 1, 1), "ill": "no"})

@@ -101,9 +101,9 @@ class Version:
             if descriptor_of(self.training).uses_ngrams:
                 return NgramPredictor(self.training, path)
             predictor = table_predictor(self.training)
-            predictor._restore(path)
+            predictor.restore(path)
         # An imported file is exported unchanged, so its metadata may describe another version.
-        predictor._origin = {name: str(self.facts[name]) for name in FACTS}
+        predictor.origin = {name: str(self.facts[name]) for name in FACTS}
         return predictor
 
     def save(self, path: str | Path, format: str | None = None, base: str | None = None) -> Path:

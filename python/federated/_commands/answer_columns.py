@@ -8,11 +8,11 @@ from collections.abc import Mapping, Sequence
 from .._read import Sheet
 from .._read.sheet import plain_name
 from .._use.answered_file import AnsweredFile
-from .._use.predictors.base import BasePredictor, Prediction
-from .._use.predictors.chat import ChatPredictor
-from .._use.predictors.table import Predictor
+from .._use.predictors.base import Prediction
+from .._use.predictors.chat import GenerativePredictor
+from .._use.predictors.loading import AnyPredictor
+from .._use.predictors.table import TablePredictor
 from .._use.scorecards.scorecard import ByModel
-from .._workload.training import descriptor_of
 from .answer_files import Columns, cell_for
 
 
@@ -32,28 +32,28 @@ def columns_of(file: AnsweredFile, has_fixed_names: bool, has_positions: bool = 
 def part_columns(file: AnsweredFile, has_fixed_names: bool) -> Columns:
     """Return the reasoning and the tool calls of generated answers, for a model that has any."""
     predictor, columns = file.predictor, Columns()
-    if isinstance(predictor, ChatPredictor):
+    if isinstance(predictor, GenerativePredictor):
         for name, own in file.predictions.items():
-            for part in predictor._further_parts(own.values(), file.sheet.columns):
+            for part in predictor.further_parts(own.values(), file.sheet.columns):
                 title = free_title(part if has_fixed_names else f"{part} ({name})", file)
                 columns[title] = {line: one.part(part) for line, one in own.items()}
     return columns
 
 
-def allows_more_columns(predictor: BasePredictor | ChatPredictor, has_fixed_names: bool) -> bool:
+def allows_more_columns(predictor: AnyPredictor, has_fixed_names: bool) -> bool:
     """Return whether columns may follow the documented ones, which programs count or read from the end."""
-    if isinstance(predictor, ChatPredictor):
+    if isinstance(predictor, GenerativePredictor):
         # Fixed columns end with the note unless the task has a kind. Without a task, the answer is the last column.
-        return bool(predictor._kind if has_fixed_names else predictor._reader.task)
+        return bool(predictor.kind if has_fixed_names else predictor.reader.task)
     # The label of a text or an image is the last column.
-    return isinstance(predictor, Predictor) and not has_fixed_names
+    return isinstance(predictor, TablePredictor) and not has_fixed_names
 
 
 def review_columns(file: AnsweredFile, has_fixed_names: bool) -> Columns:
     """Return the probabilities of generated answers, and then whether the answers of a test are right."""
     predictor, columns = file.predictor, Columns()
     for name, own in file.predictions.items():
-        if isinstance(predictor, ChatPredictor) and predictor._has_probabilities(own.values()):
+        if isinstance(predictor, GenerativePredictor) and predictor.has_probabilities(own.values()):
             if has_fixed_names:
                 columns["probability"] = {line: one.probability for line, one in own.items()}
             else:
@@ -80,12 +80,12 @@ def answer_columns(file: AnsweredFile, has_fixed_names: bool) -> Columns:
     predictor, models = file.predictor, file.predictions
     if has_fixed_names:
         return fixed_columns(predictor.class_names, file.first)
-    if isinstance(predictor, Predictor):
+    if isinstance(predictor, TablePredictor):
         return table_columns(file, predictor.target)
-    if isinstance(predictor, ChatPredictor):
-        return task_columns(models) if predictor._reader.task else text_columns(models)
+    if isinstance(predictor, GenerativePredictor):
+        return task_columns(models) if predictor.reader.task else text_columns(models)
     # Revision 1 of the recipe "text" has the labels alone.
-    probabilities = class_columns(file.sheet, models) if descriptor_of(predictor._training).has_head else {}
+    probabilities = class_columns(file.sheet, models) if predictor.spec.descriptor.has_head else {}
     return probabilities | text_columns(models)
 
 

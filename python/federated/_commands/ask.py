@@ -24,10 +24,10 @@ from .._read.parsing.lists import label_list
 from .._read.sheet import WARNING, Doubt
 from .._use.answered_file import AnsweredFile, answer_file, scorecard_for
 from .._use.exports.formats import MEMORY_ADVICE
-from .._use.predictors.base import sheet_of_records
-from .._use.predictors.chat import ChatPredictor
+from .._use.predictors.base import BasePredictor, sheet_of_records
+from .._use.predictors.chat import GenerativePredictor
 from .._use.predictors.options import PredictOptions
-from .._use.predictors.table import Predictor
+from .._use.predictors.table import TablePredictor
 from .._use.scorecards.answer_scorecard import AnswerScorecard
 from .._use.scorecards.scorecard import BASE, Scorecard
 from .._util.text import one_line, print_wrapped, warn
@@ -86,18 +86,19 @@ def ask(args: argparse.Namespace, models: Models, file: Path | InputPipe | None)
         return
     for name, predictor in models.predictors():
         if subject is None:
+            assert isinstance(predictor, TablePredictor), "only a table model takes --coefficients"
             show_coefficients(args, name, predictor)
-        elif isinstance(predictor, ChatPredictor):
+        elif isinstance(predictor, GenerativePredictor):
             show_answer(args, name, predictor, subject, options)
         else:
             show_label(args, name, predictor, subject, models.spec.descriptor.input is Input.TEXTS)
 
 
 def show_answer(
-    args: argparse.Namespace, name: str, predictor: ChatPredictor, question: str, options: PredictOptions
+    args: argparse.Namespace, name: str, predictor: GenerativePredictor, question: str, options: PredictOptions
 ) -> None:
-    completion = predictor._answer_question(question, options)
-    answer, details = predictor._checked_answer(question, completion), dict[str, Any]()
+    completion = predictor.answer_question(question, options)
+    answer, details = predictor.checked_answer(question, completion), dict[str, Any]()
     is_at_limit = completion.cut_after and not completion.has_looped
     if answer.note:
         details["note"] = answer.note
@@ -105,7 +106,7 @@ def show_answer(
         details["probability"] = answer.probability
     if args.positions:
         details["positions"] = answer.positions
-    details |= {part: answer.part(part) for part in predictor._further_parts([answer], ())}
+    details |= {part: answer.part(part) for part in predictor.further_parts([answer], ())}
     print_answer(args, name, answer.value, **details)
     if answer.tool_calls and not args.json:
         print(json.dumps(answer.tool_calls, ensure_ascii=False))
@@ -117,7 +118,7 @@ def show_answer(
         print(f"probability: {rounded_down(answer.probability)}", file=sys.stderr)
 
 
-def show_label(args: argparse.Namespace, name: str, classifier: Any, question: str, is_text: bool) -> None:
+def show_label(args: argparse.Namespace, name: str, classifier: BasePredictor, question: str, is_text: bool) -> None:
     with warnings.catch_warnings():
         warnings.showwarning = lambda message, *_, **__: warn(str(message).removeprefix(WARNING))
         (row,) = classifier.predict([question], args.threshold)
@@ -134,11 +135,11 @@ def print_answer(args: argparse.Namespace, model: str, answer: Any, **more: Any)
         print(f"{model}: {answer}" if args.compare else answer)
 
 
-def show_coefficients(args: argparse.Namespace, name: str, predictor: Predictor) -> None:
+def show_coefficients(args: argparse.Namespace, name: str, predictor: TablePredictor) -> None:
     summary, out = predictor.summary(), args.out or (args.format and STREAM)
     if out:
         refuse_other_format(out, args.format)
-        records = predictor._coefficient_records()
+        records = predictor.coefficient_records()
         # Only text beyond ASCII needs the byte order mark of a file for spreadsheets.
         form = args.format or ("csv" if str(records).isascii() else None)
         write_answers(out, form, sheet_of_records(records, {}), {}, wants_tabs(out, args.format))
@@ -147,7 +148,7 @@ def show_coefficients(args: argparse.Namespace, name: str, predictor: Predictor)
     elif args.json:
         print_json(model=name, meaning=predictor.meaning, **summary)
     else:
-        print_wrapped(*map(one_line, predictor._coefficient_lines(name)))
+        print_wrapped(*map(one_line, predictor.coefficient_lines(name)))
 
 
 def ask_file(args: argparse.Namespace, models: Models, file: Path, options: PredictOptions) -> None:

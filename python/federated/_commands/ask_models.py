@@ -18,8 +18,8 @@ from .._site.model.lookup import models_to_compare, site_of
 from .._site.site import all_sites, readable_sites
 from .._use.exports.formats import BASE_FILE, open_base_of, open_folder
 from .._use.origins import origin_of
-from .._use.predictors.chat import ChatPredictor
-from .._use.predictors.loading import classifier_of
+from .._use.predictors.chat import GenerativePredictor
+from .._use.predictors.loading import AnyPredictor, classifier_of
 from .._use.scorecards.scorecard import BASE
 from .._use.training_file import training_of
 from .._util.text import one_line, print_wrapped, warn
@@ -47,7 +47,7 @@ class Models:
     def site_answers(self) -> Mapping[str, str]:
         return site.settings.answers if self.folder and (site := site_of(self.folder)) else {}
 
-    def predictors(self) -> Iterator[tuple[str, Any]]:
+    def predictors(self) -> Iterator[tuple[str, AnyPredictor]]:
         """Yield each model's name and predictor. A language model can be used only until the next one is opened."""
         recipe = self.spec.descriptor
         if recipe.is_tabular or recipe.uses_ngrams:
@@ -61,10 +61,10 @@ class Models:
             else:
                 yield name, (predictor := self.chat_predictor(training, *opened))
                 # Two models may need too much memory.
-                predictor._unload()
+                predictor.unload()
             del opened
 
-    def predictors_without_base(self) -> dict[str, Any]:
+    def predictors_without_base(self) -> dict[str, AnyPredictor]:
         if self.args.compare == BASE:
             raise FederatedError(f'"{self.args.workload}" has no base model, so --compare needs a version number')
         if self.folder is not None:
@@ -89,13 +89,13 @@ class Models:
         else:
             yield self.folder.resolve().name, self.training, open_folder(self.folder)
 
-    def chat_predictor(self, training: dict[str, Any], net: Any, tokenizer: Any) -> ChatPredictor:
+    def chat_predictor(self, training: dict[str, Any], net: Any, tokenizer: Any) -> GenerativePredictor:
         if not net.can_generate():
             warn_ignored(self.args, "on a classifier", "--max-new-tokens")
-        predictor = ChatPredictor(training, net, tokenizer, prompt_reader(training, self.folder))
-        if self.args.system is not None and not predictor._answerer.chats:
+        predictor = GenerativePredictor(training, net, tokenizer, prompt_reader(training, self.folder))
+        if self.args.system is not None and not predictor.answerer.chats:
             raise FederatedError("--system needs a chat model")
-        predictor._freeze()
+        predictor.freeze()
         return predictor
 
 

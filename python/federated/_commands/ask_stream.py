@@ -13,8 +13,9 @@ from typing import Any
 from .._read import Row, Sheet
 from .._read.sheet import WARNING
 from .._use.answered_file import AnsweredFile, failure_notes, scorecard_for
-from .._use.predictors.base import Prediction, refused, sheet_of_records
-from .._use.predictors.chat import ChatPredictor
+from .._use.predictors.base import BasePredictor, Prediction, refused, sheet_of_records
+from .._use.predictors.chat import GenerativePredictor
+from .._use.predictors.loading import AnyPredictor
 from .._use.predictors.options import PredictOptions
 from .._use.scorecards.prediction_scorecard import PredictionScorecard
 from .._use.scorecards.scorecard import Scorecard
@@ -108,7 +109,7 @@ class LineAnswerer:
     """Writes one row of output for each line. Each is read alone, so no result depends on when the others arrive."""
 
     def __init__(
-        self, args: argparse.Namespace, models: Models, name: str, predictor: Any, options: PredictOptions
+        self, args: argparse.Namespace, models: Models, name: str, predictor: AnyPredictor, options: PredictOptions
     ) -> None:
         self.args, self.models, self.name, self.predictor, self.options = args, models, name, predictor, options
         # The columns of the first line that could be read. As in a file, a later one may leave some of them out.
@@ -122,8 +123,9 @@ class LineAnswerer:
 
     def answer(self, texts: list[tuple[int, bytes]]) -> None:
         lines = [self.read(number, text) for number, text in texts]
-        if waiting := [line for line in lines if line.prediction is None]:
-            predictions = self.predictor._predict_sheets([line.sheet for line in waiting], self.options)
+        waiting = [line for line in lines if line.prediction is None]
+        if waiting and isinstance(self.predictor, GenerativePredictor):
+            predictions = self.predictor.predict_sheets([line.sheet for line in waiting], self.options)
             for line, prediction in zip(waiting, predictions, strict=True):
                 line.prediction = prediction
         for line in lines:
@@ -137,12 +139,12 @@ class LineAnswerer:
         try:
             # Alone, an object with a list inside would be read as a document of several rows.
             with standard_input([b"[", text.removeprefix(codecs.BOM_UTF8), b"]"]) as file:
-                sheet = self.predictor._read_file(file, self.options)
+                sheet = self.predictor.read_file(file, self.options)
                 sheet.columns = list(dict.fromkeys([*self.columns, *sheet.columns]))
                 (scorecard := self.new_scorecard()).prepare(sheet, self.predictor, self.options)
                 line = InputLine(number, sheet, scorecard=scorecard)
-                if not isinstance(self.predictor, ChatPredictor):
-                    (line.prediction,) = self.predictor._predict_file(sheet, self.options, self.name).values()
+                if not isinstance(self.predictor, GenerativePredictor):
+                    (line.prediction,) = self.predictor.predict_file(sheet, self.options, self.name).values()
         except FederatedError as error:
             self.first_error = self.first_error or str(error)
             sheet = sheet_of_records([dict.fromkeys(self.columns) | row], {})
@@ -172,7 +174,7 @@ class LineAnswerer:
 
     def is_scored(self, scorecard: Scorecard, sheet: Sheet, predictions: dict[str, dict[int, Prediction]]) -> bool:
         """Return whether the row has an expected answer. A generated one is also marked as right or wrong."""
-        if isinstance(scorecard, PredictionScorecard):
+        if isinstance(scorecard, PredictionScorecard) and isinstance(self.predictor, BasePredictor):
             return bool(scorecard.targets_of(sheet, self.predictor))
         scorecard.score(sheet, predictions)
         return bool(scorecard.scores)

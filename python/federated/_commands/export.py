@@ -22,7 +22,7 @@ from .._use.exports.formats import FORMS
 from .._use.exports.ollama import model_name
 from .._use.exports.sql.script import TITLE, default_name, sql_script
 from .._use.exports.system_message import write_system
-from .._use.predictors.table import SITE_ANSWERS, Predictor
+from .._use.predictors.table import SITE_ANSWERS, TablePredictor
 from .._use.training_file import training_of, write_training
 from .._util.text import print_wrapped, shell_words, warn
 from .._workload.training import TrainingSpec, descriptor_of
@@ -102,7 +102,7 @@ def export_folder(args: argparse.Namespace, is_remote: bool) -> tuple[str, str]:
     return name, advice.format(folder=shell_words(args.folder), name=model_name(args.workload))
 
 
-def table_model(args: argparse.Namespace, is_remote: bool) -> Predictor:
+def table_model(args: argparse.Namespace, is_remote: bool) -> TablePredictor:
     """Return the model that this machine uses, or else the coordinator's."""
     if not is_remote and args.tenant is None and (problem := name_clash(args.workload)):
         # A site's script would load the wrong model into its database, with nobody there to read a warning.
@@ -115,10 +115,11 @@ def table_model(args: argparse.Namespace, is_remote: bool) -> Predictor:
         if not (spec := TrainingSpec.parse(training)).descriptor.is_tabular:
             used = f'the recipe "{spec.recipe}"' if spec.recipe else "no recipe"
             raise FederatedError(f'--as sql needs the recipe {" or ".join(TABULAR)}, but "{args.workload}" uses {used}')
-        predictor: Predictor = load_folder(folder) if folder else version._predictor()
+        predictor = load_folder(folder) if folder else version._predictor()
+    assert isinstance(predictor, TablePredictor)
     if not folder:
-        predictor._site_answers = shared_answers(training, local_sites(args))
-    elif not predictor._origin:
+        predictor.site_answers = shared_answers(training, local_sites(args))
+    elif not predictor.origin:
         raise FederatedError(f'"{folder}" does not record its workload and version; export it with --version')
     return predictor
 
@@ -126,7 +127,7 @@ def table_model(args: argparse.Namespace, is_remote: bool) -> Predictor:
 def export_function(args: argparse.Namespace, is_remote: bool) -> tuple[str, str]:
     """Write the SQL file, and return the model's name and what to do next."""
     predictor, file = table_model(args, is_remote), Path(args.folder)
-    origin = predictor._origin
+    origin = predictor.origin
     if args.tenant is not None:
         if args.name is None and args.schema is None:
             raise FederatedError("--tenant needs --name or --schema, so that the tenant gets a function of its own")

@@ -8,7 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from .._read.sheet import WARNING
-from .._use.predictors.base import Prediction, refused, result_for
+from .._use.predictors.base import BasePredictor, ClassifierPredictor, Prediction, refused, result_for
+from .._use.predictors.loading import AnyPredictor
+from .._use.predictors.text import BaseTextPredictor
 from ..errors import FederatedError
 from .queries import MAX_BODY_BYTES, MAX_TOKENS, TURN_CHARACTERS, Query, Slot, internal_error
 
@@ -42,7 +44,7 @@ class Backend(ABC):
     # The most rows of a batch.
     max_rows = 0
 
-    def __init__(self, predictor: Any) -> None:
+    def __init__(self, predictor: AnyPredictor) -> None:
         self.predictor = predictor
         self.batch: list[Slot] = []
 
@@ -91,41 +93,61 @@ class Backend(ABC):
     def clear(self) -> None:
         self.batch = []
 
+    @abstractmethod
+    def result_columns(self, predictions: Sequence[Prediction], options: Mapping[str, Any]) -> dict[str, list[Any]]:
+        """Return the columns that `predict()` would return with these options."""
+
     def results(self, predictions: Sequence[Prediction], options: Mapping[str, Any]) -> list[dict[str, Any]]:
-        return list(result_for(None, self.predictor._columns(predictions)))
+        return list(result_for(None, self.result_columns(predictions, options)))
 
 
-class TextBackend(Backend):
-    """Classifies the texts of several queries in one batch, and then applies each query's threshold."""
+class RowBackend(Backend):
+    """Serves a model that predicts a class or a number, and so can take a threshold."""
 
-    options: Sequence[str] = ("threshold", "answers")
-    max_rows = 32
+    predictor: BasePredictor
 
     def check(self, options: Mapping[str, Any]) -> None:
-        self.predictor._check_label_threshold(options.get("threshold"))
+        self.predictor.check_threshold(options.get("threshold"))
+
+    def result_columns(self, predictions: Sequence[Prediction], options: Mapping[str, Any]) -> dict[str, list[Any]]:
+        return self.predictor.result_columns(predictions)
+
+
+class ClassifierBackend(RowBackend):
+    """Classifies the inputs of several queries in one batch, and then applies each query's threshold."""
+
+    predictor: ClassifierPredictor
+
+    @abstractmethod
+    def classify(self, slots: list[Slot]) -> dict[int, Prediction]:
+        """Return a prediction for each slot, in their order."""
+
+    def step(self) -> None:
+        for slot, one in zip(self.batch, self.classify(self.batch).values(), strict=True):
+            threshold = slot.query.options.get("threshold")
+            if one.value is not None and threshold is not None:
+                one = self.predictor.classify([*one.probabilities.values()], threshold, self.predictor.labels)
+            slot.prediction = one
+        self.clear()
+
+
+class TextBackend(ClassifierBackend):
+    predictor: BaseTextPredictor
+    options = ("threshold", "answers")
+    max_rows = 32
 
     def read(self, rows: list[Any], query: Query) -> list[Slot]:
-        sheet = self.predictor._sheet(rows, query.options.get("answers", {}))
+        sheet = self.predictor.read_rows(rows, query.options.get("answers", {}))
         if not sheet.columns:
             raise FederatedError("a row must be a text, or an object that has one")
-        texts, reasons = self.predictor._texts(sheet)
+        texts, reasons = self.predictor.texts(sheet)
         query.warnings += plain_warnings(sheet.notes)
         slots = {line: Slot(query, text) for line, text in texts.items()}
         slots |= {line: Slot(query, prediction=refused(reason)) for line, reason in reasons.items()}
         return [slots[line] for line in sorted(slots)]
 
     def classify(self, slots: list[Slot]) -> dict[int, Prediction]:
-        texts = dict(enumerate(slot.input for slot in slots))
-        predictions: dict[int, Prediction] = self.predictor._classify_all(texts, {}, None)
-        return predictions
-
-    def step(self) -> None:
-        for slot, one in zip(self.batch, self.classify(self.batch).values(), strict=True):
-            threshold = slot.query.options.get("threshold")
-            if one.value is not None and threshold is not None:
-                one = self.predictor._classify([*one.probabilities.values()], threshold, self.predictor._labels)
-            slot.prediction = one
-        self.clear()
+        return self.predictor.classify_all(dict(enumerate(slot.input for slot in slots)), {}, None)
 
 
 def plain_warnings(notes: Iterable[str]) -> list[str]:

@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from itertools import count
+from typing import Any, NamedTuple
 
 from .._compute.generation.continuous import ContinuousBatch
 from .._compute.generation.cpu_batch import shared_prefix
 from .._compute.generation.drafts import AnswerDraft, Choice
 from .._compute.generation.turns import take_turn
 from .._read.formats.decoding import HALF_PAIR, has_half_pair
-from .._use.predictors.base import Prediction, refused, result_for
-from .._use.predictors.chat import KEYWORD, ChatPredictor, Questions
+from .._use.predictors.base import Prediction, refused
+from .._use.predictors.chat import KEYWORD, GenerativePredictor, Questions
 from .._use.predictors.schema_checks import checked, require_positions
 from ..errors import FederatedError
 from .backends import Backend
@@ -23,22 +24,30 @@ from .queries import MAX_TOKENS, Query, Slot
 CHARACTERS_PER_TOKEN = 16
 
 
-class ChatBackend(Backend):
-    """Holds a draft and the texts that it can copy as each slot's input. A draft's key is the `id()` of its slot."""
+class PendingAnswer(NamedTuple):
+    """The input of a slot. The engine may finish a copy of the draft, which has the same key."""
 
+    draft: AnswerDraft
+    # The texts from which the answer can copy.
+    inputs: Mapping[str, str]
+
+
+class ChatBackend(Backend):
+    predictor: GenerativePredictor
     options = ("answers", KEYWORD, "probability", "positions")
 
-    def __init__(self, predictor: ChatPredictor) -> None:
+    def __init__(self, predictor: GenerativePredictor) -> None:
         super().__init__(predictor)
-        self.answerer, self.task = predictor._answerer, predictor._reader.task
-        predictor._freeze()
+        self.answerer, self.task = predictor.answerer, predictor.reader.task
+        predictor.freeze()
         self.engine = self.answerer.engine
-        self.max_tokens = max(MAX_TOKENS, predictor._reader.max_new_tokens)
+        self.max_tokens = max(MAX_TOKENS, predictor.reader.max_new_tokens)
         self.max_characters = CHARACTERS_PER_TOKEN * self.max_tokens
         self.max_rows = self.engine.padded.max_rows
         self.continuous = self.continuous_batch() if self.engine.is_continuous else None
         # The rest of a turn of padded batches. New rows join the next one.
         self.padded: Iterator[AnswerDraft] | None = None
+        self.draft_keys = count()
 
     def continuous_batch(self) -> ContinuousBatch[Any]:
         """Read the template and the system message in advance. No token of a request is kept for another one."""
@@ -63,7 +72,7 @@ class ChatBackend(Backend):
         elif not all(isinstance(row, (str, dict)) for row in rows):
             raise FederatedError("a row must be a text or an object")
         else:
-            questions = self.predictor._questions(rows, query.options.get("answers", {}))
+            questions = self.predictor.questions(rows, query.options.get("answers", {}))
         slots = {line: Slot(query, prediction=refused(reason)) for line, reason in questions.reasons.items()}
         for line, prompt in questions.prompts.items():
             slots[line] = self.slot(query, prompt, questions.inputs.get(line, {}))
@@ -81,16 +90,14 @@ class ChatBackend(Backend):
         if not 0 < len(ids) <= self.max_tokens:
             reason = f"the prompt is {len(ids)} tokens long, but must have between 1 and {self.max_tokens}"
             return Slot(query, prediction=refused(reason))
-        slot = Slot(query, prompt_tokens=len(ids))
-        draft = self.answerer.draft(id(slot), ids, *self.predictor._limits(query.options.get(KEYWORD)))
+        draft = self.answerer.draft(next(self.draft_keys), ids, *self.predictor.limits(query.options.get(KEYWORD)))
         draft.sampling, draft.top_count = query.decoding.sampling, query.decoding.top_logprobs or 0
         draft.ending = replace(draft.ending, texts=[*draft.ending.texts, *query.decoding.stops])
         draft.is_cancelled = lambda: query.is_cancelled
         # The check of copied values can change their letters, so such an answer is sent only when it is complete.
-        if query.on_text and not (self.predictor._schema and self.predictor._schema.has_copied_values):
+        if query.on_text and not (self.predictor.schema and self.predictor.schema.has_copied_values):
             draft.on_token = partial(self.stream, query)
-        slot.input = draft, inputs
-        return slot
+        return Slot(query, PendingAnswer(draft, inputs), prompt_tokens=len(ids))
 
     def stream(self, query: Query, draft: AnswerDraft) -> None:
         if query.on_text and (text := self.answerer.settled_text(draft)):
@@ -104,12 +111,12 @@ class ChatBackend(Backend):
     def add(self, slot: Slot) -> None:
         super().add(slot)
         if self.continuous:
-            self.continuous.waiting.append(slot.input[0])
+            self.continuous.waiting.append(slot.input.draft)
 
     def advance(self) -> list[AnswerDraft]:
         """Work on the batch, and return the drafts that have finished."""
         if self.continuous is None:
-            self.padded = self.padded or take_turn(self.engine.padded, [slot.input[0] for slot in self.batch])
+            self.padded = self.padded or take_turn(self.engine.padded, [slot.input.draft for slot in self.batch])
             if (draft := next(self.padded, None)) is None:
                 self.padded = None
             return [draft] if draft and draft.is_finished else []
@@ -124,7 +131,7 @@ class ChatBackend(Backend):
     def step(self) -> None:
         drafts = {draft.key: draft for draft in self.advance()}
         for slot in self.batch:
-            if draft := drafts.get(id(slot)):
+            if draft := drafts.get(slot.input.draft.key):
                 slot.prediction, slot.answer_tokens = self.prediction(slot, draft), len(draft.tokens)
                 slot.logprobs = None if slot.query.decoding.top_logprobs is None else self.logprobs(draft)
         self.batch = [slot for slot in self.batch if slot.prediction is None and not slot.query.is_cancelled]
@@ -139,10 +146,10 @@ class ChatBackend(Backend):
 
     def prediction(self, slot: Slot, draft: AnswerDraft) -> Prediction:
         answer = self.answerer.completion(draft)
-        prediction: Prediction = self.predictor._prediction(answer, KEYWORD)
+        prediction = self.predictor.prediction(answer, KEYWORD)
         if slot.query.options.get("probability"):
             prediction.probability = answer.probability
-        return checked(prediction, slot.input[1], self.predictor._schema) if self.predictor._schema else prediction
+        return checked(prediction, slot.input.inputs, self.predictor.schema) if self.predictor.schema else prediction
 
     def logprobs(self, draft: AnswerDraft) -> list[dict[str, Any]]:
         def entry(choice: Choice) -> dict[str, Any]:
@@ -155,6 +162,6 @@ class ChatBackend(Backend):
         written = [one for one in draft.choices if one.token not in draft.ending.tokens]
         return [{**entry(one), "top_logprobs": list(map(entry, one.alternatives))} for one in written]
 
-    def results(self, predictions: Sequence[Prediction], options: Mapping[str, Any]) -> list[dict[str, Any]]:
-        probability = options.get("probability") or self.predictor._has_probabilities(predictions)
-        return list(result_for(None, self.predictor._columns(predictions, probability, options.get("positions"))))
+    def result_columns(self, predictions: Sequence[Prediction], options: Mapping[str, Any]) -> dict[str, list[Any]]:
+        probability = options.get("probability") or self.predictor.has_probabilities(predictions)
+        return self.predictor.result_columns(predictions, probability, bool(options.get("positions")))

@@ -11,7 +11,7 @@ from .._compute.generation.drafts import Sampling
 from .._read.conversations.formats import with_plain_tools
 from .._read.formats.decoding import HALF_PAIR, has_half_pair
 from .._use.predictors.base import Prediction
-from .._use.predictors.chat import KEYWORD, ChatPredictor
+from .._use.predictors.chat import KEYWORD, GenerativePredictor
 from .._workload.declaration import JSON, Declaration
 from .answer_formats import JsonFormat
 from .chat_parameters import CHAT, LIMITS, UNAPPLIED
@@ -68,7 +68,7 @@ class ChatRequest:
 
 def chat_request(body: Mapping[str, Any], model: ServedModel) -> ChatRequest:
     predictor, backend = model.backend.predictor, model.backend
-    if not (isinstance(predictor, ChatPredictor) and predictor._answerer.chats):
+    if not (isinstance(predictor, GenerativePredictor) and predictor.answerer.chats):
         raise HttpError(400, f'"{model.name}" is not a chat model; use POST /v1/predict', "model")
     given = checked_body(body, CHAT, "model", "messages")
     require_name(given["model"], model)
@@ -76,10 +76,10 @@ def chat_request(body: Mapping[str, Any], model: ServedModel) -> ChatRequest:
         raise HttpError(400, problem, "messages")
     if has_half_pair(given):
         raise HttpError(400, HALF_PAIR)
-    task, limits = predictor._reader.task, [given[name] for name in LIMITS if name in given]
+    task, limits = predictor.reader.task, [given[name] for name in LIMITS if name in given]
     # A declared task has a limit of its own.
     options = {KEYWORD: min([*limits, backend.max_tokens]) if limits or not task else None}
-    samples = task is None and not predictor._answerer.engine.padded.is_search
+    samples = task is None and not predictor.answerer.engine.padded.is_search
     request = ChatRequest(given, task, Query([], options, decoding=decoding_of(given, samples)))
     request.ignored += [name for name, default in UNAPPLIED.items() if given.get(name, default) != default]
     if given.get("temperature") and not samples:
@@ -136,9 +136,9 @@ def ask_task(request: ChatRequest, task: Declaration) -> None:
         request.format.require_fit(task)
 
 
-def ask_in_conversation(request: ChatRequest, predictor: ChatPredictor) -> None:
+def ask_in_conversation(request: ChatRequest, predictor: GenerativePredictor) -> None:
     messages = conversation(request.given["messages"])
-    if request.tools and predictor._answerer.reader.notation is None:
+    if request.tools and predictor.answerer.reader.notation is None:
         if request.needs_call:
             raise HttpError(400, "the model's chat template has no tool calls that this server can read", "tools")
         request.ignored.append("tools")

@@ -12,7 +12,7 @@ from .._read.images.checks import image_warnings
 from .._read.images.sheet import of_table
 from .._use.predictors.base import Prediction, refused, sheet_of_records
 from .._util.files import memory_file
-from .backends import TextBackend, plain_warnings
+from .backends import ClassifierBackend, plain_warnings
 from .queries import MAX_IMAGE_BODY_BYTES, Query, Slot
 
 UNREADABLE = "the row must be the content of an image file in Base64, or a data: URL with it"
@@ -24,7 +24,7 @@ class UploadedImage(NamedTuple):
     content: bytes
 
 
-class ImageBackend(TextBackend):
+class ImageBackend(ClassifierBackend):
     options = ("threshold",)
     max_body_bytes = max_characters = MAX_IMAGE_BODY_BYTES
     max_rows = 8
@@ -44,7 +44,7 @@ class ImageBackend(TextBackend):
         with ExitStack() as stack:
             records = [{"path": str(stack.enter_context(memory_file([slot.input.content])))} for slot in slots]
             images = of_table(sheet_of_records(records, {}), Path())
-            predictions: dict[int, Prediction] = self.predictor._predictions(images)
+            predictions = self.predictor.predictions(images)
         for line, facts in images.facts.items():
             slot = slots[line - 1]
             slot.query.warnings += plain_warnings(image_warnings([(slot.input.name, facts)]))

@@ -15,8 +15,8 @@ from .._site.model.loading import load_folder, saved_model
 from .._site.model.lookup import folder_in_use, site_of
 from .._site.site import Site
 from .._use.origins import origin_of
-from .._use.predictors.chat import ChatPredictor
-from .._use.predictors.table import Predictor
+from .._use.predictors.chat import GenerativePredictor
+from .._use.predictors.table import TablePredictor
 from .._use.predictors.text import BaseTextPredictor
 from .._util.text import print_wrapped, warn
 from ..errors import FederatedError
@@ -56,12 +56,12 @@ class ModelPlace:
 
 def backend_of(folder: Path) -> Backend:
     predictor = load_folder(folder)
-    if isinstance(predictor, ChatPredictor):
+    if isinstance(predictor, GenerativePredictor):
         # This module imports PyTorch.
         from .chat_backend import ChatBackend
 
         return ChatBackend(predictor)
-    if isinstance(predictor, Predictor):
+    if isinstance(predictor, TablePredictor):
         return TableBackend(predictor)
     if isinstance(predictor, BaseTextPredictor):
         return TextBackend(predictor)
@@ -134,7 +134,7 @@ class ModelSource:
 
     def free_earlier_models(self) -> None:
         """Collect the versions that have finished their requests. A network has reference cycles, but a table none."""
-        if not isinstance(self.current.backend.predictor, Predictor):
+        if not isinstance(self.current.backend.predictor, TablePredictor):
             free_memory()
 
     @contextmanager

@@ -9,11 +9,11 @@ from typing import Any
 
 from .._read import Sheet
 from .._use.predictors.base import Prediction
-from .._use.predictors.table import FORMATS, Predictor
+from .._use.predictors.table import FORMATS, TablePredictor
 from ..errors import FederatedError
 from ..recipes.table.cells import ABSENT
 from ..recipes.table.columns import Column
-from .backends import Backend, plain_warnings, portions, size_of
+from .backends import RowBackend, plain_warnings, portions, size_of
 from .queries import MAX_ROWS, Query, Slot
 
 # Larger rows and cells would take long to read.
@@ -41,12 +41,12 @@ def is_plain(cell: Any, column: Column, answers: Mapping[str, str]) -> bool:
 class RowReader:
     """Finds the model's inputs in the rows of one request. A site may have a name of its own for an input."""
 
-    def __init__(self, predictor: Predictor, answers: Mapping[str, str]) -> None:
-        self.columns: list[Column] = predictor._schema.input_columns
-        self.answers, own = answers, predictor._site_answers
+    def __init__(self, predictor: TablePredictor, answers: Mapping[str, str]) -> None:
+        self.columns: list[Column] = predictor.schema.input_columns
+        self.answers, own = answers, predictor.site_answers
         self.names = {
             name: [answers[name]] if name in answers else [name, own.get(name, name)]
-            for name in predictor._schema.inputs
+            for name in predictor.schema.inputs
         }
         self.known: dict[frozenset[str], dict[str, list[str]]] = {}
 
@@ -81,17 +81,15 @@ class RowReader:
                 raise FederatedError(f"{key:.80} has {size:,} characters, but the limit is {MAX_CELL:,}")
 
 
-class TableBackend(Backend):
+class TableBackend(RowBackend):
     """Answers rows while it reads them. Reading many at once is far quicker, and right if all their cells are plain."""
 
+    predictor: TablePredictor
     options = ("threshold", "answers", "allow")
 
-    def __init__(self, predictor: Predictor) -> None:
+    def __init__(self, predictor: TablePredictor) -> None:
         super().__init__(predictor)
-        self.stored_formats = {key: text for key, text in predictor._site_answers.items() if key in FORMATS}
-
-    def check(self, options: Mapping[str, Any]) -> None:
-        self.predictor._check_table_threshold(options.get("threshold"))
+        self.stored_formats = {key: text for key, text in predictor.site_answers.items() if key in FORMATS}
 
     def turns(self, query: Query) -> Iterator[list[list[Any]]]:
         reader = RowReader(self.predictor, query.options.get("answers", {}))
@@ -109,7 +107,7 @@ class TableBackend(Backend):
         return [Slot(query, prediction=one) for one in self.predict(rows, answers, query)]
 
     def predict(self, rows: list[Any], answers: Mapping[str, str], query: Query) -> list[Prediction]:
-        sheet = self.predictor._sheet(rows, answers)
-        predictions = self.predictor._predictions(sheet, query.options.get("threshold"))
+        sheet = self.predictor.read_rows(rows, answers)
+        predictions = self.predictor.predictions(sheet, query.options.get("threshold"))
         query.warnings += plain_warnings(sheet.notes)
         return list(predictions.values())

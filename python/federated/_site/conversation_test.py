@@ -15,7 +15,7 @@ from .._evaluate.scoring.texts import rouge_l
 from .._read.conversations.messages import Prompt, learned
 from .._read.conversations.prompts import ToolCalls, prompt_of
 from .._read.example import Example
-from .._use.predictors.chat import ChatPredictor, answer_all
+from .._use.predictors.chat import GenerativePredictor, answer_all
 from .._use.predictors.prompts import MAX_NEW_TOKENS
 from .._use.scorecards.answer_scorecard import input_of
 from .._util.statistics.means import numbered
@@ -121,7 +121,7 @@ class ConversationTest(SiteTest):
         return limits
 
     def answer(self, net: Any, training: Mapping[str, Any], is_trained: bool) -> RowScores:
-        answerer, rows = ChatPredictor(training, net, self.recipe.tokenizer)._answerer, self.rows
+        answerer, rows = GenerativePredictor(training, net, self.recipe.tokenizer).answerer, self.rows
         answers: list[str | None] = [None] * len(rows)
         for kind, limit in self.limits.items():
             questions = {index: row.prompt.messages for index, row in enumerate(rows) if row.kind == kind}
@@ -135,9 +135,9 @@ class ConversationTest(SiteTest):
         values, persons = [row_score(*pair) for pair in pairs], numbered([row.person for row in rows]).tolist()
         return RowScores(values, persons, *counted_fields(None, outcomes, expected), [row.kind for row in rows])
 
-    def sizes(self, predictor: ChatPredictor) -> tuple[Sequence[list[int]], list[float]]:
+    def sizes(self, predictor: GenerativePredictor) -> tuple[Sequence[list[int]], list[float]]:
         """Take one version's answers to be as long as the expected ones, and the other's to reach their limit."""
-        encoded = [predictor._answerer.encode(row.prompt.messages) for row in self.rows]
+        encoded = [predictor.answerer.encode(row.prompt.messages) for row in self.rows]
         limits = (self.limits[row.kind] for row in self.rows)
         return encoded, [(min(length, limit) + limit) / 2 for length, limit in zip(self.lengths, limits, strict=True)]
 

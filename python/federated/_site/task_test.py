@@ -26,7 +26,7 @@ from .._evaluate.scoring.texts import rouge_l
 from .._read import Row, Sheet
 from .._read.example import Example
 from .._use.exports.adapter_files import is_trained_adapter
-from .._use.predictors.chat import ChatPredictor
+from .._use.predictors.chat import GenerativePredictor
 from .._use.predictors.options import PredictOptions
 from .._use.predictors.prompts import with_system
 from .._use.scorecards.answer_scorecard import AnswerScorecard
@@ -102,7 +102,7 @@ class SiteTest(ABC):
         """Let a model answer the rows, and score its answers."""
 
     @abstractmethod
-    def sizes(self, predictor: ChatPredictor) -> tuple[Sequence[list[int]], list[float]]:
+    def sizes(self, predictor: GenerativePredictor) -> tuple[Sequence[list[int]], list[float]]:
         """Return the tokens of each prompt, and the likely length of each answer."""
 
     def timed_part(self, prompt: list[int]) -> list[int]:
@@ -140,8 +140,8 @@ class SiteTest(ABC):
 
     def forecast(self, net: Any) -> float:
         """Estimate the seconds in which two versions answer all rows."""
-        predictor = ChatPredictor(self.settings.training, net, self.recipe.tokenizer)
-        answerer, (encoded, lengths) = predictor._answerer, self.sizes(predictor)
+        predictor = GenerativePredictor(self.settings.training, net, self.recipe.tokenizer)
+        answerer, (encoded, lengths) = predictor.answerer, self.sizes(predictor)
         sample = dict(enumerate(map(self.timed_part, encoded[:TIMED_ROWS])))
 
         def timed(tokens: int) -> float:
@@ -175,11 +175,11 @@ class TaskTest(SiteTest):
         task, tokenizer = self.task, self.recipe.tokenizer
         sheet = self.sheet()
         card = AnswerScorecard(task.target, kind=task.kind)
-        card.prepare(sheet, ChatPredictor(self.settings.training, net, tokenizer), self.options)
-        predictor = ChatPredictor(training, net, tokenizer)
+        card.prepare(sheet, GenerativePredictor(self.settings.training, net, tokenizer), self.options)
+        predictor = GenerativePredictor(training, net, tokenizer)
         may_ramble = not is_trained and task.kind in (JSON, LABEL)
         asked = self.sheet(self.promising_lines(predictor, card.references)) if may_ramble else sheet
-        card.score(sheet, {"model": predictor._predict_file(asked, self.options, "model")})
+        card.score(sheet, {"model": predictor.predict_file(asked, self.options, "model")})
         cases = card.cases("model")
         if task.kind in (JSON, LABEL):
             values = exact_matches(cases, task.kind, task.schema).astype(float).tolist()
@@ -196,10 +196,10 @@ class TaskTest(SiteTest):
         rows = [Row(line, dict(row.cells)) for line, row in enumerate(self.rows, 1)]
         return Sheet(list(self.task.columns), [row for row in rows if lines is None or row.line in lines])
 
-    def promising_lines(self, predictor: ChatPredictor, references: Mapping[int, Sequence[str]]) -> set[int]:
+    def promising_lines(self, predictor: GenerativePredictor, references: Mapping[int, Sequence[str]]) -> set[int]:
         """Return the lines whose answers begin as an exact one could. An untrained model would ramble in the others."""
         options = replace(self.options, max_new_tokens=OPENING_TOKENS)
-        openings = predictor._predict_file(self.sheet(references), options, "model")
+        openings = predictor.predict_file(self.sheet(references), options, "model")
         return {
             line
             for line, expected in references.items()
@@ -207,8 +207,8 @@ class TaskTest(SiteTest):
             if initial(openings[line].value or "") in ("", "`", *map(initial, expected))
         }
 
-    def sizes(self, predictor: ChatPredictor) -> tuple[Sequence[list[int]], list[float]]:
+    def sizes(self, predictor: GenerativePredictor) -> tuple[Sequence[list[int]], list[float]]:
         """Take the answers to be as long as the expected ones."""
-        prompts = predictor._prompts(self.sheet(), self.options)[0].values()
-        encoded = [predictor._answerer.encode(with_system(one.messages, self.options.system)) for one in prompts]
+        prompts = predictor.prompts(self.sheet(), self.options)[0].values()
+        encoded = [predictor.answerer.encode(with_system(one.messages, self.options.system)) for one in prompts]
         return encoded, [len(self.recipe.encoder.ids(one.expected)) for one in prompts]

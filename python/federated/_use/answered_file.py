@@ -12,9 +12,9 @@ from .._read.sheet import GROUP, NO_GROUP, VALUES
 from .._read.summary import by_cause
 from .._workload.training import TrainingSpec
 from .predictors.base import BasePredictor, Prediction
-from .predictors.chat import ChatPredictor
+from .predictors.loading import AnyPredictor
 from .predictors.options import PredictOptions
-from .predictors.table import Predictor
+from .predictors.table import TablePredictor
 from .scorecards.answer_scorecard import AnswerScorecard
 from .scorecards.prediction_scorecard import PredictionScorecard
 from .scorecards.scorecard import Scorecard
@@ -26,7 +26,7 @@ class AnsweredFile:
 
     sheet: Sheet
     # The first model's predictor, which has read the file.
-    predictor: BasePredictor | ChatPredictor
+    predictor: AnyPredictor
     scorecard: Scorecard
     predictions: dict[str, dict[int, Prediction]] = field(default_factory=dict)
 
@@ -47,7 +47,7 @@ def scorecard_for(spec: TrainingSpec, site_answers: Mapping[str, str]) -> Scorec
 
 def answer_file(
     path: Path,
-    predictors: Iterable[tuple[str, BasePredictor | ChatPredictor]],
+    predictors: Iterable[tuple[str, AnyPredictor]],
     options: PredictOptions,
     scorecard: Scorecard,
     check: Callable[[Sheet, Scorecard], None],
@@ -59,18 +59,18 @@ def answer_file(
     """
     file = None
     for name, predictor in predictors:
-        file = file or AnsweredFile(predictor._read_file(path, options), predictor, scorecard)
+        file = file or AnsweredFile(predictor.read_file(path, options), predictor, scorecard)
         scorecard.prepare(file.sheet, predictor, options)
         if not file.predictions:
             check(file.sheet, scorecard)
         elif show_interim:
             finished = list(file.predictions)[-1]
             show_interim(scorecard.interim_notes(file.sheet, finished, file.predictions[finished]))
-        file.predictions[name] = predictor._predict_file(file.sheet, options, name)
+        file.predictions[name] = predictor.predict_file(file.sheet, options, name)
         raise_value_doubt(file.sheet)
     assert file, "at least one model is asked"
     file.sheet.notes += failure_notes(file.predictions.values())
-    if isinstance(file.predictor, Predictor):
+    if isinstance(file.predictor, TablePredictor):
         file.sheet.notes += caveat_notes(file.predictor, file.first)
     scorecard.score(file.sheet, file.predictions)
     # Scoring has read the target's column.
@@ -93,8 +93,8 @@ def failure_notes(models: Iterable[Mapping[int, Prediction]]) -> list[str]:
     return [f"No answer for {cause}" for cause in by_cause(reasons.items())]
 
 
-def caveat_notes(predictor: Predictor, predictions: Mapping[int, Prediction]) -> list[str]:
+def caveat_notes(predictor: TablePredictor, predictions: Mapping[int, Prediction]) -> list[str]:
     if not (count := sum(one.value is not None and bool(one.note) for one in predictions.values())):
         return []
-    cells = "missing or clamped cells" if predictor._schema.clamps else "unusual cells"
+    cells = "missing or clamped cells" if predictor.schema.clamps else "unusual cells"
     return [f'{count:,} of {len(predictions):,} rows have {cells}; see the column "note".']

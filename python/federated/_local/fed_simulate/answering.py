@@ -12,7 +12,7 @@ from ..._evaluate.verdict import FEDERATED
 from ..._read.sheet import GROUP, text_of_cell
 from ..._site.dataset import Reading
 from ..._use.predictors.base import Prediction
-from ..._use.predictors.chat import ChatPredictor
+from ..._use.predictors.chat import GenerativePredictor
 from ..._use.predictors.options import PredictOptions
 from ..._use.predictors.prompts import PromptReader
 from ..._use.scorecards.answer_scorecard import AnswerScorecard
@@ -36,8 +36,8 @@ class SiteQuestions:
         self.scorecard = AnswerScorecard(task.target, kind=task.kind)
         self.scorecard.prepare(self.sheet, self.predictor(net), PredictOptions())
 
-    def predictor(self, net: Any) -> ChatPredictor:
-        return ChatPredictor(self.recipe.training, net, self.recipe.tokenizer, self.reader)
+    def predictor(self, net: Any) -> GenerativePredictor:
+        return GenerativePredictor(self.recipe.training, net, self.recipe.tokenizer, self.reader)
 
     def groups(self) -> list[Hashable]:
         """Return each example's person, or else its input, which another site may have too."""
@@ -45,7 +45,7 @@ class SiteQuestions:
         return [cells.get(line) or (self.scorecard.inputs.get(line, line),) for line in self.scorecard.references]
 
     def answer(self, net: Any) -> list[Prediction]:
-        predictions = self.predictor(net)._predict_file(self.sheet, PredictOptions(), "")
+        predictions = self.predictor(net).predict_file(self.sheet, PredictOptions(), "")
         return [predictions.get(line, MISSING) for line in self.scorecard.references]
 
 

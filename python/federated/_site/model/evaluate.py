@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ..._read.folders import files_in
+from ..._use.predictors.base import BasePredictor
 from ..._use.predictors.loading import load
 from ..._workload.training import descriptor_of
 from ...errors import FederatedError
@@ -53,17 +54,18 @@ def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
         return {"error": "the site is closed, so its held-out rows are unknown", "data": data}
     try:
         predictor = load(model)
+        assert isinstance(predictor, BasePredictor), "a chat model has no report"
         # Nothing is sent, so no cell is too small.
-        predictor._recipe._bind_context(replace(context_of(settings), small_cells=(0, 0)))
+        predictor.recipe._bind_context(replace(context_of(settings), small_cells=(0, 0)))
         file = Path(settings.file)
-        reading = dataset.Reading(file, *dataset.load(predictor._recipe, file, settings.answers))
+        reading = dataset.Reading(file, *dataset.load(predictor.recipe, file, settings.answers))
         # The model is in the site's folder of models.
         history = RowHistory(Folder(model.parents[1]))
-        reading.examples = without_trained_groups(reading.examples, predictor._recipe, history)
-        examples = testset.with_test_rows(reading, predictor._recipe, settings, history).evaluated
+        reading.examples = without_trained_groups(reading.examples, predictor.recipe, history)
+        examples = testset.with_test_rows(reading, predictor.recipe, settings, history).evaluated
     except (FederatedError, OSError) as error:
         return {"error": str(error), "data": data}
-    report: dict[str, Any] = predictor._report(examples.held_out or examples.trained)
+    report: dict[str, Any] = predictor.report(examples.held_out or examples.trained)
     report |= {} if examples.held_out else {"all_rows": True}
     report["metrics"] = {name: value for name, value in report["metrics"].items() if math.isfinite(value)}
     return {**report, "groups": len(set(examples.held_out_groups)) or report["examples"], "data": data}

@@ -15,9 +15,11 @@ from safetensors import SafetensorError, safe_open
 from ..._bases.contents import json_object
 from ..._use.origins import PREFIX, metadata_of, origin_of
 from ..._use.predictors import loading
-from ..._use.predictors.chat import ChatPredictor
+from ..._use.predictors.chat import GenerativePredictor
+from ..._use.predictors.loading import AnyPredictor
 from ..._use.predictors.prompts import PromptReader
-from ..._use.predictors.table import Predictor
+from ..._use.predictors.public import public_predictor
+from ..._use.predictors.table import TablePredictor
 from ..._use.training_file import COLUMNS, RECIPE, training_of
 from ..._use.unmerged import UNMERGED
 from ..._workload.training import TrainingSpec, descriptor_of
@@ -45,20 +47,20 @@ def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = Fals
         if found is None and not Path(folder).exists() and (sites := readable_sites()):
             joined = ", ".join(sorted({site.settings.workload for site in sites}))
             raise FederatedError(f'there is no model "{folder}" here; this machine has joined {joined}')
-        return load_folder(found or Path(folder), site_maps)
+        return public_predictor(load_folder(found or Path(folder), site_maps))
 
 
-def load_folder(folder: Path, site_maps: bool = True) -> Any:
+def load_folder(folder: Path, site_maps: bool = True) -> AnyPredictor:
     """Return a folder's predictor. A site's own table model gets the maps that the site has now."""
     loaded = loading.load(folder)
-    if isinstance(loaded, ChatPredictor) and site_maps:
-        loaded._reader = prompt_reader(training_of(folder), folder)
-    if not isinstance(loaded, Predictor):
+    if isinstance(loaded, GenerativePredictor) and site_maps:
+        loaded.reader = prompt_reader(training_of(folder), folder)
+    if not isinstance(loaded, TablePredictor):
         return loaded
     if not site_maps:
-        loaded._site_answers = {}
+        loaded.site_answers = {}
     elif site := site_of(folder):
-        loaded._site_answers = site_answers(loaded._training, site.settings)
+        loaded.site_answers = site_answers(loaded.training, site.settings)
     return loaded
 
 

@@ -9,10 +9,10 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..._bases.fallback import on_device, with_cpu_fallback
-from ..._read import Row, Sheet, read
+from ..._read import Row, Sheet
 from ..._read.parsing.lists import label_list
 from ..._read.questions import TITLES
 from ..._read.sheet import plain_name
@@ -24,6 +24,10 @@ from ...recipes import recipe_of
 from ...recipes.table.cells import WRONG_UNITS
 from .frames import with_short_floats
 from .options import PredictOptions
+
+if TYPE_CHECKING:
+    from ...recipes.classifier.labels import LabelSchema
+    from ...recipes.table.schema import Schema
 
 # The faults of a whole table that a caller can allow.
 ALLOWANCES = ("absent-columns", WRONG_UNITS)
@@ -90,26 +94,41 @@ class BasePredictor(ABC):
 
     target: str
     class_names: list[str]
-    _is_multi_label = False
+    is_multi_label = False
     # Describes the target, and a table's columns.
-    _schema: Any
+    schema: Schema | LabelSchema
+    net: Any
 
     def __init__(self, training: Mapping[str, Any]) -> None:
-        self._training = training
-        self._spec = TrainingSpec.parse(training)
-        self._spec.check_revision()
+        self.training = training
+        self.spec = TrainingSpec.parse(training)
+        self.spec.check_revision()
 
     @cached_property
-    def _recipe(self) -> Any:
+    def recipe(self) -> Any:
         """The trainer, with which a site reads its held-out rows. Predictions do without it."""
-        return recipe_of(self._training)
+        return recipe_of(self.training)
+
+    @property
+    @abstractmethod
+    def input_names(self) -> Sequence[str]:
+        """The names of the columns that can hold an input."""
+
+    @property
+    @abstractmethod
+    def target_description(self) -> str:
+        """The values that the target can have, for an error message."""
 
     @abstractmethod
-    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+    def read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        """Read the file or folder that is passed to `predict()`."""
+
+    @abstractmethod
+    def predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
         """Return the predictions by line, in file order, including lines that cannot be read."""
 
     @abstractmethod
-    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
+    def report(self, examples: Sequence[Any]) -> dict[str, Any]:
         """Return the metrics on the recipe's examples, and a classifier's confusion matrix."""
 
     def predict(
@@ -119,87 +138,67 @@ class BasePredictor(ABC):
         answers: Mapping[str, str] | None = None,
         allow: Collection[str] = (),
     ) -> Any:
-        """Predict the target for each row.
-
-        Args:
-            rows: The path of a data file, a list of dicts or a pandas DataFrame. A text model also accepts a list of
-                strings or a folder. An image model also accepts a folder, an image file or a list of paths. For files,
-                each row of the result has the `path`.
-            threshold: With two classes, predict the positive one if its probability is at least this value. A
-                multi-label model predicts a list of all labels that reach it, by default those above 0.5.
-            answers: Answers to questions about the file's format, as for `fed ask --answer`.
-            allow: Faults of a table that give a warning instead of an error. With "absent-columns", such a column
-                counts as missing. "wrong-units" has no effect here, because each row's values are judged alone.
-
-        Returns:
-            A row for each input row, with the prediction, the probability `p(CLASS)` of each class and a `note`. For
-            a DataFrame the result is a DataFrame with the same index, whose columns never depend on the rows.
-            Otherwise it is a list of dicts.
-        """
-        sheet = self._sheet(rows, answers or {}, allow)
-        predictions = self._predictions(sheet, threshold) if sheet.rows else {}
+        """Do the work of `RowPredictor.predict()`, whose caller gets the warnings."""
+        sheet = self.read_rows(rows, answers or {}, allow)
+        predictions = self.predictions(sheet, threshold) if sheet.rows else {}
         columns: dict[str, list[Any]] = {}
-        if (paths := self._paths(sheet)) is not None:
+        if (paths := self.paths(sheet)) is not None:
             columns["path"] = [paths[line] for line in predictions]
         for note in sheet.notes:
-            warnings.warn(note, stacklevel=2)
-        return result_for(rows, columns | self._columns(predictions.values()))
+            warnings.warn(note, stacklevel=3)
+        return result_for(rows, columns | self.result_columns(predictions.values()))
 
-    def _sheet(self, rows: Any, answers: Mapping[str, str], allow: Collection[str] = ()) -> Sheet:
+    def read_rows(self, rows: Any, answers: Mapping[str, str], allow: Collection[str] = ()) -> Sheet:
         """Read the rows of a call of `predict()`."""
         allow = [allow] if isinstance(allow, str) else allow
         if not set(allow) <= set(ALLOWANCES):
             raise FederatedError(f"allow is {allow!r:.80}, but may contain only {' and '.join(ALLOWANCES)}")
         if isinstance(rows, (str, Path)):
-            sheet = self._read(Path(rows), answers)
+            sheet = self.read(Path(rows), answers)
         else:
-            sheet = sheet_of_records(self._records(rows, answers), answers)
+            sheet = sheet_of_records(self.records(rows, answers), answers)
         # An application batches its rows as it likes, so the values of one row must not fail the others.
         sheet.allowed = [*allow, WRONG_UNITS]
         return sheet
 
-    def _columns(self, predictions: Collection[Prediction]) -> dict[str, list[Any]]:
+    def result_columns(self, predictions: Collection[Prediction]) -> dict[str, list[Any]]:
         columns = {self.target: [one.value for one in predictions]}
         for name in self.class_names:
             columns[f"p({name})"] = [one.probabilities.get(name) for one in predictions]
         columns["model_note" if self.target == "note" else "note"] = [one.note for one in predictions]
         return columns
 
-    def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
-        return read(path, self._schema.columns, answers)
-
-    def _read_file(self, path: Path, options: PredictOptions) -> Sheet:
-        sheet = self._read(path, options.answers)
+    def read_file(self, path: Path, options: PredictOptions) -> Sheet:
+        sheet = self.read(path, options.answers)
         sheet.allowed = options.allow
         return sheet
 
-    def _predict_file(self, sheet: Sheet, options: PredictOptions, name: str) -> dict[int, Prediction]:
+    def predict_file(self, sheet: Sheet, options: PredictOptions, name: str) -> dict[int, Prediction]:
         """Answer a file that this or another version has read. A slow model shows its progress under `name`."""
-        return self._predictions(sheet, options.threshold)
+        return self.predictions(sheet, options.threshold)
 
-    def _paths(self, sheet: Sheet) -> dict[int, Any] | None:
+    def paths(self, sheet: Sheet) -> dict[int, Any] | None:
         """Return the path with which each line's result begins, or None if the rows are no files."""
         return None
 
-    def _records(self, rows: Any, answers: Mapping[str, str]) -> list[Any]:
+    def records(self, rows: Any, answers: Mapping[str, str]) -> list[Any]:
         if not is_a(rows, "pandas", "DataFrame"):
             return list(rows)
         for name in set(rows.columns[rows.columns.duplicated()]):
-            is_used = plain_name(str(name)) in map(plain_name, getattr(self._schema, "inputs", TITLES))
+            is_used = plain_name(str(name)) in map(plain_name, self.input_names)
             if is_used and rows[name].nunique(axis=1, dropna=False).max() > 1:
                 raise FederatedError(f'several columns are named "{name}"; keep only the one that is meant')
         return list(with_short_floats(rows).to_dict("records"))
 
-    def _check_threshold(self, threshold: float | None, description: str) -> None:
-        """Raise if the threshold is invalid. `description` describes the target for the error message."""
-        if threshold is not None and self._schema.positive is None and not self._is_multi_label:
-            raise FederatedError(f"a threshold needs a target with two classes, but {description}")
+    def check_threshold(self, threshold: float | None) -> None:
+        if threshold is not None and self.schema.positive is None and not self.is_multi_label:
+            raise FederatedError(f"a threshold needs a target with two classes, but {self.target_description}")
         if threshold is not None and (isinstance(threshold, str) or not 0 <= threshold <= 1):
             raise FederatedError(f"the threshold must be a number between 0 and 1, but is {threshold!r}")
 
-    def _classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
-        index, positive = probabilities.index(max(probabilities)), self._schema.positive
-        if threshold is not None:
+    def classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
+        index, positive = probabilities.index(max(probabilities)), self.schema.positive
+        if threshold is not None and positive is not None:
             index = positive if probabilities[positive] >= threshold else 1 - positive
         return Prediction(
             values[index], self.class_names[index], dict(zip(self.class_names, probabilities, strict=True))
@@ -210,53 +209,59 @@ class ClassifierPredictor(BasePredictor):
     """Predicts labels with a PyTorch model."""
 
     target = "label"
+    schema: LabelSchema
 
     def __init__(self, training: Mapping[str, Any], net: Any) -> None:
         from ...recipes.classifier.labels import LabelSchema
 
         super().__init__(training)
-        self._schema = LabelSchema(self._spec.options)
+        self.schema = LabelSchema(self.spec.options)
         self.net = on_device(net.eval())
-        names = net.config.id2label if hasattr(net, "config") else self._schema.class_names
+        names = net.config.id2label if hasattr(net, "config") else self.schema.class_names
         self.class_names = [str(names[index]) for index in range(len(names))]
-        self._is_multi_label = self._schema.is_multi_label
+        self.is_multi_label = self.schema.is_multi_label
         # Labels that are numbers stay numbers.
-        labels = {str(label): label for label in self._schema.values}
-        self._labels = [labels.get(name, name) for name in self.class_names]
+        labels = {str(label): label for label in self.schema.values}
+        self.labels = [labels.get(name, name) for name in self.class_names]
+
+    @property
+    def input_names(self) -> Sequence[str]:
+        return TITLES
+
+    @property
+    def target_description(self) -> str:
+        return f"the labels are {', '.join(self.class_names):.200}"
 
     @abstractmethod
-    def _logits(self, inputs: Sequence[Any]) -> Any:
+    def logits(self, inputs: Sequence[Any]) -> Any:
         """Return a row of logits for each input, on the CPU."""
 
-    def _logits_within_memory(self, inputs: Sequence[Any]) -> Any:
+    def logits_within_memory(self, inputs: Sequence[Any]) -> Any:
         kind = next(self.net.parameters()).device.type
-        return with_cpu_fallback(kind, lambda: self._logits(inputs), self.net.cpu)
+        return with_cpu_fallback(kind, lambda: self.logits(inputs), self.net.cpu)
 
-    def _classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
-        if not self._is_multi_label:
-            return super()._classify(probabilities, threshold, values)
+    def classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
+        if not self.is_multi_label:
+            return super().classify(probabilities, threshold, values)
         # A label that no site has annotated stays at exactly 0.5, and must not be predicted.
         least = math.nextafter(0.5, 1) if threshold is None else threshold
         chosen = [value for value, probability in zip(values, probabilities, strict=True) if probability >= least]
         return Prediction(chosen, label_list(chosen), dict(zip(self.class_names, probabilities, strict=True)))
 
-    def _check_label_threshold(self, threshold: float | None) -> None:
-        self._check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
-
-    def _classify_all(
+    def classify_all(
         self, inputs: Mapping[int, Any], problems: Mapping[int, str], threshold: float | None
     ) -> dict[int, Prediction]:
         """Classify the inputs. `inputs`, `problems` and the result are keyed by line."""
-        self._check_label_threshold(threshold)
+        self.check_threshold(threshold)
         result = {line: Prediction(None, problem, note=problem) for line, problem in problems.items()}
-        logits = self._logits_within_memory(list(inputs.values())).double()
-        probabilities = logits.sigmoid() if self._is_multi_label else logits.softmax(1)
+        logits = self.logits_within_memory(list(inputs.values())).double()
+        probabilities = logits.sigmoid() if self.is_multi_label else logits.softmax(1)
         for line, row in zip(inputs, probabilities.tolist(), strict=True):
-            result[line] = self._classify(row, threshold, self._labels)
+            result[line] = self.classify(row, threshold, self.labels)
         return dict(sorted(result.items()))
 
-    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
+    def report(self, examples: Sequence[Any]) -> dict[str, Any]:
         from ...recipes.classifier.base import report_of
 
-        logits = self._logits_within_memory([value for value, _ in examples])
-        return report_of(logits, examples, self.class_names, self._schema.positive)
+        logits = self.logits_within_memory([value for value, _ in examples])
+        return report_of(logits, examples, self.class_names, self.schema.positive)

@@ -109,26 +109,19 @@ def answer_all(
     return result
 
 
-class ChatPredictor:
-    """Generates answers as `fed ask` does. `load()` returns one for a chat model.
-
-    Attributes:
-        target: The key of the answer in each result: the declared answer column, or else "answer".
-        net: The transformers model.
-        tokenizer: Its tokenizer.
-        class_names: An empty list, as for every model that is no classifier.
-    """
+class GenerativePredictor:
+    """Generates the answers of a language model, with the prompts and the checks of its workload."""
 
     def __init__(
         self, training: Mapping[str, Any], net: Any, tokenizer: Any, reader: PromptReader | None = None
     ) -> None:
         task = (spec := TrainingSpec.parse(training)).declaration
-        self._has_reasoning = spec.options.get("reasoning") is True
-        self._answerer = Answerer(net, tokenizer, task, self._has_reasoning)
-        self._reader = reader or PromptReader(task)
-        self.net, self.tokenizer = self._answerer.net, tokenizer
-        self._kind = task.kind if task else None
-        self._schema = parsed_schema(task.schema) if task and task.schema else None
+        self.has_reasoning = spec.options.get("reasoning") is True
+        self.answerer = Answerer(net, tokenizer, task, self.has_reasoning)
+        self.reader = reader or PromptReader(task)
+        self.net, self.tokenizer = self.answerer.net, tokenizer
+        self.kind = task.kind if task else None
+        self.schema = parsed_schema(task.schema) if task and task.schema else None
         # Each result has a "note" of its own.
         self.target = task.target if task and task.target != "note" else "answer"
         self.class_names: list[str] = []
@@ -142,48 +135,30 @@ class ChatPredictor:
         probability: bool = False,
         positions: bool = False,
     ) -> Any:
-        """Answer each text or row.
-
-        Args:
-            rows: A list of texts, a list of dicts, a pandas DataFrame, or the path of a data file.
-            answers: Answers to questions about the columns or the file's format, as for `fed ask --answer`.
-            max_new_tokens: The longest answer. Defaults to the `max_length` of a declared task, and otherwise to 200.
-                Without it, a text is also stopped when it loops, if no answer of the task's sample repeats itself.
-            probability: Also return the probability of every answer, whatever its kind.
-            positions: Also return `positions`, which locates each value that the schema marks as verbatim: a list of
-                dicts with its `path` and `value`, the name of its `input`, and `start` and `end` in that text.
-
-        Returns:
-            A row for each input, with the answer and a `note` that says if it is unfinished, violates the task's
-            schema, or why it is None. If the workload records that its answers are JSON or labels, they always have a
-            `probability`, or a `model_probability` if the target has that name. It is 0 if the input lacks a verbatim
-            value. For a DataFrame the result is a DataFrame with the same index, whose columns never depend on the
-            rows. Otherwise it is a list of dicts. A model that reasons or calls tools adds `reasoning` or
-            `tool_calls`, which is a list of dicts with `name` and `arguments`. Neither is part of the answer.
-        """
+        """Do the work of `ChatPredictor.predict()`, whose caller gets the warnings."""
         if max_new_tokens is not None and (not isinstance(max_new_tokens, int) or max_new_tokens < 1):
             raise FederatedError(f"max_new_tokens must be an integer of at least 1, but is {max_new_tokens!r:.40}")
         if positions:
-            require_positions(self._reader.task, "positions=True")
+            require_positions(self.reader.task, "positions=True")
         is_frame = is_a(rows, "pandas", "DataFrame")
         records = records_of(rows) if is_frame else rows
-        questions = self._questions(records, answers or {})
+        questions = self.questions(records, answers or {})
         for problem in questions.warnings:
-            warnings.warn(problem, stacklevel=2)
-        result = answer_all(self._answerer, questions.prompts, *self._limits(max_new_tokens))
+            warnings.warn(problem, stacklevel=3)
+        result = answer_all(self.answerer, questions.prompts, *self.limits(max_new_tokens))
         for problem in result.summary(KEYWORD):
-            warnings.warn(problem, stacklevel=2)
-        predictions = self._predictions(result, questions.reasons, KEYWORD)
+            warnings.warn(problem, stacklevel=3)
+        predictions = self.predictions(result, questions.reasons, KEYWORD)
         if probability:
             for line, answer in result.completions.items():
                 predictions[line].probability = answer.probability
-        predictions = self._checked(predictions, questions.inputs)
+        predictions = self.checked(predictions, questions.inputs)
         # Programs assign a DataFrame's columns by position, so its answers must not decide on them.
-        probability = probability or self._has_probabilities(() if is_frame else predictions.values())
-        columns = self._columns(predictions.values(), probability, positions, rows.columns if is_frame else ())
+        probability = probability or self.has_probabilities(() if is_frame else predictions.values())
+        columns = self.result_columns(predictions.values(), probability, positions, rows.columns if is_frame else ())
         return result_for(rows, columns)
 
-    def _columns(
+    def result_columns(
         self, predictions: Collection[Prediction], probability: bool, positions: bool, inputs: Collection[str] = ()
     ) -> dict[str, list[Any]]:
         columns = {self.target: [one.value for one in predictions], "note": [one.note for one in predictions]}
@@ -193,100 +168,100 @@ class ChatPredictor:
         if positions:
             title = "model_positions" if self.target == "positions" else "positions"
             columns[title] = [one.positions for one in predictions]
-        for name in self._further_parts(predictions, inputs):
+        for name in self.further_parts(predictions, inputs):
             columns[f"model_{name}" if self.target == name else name] = [one.part(name) for one in predictions]
         return columns
 
-    def _further_parts(self, predictions: Collection[Prediction], inputs: Collection[str]) -> list[str]:
+    def further_parts(self, predictions: Collection[Prediction], inputs: Collection[str]) -> list[str]:
         """Name the parts besides the text that need a column. Usually, the answers do not decide that."""
         is_expected = {
-            "reasoning": self._has_reasoning,
-            "tool_calls": "tools" in inputs and not self._reader.task,
+            "reasoning": self.has_reasoning,
+            "tool_calls": "tools" in inputs and not self.reader.task,
         }
         return [name for name, is_sure in is_expected.items() if is_sure or any(one.part(name) for one in predictions)]
 
-    def _questions(self, rows: Any, answers: Mapping[str, str]) -> Questions:
+    def questions(self, rows: Any, answers: Mapping[str, str]) -> Questions:
         if isinstance(rows, Mapping) or (isinstance(rows, str) and not exists(rows)):
             raise FederatedError(f"{rows!r:.60} is no file; to answer one text or row, pass it in a list")
-        task, rows = self._reader.task, rows if isinstance(rows, (str, Path)) else list(rows)
+        task, rows = self.reader.task, rows if isinstance(rows, (str, Path)) else list(rows)
         if isinstance(rows, (str, Path)):
-            sheet = self._reader.read(Path(rows), answers)
+            sheet = self.reader.read(Path(rows), answers)
         elif not all(isinstance(row, str) for row in rows):
             sheet = sheet_of_records(rows, answers)
         elif rows and task and len(task.inputs) == 1:
             sheet = sheet_of_records([{task.inputs[0]: text} for text in rows], answers)
         else:
-            questions = dict(enumerate(map(self._reader.question, rows)))
-            return Questions(questions, {}, dict(enumerate(map(self._reader.question_inputs, rows))))
+            questions = dict(enumerate(map(self.reader.question, rows)))
+            return Questions(questions, {}, dict(enumerate(map(self.reader.question_inputs, rows))))
         try:
-            prompts, reasons = self._reader.prompts(sheet)
+            prompts, reasons = self.reader.prompts(sheet)
         except Question as question:
             raise FederatedError(f"{question}, using the argument answers") from None
-        if not self._answerer.chats:
+        if not self.answerer.chats:
             raise FederatedError("the model has no chat template, so it takes only a list of texts")
         messages = {line: prompt.messages for line, prompt in prompts.items()}
         problems = [note.removeprefix(WARNING) for note in sheet.warnings]
-        return Questions(messages, reasons, self._reader.inputs(sheet), problems)
+        return Questions(messages, reasons, self.reader.inputs(sheet), problems)
 
-    def _limits(self, max_new_tokens: int | None) -> tuple[int, bool]:
+    def limits(self, max_new_tokens: int | None) -> tuple[int, bool]:
         """Return the most tokens of an answer, and whether a loop ends it earlier."""
         if max_new_tokens is not None:
             return max_new_tokens, False
-        task = self._reader.task
-        return self._reader.max_new_tokens, task is not None and task.kind == TEXT and not task.may_repeat
+        task = self.reader.task
+        return self.reader.max_new_tokens, task is not None and task.kind == TEXT and not task.may_repeat
 
-    def _prediction(self, answer: Completion, option: str = FLAG) -> Prediction:
+    def prediction(self, answer: Completion, option: str = FLAG) -> Prediction:
         """Leave out the probability of free text, which falls with its length and has many right wordings."""
-        is_value = self._kind in (JSON, LABEL) if self._kind else holds_structure(answer)
+        is_value = self.kind in (JSON, LABEL) if self.kind else holds_structure(answer)
         probability = answer.probability if is_value else None
         return Prediction(
             str(answer),
             str(answer),
             note=cut_note(answer, option),
             probability=probability,
-            has_looped=self._has_loop(answer),
+            has_looped=self.has_loop(answer),
             cut_after=answer.cut_after,
             reasoning=answer.reasoning,
             tool_calls=answer.tool_calls,
         )
 
-    def _has_loop(self, answer: Completion) -> bool:
+    def has_loop(self, answer: Completion) -> bool:
         """Tell whether a declared task's text repeats itself, whether or not it was stopped."""
-        if self._reader.task is None or self._kind in (JSON, LABEL):
+        if self.reader.task is None or self.kind in (JSON, LABEL):
             return False
         tokens = self.tokenizer.encode(str(answer), add_special_tokens=False)
         return answer.has_looped or has_loop(tokens, self.tokenizer.decode)
 
-    def _predictions(self, answers: Answers, reasons: Mapping[int, str], option: str) -> dict[int, Prediction]:
+    def predictions(self, answers: Answers, reasons: Mapping[int, str], option: str) -> dict[int, Prediction]:
         predictions = {line: Prediction(None, why, note=why) for line, why in {**reasons, **answers.refused}.items()}
-        predictions |= {line: self._prediction(answer, option) for line, answer in answers.completions.items()}
+        predictions |= {line: self.prediction(answer, option) for line, answer in answers.completions.items()}
         return dict(sorted(predictions.items()))
 
-    def _checked(self, predictions: dict[int, Prediction], inputs: Inputs) -> dict[int, Prediction]:
-        if not (schema := self._schema):
+    def checked(self, predictions: dict[int, Prediction], inputs: Inputs) -> dict[int, Prediction]:
+        if not (schema := self.schema):
             return predictions
         answered = {line: one for line, one in predictions.items() if one.value is not None}
         return predictions | {line: checked(one, inputs[line], schema) for line, one in answered.items()}
 
-    def _has_probabilities(self, predictions: Iterable[Prediction]) -> bool:
+    def has_probabilities(self, predictions: Iterable[Prediction]) -> bool:
         """Return whether the results get this column. Without a recorded kind, only the answers can tell."""
-        return self._kind in (JSON, LABEL) or any(one.probability is not None for one in predictions)
+        return self.kind in (JSON, LABEL) or any(one.probability is not None for one in predictions)
 
-    def _answer_question(self, text: str, options: PredictOptions) -> Completion:
-        question = with_system(self._reader.question(text), options.system)
-        return self._answerer.answer(question, *self._limits(options.max_new_tokens))
+    def answer_question(self, text: str, options: PredictOptions) -> Completion:
+        question = with_system(self.reader.question(text), options.system)
+        return self.answerer.answer(question, *self.limits(options.max_new_tokens))
 
-    def _checked_answer(self, text: str, answer: Completion) -> Prediction:
-        prediction = self._prediction(answer)
-        return checked(prediction, self._reader.question_inputs(text), self._schema) if self._schema else prediction
+    def checked_answer(self, text: str, answer: Completion) -> Prediction:
+        prediction = self.prediction(answer)
+        return checked(prediction, self.reader.question_inputs(text), self.schema) if self.schema else prediction
 
-    def _read_file(self, path: Path, options: PredictOptions) -> Sheet:
-        return self._reader.read(path, options.answers)
+    def read_file(self, path: Path, options: PredictOptions) -> Sheet:
+        return self.reader.read(path, options.answers)
 
-    def _prompts(self, sheet: Sheet, options: PredictOptions) -> tuple[dict[int, Prompt], dict[int, str]]:
+    def prompts(self, sheet: Sheet, options: PredictOptions) -> tuple[dict[int, Prompt], dict[int, str]]:
         """Return each line's prompt with its expected answer, and the reason for each line without one."""
-        if self._answerer.chats or isinstance(sheet, FileSheet):
-            prompts, reasons = self._reader.prompts(sheet)
+        if self.answerer.chats or isinstance(sheet, FileSheet):
+            prompts, reasons = self.reader.prompts(sheet)
             # The prompts are built anew for each model.
             sheet.notes[:] = dict.fromkeys(sheet.notes)
             return prompts, reasons
@@ -296,35 +271,35 @@ class ChatPredictor:
         reasons = {row.line: reason for row, reason in sheet.rejected}
         return {line: Prompt(text, None) for line, text in texts.items()}, reasons
 
-    def _predict_file(self, sheet: Sheet, options: PredictOptions, name: str) -> dict[int, Prediction]:
+    def predict_file(self, sheet: Sheet, options: PredictOptions, name: str) -> dict[int, Prediction]:
         """Answer a file that this or another version has read, and show the progress under `name`."""
-        prompts, reasons = self._prompts(sheet, options)
+        prompts, reasons = self.prompts(sheet, options)
         questions = {line: with_system(prompt.messages, options.system) for line, prompt in prompts.items()}
-        limits = self._limits(options.max_new_tokens)
-        result = answer_all(self._answerer, questions, *limits, options.partial_file, name)
+        limits = self.limits(options.max_new_tokens)
+        result = answer_all(self.answerer, questions, *limits, options.partial_file, name)
         sheet.notes += [f"{name}: {problem}" for problem in result.summary(FLAG)]
-        if not self._reader.task:
+        if not self.reader.task:
             # A file for spreadsheets has no column for these notes.
             notes = ((line, cut_note(one, FLAG)) for line, one in result.completions.items() if one.cut_after)
             sheet.notes += [f"{name}: {cause}" for cause in by_cause(notes)]
-        predictions = self._checked(self._predictions(result, reasons, FLAG), self._reader.inputs(sheet))
+        predictions = self.checked(self.predictions(result, reasons, FLAG), self.reader.inputs(sheet))
         sheet.notes += [f"{name}: {problem}" for problem in check_summary(predictions.values())]
         return predictions
 
-    def _predict_sheets(self, sheets: Sequence[Sheet], options: PredictOptions) -> list[Prediction]:
+    def predict_sheets(self, sheets: Sequence[Sheet], options: PredictOptions) -> list[Prediction]:
         """Answer sheets that have one row each, in shared batches."""
         questions, reasons, inputs = {}, {}, {}
         for index, sheet in enumerate(sheets):
-            prompts, left_out = self._prompts(sheet, options)
+            prompts, left_out = self.prompts(sheet, options)
             if prompt := prompts.get(1):
                 questions[index] = with_system(prompt.messages, options.system)
-                inputs[index] = self._reader.inputs(sheet).get(1, {})
+                inputs[index] = self.reader.inputs(sheet).get(1, {})
             else:
                 reasons[index] = left_out.get(1, NO_QUESTION)
-        result = answer_all(self._answerer, questions, *self._limits(options.max_new_tokens))
-        return list(self._checked(self._predictions(result, reasons, FLAG), inputs).values())
+        result = answer_all(self.answerer, questions, *self.limits(options.max_new_tokens))
+        return list(self.checked(self.predictions(result, reasons, FLAG), inputs).values())
 
-    def _freeze(self) -> None:
+    def freeze(self) -> None:
         """Speed up the model of a command. It does not follow later changes to `net`, which a program may make."""
         from ..._compute.generation.prepacked import prepack
 
@@ -334,6 +309,6 @@ class ChatPredictor:
 
             fuse_layers(self.net)
 
-    def _unload(self) -> None:
+    def unload(self) -> None:
         """Free the model's memory. The predictor cannot answer afterwards."""
-        del self.net, self._answerer
+        del self.net, self.answerer

@@ -22,19 +22,19 @@ class ImagePredictor(ClassifierPredictor):
         super().__init__(training, net)
         self.processor = processor
 
-    def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+    def read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         return images_to_classify(path, answers)
 
-    def _records(self, rows: Any, answers: Mapping[str, str]) -> list[Any]:
+    def records(self, rows: Any, answers: Mapping[str, str]) -> list[Any]:
         """Convert the rows to records, also accepting plain paths."""
-        return [row if isinstance(row, Mapping) else {"path": row} for row in super()._records(rows, answers)]
+        return [row if isinstance(row, Mapping) else {"path": row} for row in super().records(rows, answers)]
 
-    def _paths(self, sheet: Sheet) -> dict[int, Any]:
+    def paths(self, sheet: Sheet) -> dict[int, Any]:
         """Return each row's path, because the caller does not know the order of a folder's files."""
         column = sheet.found.get("path", "path")
         return {line: row.get(column) for line, row in (*sheet.rows, *(row for row, _ in sheet.rejected))}
 
-    def _logits(self, inputs: Sequence[Any]) -> Any:
+    def logits(self, inputs: Sequence[Any]) -> Any:
         import torch
 
         from ...recipes.image.recipe import pixel_values
@@ -46,10 +46,10 @@ class ImagePredictor(ClassifierPredictor):
                 logits[begin : begin + BATCH_SIZE] = self.net(pixel_values=pixels).logits.float().cpu()
         return logits
 
-    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+    def predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
         from ...recipes.image.recipe import pixel_scale
 
         images = sheet if isinstance(sheet, ImageSheet) else of_table(sheet, Path())
         if not images.digest:
-            scan(images, Cache(None, "files"), pixel_scale(self._spec))
-        return self._classify_all(images.pictures, {row.line: reason for row, reason in images.rejected}, threshold)
+            scan(images, Cache(None, "files"), pixel_scale(self.spec))
+        return self.classify_all(images.pictures, {row.line: reason for row, reason in images.rejected}, threshold)

@@ -10,21 +10,23 @@ from ..._workload.training import Input, descriptor_of
 from ...errors import FederatedError
 from ..exports.formats import open_folder
 from ..training_file import training_of
-from .base import ClassifierPredictor
-from .chat import ChatPredictor, has_language_model
+from .base import BasePredictor, ClassifierPredictor
+from .chat import GenerativePredictor, has_language_model
 from .regression import RegressionPredictor
-from .table import Predictor
+from .table import TablePredictor
 from .text import NgramPredictor, TextPredictor
 
+type AnyPredictor = BasePredictor | GenerativePredictor
 
-def load(folder: str | Path) -> Any:
+
+def load(folder: str | Path) -> AnyPredictor:
     """Return the predictor of a model's folder."""
     folder = Path(folder)
     training = training_of(folder)
     recipe = descriptor_of(training)
     if not recipe.has_predictor:
         if has_language_model(folder):
-            return ChatPredictor(training, *open_folder(folder))
+            return GenerativePredictor(training, *open_folder(folder))
         raise FederatedError(
             f'"{folder}" does not contain a saved "table", "text" or "image" model, nor a merged "chat" model'
         )
@@ -33,13 +35,13 @@ def load(folder: str | Path) -> Any:
     if not recipe.is_tabular:
         return classifier_of(training, *open_folder(folder))
     predictor = table_predictor(training)
-    predictor._restore(folder / "model.safetensors")
+    predictor.restore(folder / "model.safetensors")
     return predictor
 
 
-def table_predictor(training: Mapping[str, Any]) -> Predictor:
+def table_predictor(training: Mapping[str, Any]) -> TablePredictor:
     """Return the predictor of a tabular recipe, without its weights."""
-    return (RegressionPredictor if descriptor_of(training).is_exact else Predictor)(training)
+    return (RegressionPredictor if descriptor_of(training).is_exact else TablePredictor)(training)
 
 
 def classifier_of(training: Mapping[str, Any], net: Any, preprocessor: Any) -> ClassifierPredictor:

@@ -12,34 +12,34 @@ from ...recipes.regression.design import Design
 from ...recipes.regression.summary import per_step, summary_of
 from ..origins import origin_of
 from .base import Prediction
-from .table import Predictor
+from .table import TablePredictor
 
 
-class RegressionPredictor(Predictor):
-    """A fitted model of the recipe `regression`, as returned by `load()`."""
+class RegressionPredictor(TablePredictor):
+    """Predicts with a fitted model of the recipe `regression`."""
 
-    _schema: Design
-    _has_lost_sites = False
+    schema: Design
+    has_lost_sites = False
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
-        if time := self._schema.time_column:
-            self.target = "relative hazard" if self._schema.family == "cox" else f"{self.target} per {time.name}"
+        if time := self.schema.time_column:
+            self.target = "relative hazard" if self.schema.family == "cox" else f"{self.target} per {time.name}"
 
-    def _restore(self, file: Path) -> None:
-        super()._restore(file)
+    def restore(self, file: Path) -> None:
+        super().restore(file)
         # Only the coordinator knows of a site that has never delivered.
-        self._has_lost_sites = any(origin_of(file, ["lost_sites"]).values())
+        self.has_lost_sites = any(origin_of(file, ["lost_sites"]).values())
 
-    def _decide(self, output: Any, threshold: float | None, decimal: str) -> Prediction:
-        if self._schema.family in ("cox", "poisson"):
+    def decide(self, output: Any, threshold: float | None, decimal: str) -> Prediction:
+        if self.schema.family in ("cox", "poisson"):
             return Prediction(output, f"{output:.6g}".replace(".", decimal))
-        return super()._decide(output, threshold, decimal)
+        return super().decide(output, threshold, decimal)
 
     @property
     def meaning(self) -> str:
         """The quantity that the terms of `coefficients()` add up to."""
-        is_rate = self._schema.family in ("cox", "poisson")
+        is_rate = self.schema.family in ("cox", "poisson")
         return f"the natural logarithm of {self.target}" if is_rate else super().meaning
 
     def summary(self) -> dict[str, Any]:
@@ -47,7 +47,7 @@ class RegressionPredictor(Predictor):
 
         `coefficients` is the pooled model, which predicts. Quote `adjusted`, if it is present.
         """
-        summary = summary_of(self._schema, self._weights, self._has_lost_sites)
+        summary = summary_of(self.schema, self.weights, self.has_lost_sites)
         if not summary["sites"]:
             raise FederatedError("this version has not been fitted; start a session with --rounds 12")
         return summary
@@ -56,7 +56,7 @@ class RegressionPredictor(Predictor):
         """List each term's estimate, standard error, ratio, 95% confidence interval and p value."""
         return Table(self.summary()["coefficients"])
 
-    def _coefficient_records(self) -> list[dict[str, Any]]:
+    def coefficient_records(self) -> list[dict[str, Any]]:
         summary = self.summary()
         adjusted = {row["term"]: row for row in summary.get("adjusted", ())}
         return [
@@ -66,16 +66,16 @@ class RegressionPredictor(Predictor):
             for row in summary["coefficients"]
         ]
 
-    def _coefficient_lines(self, name: str) -> list[str]:
+    def coefficient_lines(self, name: str) -> list[str]:
         summary = self.summary()
-        lines = self._table_lines(summary.get("adjusted", summary["coefficients"]))
-        if "adjusted" in summary and self._schema.has_intercept:
-            pooled = self._table_lines(summary["coefficients"])
+        lines = self.table_lines(summary.get("adjusted", summary["coefficients"]))
+        if "adjusted" in summary and self.schema.has_intercept:
+            pooled = self.table_lines(summary["coefficients"])
             lines = ["Adjusted for site (quote these):", *lines, "", "Pooled, as used for predictions:", *pooled]
         return [f"{summary['title']} ({name})", summary["summary"], "", *lines, *summary["notes"]]
 
-    def _table_lines(self, coefficients: list[dict[str, Any]]) -> list[str]:
-        ratio = self._schema.description()["ratio"]
+    def table_lines(self, coefficients: list[dict[str, Any]]) -> list[str]:
+        ratio = self.schema.description()["ratio"]
         rows = [
             {
                 "term": row["term"],
@@ -85,7 +85,7 @@ class RegressionPredictor(Predictor):
                 "95% CI": row["note"] or " to ".join(filter(None, map(number_text, (row["low"], row["high"])))),
                 "p value": "" if (p := row["p_value"]) is None else "<2e-16" if p < 2e-16 else f"{p:#.2g}",
             }
-            for row in (per_step(self._schema, one) for one in coefficients)
+            for row in (per_step(self.schema, one) for one in coefficients)
         ]
         filled = [key for key in rows[0] if any(row[key] for row in rows)]
         return table_rows(Table({key: row[key] for key in filled} for row in rows))

@@ -14,7 +14,7 @@ from safetensors import SafetensorError
 
 from ..._island.models.arrays import array_of
 from ..._island.models.files import load_arrays
-from ..._read import Question, Sheet
+from ..._read import Question, Sheet, read
 from ..._read.cells import Array
 from ..._read.sheet import MAP, PERCENT, VALUES
 from ..._util.tables import Table
@@ -51,31 +51,28 @@ def with_site_answers(sheet: Sheet, site_answers: Mapping[str, str]) -> dict[str
     return {**own, **sheet.answers}
 
 
-class Predictor(BasePredictor):
-    """A trained model of the recipe `table`, as returned by `load()`.
+class TablePredictor(BasePredictor):
+    """Predicts with a model of the recipe `table`. `restore()` reads its weights."""
 
-    Attributes:
-        target: The name of the predicted column.
-        class_names: The classes of the target. Empty for a regression.
-    """
+    schema: Schema
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
-        self._schema: Schema = schema_of(training)
-        self.target, self.class_names = self._schema.target, self._schema.class_names
-        self._site_answers: Mapping[str, str] = training.get(SITE_ANSWERS, {})
-        self._weights: dict[str, Array] = {}
-        self._origin: dict[str, str] = {}
+        self.schema = schema_of(training)
+        self.target, self.class_names = self.schema.target, self.schema.class_names
+        self.site_answers: Mapping[str, str] = training.get(SITE_ANSWERS, {})
+        self.weights: dict[str, Array] = {}
+        self.origin: dict[str, str] = {}
 
-    def _restore(self, file: Path) -> None:
+    def restore(self, file: Path) -> None:
         try:
-            self._weights = dict(load_arrays(file))
-            self._saved_formula = self._fold(self._weights)
+            self.weights = dict(load_arrays(file))
+            self.saved_formula = self.fold(self.weights)
         except (OSError, SafetensorError) as error:
             raise FederatedError(f'"{file}" cannot be read: {error}. Copy the folder again') from None
         except (KeyError, ValueError) as error:
             raise ModelError(f'"{file}" does not fit the columns of the model: {error}') from None
-        self._origin = origin_of(file)
+        self.origin = origin_of(file)
 
     @cached_property
     def net(self) -> Any:
@@ -84,39 +81,47 @@ class Predictor(BasePredictor):
 
         from ..._bases import device
 
-        net = self._schema.build().eval()
-        net.load_state_dict({name: torch.tensor(array) for name, array in self._weights.items()}, strict=False)
+        net = self.schema.build().eval()
+        net.load_state_dict({name: torch.tensor(array) for name, array in self.weights.items()}, strict=False)
         # An exact fit is always computed on the CPU.
-        return net if self._spec.descriptor.is_exact else net.to(device(prefers_cpu=True))
+        return net if self.spec.descriptor.is_exact else net.to(device(prefers_cpu=True))
 
-    def _fold(self, weights: Mapping[str, Any]) -> Formula:
-        return self._schema.formula({name: array_of(value).astype(float) for name, value in weights.items()})
+    def fold(self, weights: Mapping[str, Any]) -> Formula:
+        return self.schema.formula({name: array_of(value).astype(float) for name, value in weights.items()})
 
     @property
-    def _formula(self) -> Formula:
-        return self._fold(self.net.state_dict()) if "net" in vars(self) or not self._weights else self._saved_formula
+    def formula(self) -> Formula:
+        return self.fold(self.net.state_dict()) if "net" in vars(self) or not self.weights else self.saved_formula
 
-    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
-        report: dict[str, Any] = self._recipe.report(self.net, examples)
+    def report(self, examples: Sequence[Any]) -> dict[str, Any]:
+        report: dict[str, Any] = self.recipe.report(self.net, examples)
         return report
 
-    def _check_table_threshold(self, threshold: float | None) -> None:
-        self._check_threshold(threshold, f"{self.target} has {self._schema.target_column.allowed}")
+    @property
+    def input_names(self) -> Sequence[str]:
+        return self.schema.inputs
 
-    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
-        self._check_table_threshold(threshold)
-        sheet.answers = with_site_answers(sheet, self._site_answers)
+    @property
+    def target_description(self) -> str:
+        return f"{self.target} has {self.schema.target_column.allowed}"
+
+    def read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        return read(path, self.schema.columns, answers)
+
+    def predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        self.check_threshold(threshold)
+        sheet.answers = with_site_answers(sheet, self.site_answers)
         try:
-            return self._predict_rows(sheet, threshold)
+            return self.predict_rows(sheet, threshold)
         except Question as question:
             if question.key in AMBIGUITIES:
-                return self._predict_unambiguous_rows(sheet, threshold, question)
-            sheet.answers = {**sheet.answers, question.key: self._known_answer(sheet, question)}
-        return self._predictions(sheet, threshold)
+                return self.predict_unambiguous_rows(sheet, threshold, question)
+            sheet.answers = {**sheet.answers, question.key: self.known_answer(sheet, question)}
+        return self.predictions(sheet, threshold)
 
-    def _known_answer(self, sheet: Sheet, question: Question) -> str:
+    def known_answer(self, sheet: Sheet, question: Question) -> str:
         """Return the answer that the site or the caller has implied, or raise the question."""
-        key, known = question.key, self._site_answers.get(question.key)
+        key, known = question.key, self.site_answers.get(question.key)
         if key in sheet.answers:
             raise question
         if known in question.choices and (known == ABSENT or key.startswith(PERCENT)):
@@ -126,13 +131,13 @@ class Predictor(BasePredictor):
             return ABSENT
         raise question
 
-    def _predict_unambiguous_rows(
+    def predict_unambiguous_rows(
         self, sheet: Sheet, threshold: float | None, question: Question
     ) -> dict[int, Prediction]:
         """Refuse the rows that depend on the answer to a question. If most do, it is about the file, and is raised."""
         readings = [replace(sheet, answers={**sheet.answers, question.key: choice}) for choice in question.choices]
         try:
-            result, *others = (self._predictions(reading, threshold) for reading in readings)
+            result, *others = (self.predictions(reading, threshold) for reading in readings)
         except FederatedError:
             raise question from None
         best, second = sorted([result, *others], key=count_refusals)[:2]
@@ -148,54 +153,49 @@ class Predictor(BasePredictor):
         )
         return result | {line: Prediction(None, note, note=note) for line in unclear}
 
-    def _predict_rows(self, sheet: Sheet, threshold: float | None) -> dict[int, Prediction]:
-        cells, formula = self._schema.read(sheet, with_target=False), self._formula
+    def predict_rows(self, sheet: Sheet, threshold: float | None) -> dict[int, Prediction]:
+        cells, formula = self.schema.read(sheet, with_target=False), self.formula
         outputs = formula(np.stack([column.numbers() for column in cells.by_column.values()], 1)).tolist()
         result = {row.line: Prediction(None, reason, note=reason) for row, reason in sheet.rejected}
         for line, output, *inputs in zip(sheet.lines.tolist(), outputs, *cells.by_column.values(), strict=True):
-            if problem := self._schema.prediction_problem(inputs):
+            if problem := self.schema.prediction_problem(inputs):
                 result[line] = Prediction(None, problem, note=problem)
             else:
-                result[line] = self._decide(output, threshold, cells.decimal)
+                result[line] = self.decide(output, threshold, cells.decimal)
                 caveats = [text for text, column, value in formula.caveats if value in (None, inputs[column].number)]
                 remarks = [cell.remark for cell in inputs if cell.remark]
                 result[line].note = "; ".join([*remarks, *caveats])
         return dict(sorted(result.items()))
 
-    def _decide(self, output: Any, threshold: float | None, decimal: str) -> Prediction:
-        target = self._schema.target_column
+    def decide(self, output: Any, threshold: float | None, decimal: str) -> Prediction:
+        target = self.schema.target_column
         if self.class_names:
-            return self._classify(output, threshold, target.values)
+            return self.classify(output, threshold, target.values)
         text = target.decoded([target.scaled(output)], decimal)
         return Prediction(target.shown(output) if target.is_date else output, text)
 
     @property
-    def _reference_class(self) -> int:
+    def reference_class(self) -> int:
         """The class against which a classifier's coefficients are the log odds."""
-        return 0 if self._schema.positive is None else int(1 - self._schema.positive)
+        return 0 if self.schema.positive is None else int(1 - self.schema.positive)
 
     @property
     def meaning(self) -> str:
-        """The quantity that the terms of `coefficients()` add up to, such as the log odds of a class."""
-        target, names = self._schema.target_column, self._schema.class_names
+        """The quantity that the terms of `coefficients()` add up to."""
+        target, names = self.schema.target_column, self.schema.class_names
         if names:
-            return f'log odds against {target.name} "{names[self._reference_class]}"'
+            return f'log odds against {target.name} "{names[self.reference_class]}"'
         logarithm = "the natural logarithm of " if target.is_logarithmic else ""
         return f"{logarithm}{target.name} in {target.unit or 'its own unit'}"
 
     def coefficients(self) -> Table:
-        """List the coefficients of a linear model (option `hidden=0`), in the units of the input columns.
-
-        A classifier's coefficients are log odds against its first class, or against the negative class if there are
-        two. Each category of an input is compared with that column's first category. For a missing value, the
-        column's "missing" term replaces its other terms.
-        """
-        schema, formula = self._schema, self._formula
+        """List the coefficients of a linear model, as `Predictor.coefficients()` describes them."""
+        schema, formula = self.schema, self.formula
         if formula.output.size:
             raise FederatedError("only a linear model has coefficients: create the workload with --option hidden=0")
-        terms = dict(self._probes())
+        terms = dict(self.probes())
         outputs = formula.scores(np.array(list(terms.values())))
-        base = self._reference_class
+        base = self.reference_class
         effects = outputs - outputs[:, [base]] if schema.class_names else outputs
         rows = Table()
         for index, name in enumerate(schema.class_names or [schema.target]):
@@ -209,19 +209,18 @@ class Predictor(BasePredictor):
         return rows
 
     def summary(self) -> dict[str, Any]:
-        """Return the `coefficients` of a linear model. The recipe `regression` adds its counts and notes."""
         return {"coefficients": list(self.coefficients())}
 
-    def _coefficient_records(self) -> list[dict[str, Any]]:
+    def coefficient_records(self) -> list[dict[str, Any]]:
         """Return the rows of a file of coefficients."""
         return list(self.coefficients())
 
-    def _coefficient_lines(self, name: str) -> list[str]:
+    def coefficient_lines(self, name: str) -> list[str]:
         return [f"{name}: {self.meaning}", *str(self.coefficients()).splitlines()]
 
-    def _probes(self) -> Iterable[tuple[tuple[str, float], list[float]]]:
+    def probes(self) -> Iterable[tuple[tuple[str, float], list[float]]]:
         """Yield each term, its step size, and an encoded row that differs from a reference row by that step."""
-        columns = self._schema.input_columns
+        columns = self.schema.input_columns
         origins = [column.low if column.is_date else 0 for column in columns]
         reference = [c.one_hot(0) if c.classes else [c.scaled(o)] for c, o in zip(columns, origins, strict=True)]
         yield ("intercept", 1), [Cell(cell).number for cell in reference]
@@ -233,7 +232,7 @@ class Predictor(BasePredictor):
                 unit = f"day since {column.shown(origin)}" if column.is_date else column.unit or "unit"
                 width = column.high - column.low
                 changes = {(f"{column.name}, per {unit}", width): [column.scaled(origin + width)]}
-            if self._schema.is_tolerant:
+            if self.schema.is_tolerant:
                 changes[f"{column.name} missing", 1.0] = [math.nan] * column.width
             for term, cell in changes.items():
                 row = [*reference[:position], cell, *reference[position + 1 :]]

@@ -26,42 +26,42 @@ BATCH_SIZE = 32
 class BaseTextPredictor(ClassifierPredictor):
     """Classifies the texts of a table, or text files."""
 
-    def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+    def read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         from ...recipes.text.texts import COLUMNS
 
         return texts_to_classify(path, COLUMNS, answers)
 
-    def _read_file(self, path: Path, options: PredictOptions) -> Sheet:
+    def read_file(self, path: Path, options: PredictOptions) -> Sheet:
         sheet = texts_to_classify(path, TITLES, options.answers)
         if isinstance(sheet, FileSheet):
             return sheet
-        return options.find_texts(sheet, asks=self._spec.descriptor.has_head)[0]
+        return options.find_texts(sheet, asks=self.spec.descriptor.has_head)[0]
 
-    def _records(self, rows: Any, answers: Mapping[str, str]) -> list[Any]:
+    def records(self, rows: Any, answers: Mapping[str, str]) -> list[Any]:
         """Convert the rows to records, also accepting plain strings, and documents as `Path` objects."""
-        items = super()._records(rows, answers)
+        items = super().records(rows, answers)
         with Extractor() as extractor:
             items = [document_text(row, extractor, answers) if isinstance(row, Path) else row for row in items]
         return [row if isinstance(row, Mapping) else {"text": row} for row in items]
 
-    def _paths(self, sheet: Sheet) -> dict[int, Any] | None:
+    def paths(self, sheet: Sheet) -> dict[int, Any] | None:
         if not isinstance(sheet, FileSheet):
             return None
         return {line: row.get(sheet.found["path"]) for line, row in (*sheet.rows, *(row for row, _ in sheet.rejected))}
 
-    def _length_note(self, texts: Sequence[str]) -> str:
+    def length_note(self, texts: Sequence[str]) -> str:
         return ""
 
-    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
-        return self._classify_all(*self._texts(sheet), threshold)
+    def predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        return self.classify_all(*self.texts(sheet), threshold)
 
-    def _texts(self, sheet: Sheet) -> tuple[dict[int, str], dict[int, str]]:
+    def texts(self, sheet: Sheet) -> tuple[dict[int, str], dict[int, str]]:
         """Return the texts by line, and the reason for each other line."""
         from ...recipes.text.texts import texts_of
 
-        column = None if isinstance(sheet, FileSheet) else question_column(sheet, self._spec.descriptor.has_head)
+        column = None if isinstance(sheet, FileSheet) else question_column(sheet, self.spec.descriptor.has_head)
         texts, empty = texts_of(sheet, column)
-        if (note := self._length_note(list(texts.values()))) and note not in sheet.notes:
+        if (note := self.length_note(list(texts.values()))) and note not in sheet.notes:
             sheet.notes.append(note)
         return texts, {row.line: why for row, why in sheet.rejected} | empty
 
@@ -76,7 +76,7 @@ class NgramPredictor(BaseTextPredictor):
         except (OSError, SafetensorError) as error:
             raise FederatedError(f'"{file}" cannot be read: {error}. Copy the folder again') from None
 
-    def _logits(self, texts: Sequence[str]) -> Any:
+    def logits(self, texts: Sequence[str]) -> Any:
         import torch
 
         from ...recipes.text.linear import sparse_logits
@@ -93,11 +93,11 @@ class TextPredictor(BaseTextPredictor):
         from ...recipes.text.texts import MAX_LENGTH
 
         super().__init__(training, net)
-        self.tokenizer, options = tokenizer, self._spec.options
+        self.tokenizer, options = tokenizer, self.spec.options
         max_length = options.get("max_length") or options.get("longest") or MAX_LENGTH
-        self._max_length = min(tokenizer.model_max_length, max_length)
+        self.max_length = min(tokenizer.model_max_length, max_length)
 
-    def _logits(self, texts: Sequence[str]) -> Any:
+    def logits(self, texts: Sequence[str]) -> Any:
         import torch
 
         # Sort by length to minimize padding. A base of recipe revision 1 may have no padding token.
@@ -109,7 +109,7 @@ class TextPredictor(BaseTextPredictor):
             tokens = self.tokenizer(
                 [texts[index] for index in batch],
                 truncation=True,
-                max_length=self._max_length,
+                max_length=self.max_length,
                 padding=size > 1,
                 return_tensors="pt",
             )
@@ -117,7 +117,7 @@ class TextPredictor(BaseTextPredictor):
                 logits[batch] = self.net(**tokens.to(self.net.device)).logits.float().cpu()
         return logits
 
-    def _length_note(self, texts: Sequence[str]) -> str:
+    def length_note(self, texts: Sequence[str]) -> str:
         from ...recipes.text.texts import length_note
 
-        return length_note(self.tokenizer, texts, self._max_length)
+        return length_note(self.tokenizer, texts, self.max_length)

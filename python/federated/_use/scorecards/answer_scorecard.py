@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
 
 from ..._evaluate.scoring.answer_scores import (
     answer_measures,
@@ -33,6 +32,8 @@ from ..._util.text import fitted
 from ..._workload.declaration import JSON, LABEL
 from ...errors import FederatedError
 from ..predictors.base import Prediction
+from ..predictors.chat import GenerativePredictor
+from ..predictors.loading import AnyPredictor
 from ..predictors.options import PredictOptions
 from ..predictors.prompts import with_system
 from .scorecard import BASE, COUNTED, MISSING, ByModel, Scorecard, majority_notes
@@ -60,19 +61,20 @@ class AnswerScorecard(Scorecard):
     answers: dict[str, list[Prediction]]
     groups: Array
 
-    def prepare(self, sheet: Sheet, predictor: Any, options: PredictOptions) -> None:
+    def prepare(self, sheet: Sheet, predictor: AnyPredictor, options: PredictOptions) -> None:
+        assert isinstance(predictor, GenerativePredictor)
         if self.examples is not None:
             return
-        prompts, reasons = predictor._prompts(sheet, options)
-        self.schema = task.schema if (task := predictor._reader.task) else ""
+        prompts, reasons = predictor.prompts(sheet, options)
+        self.schema = task.schema if (task := predictor.reader.task) else ""
         self.expected = {line: one.expected for line, one in prompts.items() if one.expected}
         self.references = references_of(prompts, self.kind)
         self.inputs = {line: input_of(prompts[line]) for line in self.references}
         self.lengths = token_counts(predictor, {line: prompts[line] for line in self.references}, options.system)
-        self.context_length = predictor._answerer.context_length
+        self.context_length = predictor.answerer.context_length
         self.without_answer = [line for line in prompts if line not in self.expected]
         if self.expected:
-            unasked = predictor._reader.unasked_examples(sheet, reasons)
+            unasked = predictor.reader.unasked_examples(sheet, reasons)
             self.expected |= unasked
             self.references |= {line: [text] if text else [] for line, text in unasked.items()}
         self.examples, self.unscored = len(self.references), len(self.without_answer)
@@ -200,12 +202,14 @@ def input_of(prompt: Prompt) -> str:
     return "\n".join(text_of(one.get("content")) for one in prompt.messages if one["role"] != "system")
 
 
-def token_counts(predictor: Any, prompts: Mapping[int, Prompt], system: str | None) -> dict[int, tuple[int, int]]:
+def token_counts(
+    predictor: GenerativePredictor, prompts: Mapping[int, Prompt], system: str | None
+) -> dict[int, tuple[int, int]]:
     """Count the tokens of each prompt that fits the model, and of its expected answer with the end token."""
     counts = {}
     for line, (messages, expected) in prompts.items():
         with suppress(FederatedError):
-            prompt = predictor._answerer.encode(with_system(messages, system))
+            prompt = predictor.answerer.encode(with_system(messages, system))
             # A tokenizer refuses half of a surrogate pair.
             text = (expected or "").encode(errors="replace").decode()
             counts[line] = len(prompt), len(predictor.tokenizer.encode(text, add_special_tokens=False)) + 1

@@ -14,6 +14,7 @@ from ..._util.statistics import Array
 from ...errors import FederatedError
 from ...recipes.metrics import UNKNOWN
 from ..predictors.base import BasePredictor, ClassifierPredictor
+from ..predictors.loading import AnyPredictor
 from ..predictors.options import PredictOptions
 from ..predictors.table import with_site_answers
 from .scorecard import COUNTED, MISSING, ByModel, Scorecard, majority_notes
@@ -25,7 +26,8 @@ class PredictionScorecard(Scorecard):
 
     predictor: BasePredictor | None = None
 
-    def prepare(self, sheet: Sheet, predictor: Any, options: PredictOptions) -> None:
+    def prepare(self, sheet: Sheet, predictor: AnyPredictor, options: PredictOptions) -> None:
+        assert isinstance(predictor, BasePredictor)
         known = self.predictor
         # A later version may know more labels.
         knows_more = isinstance(known, ClassifierPredictor) and len(predictor.class_names) > len(known.class_names)
@@ -87,10 +89,10 @@ def baseline_notes(predictor: BasePredictor, actual: Array) -> list[str]:
     names = predictor.class_names
     if not names:
         return [f"Always predicting the median has an error of {np.abs(actual - np.median(actual)).mean():,.4g}."]
-    if predictor._is_multi_label:
+    if predictor.is_multi_label:
         return ["The figures count each label of each example."]
     counts = np.bincount(actual[actual != UNKNOWN])
     notes = majority_notes(names[counts.argmax()], counts.max() / len(actual))
-    if (positive := predictor._schema.positive) is not None:
+    if (positive := predictor.schema.positive) is not None:
         notes.append(f'Precision and recall refer to "{names[positive]}".')
     return notes

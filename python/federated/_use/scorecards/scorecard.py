@@ -16,6 +16,7 @@ from ..._read.summary import by_cause
 from ..._util.statistics import Array
 from ..._util.statistics.means import numbered
 from ..predictors.base import Prediction
+from ..predictors.loading import AnyPredictor
 from ..predictors.options import PredictOptions
 
 BASE = "base"
@@ -49,7 +50,7 @@ class Scorecard(ABC):
     examples: int | None = None
 
     @abstractmethod
-    def prepare(self, sheet: Sheet, predictor: Any, options: PredictOptions) -> None:
+    def prepare(self, sheet: Sheet, predictor: AnyPredictor, options: PredictOptions) -> None:
         """Take what scoring needs from a predictor that is about to answer the file."""
 
     @abstractmethod

@@ -22,7 +22,7 @@ from ..._util.statistics.means import numbered
 from ...recipes.metrics import UNKNOWN, YES
 from ...recipes.table.cells import read_cells
 from ..predictors.base import BasePredictor, Prediction
-from ..predictors.table import Predictor
+from ..predictors.table import TablePredictor
 
 # The targets by line, and the reason for each line without one.
 type Targets = tuple[Mapping[int, Any], Mapping[int, str]]
@@ -33,8 +33,8 @@ def has_values(sheet: Sheet, column: str | None) -> bool:
     return column is not None and any(text_of_cell(cell).strip() for cell in sheet.cells(column).factors().values)
 
 
-def table_targets(predictor: Predictor, sheet: Sheet) -> Targets:
-    schema, column = predictor._schema, copy(predictor._schema.target_column)
+def table_targets(predictor: TablePredictor, sheet: Sheet) -> Targets:
+    schema, column = predictor.schema, copy(predictor.schema.target_column)
     # A hazard or a rate is no estimate of the target's column.
     if predictor.target != column.name or not has_values(sheet, sheet.find(column.name)):
         return {}, {}
@@ -65,7 +65,7 @@ def label_targets(predictor: BasePredictor, sheet: Sheet) -> Targets:
         sheet = replace(sheet, columns=["path", "label"])
     has_labels = has_values(sheet, sheet.find("label", *LABEL_COLUMNS))
     found: Targets = {}, {}
-    if predictor._is_multi_label and (has_labels or label_columns(sheet, names)):
+    if predictor.is_multi_label and (has_labels or label_columns(sheet, names)):
         found = label_sets(sheet, names, {})
     elif has_labels:
         found = row_labels(sheet, Lookup(names), names)
@@ -75,7 +75,7 @@ def label_targets(predictor: BasePredictor, sheet: Sheet) -> Targets:
 
 def read_targets(predictor: BasePredictor, sheet: Sheet) -> Targets:
     """Return each line's number, the index of its class, or its mark for each label."""
-    return table_targets(predictor, sheet) if isinstance(predictor, Predictor) else label_targets(predictor, sheet)
+    return table_targets(predictor, sheet) if isinstance(predictor, TablePredictor) else label_targets(predictor, sheet)
 
 
 def unreadable_lines(sheet: Sheet) -> list[int]:
@@ -94,7 +94,7 @@ def with_unknown(targets: Array, count: int) -> Array:
 def right_labels(predictor: BasePredictor, predictions: Sequence[Prediction], targets: Array) -> tuple[Array, Array]:
     """Count the right and the scored labels of each row. None is right in a row without a prediction."""
     names, is_answered = predictor.class_names, np.array([one.value is not None for one in predictions])
-    if not predictor._is_multi_label:
+    if not predictor.is_multi_label:
         is_right = np.array([one.text for one in predictions]) == np.array(names)[targets]
         return is_right & is_answered, np.ones(len(predictions))
     hits = ((chosen_labels(names, predictions) == targets) & is_answered[:, None]).sum(1)
@@ -122,10 +122,10 @@ def prediction_measures(
         ]
         return defined(mae=mean_error(np.abs(numbers - used_targets), used_groups)) if used else {}
     measures = defined(accuracy=share(*right_labels(predictor, predictions, targets), groups))
-    if predictor._is_multi_label:
+    if predictor.is_multi_label:
         chosen = chosen_labels(names, predictions) & (targets != UNKNOWN)
         return measures | retrieval_measures(chosen, targets == YES, groups)
-    if (positive := predictor._schema.positive) is not None:
+    if (positive := predictor.schema.positive) is not None:
         scores = np.array([one.probabilities.get(names[positive], 0) for one in used])
         measures |= defined(auc=auc(scores, used_targets == positive, used_groups))
         chosen = np.array([one.value is not None and one.text == names[positive] for one in predictions])

@@ -11,7 +11,7 @@ from ...._read import Sheet
 from ...._util.text import shell_words
 from ....errors import FederatedError
 from ....recipes.table.cells import ABSENT
-from ...predictors.table import Predictor
+from ...predictors.table import TablePredictor
 from .body import Body
 from .syntax import NAME_BYTES, dollar_quoted, identifier, literal
 
@@ -54,10 +54,10 @@ def default_name(workload: str) -> str:
     return ("model_" * name[0].isdigit() + name)[: NAME_BYTES - len(SUFFIX)] + SUFFIX
 
 
-def table_of(predictor: Predictor, answers: Mapping[str, str]) -> Sheet:
+def table_of(predictor: TablePredictor, answers: Mapping[str, str]) -> Sheet:
     """Return a sheet without rows that has the site's answers, and its name for each input."""
-    sheet, inputs = Sheet([], [], {**predictor._site_answers, **answers}), dict[str, str]()
-    for name in predictor._schema.inputs:
+    sheet, inputs = Sheet([], [], {**predictor.site_answers, **answers}), dict[str, str]()
+    for name in predictor.schema.inputs:
         sheet.found[name] = place = "" if sheet.answers.get(name) == ABSENT else sheet.answers.get(name, name)
         if not place and sheet.answers.get(name) != ABSENT:
             option = shell_words("--answer", f"{name}=COLUMN")
@@ -70,13 +70,13 @@ def table_of(predictor: Predictor, answers: Mapping[str, str]) -> Sheet:
     return sheet
 
 
-def sql_script(predictor: Predictor, name: str, schema: str | None, answers: Mapping[str, str]) -> str:
+def sql_script(predictor: TablePredictor, name: str, schema: str | None, answers: Mapping[str, str]) -> str:
     """Return the script. `answers` add to the site's maps and column names."""
     for what, given in (("function", name), ("schema", schema)):
         if given is not None and not 0 < len(given.encode()) <= NAME_BYTES:
             raise FederatedError(f'the name of the {what} is "{given}", but must have 1 to {NAME_BYTES} bytes')
-    sheet, origin = table_of(predictor, answers), predictor._origin
-    body = Body(predictor._schema, predictor._formula, sheet)
+    sheet, origin = table_of(predictor, answers), predictor.origin
+    body = Body(predictor.schema, predictor.formula, sheet)
     replace(sheet, answers=answers).refuse_unused_answers()
     # Later exports recognize this one by the mark, so it must never change.
     tenant = f" for tenant {json.dumps(origin['tenant'])}" if "tenant" in origin else ""
