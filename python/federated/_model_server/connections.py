@@ -44,23 +44,24 @@ def socket_owner(client: Address, server: Address) -> int | None:
 class HttpConnection(H11Protocol):
     """uvicorn has no deadline before the first request, and any byte ends the one between two requests."""
 
-    deadline: asyncio.TimerHandle
+    # uvicorn keeps its own state in this object, and a later release may use any plain name.
+    __timer: asyncio.TimerHandle
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         client, server = (transport.get_extra_info(end) for end in ("peername", "sockname"))
         self.app_state = {PEER_USER: cache(partial(socket_owner, client, server))}
-        self.deadline = self.loop.call_later(HEADER_SECONDS, self.close_if_idle)
+        self.__timer = self.loop.call_later(HEADER_SECONDS, self.__close_if_idle)
 
     def on_response_complete(self) -> None:
-        self.deadline.cancel()
-        self.deadline = self.loop.call_later(HEADER_SECONDS, self.close_if_idle)
+        self.__timer.cancel()
+        self.__timer = self.loop.call_later(HEADER_SECONDS, self.__close_if_idle)
         super().on_response_complete()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self.deadline.cancel()
+        self.__timer.cancel()
         super().connection_lost(exc)
 
-    def close_if_idle(self) -> None:
+    def __close_if_idle(self) -> None:
         if self.cycle is None or self.cycle.response_complete:
             self.transport.close()

@@ -6,8 +6,9 @@
 keep_environment() {
 	local plugins=${top@Q}/test/timing
 	kept=$(find_package_environment)
-	# An application has libraries of its own, and instructor's bounds exclude some of ours.
-	CLIENTS_PYTHON=$(printf '%s\n' instructor langchain-openai openai | find_environment)/bin/python
+	# An application has libraries of its own, and instructor's bounds exclude some of ours. A site without Flower gets
+	# a newer server than the other tests do.
+	CLIENTS_PYTHON=$(printf '%s\n' instructor langchain-openai openai starlette uvicorn | find_environment)/bin/python
 	OLLAMA=$(find_program ollama)
 	LLAMA_SERVER=$(find_program llama.cpp llama-server)
 	if [ -z "$OLLAMA" ] || [ -z "$LLAMA_SERVER" ]; then
