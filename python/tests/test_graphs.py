@@ -278,12 +278,37 @@ def test_the_memory_of_graphs_is_bounded_and_ends_with_the_model(base, gpu, monk
     assert model() is None and not cache.graphs
 
 
-def test_checkpointing_and_record_level_noise_take_the_ordinary_path(base, gpu):
+def test_checkpointing_takes_the_ordinary_path(base, gpu):
     recipe, net = built(base)
-    clipped_sum(recipe, net, [TALKS[:1], TALKS[1:]], 1, False)
     enable_checkpointing(net)
     replayed(recipe, net, TALKS)
     assert not gpu.graphs
+
+
+def noisy_descent(recipe, net):
+    return recipe._descent(net, task_of([]), {"clip_norm": 0.01, "learning_rate": 0.1})
+
+
+def test_record_level_noise_clips_each_unit_of_a_graph(base, gpu, capsys):
+    recipe, net = built(base)
+    units = [TALKS[:1], TALKS[1:], TALKS[2:3]]
+    expected = flat(clipped_sum(recipe, net, units, 0.01, False))
+    assert not gpu.graphs
+    found = flat(noisy_descent(recipe, net).clipped_sum(units))
+    assert (found - expected).norm() < 1e-4 * expected.norm()
+    assert gpu.graphs and WARNING not in capsys.readouterr().err
+
+
+def test_under_record_level_noise_no_unit_decides_the_shape_of_another(base, gpu):
+    # The graph of the long answer could compute the short one too.
+    long = "Yes it left today. " * 4
+    unit, wordy = [talk(long, "Yes. ")], [talk("Yes. ", long)]
+    shapes = []
+    for units in ([unit], [wordy, unit]):
+        recipe, net = built(base)
+        noisy_descent(recipe, net).clipped_sum(units)
+        shapes.append(list(recipe._runner.graphs.graphs)[-1][1])
+    assert shapes[0] == shapes[1]
 
 
 def test_graphs_compute_under_autocast(base, gpu, monkeypatch, capsys):

@@ -24,6 +24,11 @@ def flattened(tensors: Sequence[Tensor]) -> Tensor:
     return torch.cat([tensor.flatten() for tensor in tensors])
 
 
+def unflattened(vector: Tensor, like: Sequence[Tensor]) -> list[Tensor]:
+    parts = vector.split([tensor.numel() for tensor in like])
+    return [part.view_as(tensor) for part, tensor in zip(parts, like, strict=True)]
+
+
 class FlatGradient:
     """Holds the gradient of the trained parameters for the latest micro-batch, and its sum for the step."""
 
@@ -31,20 +36,15 @@ class FlatGradient:
         self.names, self.parameters = list(parameters), list(parameters.values())
         self.latest = torch.zeros_like(flattened(self.parameters))
         self.total = torch.zeros_like(self.latest)
-        self.views = self.unflattened(self.total)
+        self.views = unflattened(self.total, self.parameters)
         # An optimizer skips a parameter without a gradient, but would decay one whose gradient is zero.
         self.is_used = [True] * len(self.parameters)
-
-    def unflattened(self, vector: Tensor) -> list[Tensor]:
-        parts = vector.split([parameter.numel() for parameter in self.parameters])
-        return [part.view_as(parameter) for part, parameter in zip(parts, self.parameters, strict=True)]
 
     def compute(self, net: Any, token_losses: Callable[[], Tensor], dtype: torch.dtype) -> Tensor:
         """Write the gradient of the sum of the losses to `latest`, and return them. The weights act in `dtype`."""
         with torch.no_grad():
-            weights = [
-                part.detach().requires_grad_() for part in self.unflattened(flattened(self.parameters).to(dtype))
-            ]
+            vector = flattened(self.parameters).to(dtype)
+            weights = [part.detach().requires_grad_() for part in unflattened(vector, self.parameters)]
         named = {f"net.{name}": weight for name, weight in zip(self.names, weights, strict=True)}
         losses: Tensor = torch.func.functional_call(Closure(net), named, (token_losses,), tie_weights=False)
         found = torch.autograd.grad(losses.sum(), weights, allow_unused=True)

@@ -59,7 +59,7 @@ class ModelRunner:
             return None
         return GraphedPass(net, self.graphs, EvaluationStep(), budget, self.can_pack)
 
-    def training(self, net: Any, budget: MemoryBudget, cap: LossCap) -> GraphedPass | None:
+    def training(self, net: Any, budget: MemoryBudget, cap: LossCap, is_isolated: bool = False) -> GraphedPass | None:
         """Begin a round with graphs, or return None if the model has none."""
         if not self.has_graphs(net):
             return None
@@ -69,7 +69,8 @@ class ModelRunner:
                 self.gradients[key] = FlatGradient(trained)
         if not self.graphs.is_enabled:
             return None
-        return GraphedPass(net, self.graphs, TrainingStep(self.gradients[key], cap), budget, self.can_pack)
+        step = TrainingStep(self.gradients[key], cap)
+        return GraphedPass(net, self.graphs, step, budget, self.can_pack, is_isolated)
 
 
 # The recipes of all tenants share a model, and with it its runner.

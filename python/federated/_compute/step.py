@@ -120,6 +120,8 @@ class GraphedPass:
     kind: EvaluationStep | TrainingStep
     budget: MemoryBudget
     can_pack: Callable[[Sequence[ScoredRow]], bool]
+    # Under record-level noise, no unit may decide the shape, and with it the rounding, of another unit's graph.
+    is_isolated: bool = False
     is_checked: bool = False
 
     def __post_init__(self) -> None:
@@ -131,10 +133,10 @@ class GraphedPass:
         if not (self.cache.is_enabled and device_of(self.net) == "cuda" and self.can_pack(batch.rows)):
             return None
         layout, count = TreeLayout(batch), len(batch.labels)
-        if (needed := layout.shape()) is None or not self.fits(needed):
+        if (needed := layout.shape()) is None or not self.fits(shape := self.shape_for(needed)):
             return None
         with self.cache.giving_up_on_failure():
-            shape, graph = self.graph_for(needed)
+            graph = self.graph_for(shape)
             if not (self.is_checked and graph.is_checked):
                 self.check(batch, shape, graph)
             return tuple(output[:count] for output in graph(layout.vector(shape)))
@@ -154,13 +156,18 @@ class GraphedPass:
         allowed = OVERHEAD * budget.tokens * budget.token_bytes if budget.token_bytes else math.inf
         return self.kind.needed_bytes(self.net, shape, budget) <= allowed
 
-    def graph_for(self, needed: StepShape) -> tuple[StepShape, Graph]:
-        shape = min((one for one in self.cache.shapes(self.kind) if one.holds(needed)), default=needed)
+    def shape_for(self, needed: StepShape) -> StepShape:
+        """Return a shape that holds the needed one, so that few graphs serve all batches."""
+        if self.is_isolated:
+            return needed._replace(scored=max(needed.scored, needed.length))
+        return min((one for one in self.cache.shapes(self.kind) if one.holds(needed)), default=needed)
+
+    def graph_for(self, shape: StepShape) -> Graph:
         if graph := self.cache.get(self.kind, shape):
-            return shape, graph
+            return graph
         self.cache.reserve(self.kind.needed_bytes(self.net, shape, self.budget))
         compute = partial(self.kind.fixed, self.net, shape)
-        return shape, self.cache.add(self.kind, shape, compute, blank_vector(shape))
+        return self.cache.add(self.kind, shape, compute, blank_vector(shape))
 
     def check(self, batch: TokenBatch, shape: StepShape, graph: Graph) -> None:
         """Compare the graph with the ordinary computation, on a batch other than the one that it has captured."""

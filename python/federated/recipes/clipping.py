@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor, nn
 
-from .loop import Objective, backward
+from .._compute.gradients import flattened, unflattened
+from .loop import Objective, Replay, backward
 
 type Unit = Sequence[Any]
 # The rows whose gradients are found in one pass. The norms take time that grows with the square of this.
@@ -29,7 +30,13 @@ class Descent(NamedTuple):
 
 
 def clipped_sum(
-    recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: float, is_rowwise: bool, sums_losses: bool = False
+    recipe: Objective,
+    net: Any,
+    units: Sequence[Unit],
+    clip_norm: float,
+    is_rowwise: bool,
+    sums_losses: bool = False,
+    replay: Replay | None = None,
 ) -> list[Tensor]:
     """Return one tensor for each trainable parameter.
 
@@ -39,17 +46,18 @@ def clipped_sum(
     models get one backward pass per unit, which is exact for any architecture and under gradient checkpointing.
     """
     parameters = trainable(net)
-    total = [torch.zeros_like(parameter, dtype=torch.float32) for parameter in parameters]
+    # An adapter has hundreds of small tensors, and each operation on one has a fixed cost.
+    total = torch.zeros_like(flattened(parameters), dtype=torch.float32)
     for part in parts(units, ROWS_AT_ONCE if is_rowwise and not sums_losses else 1):
         if len(part) > 1:
             found = by_hooks(recipe, net, part, clip_norm)
+            total += as_vector(parameters, map(found.get, parameters))
         else:
             divisor = 1 if sums_losses else sum(map(recipe.example_weight, part[0]))
-            found = by_autograd(recipe, net, parameters, part[0], clip_norm, divisor)
-        for summed, parameter in zip(total, parameters, strict=True):
-            if parameter in found:
-                summed += found[parameter]
-    return total
+            gradient = unit_gradient(recipe, net, parameters, part[0], divisor, replay)
+            factor = clip_factors(total_norm(gradient), clip_norm).float()
+            total += gradient.nan_to_num_().mul_(factor)
+    return unflattened(total, parameters)
 
 
 def trainable(net: Any) -> list[Tensor]:
@@ -75,22 +83,21 @@ def clip_factors(norms: Tensor, clip_norm: float) -> Tensor:
     return (clip_norm / norms).clamp(max=1).nan_to_num(0)
 
 
-def by_autograd(
-    recipe: Objective, net: Any, parameters: Sequence[Tensor], unit: Unit, clip_norm: float, divisor: float
-) -> dict[Tensor, Tensor]:
+def as_vector(parameters: Sequence[Tensor], gradients: Iterable[Tensor | None]) -> Tensor:
+    """Join the parameters' gradients in a new vector, with zeros for those that have none."""
+    pairs = zip(parameters, gradients, strict=True)
+    return flattened([torch.zeros_like(parameter) if one is None else one for parameter, one in pairs]).float()
+
+
+def unit_gradient(
+    recipe: Objective, net: Any, parameters: Sequence[Tensor], unit: Unit, divisor: float, replay: Replay | None
+) -> Tensor:
     def zero_grad() -> None:
         for parameter in parameters:
             parameter.grad = None
 
-    backward(recipe, net, unit, divisor, zero_grad)
-    found = {parameter: parameter.grad for parameter in parameters if parameter.grad is not None}
-    if not found:
-        return {}
-    # An adapter has hundreds of small tensors, and each operation on one has a fixed cost.
-    flat = torch.cat([gradient.flatten() for gradient in found.values()]).float()
-    factor = clip_factors(total_norm(flat), clip_norm).float()
-    clipped = flat.nan_to_num_().mul_(factor).split([parameter.numel() for parameter in found])
-    return {parameter: part.view_as(parameter) for parameter, part in zip(found, clipped, strict=True)}
+    backward(recipe, net, unit, divisor, zero_grad, replay)
+    return as_vector(parameters, (parameter.grad for parameter in parameters))
 
 
 def total_norm(gradient: Tensor) -> Tensor:

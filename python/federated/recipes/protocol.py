@@ -182,7 +182,7 @@ class RecipeProtocol(ABC):
         """Return whether the device replays this model's micro-batches as CUDA graphs."""
         return False
 
-    def _begin_replays(self, net: Any) -> Replay | None:
+    def _begin_replays(self, net: Any, is_isolated: bool = False) -> Replay | None:
         """Return the function that replays the micro-batches of one round, if there are graphs."""
         return None
 

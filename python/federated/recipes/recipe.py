@@ -203,7 +203,8 @@ class Recipe(RecipeProtocol):
         return torch.optim.Adam((parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate)
 
     def _descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
-        summed = partial(clipped_sum, self, net, clip_norm=mechanism["clip_norm"], is_rowwise=self.is_rowwise)
+        clip_norm, replay = mechanism["clip_norm"], self._begin_replays(net, is_isolated=True)
+        summed = partial(clipped_sum, self, net, clip_norm=clip_norm, is_rowwise=self.is_rowwise, replay=replay)
         return Descent(trainable(net), self.make_private_optimizer(net, mechanism["learning_rate"]), summed)
 
     def train(self, net: Any, task: Task) -> None:

@@ -162,7 +162,7 @@ def time_round(
     first_seconds += growth * scale * timed(recipe.prepare, net, sample)
     # A head on frozen embeddings takes the same time for a text of any length.
     scale = examples / len(sample) if recipe.is_rowwise else growth * scale
-    if recipe._has_graphs(net) and not recipe.privacy:
+    if recipe._has_graphs(net):
         found = time_gpu_pass(recipe, partial(train_epoch, recipe, net, one_epoch), data.trained, size)
         first_seconds += found.first
         seconds = found.fixed + growth * found.epoch * config["local_epochs"]

@@ -51,12 +51,14 @@ class PrivateAdapterChat(Chat):
     def _descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
         resting = [parameter for name, parameter in net.named_parameters() if ".lora_B." not in name]
 
+        with frozen(resting):
+            weights, replay = trainable(net), self._begin_replays(net, is_isolated=True)
+
         def summed(units: Sequence[Unit]) -> list[Tensor]:
             with frozen(resting):
-                return clipped_sum(self, net, units, mechanism["clip_norm"], is_rowwise=False, sums_losses=True)
+                clip_norm = mechanism["clip_norm"]
+                return clipped_sum(self, net, units, clip_norm, is_rowwise=False, sums_losses=True, replay=replay)
 
-        with frozen(resting):
-            weights = trainable(net)
         scale = base_scale(net)
         # The noise in a layer's output grows with the root of the rank.
         noise = mechanism["learning_rate"] * scale * math.sqrt(REFERENCE_RANK / self.given["rank"])

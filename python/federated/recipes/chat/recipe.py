@@ -297,10 +297,10 @@ class Chat(ChatEncoding):
     def _has_graphs(self, net: Any) -> bool:
         return self._runner.has_graphs(net)
 
-    def _begin_replays(self, net: Any) -> Replay | None:
+    def _begin_replays(self, net: Any, is_isolated: bool = False) -> Replay | None:
         self._try_packing(net)
         cap = LossCap(limit.MAX_NATS, tuple(self.encoder.stop_ids))
-        if (graphed := self._runner.training(net, self._memory_budget, cap)) is None:
+        if (graphed := self._runner.training(net, self._memory_budget, cap, is_isolated)) is None:
             return None
 
         def replay(part: Sequence[Any], divisor: float) -> torch.Tensor | None:
